@@ -38,6 +38,20 @@ pub(super) struct FuseServer {
     listings: Mutex<Listings>,
 }
 
+/// The disk, unless it has lost power since it had this one.
+fn powered(state: &Mutex<DiskState>, power: u64) -> Result<MutexGuard<'_, DiskState>, Errno> {
+    let state = state.lock().unwrap_or_else(PoisonError::into_inner);
+    (state.power == power).then_some(state).ok_or(Errno::EIO)
+}
+
+/// Whether SIGKILL waits for this thread, which then never returns from its system call.
+fn is_killed(thread: u32) -> bool {
+    let status = std::fs::read_to_string(format!("/proc/{thread}/status")).unwrap_or_default();
+    let pending = status.lines().find_map(|line| line.strip_prefix("SigPnd:"));
+    let pending = pending.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    pending.is_some_and(|mask| mask & 1 << (libc::SIGKILL - 1) != 0)
+}
+
 /// Directories as they were when they were opened: a listing is not torn by what goes on.
 #[derive(Default)]
 struct Listings {
@@ -62,12 +76,7 @@ impl FuseServer {
 
     /// The disk, unless the power was lost since this was mounted.
     fn state(&self) -> Result<MutexGuard<'_, DiskState>, Errno> {
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        if state.power == self.power {
-            Ok(state)
-        } else {
-            Err(Errno::EIO)
-        }
+        powered(&self.state, self.power)
     }
 
     /// Does something that gives the kernel a file to know.
@@ -128,33 +137,37 @@ impl FuseServer {
         Ok(bytes.len())
     }
 
-    /// Returns how much later the answer is to come, and which.
+    /// An fsync of the thread `caller`. A slow one makes nothing durable before its end, and nothing
+    /// at all if its caller is killed meanwhile: so a power loss can come in the middle of it.
     fn sync(
         &self,
         number: u64,
-        make_durable: impl FnOnce(&mut Volume) -> Result<(), Errno>,
-    ) -> (Duration, Result<(), Errno>) {
+        caller: u32,
+        reply: ReplyEmpty,
+        make_durable: impl FnOnce(&mut Volume) -> Result<(), Errno> + Send + 'static,
+    ) {
         let mut state = match self.state() {
             Ok(state) => state,
-            Err(errno) => return (Duration::ZERO, Err(errno)),
+            Err(errno) => return acknowledge(Err(errno), reply),
         };
         let verdict = state.sync();
-        let answer = if verdict.fails {
-            if let Ok(file) = state.volume.file_mut(number) {
-                file.give_up_pending();
-            }
-            Err(Errno::EIO)
-        } else if verdict.fakes_success {
-            Ok(())
-        } else {
-            make_durable(&mut state.volume)
-        };
-        (verdict.delay, answer)
-    }
-
-    fn answer_sync(&self, (delay, answer): (Duration, Result<(), Errno>), reply: ReplyEmpty) {
-        self.delayed_replies
-            .send_after(delay, move || acknowledge(answer, reply));
+        if verdict.fails
+            && let Ok(file) = state.volume.file_mut(number)
+        {
+            file.give_up_pending();
+        }
+        drop(state);
+        let (state, power) = (Arc::clone(&self.state), self.power);
+        self.delayed_replies.send_after(verdict.delay, move || {
+            let answer = if verdict.fails || !verdict.delay.is_zero() && is_killed(caller) {
+                Err(Errno::EIO)
+            } else if verdict.fakes_success {
+                Ok(())
+            } else {
+                powered(&state, power).and_then(|mut state| make_durable(&mut state.volume))
+            };
+            acknowledge(answer, reply);
+        });
     }
 
     fn fallocate_at(&self, number: u64, at: u64, length: u64, mode: i32) -> Result<(), Errno> {

@@ -48,6 +48,7 @@ fn main() -> ExitCode {
         OnDisks a_failed_fsync_loses_what_it_was_to_write,
         OnDisks a_full_disk_takes_no_more_until_healed,
         OnDisks fsync_is_slower_until_healed,
+        OnDisks a_power_loss_during_a_slow_fsync_takes_what_it_was_to_write,
         OnDisks a_lying_fsync_keeps_nothing,
         OnDisks a_bit_flips_and_flips_back,
         OnDisks a_file_is_cut_and_made_whole,
@@ -370,6 +371,26 @@ fn fsync_is_slower_until_healed(inside: &Sandbox) {
         waits.join().unwrap();
     });
     assert!(began.elapsed() < Duration::from_millis(1500));
+}
+
+fn a_power_loss_during_a_slow_fsync_takes_what_it_was_to_write(inside: &Sandbox) {
+    for (is_killed, left) in [(true, "synced"), (false, "synced and more")] {
+        let rig = rig(inside);
+        rig.synced("log", b"synced")
+            .write_all(b" and more")
+            .unwrap();
+        let slow = Ailment::SlowFsync(Duration::from_secs(2));
+        let id = rig.disks.install(N1, slow).unwrap();
+        let mut sync = Command::new("sync").arg(rig.at("log")).spawn().unwrap();
+        support::eventually("it waits", || rig.disks.met(id).unwrap() == 1);
+        if is_killed {
+            sync.kill().unwrap();
+        }
+        rig.disks.heal(id).unwrap();
+        sync.wait().unwrap();
+        rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
+        assert_eq!(fs::read_to_string(rig.at("log")).unwrap(), left);
+    }
 }
 
 fn a_lying_fsync_keeps_nothing(inside: &Sandbox) {

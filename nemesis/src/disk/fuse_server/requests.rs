@@ -266,14 +266,30 @@ impl Filesystem for FuseServer {
         }
     }
 
-    fn fsync(&self, _: &Request, number: INodeNo, _: FileHandle, data: bool, reply: ReplyEmpty) {
-        let done = self.sync(number.0, |volume| volume.sync(number.0, data));
-        self.answer_sync(done, reply);
+    fn fsync(
+        &self,
+        request: &Request,
+        number: INodeNo,
+        _: FileHandle,
+        data: bool,
+        reply: ReplyEmpty,
+    ) {
+        self.sync(number.0, request.pid(), reply, move |volume| {
+            volume.sync(number.0, data)
+        });
     }
 
-    fn fsyncdir(&self, _: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        let done = self.sync(number.0, |volume| volume.sync_directory(number.0));
-        self.answer_sync(done, reply);
+    fn fsyncdir(
+        &self,
+        request: &Request,
+        number: INodeNo,
+        _: FileHandle,
+        _: bool,
+        reply: ReplyEmpty,
+    ) {
+        self.sync(number.0, request.pid(), reply, move |volume| {
+            volume.sync_directory(number.0)
+        });
     }
 
     fn opendir(&self, _: &Request, number: INodeNo, _: OpenFlags, reply: ReplyOpen) {
