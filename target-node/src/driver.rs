@@ -15,6 +15,7 @@
 //! |---|---|
 //! | [`event_loop`] | the loop, the same for every core |
 //! | [`outbox`] | what leaves: batches, messages, promises held back |
+//! | [`observer`], [`monitor`] | the trace: what the core does, and what it fails to do |
 //! | [`replicated_log`] | what a core must offer to be driven here: a mode of replication |
 //! | [`mod@write`], [`read`], [`forward`], [`deferred`], [`commit_waiter`] | who waits for what |
 
@@ -31,12 +32,15 @@ mod deferred;
 mod error;
 mod event_loop;
 mod forward;
+mod monitor;
 mod observer;
 mod order;
 mod outbox;
+mod parts;
 mod primary_backup;
 mod quorum;
 mod read;
+mod redelivery;
 mod replicated_log;
 mod report;
 mod session;
@@ -44,35 +48,34 @@ mod snapshot;
 mod unsound;
 mod write;
 
-use std::sync::Arc;
-
 use tokio::sync::{oneshot, watch};
 
-use crate::console::Console;
-use crate::defect::Defects;
-use crate::failpoint::{Failpoints, Site};
+use crate::failpoint::Site;
 use crate::failure::Standing;
 use crate::machine::{Applied, Machine, Proposal};
-use crate::peer::{Links, Membership, Parcel, PeerEvent};
+use crate::peer::{Links, Parcel, PeerEvent};
 use crate::protocol::{
-    Consistency, ErrorInfo, LogResponse, Modes, NetRuleState, NodeId, StateHash, Status,
+    Consistency, ErrorInfo, LogResponse, NetRuleState, NodeId, StateHash, Status,
 };
 use crate::raft::{BatchId, Forgot, Index, Output};
 use crate::storage::Writer;
-use crate::trace::Tracer;
 use clock::Clock;
 use event_loop::EventLoop;
 use forward::Forwards;
+use monitor::Monitor;
 use observer::TracedState;
 use outbox::Outbox;
 use read::PendingReads;
+use redelivery::Redelivery;
 use session::LogClock;
+use unsound::DefectState;
 use write::Writes;
 
 pub(crate) use beacon::Beacon;
 pub(crate) use error::DriverError;
 pub(crate) use event_loop::Inbox;
 pub(crate) use order::{Order, RuleOrder};
+pub(crate) use parts::Parts;
 pub(crate) use quorum::QuorumDriver;
 pub(crate) use read::{DefaultRead, ReadRequest};
 pub(crate) use replicated_log::ReplicatedLog;
@@ -141,32 +144,6 @@ pub(crate) enum Request {
     },
 }
 
-/// What a driver is given beside its core.
-pub(crate) struct Parts {
-    pub(crate) membership: Membership,
-    pub(crate) boot: u64,
-    pub(crate) defects: Defects,
-    pub(crate) routing: Routing,
-    pub(crate) election_ticks: u32,
-    /// How many entries are applied from one snapshot to the next.
-    pub(crate) snapshot_entries: u64,
-    /// How a read is made that does not say how.
-    pub(crate) default_read: DefaultRead,
-    pub(crate) modes: Modes,
-    pub(crate) console: Console,
-    pub(crate) inbox: Inbox,
-    pub(crate) failpoints: Failpoints,
-    pub(crate) tracer: Tracer,
-    pub(crate) beacon: Arc<Beacon>,
-}
-
-impl Parts {
-    /// How long a tick is.
-    fn tick_ms(&self) -> u64 {
-        u64::try_from(self.inbox.tick.as_millis()).unwrap_or(u64::MAX)
-    }
-}
-
 /// The task that owns the core.
 pub(crate) struct Driver<C: ReplicatedLog> {
     core: C,
@@ -178,6 +155,9 @@ pub(crate) struct Driver<C: ReplicatedLog> {
     forwards: Forwards,
     log_clock: LogClock,
     traced: Option<TracedState>,
+    monitor: Monitor,
+    redelivery: Redelivery,
+    unsound: DefectState,
     /// Snapshots taken from leaders.
     installed: u64,
     /// Ticks since the start.
@@ -198,6 +178,9 @@ impl<C: ReplicatedLog> Driver<C> {
         let clock = Clock::new(parts.inbox.tick);
         let outbox = Outbox::new(&parts, writer, links);
         Self {
+            monitor: Monitor::default(),
+            redelivery: Redelivery::new(parts.redeliver, parts.election_ticks),
+            unsound: DefectState::default(),
             core,
             parts,
             outbox,
@@ -215,6 +198,7 @@ impl<C: ReplicatedLog> Driver<C> {
 
     /// Runs until told to stop, or until the log fails.
     pub(crate) async fn run(mut self, stop: watch::Receiver<bool>) -> Result<(), DriverError> {
+        self.misread();
         self.introduce();
         self.parts.beacon.start();
         event_loop::run(&mut self, stop).await?;
@@ -225,7 +209,9 @@ impl<C: ReplicatedLog> Driver<C> {
     /// Tells the core what its clock says: one that is monotonic, and goes on while the process
     /// does not.
     fn observe(&mut self) {
-        self.core.observe(self.clock.now());
+        let now = self.clock.now();
+        self.core.observe(now);
+        self.check_lease(now);
     }
 
     fn take_parcel(&mut self, from: NodeId, parcel: Parcel) {
@@ -233,13 +219,21 @@ impl<C: ReplicatedLog> Driver<C> {
             Parcel::Propose { ticket, command } => self.propose_for(from, ticket, command),
             Parcel::Proposed { ticket, result } => self.forwarded(from, ticket, &result),
             parcel => {
-                if let Some(message) = C::message(parcel) {
-                    self.observe();
-                    self.core.step(message);
-                    self.trace_changes();
-                }
+                self.redelivery.note(&parcel, self.now);
+                self.step(parcel);
             }
         }
+    }
+
+    /// Gives the core a message.
+    fn step(&mut self, parcel: Parcel) {
+        self.observe();
+        let input = self.before_step(&parcel);
+        if let Some(message) = C::message(parcel) {
+            self.core.step(message);
+            self.trace_changes();
+        }
+        self.after_step(input);
     }
 
     fn publish_standing(&self) {
@@ -321,6 +315,10 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
         self.expire_writes();
         self.expire_sessions();
         self.drop_abandoned_reads();
+        self.after_tick();
+        while let Some(parcel) = self.redelivery.take_due(self.now) {
+            self.step(parcel);
+        }
     }
 
     fn carry_out(&mut self) -> Result<(), DriverError> {
@@ -332,8 +330,10 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
         if let Some(breach) = self.core.breach() {
             return Err(DriverError::Breach(breach));
         }
+        let role = self.core.view().role;
         let output = self.core.take_output();
         self.trace_changes();
+        self.check_output(role, &output);
         if output.is_empty() {
             return Ok(());
         }
@@ -350,7 +350,7 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
         if let Some(batch) = &batch {
             self.trace_batch(batch);
         }
-        self.outbox.persist(batch);
+        self.persist(batch);
         self.outbox.send_now(send_now);
         self.outbox.send_durable(barrier, send_durable);
         self.publish_standing();

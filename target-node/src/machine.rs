@@ -157,11 +157,16 @@ impl Machine {
     }
 
     /// What `older` had and this one has not is there again. Only seeded defects ask for this, and
-    /// for the next.
+    /// for the next two.
     pub(crate) fn keep(&mut self, older: &Self) {
         let mut keys = older.kv.keys().clone();
         keys.extend(self.kv.keys().clone());
         self.kv = Kv::from_keys(keys);
+    }
+
+    /// It is so late, whatever the log says.
+    pub(crate) fn advance(&mut self, now: LogTime) {
+        self.sessions.advance(now);
     }
 
     /// A request that is repeated is taken for a new one.

@@ -188,6 +188,7 @@ async fn live(settings: Settings, console: Console) -> Result<(), NodeError> {
         failpoints: settings.failpoints.clone(),
         tracer,
         redirects: settings.routing == Routing::Redirect,
+        defects: settings.defects,
     };
     let (stop, stopped) = watch::channel(false);
     let server = tokio::spawn(server::serve(clients, gateway.clone(), stopped.clone()));
@@ -250,6 +251,8 @@ impl NodeRun {
             snapshot_entries: settings.snapshot_entries,
             default_read: settings.default_read,
             modes: settings.modes(),
+            redeliver: settings.redeliver,
+            data_dir: settings.data_dir.clone(),
             console: self.console,
             inbox: Inbox {
                 persisted,
@@ -321,6 +324,8 @@ fn announce(settings: &Settings, console: Console) {
         snapshot_entries,
         snapshot_trailing,
         append_bytes,
+        log_file_bytes: _,
+        redeliver,
         replication,
         defects,
     } = settings;
@@ -334,7 +339,7 @@ fn announce(settings: &Settings, console: Console) {
          seed {seed}, tick {:?}, election after {} ticks, jitter {jitter:?}, pre-vote {pre_vote}, \
          check-quorum {check_quorum}, snapshot every {snapshot_entries} entries with \
          {snapshot_trailing} kept, {append_bytes} bytes of the log a message, \
-         routing {routing:?}, reads {default_read}, \
+         routing {routing:?}, reads {default_read}, redelivery {redeliver}, \
          voters at first {initial_voters:?}, changed {conf_change:?}, effective on \
          {conf_effective:?}, defects: {defects}",
         membership.id,

@@ -146,7 +146,8 @@ impl Raft {
             members,
             log.applied,
             log.range(1, Index::MAX),
-        );
+        )
+        .restored(config.defects);
         let mut raft = Self {
             quorum: Quorum::new(membership.current_members()),
             membership,
@@ -197,13 +198,8 @@ impl Raft {
         }
         let is_ahead = message.term > self.term();
         // But for a candidate whom the leader itself has asked to take over.
-        let is_unasked = matches!(
-            message.body,
-            Body::Vote {
-                is_transfer: false,
-                ..
-            }
-        );
+        let is_unasked = matches!(message.body, Body::Vote { is_transfer, .. }
+            if !is_transfer || self.carries(SeededDefect::TransferVoteIgnored));
         let is_in_vain = is_unasked && self.hears_leader() || self.is_outsiders_answer(&message);
         if is_ahead && is_in_vain {
             return;
@@ -287,7 +283,7 @@ impl Raft {
     fn answer_stale(&mut self, message: &Message) {
         match &message.body {
             Body::Vote { .. } => self.answer_vote(message.from, false),
-            _ if self.config.defects.carries(SeededDefect::NoStaleTermNudge) => {}
+            _ if self.carries(SeededDefect::NoStaleTermNudge) => {}
             Body::Append { prev, .. } => {
                 let refusal = AppendOutcome::Rejected {
                     at: prev.index,

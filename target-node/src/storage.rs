@@ -35,6 +35,7 @@ mod recover;
 mod segment;
 mod simulated;
 mod snapshot;
+mod unsound;
 mod vfs;
 mod wal;
 mod writer;
@@ -150,11 +151,13 @@ impl Storage {
         identity: &Identity,
         failpoints: &Failpoints,
         defects: Defects,
+        log_file_bytes: Option<u64>,
     ) -> Result<(Self, Recovered, Repair), StorageError> {
         let files: Files = Arc::new(Failing::new(vfs::direct(), failpoints.clone(), defects));
         make_dir(&*files, dir)?;
         let lock = lock(dir)?;
-        let (wal, recovered, repair) = load(&files, dir, identity, CAPACITY)?;
+        let (wal, recovered, repair) =
+            load(&files, dir, identity, log_file_bytes.unwrap_or(CAPACITY))?;
         let found = Identity::read(&*files, dir)?;
         let storage = Self {
             wal,

@@ -147,7 +147,7 @@ impl<C: ReplicatedLog> Driver<C> {
         let next = leader.filter(|&leader| leader != self.parts.membership.id);
         for (_, forwarded) in lost {
             if let Some(next) = next
-                && self.parts.defects.carries(SeededDefect::ForwardRetried)
+                && self.carries(SeededDefect::ForwardRetried)
             {
                 self.forward(next, forwarded.command, forwarded.reply);
                 continue;

@@ -165,7 +165,8 @@ impl<C: ReplicatedLog> Driver<C> {
     }
 
     /// A client is told what becomes of its entry.
-    pub(super) fn trace_reply(&self, kind: &str, entry: LogId) {
+    pub(super) fn trace_reply(&mut self, kind: &str, entry: LogId) {
+        self.monitor.replied(entry);
         self.trace_client(kind, 0, entry.term, Some(entry.index));
     }
 

@@ -98,7 +98,7 @@ impl<M: Envelope> Outbox<M> {
 
     /// All batches up to this one are durable: their promises may leave.
     pub(super) fn persisted(&mut self, batch: BatchId) {
-        self.durable = batch;
+        self.durable = self.durable.max(batch);
         while self
             .held
             .front()

@@ -105,6 +105,9 @@ pub(super) struct PendingReads {
 impl<C: ReplicatedLog> Driver<C> {
     /// A client's read; one that does not say how it is to be made is made as the flag says.
     pub(super) fn read(&mut self, consistency: Option<Consistency>, request: ReadRequest) {
+        if self.reads_unasked() {
+            return self.serve_read(request, None);
+        }
         if self.core.is_outside() {
             // Also a read that may be old: it would grow older for ever.
             let refusal = self.standing().read_error(ErrorCode::NotMember, OUTSIDE);

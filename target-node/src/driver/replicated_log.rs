@@ -20,6 +20,11 @@ pub(crate) trait ReplicatedLog {
     /// The message in a parcel; none where it is for another kind of core.
     fn message(parcel: Parcel) -> Option<Self::Message>;
 
+    /// The message, where it is one of Raft.
+    fn as_raft(_message: &Self::Message) -> Option<&crate::raft::Message> {
+        None
+    }
+
     /// What shows that the node has forgotten what it had acknowledged, if the core can tell.
     fn forgot(&self) -> Option<Forgot> {
         None
@@ -157,6 +162,10 @@ impl ReplicatedLog for Raft {
             Parcel::Raft(message) => Some(message),
             _ => None,
         }
+    }
+
+    fn as_raft(message: &Self::Message) -> Option<&Self::Message> {
+        Some(message)
     }
 
     fn observe(&mut self, now: Moment) {

@@ -70,6 +70,9 @@ impl<C: ReplicatedLog> Driver<C> {
     }
 
     fn propose(&mut self, mut proposal: Proposal, reply_to: ReplyTo) {
+        if let Some(applied) = self.remembered_answer(&proposal) {
+            return self.complete(reply_to, Ok(applied));
+        }
         // Whatever a client or another node may have said: the leader says how late it is.
         proposal.at = proposal.needs_time().then(|| self.log_time());
         self.append(proposal.encode(), reply_to);
@@ -94,7 +97,8 @@ impl<C: ReplicatedLog> Driver<C> {
                 return self.complete(reply_to, Err(refusal));
             }
         };
-        if self.parts.defects.carries(SeededDefect::AckOnAppend) {
+        self.monitor.owe_reply(id);
+        if self.carries(SeededDefect::AckOnAppend) {
             let applied = self.speculate(id);
             self.trace_reply(clients::ACKNOWLEDGEMENT, id);
             self.complete(reply_to, Ok(applied));
@@ -120,15 +124,26 @@ impl<C: ReplicatedLog> Driver<C> {
 
     /// Applies a committed entry, and answers whoever waited for its index.
     pub(super) fn apply(&mut self, entry: &Entry) {
+        if self.unsound.is_stalled {
+            return;
+        }
         self.parts.failpoints.pass(Site::BeforeApply);
         let applied = self.perform(entry);
         self.trace_applied(entry);
         self.parts.failpoints.pass(Site::AfterApply);
-        let any = applied.is_some() && self.parts.defects.carries(SeededDefect::WaiterByIndexOnly);
+        let any = applied.is_some() && self.carries(SeededDefect::WaiterByIndexOnly);
         match (self.writes.waiters.committed(entry.id, any), applied) {
             (Some(CommitOutcome::Committed(reply_to, own)), Some(applied)) => {
                 self.trace_reply(clients::ACKNOWLEDGEMENT, own);
+                if matches!(reply_to, ReplyTo::Peer { .. }) {
+                    self.applied_forwarded(entry);
+                }
                 self.complete(reply_to, Ok(applied));
+            }
+            (Some(CommitOutcome::Superseded(reply_to, _)), _)
+                if self.carries(SeededDefect::DroppedResponder) =>
+            {
+                std::mem::forget(reply_to)
             }
             (Some(CommitOutcome::Superseded(reply_to, own)), _) => {
                 if !self.core.is_commit_final() {
@@ -162,8 +177,9 @@ impl<C: ReplicatedLog> Driver<C> {
     }
 
     fn complete_lost(&mut self, reply_to: ReplyTo, own: LogId) {
+        self.monitor.replied(own);
         let message = "the node lost its leadership with the entry in its log";
-        let (code, stage) = match self.parts.defects.carries(SeededDefect::DefiniteErrorLies) {
+        let (code, stage) = match self.carries(SeededDefect::DefiniteErrorLies) {
             true => (ErrorCode::NotLeader, Stage::PreAppend),
             false => (ErrorCode::LeadershipLost, Stage::PostAppend),
         };
@@ -179,7 +195,7 @@ impl<C: ReplicatedLog> Driver<C> {
         let standing = self.standing();
         for reply_to in self.writes.waiters.take_all() {
             let error = standing.error(ErrorCode::ShuttingDown, Stage::PostAppend, message);
-            let lies = self.parts.defects.carries(SeededDefect::ShutdownErrorLies);
+            let lies = self.carries(SeededDefect::ShutdownErrorLies);
             let definite = error.definite || lies;
             self.complete(reply_to, Err(ErrorInfo { definite, ..error }));
         }

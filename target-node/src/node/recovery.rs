@@ -68,6 +68,7 @@ impl NodeRun {
             &identity,
             &settings.failpoints,
             settings.defects,
+            settings.log_file_bytes,
         )?;
         if repair.torn_bytes > 0 {
             let bytes = repair.torn_bytes;

@@ -132,11 +132,11 @@ impl Raft {
             return Err(ChangeError::Transferring { to });
         }
         let pending = self.membership.latest_index();
-        let hurries = self.config.defects.carries(SeededDefect::ChangeUnderWay);
-        if self.members().is_joint() || pending > self.settled_index() && !hurries {
+        let hurries = self.carries(SeededDefect::ChangeUnderWay);
+        if (self.members().is_joint() || pending > self.settled_index()) && !hurries {
             return Err(ChangeError::Pending(pending));
         }
-        let may_skip = self.config.defects.carries(SeededDefect::ConfchangeNoNoop);
+        let may_skip = self.carries(SeededDefect::ConfchangeNoNoop);
         if !may_skip && !self.has_committed_in_term() {
             return Err(ChangeError::NotReady);
         }
@@ -180,7 +180,7 @@ impl Raft {
                 next.learners = learners.difference(voters).copied().collect();
             }
         }
-        if next.voters.is_empty() {
+        if next.voters.is_empty() && !self.carries(SeededDefect::NoVotersAccepted) {
             return Err(ChangeError::NoVoters);
         }
         if next == *current {
@@ -188,7 +188,7 @@ impl Raft {
         }
         let turned = next.voters.symmetric_difference(&current.voters).count();
         match self.config.conf_change {
-            _ if turned == 0 => {}
+            _ if turned == 0 || self.carries(SeededDefect::DirectSwitch) => {}
             ConfChange::Joint => next.outgoing.clone_from(&current.voters),
             ConfChange::Single if turned > 1 => return Err(ChangeError::TooMany(turned)),
             ConfChange::Single | ConfChange::DirectUnsafe => {}

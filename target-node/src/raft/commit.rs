@@ -36,14 +36,12 @@ impl Raft {
             None if voter == id => own,
             None => 0,
         };
-        let agreed = match defects.carries(SeededDefect::CommitOnHalf) {
+        let agreed = match self.commits_on_half() {
             true => self.quorum.agreed_by_half(reached),
             false => self.quorum.agreed(reached),
         };
         let is_own = self.log.term_at(agreed) == Some(self.term());
-        if agreed > self.log.commit
-            && (is_own || self.config.defects.carries(SeededDefect::CommitPriorTerm))
-        {
+        if agreed > self.log.commit && (is_own || self.carries(SeededDefect::CommitPriorTerm)) {
             self.log.commit = agreed;
         }
     }
@@ -92,11 +90,7 @@ impl Raft {
 
     /// What may be applied now: committed, and on this node's own disk.
     pub(super) fn take_committed(&mut self) -> Vec<Entry> {
-        let durable = match self
-            .config
-            .defects
-            .carries(SeededDefect::ApplyBeforePersist)
-        {
+        let durable = match self.carries(SeededDefect::ApplyBeforePersist) {
             true => self.log.last().index,
             false => self.log.durability.durable(),
         };

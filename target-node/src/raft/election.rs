@@ -151,7 +151,10 @@ impl Raft {
     pub(super) fn tick_election(&mut self) {
         self.timer.elapsed += 1;
         let base = self.config.election_ticks;
-        if self.config.jitter == Jitter::Sofa && self.timer.elapsed == base {
+        if self.config.jitter == Jitter::Sofa
+            && self.timer.elapsed == base
+            && self.timer.timeout > base
+        {
             self.timer.timeout = self.rng.random_range(base..2 * base);
         }
         if self.timer.elapsed >= self.timer.timeout {
@@ -176,7 +179,7 @@ impl Raft {
         let has_quorum = self
             .quorum
             .has(|voter| voter == id || heard.contains(&voter));
-        if self.config.check_quorum && !has_quorum {
+        if self.config.check_quorum && !has_quorum && !self.carries(SeededDefect::NoCheckQuorum) {
             self.record(Event::LostQuorum { term });
             self.become_follower(term);
         }
@@ -188,7 +191,7 @@ impl Raft {
     /// leader stays in this state only as long as the check of its quorum goes well.
     pub(super) fn hears_leader(&self) -> bool {
         let is_fresh = self.timer.elapsed < self.config.election_ticks;
-        let is_loyal = !self.config.defects.carries(SeededDefect::VoteWhileLed);
+        let is_loyal = !self.carries(SeededDefect::VoteWhileLed);
         self.config.check_quorum
             && is_loyal
             && (self.leader.is_some() && is_fresh || self.is_bound())
@@ -208,12 +211,7 @@ impl Raft {
     /// the lower term, it would ask for ever and never be told (etcd issue 8501).
     pub(super) fn handle_pre_vote(&mut self, candidate: NodeId, campaign: Term, last: LogId) {
         let is_late = campaign <= self.term();
-        if is_late
-            && self
-                .config
-                .defects
-                .carries(SeededDefect::PreVoteSilentOnStale)
-        {
+        if is_late && self.carries(SeededDefect::PreVoteSilentOnStale) {
             return;
         }
         let granted = campaign > self.term() && !self.hears_leader() && self.is_up_to_date(last);
@@ -339,11 +337,7 @@ impl Raft {
             self.hard_state.term = term;
             self.hard_state.vote = None;
         }
-        if self
-            .config
-            .defects
-            .carries(SeededDefect::VoteClearedOnStepDown)
-        {
+        if self.carries(SeededDefect::VoteClearedOnStepDown) {
             self.hard_state.vote = None;
         }
         self.leader = None;

@@ -31,7 +31,7 @@ impl Raft {
             return None;
         }
         let length = u64::from(self.config.election_ticks.saturating_sub(2)) * LEASE_PER_TICK;
-        let length = match self.config.defects.carries(SeededDefect::LeaseTooLong) {
+        let length = match self.carries(SeededDefect::LeaseTooLong) {
             true => 4 * length,
             false => length,
         };

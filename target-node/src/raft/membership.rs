@@ -29,7 +29,8 @@ use super::output::Event;
 use super::progress::Progress;
 use super::quorum::Quorum;
 use super::role::{Role, State};
-use crate::defect::SeededDefect;
+use super::unsound;
+use crate::defect::{Defects, SeededDefect};
 
 /// The configurations of a log: the last one that is settled, and those in the log behind it.
 #[derive(Debug)]
@@ -60,6 +61,14 @@ impl Membership {
         }
         membership.announced = membership.current().1.clone();
         membership
+    }
+
+    /// As a node with these defects reads it back.
+    pub(super) fn restored(mut self, defects: Defects) -> Self {
+        for (_, members) in &mut self.logged {
+            unsound::restored(defects, members);
+        }
+        self
     }
 
     fn append(&mut self, entry: &Entry) {
@@ -160,8 +169,8 @@ impl Raft {
     #[must_use]
     pub fn is_outside(&self) -> bool {
         let (index, members) = self.membership.current();
-        let serves = self.config.defects.carries(SeededDefect::RemovedNodeServes);
-        index <= self.log.commit && !members.contains(self.config.id) && !serves
+
+        index <= self.log.commit && !members.contains(self.config.id)
     }
 
     /// An entry came to the end of the log.
@@ -175,11 +184,7 @@ impl Raft {
 
     /// The log was cut: a configuration there never was.
     pub(super) fn note_truncated(&mut self, first: Index) {
-        if self
-            .config
-            .defects
-            .carries(SeededDefect::ConfigNotRolledBack)
-        {
+        if self.carries(SeededDefect::ConfigNotRolledBack) {
             return;
         }
         let before = self.members_index();
@@ -222,12 +227,7 @@ impl Raft {
         let members = members.clone();
         self.membership.announced.clone_from(&members);
         let campaigns = matches!(self.role(), Role::PreCandidate | Role::Candidate);
-        if campaigns
-            && self
-                .config
-                .defects
-                .carries(SeededDefect::ConfCampaignUnapplied)
-        {
+        if campaigns && self.carries(SeededDefect::ConfCampaignUnapplied) {
             // The defect: it wins by the majority of those whom it began to ask.
             return;
         }
@@ -320,7 +320,8 @@ impl Raft {
     /// on its way to that one already.
     pub(super) fn retire(&mut self) {
         let (index, members) = self.membership.current();
-        let is_out = !members.is_voter(self.config.id) && index <= self.settled_index();
+        let is_out =
+            !members.is_voter(self.config.id) && self.leaves(index <= self.settled_index());
         let State::Leader(leader) = &self.state else {
             return;
         };
@@ -345,10 +346,7 @@ impl Raft {
             |&(index, _): &(Index, Members)| self.log.applied < index && index <= self.log.commit;
         let is_behind = self.config.conf_effective == Effect::Apply
             && self.membership.logged.iter().any(has_unapplied)
-            && !self
-                .config
-                .defects
-                .carries(SeededDefect::ConfCampaignUnapplied);
+            && !self.carries(SeededDefect::ConfCampaignUnapplied);
         // A snapshot that is not applied yet is not durable either.
         let is_whole = self.log.applied >= self.log.base().index;
         let is_needed = self.membership.may_need(self.config.id, self.log.commit);

@@ -115,7 +115,7 @@ impl Raft {
     pub fn read(&mut self, mode: ReadMode) -> Result<u64, NoLeader> {
         let leader = self.leader.ok_or(NoLeader)?;
         let read = self.reads.begin(mode);
-        if self.config.defects.carries(SeededDefect::ReadAnyLocal) {
+        if self.carries(SeededDefect::ReadAnyLocal) {
             self.reads.answered(read, 0);
             return Ok(read);
         }
@@ -152,12 +152,10 @@ impl Raft {
 
     pub(super) fn handle_read_index(&mut self, node: NodeId, read: u64, mode: ReadMode) {
         let reader = Reader { node, read };
-        if self.role() == Role::Leader && self.config.defects.carries(SeededDefect::ReadLeaderLocal)
-        {
+        if self.role() == Role::Leader && self.carries(SeededDefect::ReadLeaderLocal) {
             return self.answer(reader, self.log.applied);
         }
-        if self.role() == Role::Leader && self.config.defects.carries(SeededDefect::ReadUnconfirmed)
-        {
+        if self.role() == Role::Leader && self.carries(SeededDefect::ReadUnconfirmed) {
             return self.answer(reader, self.log.commit);
         }
         if mode == ReadMode::Lease && self.has_committed_in_term() && self.lease().is_some() {
@@ -205,14 +203,9 @@ impl Raft {
     /// Begins a round for all reads that came since the last output, and answers those whose
     /// round is confirmed. No round begins before the leader's own commit index can be trusted.
     pub(super) fn flush_reads(&mut self) {
-        let is_commit_current = self.has_committed_in_term()
-            || self.config.defects.carries(SeededDefect::ReadBeforeNoop);
+        let is_commit_current = self.has_committed_in_term() || self.reads_early();
         let (id, commit, now) = (self.config.id, self.log.commit, self.now);
-        let early = u64::from(
-            self.config
-                .defects
-                .carries(SeededDefect::ReadConfirmedEarly),
-        );
+        let early = u64::from(self.carries(SeededDefect::ReadConfirmedEarly));
         let State::Leader(leader) = &mut self.state else {
             return;
         };

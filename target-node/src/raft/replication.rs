@@ -189,9 +189,12 @@ impl Raft {
                 });
             }
             AppendOutcome::Rejected { at, hint } => {
+                let defects = self.config.defects;
+                if hint == LogId::ZERO && defects.carries(SeededDefect::WipedNodeRejoins) {
+                    *progress = Progress::new(0);
+                }
                 progress.rejected(at, self.log.last_possible_match(hint).index);
-                if self.config.defects.carries(SeededDefect::MatchFromRefusal) && hint.index <= last
-                {
+                if defects.carries(SeededDefect::MatchFromRefusal) && hint.index <= last {
                     progress.accepted(hint.index);
                     self.advance_commit();
                 }
@@ -225,6 +228,9 @@ impl Raft {
         entries: Vec<Entry>,
         commit: Index,
     ) {
+        if self.is_out_of_sight(prev) {
+            return;
+        }
         let (defects, own) = (self.config.defects, self.log.last().index);
         let is_taken = prev.index <= own && defects.carries(SeededDefect::NoPrevTermCheck);
         let outcome = if prev.index < self.log.base().index {
@@ -234,9 +240,11 @@ impl Raft {
             }
         } else if self.log.contains(prev) || is_taken {
             let matched = entries.last().map_or(prev.index, |entry| entry.id.index);
+            let suffix = self.stale_suffix(matched);
             if !self.take_entries(leader, entries) {
                 return;
             }
+            self.keep_suffix(suffix);
             let own = self.log.last().index;
             if matched < own && defects.carries(SeededDefect::TruncateOnAnyAppend) {
                 self.truncate(matched + 1);

@@ -149,7 +149,7 @@ impl Raft {
         let term = self.term();
         let mut received = self.partial_snapshot.resume(term, last);
         let is_next = chunk.offset == received;
-        if is_next || self.config.defects.carries(SeededDefect::ChunksAsTheyCome) {
+        if is_next || self.carries(SeededDefect::ChunksAsTheyCome) {
             received = self.partial_snapshot.push(&chunk.bytes);
         }
         if received < chunk.total {
@@ -173,7 +173,7 @@ impl Raft {
 
     fn install(&mut self, snapshot: Snapshot) {
         let last = snapshot.last;
-        let is_wasteful = self.config.defects.carries(SeededDefect::SnapshotDropsTail);
+        let is_wasteful = self.carries(SeededDefect::SnapshotDropsTail);
         if self.log.contains(last) && !is_wasteful {
             return self.learn_commit(last.index);
         }

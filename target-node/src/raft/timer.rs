@@ -5,6 +5,7 @@ use rand::RngExt;
 use super::Raft;
 use super::config::{Config, Jitter};
 use super::entry::Term;
+use crate::defect::SeededDefect;
 
 /// Counts the ticks in which no leader was heard.
 #[derive(Debug)]
@@ -49,6 +50,7 @@ impl Raft {
     pub(super) fn restart_timer(&mut self) {
         let base = self.config.election_ticks;
         let timeout = match self.config.jitter {
+            _ if self.carries(SeededDefect::NoJitter) => base,
             Jitter::Etcd => self.rng.random_range(base..2 * base),
             // Drawn once `base` has passed.
             Jitter::Sofa => 2 * base,

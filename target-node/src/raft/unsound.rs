@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Raft;
-use super::entry::{HardState, Index, LogId, NodeId, Term};
+use super::entry::{Entry, HardState, Index, LogId, NodeId, Term};
 use super::members::Members;
 use super::message::{Body, Message};
 use super::read_round::Moment;
@@ -28,7 +28,60 @@ pub(super) fn remembered(defects: Defects, state: HardState, last: Term) -> Hard
     }
 }
 
+/// The configuration that a restarted node makes of a stored one.
+pub(super) fn restored(defects: Defects, members: &mut Members) {
+    if defects.carries(SeededDefect::JointLostOnRestart) {
+        members.outgoing.clear();
+    }
+}
+
 impl Raft {
+    /// Whether this defect is switched on.
+    pub(super) fn carries(&self, defect: SeededDefect) -> bool {
+        self.config.defects.carries(defect)
+    }
+
+    /// Whether the follower does not look as far back as `prev`.
+    pub(super) fn is_out_of_sight(&self, prev: LogId) -> bool {
+        self.carries(SeededDefect::BacktrackStuck) && prev.index + 10 < self.log.last().index
+    }
+
+    /// What stays behind the entry at `matched`, even if that one is replaced.
+    pub(super) fn stale_suffix(&self, matched: Index) -> Vec<Entry> {
+        match self.carries(SeededDefect::ConflictKeepsSuffix) {
+            true => self.log.range(matched + 1, Index::MAX).to_vec(),
+            false => Vec::new(),
+        }
+    }
+
+    /// Puts it back, where it was cut.
+    pub(super) fn keep_suffix(&mut self, suffix: Vec<Entry>) {
+        for entry in suffix {
+            if entry.id.index > self.log.last().index {
+                self.log.push(entry);
+            }
+        }
+    }
+
+    /// Whether one acknowledgement less than a majority commits.
+    pub(super) fn commits_on_half(&self) -> bool {
+        self.carries(SeededDefect::CommitOnHalf)
+            || self.carries(SeededDefect::RemovedLeaderCountsItself)
+                && !self.members().is_voter(self.config.id)
+    }
+
+    /// Whether a leader trusts its commit index before it has committed anything.
+    pub(super) fn reads_early(&self) -> bool {
+        self.carries(SeededDefect::ReadBeforeNoop)
+            || self.carries(SeededDefect::SoleVoterReadsEarly) && self.peers().is_empty()
+    }
+
+    /// Whether a leader without a vote goes now, where it should once that `is_settled`.
+    pub(super) fn leaves(&self, is_settled: bool) -> bool {
+        !self.carries(SeededDefect::RemovedLeaderStays)
+            && (is_settled || self.carries(SeededDefect::LeaderLeavesEarly))
+    }
+
     /// Only with a seeded defect is anything of an earlier term taken as if it were of this one.
     pub(super) fn heeds_stale(&self, message: &Message) -> bool {
         let defects = self.config.defects;
@@ -56,7 +109,7 @@ impl Raft {
 
     /// Whether a mere question is taken for an election.
     pub(super) fn overrate_question(&mut self, campaign: Term) {
-        let does = self.config.defects.carries(SeededDefect::PreVoteRaisesTerm);
+        let does = self.carries(SeededDefect::PreVoteRaisesTerm);
         if does && campaign > self.term() {
             self.become_follower(campaign);
         }
@@ -65,21 +118,23 @@ impl Raft {
     /// Whether one vote less than a majority is enough, and there.
     pub(super) fn wins_by_half(&self, votes: &BTreeMap<NodeId, bool>) -> bool {
         let has_voted = |voter| u64::from(votes.get(&voter) == Some(&true));
-        self.config.defects.carries(SeededDefect::VoteOnHalf)
-            && self.quorum.agreed_by_half(has_voted) > 0
+        self.carries(SeededDefect::VoteOnHalf) && self.quorum.agreed_by_half(has_voted) > 0
     }
 
-    /// Those who decide, where learners do, too.
+    /// Those who decide, where learners do, too, or two majorities are taken for one.
     pub(super) fn deciders(&self, mut members: Members) -> Members {
-        if self.config.defects.carries(SeededDefect::LearnersCount) {
+        if self.carries(SeededDefect::LearnersCount) {
             members.voters.append(&mut members.learners);
+        }
+        if self.carries(SeededDefect::JointUnionQuorum) {
+            members.voters.append(&mut members.outgoing);
         }
         members
     }
 
     /// What a node takes for the time.
     pub(super) fn told_time(&self, now: Moment) -> Moment {
-        match self.config.defects.carries(SeededDefect::LeaseIgnoresPause) {
+        match self.carries(SeededDefect::LeaseIgnoresPause) {
             true => now.min(self.now + TICK),
             false => now,
         }
@@ -87,7 +142,7 @@ impl Raft {
 
     /// Up to where reads may be served now.
     pub(super) fn readable(&self) -> Index {
-        match self.config.defects.carries(SeededDefect::ReadWithoutApply) {
+        match self.carries(SeededDefect::ReadWithoutApply) {
             true => Index::MAX,
             false => self.log.applied,
         }

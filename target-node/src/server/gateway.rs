@@ -15,12 +15,13 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::body;
+use crate::defect::{Defects, SeededDefect};
 use crate::driver::{Beacon, ReadRequest, Request};
 use crate::failpoint::Failpoints;
 use crate::machine::{Applied, Command, Outcome, Proposal, RequestId};
 use crate::peer::Directory;
 use crate::protocol::{
-    Consistency, ErrorBody, ErrorCode, ErrorInfo, Meta, NodeId, SessionTurn, Stage,
+    Consistency, ErrorBody, ErrorCode, ErrorInfo, Meta, MicroOp, NodeId, SessionTurn, Stage,
 };
 use crate::trace::Tracer;
 
@@ -44,6 +45,7 @@ pub(crate) struct Gateway {
     pub(crate) tracer: Tracer,
     /// Whether clients are sent to the leader.
     pub(crate) redirects: bool,
+    pub(crate) defects: Defects,
 }
 
 /// An error on its way to a client.
@@ -114,6 +116,48 @@ impl Gateway {
 
     /// Has a command replicated and applied.
     pub(super) async fn write(
+        &self,
+        command: Command,
+        session: Option<SessionTurn>,
+    ) -> Result<(Meta, Outcome), Failure> {
+        let splits = self.defects.carries(SeededDefect::TransactionSplit)
+            && self.beacon.standing().leader != Some(self.node);
+        match command {
+            Command::Transaction { guards, then, .. }
+                if splits && guards.is_empty() && then.len() > 1 =>
+            {
+                Box::pin(self.write_one_by_one(then)).await
+            }
+            command => self.propose(command, session).await,
+        }
+    }
+
+    /// The defect: each operation is a transaction of its own.
+    async fn write_one_by_one(&self, then: Vec<MicroOp>) -> Result<(Meta, Outcome), Failure> {
+        let (mut ops, mut last) = (Vec::new(), None);
+        for op in then {
+            let single = Command::Transaction {
+                guards: Vec::new(),
+                then: vec![op],
+                otherwise: Vec::new(),
+            };
+            let (meta, outcome) = self.propose(single, None).await?;
+            if let Outcome::Transaction { ops: done, .. } = outcome {
+                ops.extend(done);
+            }
+            last = Some(meta);
+        }
+        let meta = last.expect("there are several operations");
+        Ok((
+            meta,
+            Outcome::Transaction {
+                succeeded: true,
+                ops,
+            },
+        ))
+    }
+
+    async fn propose(
         &self,
         command: Command,
         session: Option<SessionTurn>,

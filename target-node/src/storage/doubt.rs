@@ -24,6 +24,7 @@ use std::path::Path;
 use super::recover::{Replay, used};
 use super::vfs::Vfs;
 use super::{StorageError, segment, sync_dir};
+use crate::defect::SeededDefect;
 
 /// Writes anew what is in doubt, clears what a torn write has left behind the end, and makes both
 /// durable. Returns how many bytes that were.
@@ -33,7 +34,7 @@ pub(super) fn settle(
     segments: &[(u64, Vec<u8>)],
     replay: &Replay,
 ) -> Result<u64, StorageError> {
-    if files.is_cache_trusted() && replay.torn_bytes == 0 {
+    if files.carries(SeededDefect::PageCacheTrusted) && replay.torn_bytes == 0 {
         return Ok(0);
     }
     let (proven, offset) = replay

@@ -220,6 +220,17 @@ pub(super) fn decode(bytes: &[u8], offset: usize, salt: u64) -> Decoded {
     }
 }
 
+/// The record at `offset` and where it ends, whatever its checksum says: only seeded defects ask.
+pub(super) fn decode_unchecked(bytes: &[u8], offset: usize) -> Option<Decoded> {
+    let (head, body) = bytes.get(offset..)?.split_at_checked(HEAD)?;
+    let length = u32::from_le_bytes(*head.first_chunk()?) as usize;
+    let record = Record::decode_payload(head[8], body.get(..length)?)?;
+    Some(Decoded::Record(
+        record,
+        offset + (HEAD + length).next_multiple_of(ALIGNMENT),
+    ))
+}
+
 fn checksum(salt: u64, offset: u64, kind: u8, payload: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&salt.to_le_bytes());

@@ -88,6 +88,8 @@ pub(super) struct Replay {
     pub(super) proof: Option<Proof>,
     /// The last file says that it is not the last.
     goes_on: bool,
+    /// Checksums are not looked at.
+    trusts: bool,
     /// Bytes from `end` to the last one that is not zero; to be cleared before anything is
     /// written, or they could be read as records one day.
     pub(super) torn_bytes: usize,
@@ -101,7 +103,17 @@ pub(super) fn replay(segments: &[(u64, Vec<u8>)], owner: u64) -> Result<Replay, 
 
 /// As [`replay`], but with what was read before the place that is corrupt.
 pub(super) fn survey(segments: &[(u64, Vec<u8>)], owner: u64) -> (Replay, Option<Corruption>) {
+    survey_trusting(segments, owner, false)
+}
+
+/// The same; with a seeded defect it `trusts` records whose checksums do not match.
+pub(super) fn survey_trusting(
+    segments: &[(u64, Vec<u8>)],
+    owner: u64,
+    trusts: bool,
+) -> (Replay, Option<Corruption>) {
     let mut replay = Replay {
+        trusts,
         recovered: Recovered::default(),
         snapshot: None,
         older: None,
@@ -226,7 +238,11 @@ impl Replay {
         let mut offset = HEAD;
         self.goes_on = false;
         loop {
-            match record::decode(bytes, offset, salt) {
+            let trusted = self
+                .trusts
+                .then(|| record::decode_unchecked(bytes, offset))
+                .flatten();
+            match trusted.unwrap_or_else(|| record::decode(bytes, offset, salt)) {
                 Decoded::Record(Record::GoesOn(_), _) => {
                     self.goes_on = true;
                     return Ok((offset, None));

@@ -23,6 +23,7 @@ use std::path::PathBuf;
 use super::recover::{Corruption, Repair, Replay};
 use super::vfs::Files;
 use super::{StorageError, make_dir, sync_dir};
+use crate::defect::SeededDefect;
 use crate::raft::{Index, LogId, Members, Opaque, Snapshot};
 
 const MAGIC: &[u8; 8] = b"TNSNAP\0\x03";
@@ -78,7 +79,12 @@ impl SnapshotStore {
 
     /// Makes a snapshot durable, and with it that the log held all entries up to `held`.
     pub(super) fn write(&self, snapshot: &Snapshot, held: Index) -> Result<(), StorageError> {
-        let (draft, path) = (self.dir.join("next.tmp"), self.path(snapshot.last));
+        let (mut draft, path) = (self.dir.join("next.tmp"), self.path(snapshot.last));
+        if self.files.carries(SeededDefect::SnapshotInPlace)
+            && let Some(&newest) = self.list()?.last()
+        {
+            draft = self.path(newest);
+        }
         let lay_out = || {
             let file = self.files.create(&draft)?;
             file.write_at(&encode(snapshot, held, self.owner), 0)?;
@@ -113,6 +119,9 @@ impl SnapshotStore {
 
     /// What is wrong with a log that seems whole, and was once longer.
     pub(super) fn lost_end(&self, replay: &Replay) -> Result<Option<Corruption>, StorageError> {
+        if self.files.carries(SeededDefect::CorruptionEndsLog) {
+            return Ok(None);
+        }
         let last = replay.recovered.last().index;
         let proof = self.proof_of_more(last)?;
         Ok(proof.map(|(snapshot, held)| Corruption {

@@ -23,6 +23,8 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::defect::SeededDefect;
+
 use nix::fcntl::posix_fallocate;
 
 /// A file system, shared by all who use it.
@@ -48,8 +50,8 @@ pub(crate) trait Vfs: Debug + Send + Sync {
     fn remove(&self, path: &Path) -> io::Result<()>;
     /// Makes the names in a directory durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
-    /// Whether what is read back is taken for durable, which is a seeded defect.
-    fn is_cache_trusted(&self) -> bool {
+    /// Whether the storage on it has this seeded defect.
+    fn carries(&self, _defect: SeededDefect) -> bool {
         false
     }
 }

@@ -5,11 +5,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::record::{Chain, Record};
-use super::recover::{self, Repair};
+use super::recover::Repair;
 use super::segment::{self, HEAD, Head};
 use super::snapshot::SnapshotStore;
 use super::vfs::{Vfs, VfsFile};
-use super::{StorageError, doubt, make_dir, sync_dir};
+use super::{StorageError, doubt, make_dir, sync_dir, unsound};
+use crate::defect::SeededDefect;
 use crate::raft::{Batch, BatchId, HardState, Index, LogId, Recovered};
 
 /// Room for the mark that closes every write.
@@ -40,7 +41,7 @@ pub(super) struct Wal {
     store: SnapshotStore,
     /// The newest snapshot, and before it the one that would do in its place.
     snapshots: Vec<LogId>,
-    /// What the older of them ends with: see [`recover::Replay::floor`].
+    /// What the older of them ends with: see [`super::recover::Replay::floor`].
     floor: Index,
 }
 
@@ -120,8 +121,8 @@ impl Wal {
             let bytes = store.files().read(&path);
             segments.push((sequence, bytes.map_err(StorageError::io("read", &path))?));
         }
-        let mut replay =
-            recover::replay(&segments, owner).map_err(|corruption| corruption.into_error(dir))?;
+        let mut replay = unsound::replay(&**store.files(), &mut segments, owner)
+            .map_err(|corruption| corruption.into_error(dir))?;
         if let Some(corruption) = store.lost_end(&replay)? {
             return Err(corruption.into_error(dir));
         }
@@ -138,7 +139,7 @@ impl Wal {
         let head = Head::decode(&bytes).expect("recovery has read this head");
         let path = segment::path(dir, sequence);
         let file = store.files().open(&path);
-        let wal = Self {
+        let mut wal = Self {
             dir: dir.to_owned(),
             head,
             file: file.map_err(StorageError::io("open", &path))?,
@@ -155,6 +156,10 @@ impl Wal {
             snapshots,
             floor: replay.floor,
         };
+        if wal.store.files().carries(SeededDefect::SecondHeader) {
+            wal.buffer = head.encode().to_vec();
+            wal.append()?;
+        }
         Ok((wal, replay.recovered, repair))
     }
 
@@ -183,6 +188,15 @@ impl Wal {
                 } else {
                     0
                 };
+                if self
+                    .store
+                    .files()
+                    .carries(SeededDefect::PurgeBeforeSnapshot)
+                {
+                    self.floor = snapshot.last.index;
+                    self.snapshots.clear();
+                    self.purge()?;
+                }
                 self.store.write(snapshot, held)?;
             }
         }

@@ -5,17 +5,21 @@
 //! become, who led, and what was applied, and compares. Lines are taken in the order of their
 //! times; all processes of a machine share that clock.
 
+mod activity;
 pub(crate) mod clients;
 mod elections;
 mod files;
 mod invariant;
+mod lapse;
 mod node;
 mod rule;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use activity::Activity;
 pub use files::{TraceError, Traces};
 pub use invariant::{Invariant, Violation};
+pub(crate) use lapse::Lapse;
 pub use rule::{Finding, Rule};
 
 use clients::Clients;
@@ -79,6 +83,7 @@ struct Auditor {
     /// Commits without a majority, until the next line of that node.
     unsettled: BTreeMap<NodeId, UnsettledCommit>,
     clients: Clients,
+    activity: Activity,
 }
 
 /// A commit that the configuration before it does not allow. With a joint configuration the next
@@ -136,7 +141,10 @@ impl Auditor {
                 self.clients.commit(*index);
                 self.check_commit(record, *index);
             }
-            Event::Configuration { .. } => self.check_change(record),
+            Event::Configuration { voters, outgoing } => {
+                self.check_change(record);
+                self.check_overlap(record, voters, outgoing);
+            }
             Event::Apply { id, payload, state } => self.apply(record, *id, *payload, *state),
             Event::Snapshot {
                 last,
@@ -151,6 +159,7 @@ impl Auditor {
             _ => {}
         }
         let node = self.nodes.get_mut(&record.node).expect("it was just there");
+        self.activity.count(node, &record.event);
         node.become_what(record);
         if self.applied.len() as u64 > 2 * ENTRIES_MAX {
             self.forget_old();
@@ -250,6 +259,13 @@ impl Auditor {
                 );
                 self.find(record, Invariant::LogMatching, detail);
             }
+            if id.term < before.term {
+                self.find(
+                    record,
+                    Invariant::TermsRise,
+                    format!("has {id} behind {before}"),
+                );
+            }
             before = id;
         }
     }
@@ -281,6 +297,9 @@ impl Auditor {
         term: Term,
         matched: Option<Index>,
     ) {
+        if let Some((invariant, detail)) = lapse::read(kind, to, term, matched.unwrap_or(0)) {
+            return self.find(record, invariant, detail);
+        }
         if clients::KINDS.contains(&kind) {
             return self.answer(record, to, kind, LogId::new(term, matched.unwrap_or(0)));
         }

@@ -94,6 +94,7 @@ pub enum Event {
         /// To a node: `vote` (for itself), `vote_response` (granted), `append_response` (accepted).
         /// To a client: `question` (a linearizable read begins), `answer` (it ends),
         /// `acknowledgement` (of its entry), `denial` (its entry can never be committed).
+        /// Any other kind names a promise that was not kept, as `unanswered`.
         kind: String,
         /// In which term; of a client's entry the term of that.
         term: Term,

@@ -4,7 +4,9 @@ use crate::target::{Auditor, NodeSpec};
 use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use target_node::trace::audit::{Audit, FINDINGS_MAX, Invariant, TraceError, Traces, Violation};
+use target_node::trace::audit::{
+    Activity, Audit, FINDINGS_MAX, Invariant, TraceError, Traces, Violation,
+};
 
 /// Where a node writes its trace, in a folder of its own beside its data.
 const FILE: &str = "trace/trace.ndjson";
@@ -73,9 +75,14 @@ impl Auditor for TraceAuditor {
         if nodes == 0 {
             return None;
         }
-        let (audit, violations, read) = match self.traces.and_then(Traces::conclude) {
-            Err(error) => (Audit::default(), Vec::new(), Err(error.to_string())),
-            Ok((audit, violations)) => (audit, violations, Ok(())),
+        let (audit, violations, activity, read) = match self.traces.and_then(Traces::conclude) {
+            Err(error) => (
+                Audit::default(),
+                Vec::new(),
+                Activity::default(),
+                Err(error.to_string()),
+            ),
+            Ok((audit, violations, activity)) => (audit, violations, activity, Ok(())),
         };
         let judged = read.and_then(|()| judged(&audit, &violations, nodes));
         let (validity, summary) = judged.unwrap_or_else(|why| (Validity::Unknown, why));
@@ -89,6 +96,14 @@ impl Auditor for TraceAuditor {
             ("applied", audit.applied),
             ("promises", audit.promises),
             ("commits", audit.commits),
+            ("snapshots", activity.snapshots),
+            ("snapshots_installed", activity.snapshots_installed),
+            ("starts_from_snapshot", activity.starts_from_snapshot),
+            ("member_changes", activity.member_changes),
+            (
+                "log_turns",
+                self.paths.iter().filter_map(|path| log_turns(path)).sum(),
+            ),
         ];
         let figures = figures.map(|(name, count)| (name.to_owned(), count.into()));
         Some(Finding {
@@ -99,6 +114,15 @@ impl Auditor for TraceAuditor {
             statistics: BTreeMap::from(figures),
         })
     }
+}
+
+/// How often the node of this trace went on in a new file of its log: they are numbered from 1.
+fn log_turns(trace: &Path) -> Option<u64> {
+    let files = trace.ancestors().nth(2)?.join("data/wal").read_dir().ok()?;
+    let numbers = files.flatten().filter_map(|file| {
+        u64::from_str_radix(file.file_name().to_str()?.strip_suffix(".wal")?, 16).ok()
+    });
+    numbers.max()?.checked_sub(1)
 }
 
 /// What the traces prove, or why they prove nothing.

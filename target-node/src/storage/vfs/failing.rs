@@ -108,8 +108,8 @@ impl Vfs for Failing {
         self.files.sync_dir(dir)
     }
 
-    fn is_cache_trusted(&self) -> bool {
-        self.defects.carries(SeededDefect::PageCacheTrusted)
+    fn carries(&self, defect: SeededDefect) -> bool {
+        self.defects.carries(defect)
     }
 }
 

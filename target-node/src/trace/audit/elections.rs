@@ -82,6 +82,36 @@ impl Auditor {
         }
     }
 
+    /// Without a joint configuration between them, two that differ in more than one voter may have
+    /// majorities that share no node.
+    pub(super) fn check_overlap(
+        &mut self,
+        record: &Record,
+        voters: &[NodeId],
+        outgoing: &[NodeId],
+    ) {
+        let node = &self.nodes[&record.node];
+        let halves: Vec<&[NodeId]> = node.halves().collect();
+        let ([before], [], true) = (
+            &halves[..],
+            outgoing,
+            node.leads() && !node.is_just_elected(),
+        ) else {
+            return;
+        };
+        let turned = before
+            .iter()
+            .chain(voters)
+            .filter(|id| before.contains(id) != voters.contains(id));
+        if turned.count() > 1 {
+            let detail = format!(
+                "goes from the voters {before:?} to {voters:?} in one step, in term {}",
+                node.term()
+            );
+            self.find(record, Invariant::MajoritiesOverlap, detail);
+        }
+    }
+
     /// A leader that has committed nothing yet does not know which members are the last ones. It
     /// may only end a change that its predecessor began.
     pub(super) fn check_change(&mut self, record: &Record) {

@@ -12,7 +12,7 @@ use thiserror::Error;
 
 use super::super::event::Record;
 use super::super::monotonic_ns;
-use super::{Audit, Auditor, Invariant, Violation};
+use super::{Activity, Audit, Auditor, Invariant, Violation};
 
 /// A longer line is no line of a trace.
 const LINE_BYTES_MAX: u64 = 64 << 20;
@@ -119,17 +119,19 @@ impl Traces {
     /// # Errors
     /// If one of them cannot be read to its end: what it does not say could explain anything.
     pub fn finish(self) -> Result<Audit, TraceError> {
-        self.conclude().map(|(audit, _)| audit)
+        self.conclude().map(|(audit, ..)| audit)
     }
 
-    /// The same, with each invariant that did not hold.
+    /// The same, with each invariant that did not hold, and with what happened.
     ///
     /// # Errors
     /// If one of them cannot be read to its end.
-    pub fn conclude(mut self) -> Result<(Audit, Vec<Violation>), TraceError> {
+    pub fn conclude(mut self) -> Result<(Audit, Vec<Violation>, Activity), TraceError> {
         self.audit_until(None)?;
         self.traces.iter().for_each(Trace::close_up);
-        Ok(self.auditor.finish())
+        let activity = self.auditor.activity;
+        let (audit, violations) = self.auditor.finish();
+        Ok((audit, violations, activity))
     }
 
     /// Until `now`, where the nodes go on.

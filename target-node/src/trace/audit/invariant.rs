@@ -78,6 +78,22 @@ invariants! {
         "A linearizable read shows all that was committed anywhere before it was asked."
     TrueAnswer "answered_for_another_entry" StateMachineSafety
         "Clients are told of their own entries once applied; what is said never to be, never is."
+    AnswerRequests "left_a_request_unanswered" ElectionSafety
+        "Candidates, deposed leaders and clients get their answers; a free vote is granted."
+    KeepLeader "gave_up_a_leader" ElectionSafety
+        "A leader that is heard and still needed is not given up."
+    StepDown "did_not_step_down" ElectionSafety
+        "A leader steps down when it is removed, or checks its quorum and has none."
+    LeaseEnds "kept_its_lease" StateMachineSafety
+        "A lease ends before another node can lead."
+    ApplyCommitted "stopped_applying" StateMachineSafety
+        "What is committed and on a node's disk is applied there."
+    ConfigurationOfLog "members_not_from_the_log" CommitOnQuorum
+        "The configuration in effect on a node is one that its log has."
+    MajoritiesOverlap "changed_too_many_members" CommitOnQuorum
+        "Voters change one at a time or through a joint configuration, one change after another."
+    TermsRise "terms_fall_along_the_log" LogMatching
+        "No entry has an earlier term than the one before it."
     Complete "incomplete_trace" Complete
         "Every node writes every line."
 }

@@ -270,6 +270,11 @@ impl NodeTrace {
         self.disk.forget_before(oldest);
     }
 
+    /// False during the first lines of a life, which tell what it begins with.
+    pub(super) fn is_introduced(&self) -> bool {
+        self.is_introduced
+    }
+
     pub(super) fn leads(&self) -> bool {
         self.role == Some(Role::Leader)
     }

@@ -1,0 +1,92 @@
+//! `--redeliver`: some messages arrive a second time, late.
+//!
+//! Raft allows the network to double and reorder messages. TCP hides that but for the moment in
+//! which one connection follows another, so no fault of packets tries the code for it.
+
+use std::collections::BTreeMap;
+
+use crate::peer::Parcel;
+use crate::raft::Body;
+
+/// Of so many messages of the kinds that come all the time one is kept; of the others each.
+const ONE_IN: u64 = 23;
+
+/// Messages that are to arrive again.
+#[derive(Debug)]
+pub(super) struct Redelivery {
+    is_on: bool,
+    /// In turn: before the next message of its kind, a few later, in the next election, after it.
+    delays: [u64; 5],
+    arrived: u64,
+    /// By the tick at which they are due, and their number.
+    waiting: BTreeMap<(u64, u64), Parcel>,
+}
+
+impl Redelivery {
+    pub(super) fn new(is_on: bool, election_ticks: u32) -> Self {
+        let timeout = u64::from(election_ticks);
+        Self {
+            is_on,
+            delays: [1, timeout / 6, timeout, 2 * timeout, 4 * timeout],
+            arrived: 0,
+            waiting: BTreeMap::new(),
+        }
+    }
+
+    /// A parcel has arrived at this tick.
+    pub(super) fn note(&mut self, parcel: &Parcel, now: u64) {
+        let (true, Parcel::Raft(message)) = (self.is_on, parcel) else {
+            return;
+        };
+        self.arrived += 1;
+        let is_rare = matches!(
+            message.body,
+            Body::Vote { .. }
+                | Body::VoteResponse { .. }
+                | Body::PreVote { .. }
+                | Body::PreVoteResponse { .. }
+                | Body::Snapshot { .. }
+        );
+        if is_rare || self.arrived.is_multiple_of(ONE_IN) {
+            self.waiting
+                .insert((now + self.delays[0], self.arrived), parcel.clone());
+            self.delays.rotate_left(1);
+        }
+    }
+
+    /// One that is due by this tick.
+    pub(super) fn take_due(&mut self, now: u64) -> Option<Parcel> {
+        let first = self.waiting.first_entry()?;
+        (first.key().0 <= now).then(|| first.remove())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::{Message, Opaque};
+
+    /// After how many ticks copies are due of a parcel that arrives again and again.
+    fn due(is_on: bool, parcel: &Parcel) -> Vec<u64> {
+        let mut redelivery = Redelivery::new(is_on, 30);
+        (0..5 * ONE_IN).for_each(|_| redelivery.note(parcel, 0));
+        (0..200)
+            .filter(|&now| redelivery.take_due(now).is_some())
+            .collect()
+    }
+
+    #[test]
+    fn some_messages_of_raft_come_again_and_no_forwarded_write() {
+        let body = Body::HeartbeatResponse { round: 1 };
+        let message = Parcel::Raft(Message {
+            from: 1,
+            to: 2,
+            term: 1,
+            body,
+        });
+        assert_eq!(due(true, &message), [1, 5, 30, 60, 120]);
+        assert!(due(false, &message).is_empty());
+        let command = Opaque::from(Vec::new());
+        assert!(due(true, &Parcel::Propose { ticket: 1, command }).is_empty());
+    }
+}
