@@ -57,6 +57,17 @@ pub trait Target: Send + Sync {
     /// Defects that can be switched on in it, each with what it does wrong.
     fn defects(&self) -> Vec<(&'static str, &'static str)>;
 
+    /// What else is known of one of them.
+    fn defect_notes(&self, _defect: &str) -> DefectNotes {
+        DefectNotes::default()
+    }
+
+    /// Whether it checksums all that it stores and syncs the directories of new files. Ordinary runs
+    /// then flip bits on a minority of its disks, and lose names that were not synced.
+    fn distrusts_disks(&self) -> bool {
+        false
+    }
+
     /// How to start one node.
     fn command(&self, node: &NodeSpec<'_>) -> NodeProgram;
 
@@ -164,6 +175,18 @@ pub trait Target: Send + Sync {
     fn times(&self) -> Times {
         Times::default()
     }
+}
+
+/// What is known of a seeded defect, for the table of `ordeal mutants`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DefectNotes {
+    /// Whether common faults, or a short script, bring such a mistake to light.
+    pub is_tier_1: bool,
+    /// A system that had it.
+    pub origin: Option<&'static str>,
+    /// Why a run may miss it.
+    pub hides: Option<&'static str>,
 }
 
 /// How long a target may need for what. Who needs longer has failed.

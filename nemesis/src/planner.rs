@@ -46,7 +46,7 @@ use std::{collections::BTreeSet, ops::RangeInclusive};
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
 
 pub use self::{
-    compositions::plan_with_compositions,
+    compositions::{plan_with_compositions, with_bit_rot},
     everyday::with_everyday_trouble,
     nemesis::{Nemesis, NemesisNameError},
     orders::with_orders,

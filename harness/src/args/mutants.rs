@@ -44,6 +44,9 @@ pub(crate) struct MutantsArgs {
         value_parser = clap::value_parser!(u8).range(..=100)
     )]
     pub(crate) at_least: u8,
+    /// Put the table into this file, too, between `<!-- mutants -->` and `<!-- /mutants -->`
+    #[arg(long, value_name = "FILE")]
+    pub(crate) update: Option<PathBuf>,
     /// Keep what the runs left
     #[arg(long)]
     pub(crate) keep: bool,

@@ -16,12 +16,12 @@ use crate::campaign::{self, ChildRun, Done, Journal, Pace, RunPool};
 use crate::console::{end, print, say};
 use crate::names;
 use crate::plan::{self, Draft, PlanError};
-use crate::target::Targets;
+use crate::target::{DefectNotes, Targets};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::verdict::Validity;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// What came of one run; a line of the journal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -67,6 +67,8 @@ enum Failure {
     Name(#[from] names::UnknownName),
     #[error("target {0} has no seeded defects; `ordeal list` tells which has")]
     Sound(String),
+    #[error("cannot put the table into {}: {}", .0.display(), .1)]
+    Page(PathBuf, String),
     #[error(transparent)]
     Plan(#[from] PlanError),
     #[error(transparent)]
@@ -78,7 +80,9 @@ enum Failure {
 impl Failure {
     fn exit(&self) -> Exit {
         match self {
-            Failure::Name(_) | Failure::Sound(_) | Failure::Plan(_) => Exit::Usage,
+            Failure::Name(_) | Failure::Sound(_) | Failure::Page(..) | Failure::Plan(_) => {
+                Exit::Usage
+            }
             Failure::Interrupted(signal) => Exit::Interrupted(*signal),
             Failure::Run(failure) => failure.exit(),
         }
@@ -87,17 +91,9 @@ impl Failure {
 
 /// Runs every defect with every seed, and prints what was found.
 pub(crate) fn mutants(args: &MutantsArgs, targets: &Targets) -> Exit {
-    match measured(args, targets) {
-        Ok((outcomes, defects)) => {
-            let table = table::table(&outcomes, &defects, args);
+    match tabled(args, targets) {
+        Ok(table) => {
             let told = print(&table.text);
-            let path = args.results.join("mutants.md");
-            if let Err(error) = fs::write(&path, &table.text) {
-                say(format_args!(
-                    "ordeal: cannot write {}: {error}",
-                    path.display()
-                ));
-            }
             match table.is_enough {
                 true => end(told, Exit::Valid),
                 false => Exit::Violated,
@@ -110,16 +106,46 @@ pub(crate) fn mutants(args: &MutantsArgs, targets: &Targets) -> Exit {
     }
 }
 
-/// Every defect that was asked for, with what it does wrong.
-type Defects = Vec<(String, String)>;
+/// The table, written where it was asked for.
+fn tabled(args: &MutantsArgs, targets: &Targets) -> Result<table::Table, Failure> {
+    let page_with = |path: &Path, table: &str| {
+        let unfit = |why| Failure::Page(path.to_owned(), why);
+        let page = fs::read_to_string(path).map_err(|error| unfit(error.to_string()))?;
+        table::placed(&page, table).map_err(unfit)
+    };
+    let write = |path: &Path, text: &str| {
+        fs::write(path, text).map_err(|error| campaign::Failure::Written(path.to_owned(), error))
+    };
+    if let Some(path) = &args.update {
+        // Before the runs, which take long.
+        page_with(path, "")?;
+    }
+    let (outcomes, defects) = measured(args, targets)?;
+    let table = table::table(&outcomes, &defects, args);
+    write(&args.results.join("mutants.md"), &table.text)?;
+    if let Some(path) = &args.update {
+        write(path, &page_with(path, &table.text)?)?;
+    }
+    Ok(table)
+}
+
+/// A defect that was asked for.
+struct Mutant {
+    name: &'static str,
+    /// What it does wrong.
+    summary: &'static str,
+    notes: DefectNotes,
+}
 
 fn measured(
     args: &MutantsArgs,
     targets: &Targets,
-) -> Result<(Vec<MutantOutcome>, Defects), Failure> {
+) -> Result<(Vec<MutantOutcome>, Vec<Mutant>), Failure> {
     names::exact("target", &args.target, targets.names())?;
     let target = targets.get(&args.target);
-    let all = target.map_or_else(Vec::new, |target| target.defects());
+    let all = target
+        .as_ref()
+        .map_or_else(Vec::new, |target| target.defects());
     if all.is_empty() {
         return Err(Failure::Sound(args.target.clone()));
     }
@@ -129,19 +155,24 @@ fn measured(
     let is_asked =
         |name: &str| args.defects.is_empty() || args.defects.iter().any(|asked| asked == name);
     let defects = all.into_iter().filter(|(name, _)| is_asked(name));
-    let defects: Defects = defects
-        .map(|(name, does)| (name.to_owned(), does.to_owned()))
+    let notes = |name| target.as_ref().map(|target| target.defect_notes(name));
+    let defects: Vec<Mutant> = defects
+        .map(|(name, summary)| Mutant {
+            name,
+            summary,
+            notes: notes(name).unwrap_or_default(),
+        })
         .collect();
     let seeds = args.first_seed..args.first_seed.saturating_add(args.seeds);
     let controls = seeds.clone().map(|seed| MutantRun { defect: None, seed });
-    let of = |name: &String| {
-        let defect = Some(name.clone());
+    let of = |mutant: &Mutant| {
+        let defect = Some(mutant.name.to_owned());
         seeds.clone().map(move |seed| MutantRun {
             defect: defect.clone(),
             seed,
         })
     };
-    let runs = controls.chain(defects.iter().flat_map(|(name, _)| of(name)));
+    let runs = controls.chain(defects.iter().flat_map(of));
     let runs: Vec<MutantRun> = runs.collect();
     let runner = MutantRunner::new(args, targets)?;
     runner.work(&runs)?;

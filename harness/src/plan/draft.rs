@@ -380,6 +380,7 @@ impl Draft {
         // Whoever wrote faults or steps knows what for.
         let is_drawn = self.scenario.is_none() && self.fault.is_none();
         let drawn = || schedule::flags(target, seed, is_drawn);
+        let directories = || schedule::directories(target, is_drawn);
         let usual_time = self.scenario.as_ref().map_or(secs(30), |scenario| {
             Span(scenario.longest().min(TIME.end().0))
         });
@@ -405,7 +406,7 @@ impl Draft {
             seed,
             stop_on_violation: watched(self.stop_on_violation.unwrap_or(false), workload, &*load)?,
             defects,
-            directories: self.directories.unwrap_or_default(),
+            directories: self.directories.unwrap_or_else(directories),
             tcp_backoff: self.tcp_backoff.unwrap_or_default(),
             unsurvivable: self.unsurvivable.unwrap_or(false),
             node_binary,

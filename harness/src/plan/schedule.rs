@@ -6,7 +6,7 @@
 
 use super::{Plan, PlanError};
 use crate::target::Target;
-use ordeal_nemesis::disk::DiskWanted;
+use ordeal_nemesis::disk::{Directories, DiskWanted};
 use ordeal_nemesis::doctor::Row;
 use ordeal_nemesis::lever::OrderKind;
 use ordeal_nemesis::planner::{self, Nemesis, PlanSpec, atlas};
@@ -38,7 +38,7 @@ pub(super) fn give(
         plan.left_out.extend(senseless.clone());
     }
     plan.orders_between = has_orders(plan, target);
-    plan.schedule = draw(plan)?;
+    plan.schedule = draw(plan, target.distrusts_disks())?;
     let faults = plan.schedule.faults.iter();
     let mut classes = faults.map(|planned| planned.fault.class());
     match classes.find_map(|class| senseless.get(&class)) {
@@ -58,6 +58,8 @@ pub(super) fn flags(target: &dyn Target, seed: u64, is_drawn: bool) -> Vec<Strin
     if !is_drawn {
         return Vec::new();
     }
+    // People count seeds from 1.
+    let seed = seed.wrapping_sub(1);
     let lists = (0..).zip(target.variations());
     let drawn = lists.filter_map(|(list, mut flags)| {
         let count = u64::try_from(flags.len()).ok().filter(|count| *count > 0)?;
@@ -66,6 +68,14 @@ pub(super) fn flags(target: &dyn Target, seed: u64, is_drawn: bool) -> Vec<Strin
         Some(flags.swap_remove(turn)).filter(|flag| !flag.is_empty())
     });
     drawn.collect()
+}
+
+/// When names become durable: in drawn runs as late as the target is written for.
+pub(super) fn directories(target: &dyn Target, is_drawn: bool) -> Directories {
+    match is_drawn && target.distrusts_disks() {
+        true => Directories::Strict,
+        false => Directories::default(),
+    }
 }
 
 /// Whether orders come between the faults that are drawn: where nodes elect when told to.
@@ -80,7 +90,7 @@ fn has_orders(plan: &Plan, target: &dyn Target) -> bool {
     plan.nemesis == Nemesis::Mixed && needed.iter().all(|kind| taken.contains(kind))
 }
 
-fn draw(plan: &Plan) -> Result<Schedule, PlanError> {
+fn draw(plan: &Plan, notices_damage: bool) -> Result<Schedule, PlanError> {
     let (time_ms, seed) = (plan.time.as_millis(), plan.seed);
     let mut without: BTreeSet<FaultClass> = plan.left_out.keys().copied().collect();
     if plan.nemesis == Nemesis::Mixed && !plan.orders_between {
@@ -98,7 +108,10 @@ fn draw(plan: &Plan) -> Result<Schedule, PlanError> {
         true => planner::with_orders(schedule, &spec),
         false => schedule,
     };
-    checked(plan, schedule)
+    match notices_damage && plan.nemesis == Nemesis::Mixed {
+        true => checked(plan, planner::with_bit_rot(schedule, &spec)),
+        false => checked(plan, schedule),
+    }
 }
 
 fn checked(plan: &Plan, schedule: Schedule) -> Result<Schedule, PlanError> {
@@ -172,7 +185,7 @@ impl Plan {
             let (Ok(why) | Err(why)) = &row.result;
             self.left_out.insert(row.fault, why.clone());
         }
-        self.schedule = draw(self)?;
+        self.schedule = draw(self, self.schedule.classes().contains(&FaultClass::Damage))?;
         Ok(true)
     }
 

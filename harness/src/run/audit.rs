@@ -4,13 +4,16 @@ use super::Setting;
 use crate::plan::Plan;
 use ordeal_checker::verdict::Finding;
 use ordeal_nemesis::planner::atlas;
-use ordeal_nemesis::{Ailment, Fault};
+use ordeal_nemesis::{Ailment, Damage, Fault};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::Duration;
 use tokio::task::{JoinError, JoinHandle, spawn_blocking};
 
 /// Between two looks at what the nodes have written.
 const EVERY: Duration = Duration::from_secs(1);
+
+/// More bits may hit both the last write and the mark that it was durable: that looks like a crash.
+const FLIPS_MAX: u16 = 3;
 
 /// Reads on until told that every node has ended.
 pub(super) struct Audit {
@@ -51,15 +54,14 @@ impl Audit {
     }
 }
 
-/// Whether the records mean anything under those faults. Fsyncs that fail destroy nothing here: who
-/// writes such records has to write anew what it reads back.
+/// Whether the records mean anything under those faults. Fsyncs that fail and bits that flip destroy
+/// nothing here: who writes such records has to write anew what it reads back, and to check it.
 fn proves(plan: &Plan) -> bool {
     let mut schedule = plan.faults().into_owned();
-    schedule.faults.retain(|planned| {
-        let Fault::Disk(fault) = &planned.fault else {
-            return true;
-        };
-        fault.ailment != Ailment::FsyncError
+    schedule.faults.retain(|planned| match &planned.fault {
+        Fault::Disk(fault) => fault.ailment != Ailment::FsyncError,
+        Fault::Damage(fault) => !matches!(fault.damage, Damage::BitFlip(..=FLIPS_MAX)),
+        _ => true,
     });
     atlas::destroyed_most(&schedule, plan.nodes) == 0
 }

@@ -1,6 +1,7 @@
 //! The bundled Raft node: this very binary, started again as `ordeal node`.
 
 mod administrator;
+mod defect;
 mod queue;
 mod register;
 mod requests;
@@ -8,8 +9,8 @@ mod trace;
 
 use super::http::{client as http, innermost, unanswered};
 use super::{
-    Administrator, Ahead, Auditor, Boxed, Client, ClientError, Completion, NodeProgram, NodeSpec,
-    Probe, Reply, Target, View,
+    Administrator, Ahead, Auditor, Boxed, Client, ClientError, Completion, DefectNotes,
+    NodeProgram, NodeSpec, Probe, Reply, Target, View,
 };
 use administrator::RaftAdministrator;
 use ordeal_nemesis::lever::OrderKind;
@@ -76,6 +77,14 @@ impl Target for Raft {
             .iter()
             .map(|defect| (defect.name(), defect.summary()))
             .collect()
+    }
+
+    fn defect_notes(&self, defect: &str) -> DefectNotes {
+        defect.parse().map(defect::notes).unwrap_or_default()
+    }
+
+    fn distrusts_disks(&self) -> bool {
+        true
     }
 
     fn command(&self, node: &NodeSpec<'_>) -> NodeProgram {
@@ -147,19 +156,25 @@ impl Target for Raft {
         }))
     }
 
-    /// Snapshots that a short run takes, too; elections with and without what keeps them quiet;
-    /// messages that carry little of the log, so that it arrives in pieces; and reads of every
+    /// Snapshots and files of the log that a short run fills; elections with and without what keeps
+    /// them quiet; messages that carry little of the log, or come twice; and reads of every
     /// linearizable kind.
     fn variations(&self) -> Vec<Vec<String>> {
-        let lists: [&[&str]; 8] = [
-            &["", "--snapshot-entries=100", "--snapshot-entries=1000"],
+        let lists: [&[&str]; 10] = [
+            &[
+                "--snapshot-entries=100",
+                "--snapshot-entries=500",
+                "--snapshot-entries=2000",
+            ],
+            &["--log-file-bytes=32768", "--log-file-bytes=131072"],
             &["", "--snapshot-trailing=5"],
-            &["", "--pre-vote=off"],
-            &["", "--check-quorum=off"],
+            &["", "", "--pre-vote=off"],
+            &["", "", "--check-quorum=off"],
             &["", "--election-jitter=sofa"],
             &["--read-mode=in-turn"],
             &["", "--append-bytes=200"],
-            &["", "--conf-effective=apply"],
+            &["", "--redeliver", "--redeliver"],
+            &["", "", "--conf-effective=apply"],
         ];
         let owned = |flags: &[&str]| flags.iter().map(|&flag| flag.to_owned()).collect();
         lists.into_iter().map(owned).collect()

@@ -6,17 +6,20 @@
 //!   power-loss n2                 ├────┤       what the first kept from the disk is gone
 //! ```
 //!
-//! They have the first third of a run, one after the other; what is drawn freely has the rest.
+//! They have the first half of a run, one after the other; what is drawn freely has the rest.
 
 use std::collections::BTreeMap;
 
 use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
 
-use super::{Nemesis, PlanError, PlanSpec, atlas, everyday::planned, orders::numbered, plan};
+use super::{
+    Nemesis, PlanError, PlanSpec, atlas, everyday::planned, orders::numbered, plan, spec::CALM_MS,
+};
 use crate::{
-    fault::Fault,
+    fault::{Fault, FaultClass},
     node::Node,
     schedule::{PlannedFault, Schedule},
+    text::spaced,
 };
 
 /// Faults at times of their own.
@@ -25,12 +28,12 @@ struct Composition {
     least: u16,
     /// Until everybody is back, and the next one may begin.
     takes_ms: u64,
-    steps: &'static [Step],
+    steps: &'static [TimedFault],
 }
 
-/// When it begins, how long it lasts, and the fault: `$a`, `$b` and `$c` are different nodes, and
+/// When it begins, how long it lasts, and the fault: `$a` to `$e` are different nodes, and
 /// `$ill` is one whose disk may forget something.
-type Step = (u64, u64, &'static str);
+type TimedFault = (u64, u64, &'static str);
 
 const COMPOSITIONS: &[Composition] = &[
     // What an fsync could not write is in the page cache, and there only.
@@ -64,16 +67,10 @@ const COMPOSITIONS: &[Composition] = &[
             (0, 1500, "shrink $c"),
         ],
     },
-    // Who hands over is cut off before it knows whether its heir leads.
-    Composition {
-        least: 3,
-        takes_ms: 2000,
-        steps: &[(0, 1000, "transfer any"), (5, 900, "isolate leader")],
-    },
     // As with every new version.
     Composition {
         least: 3,
-        takes_ms: 2500,
+        takes_ms: 2000,
         steps: &[(0, 1500, "restart leader")],
     },
     // The second leader hardly begins, and the first comes back with what only it has.
@@ -98,11 +95,57 @@ const COMPOSITIONS: &[Composition] = &[
             (430, 900, "isolate leader"),
         ],
     },
-    // A change that nobody else hears of has to be forgotten.
+    // A change that nobody else hears of has to outlast a crash, and then to be forgotten.
     Composition {
         least: 5,
         takes_ms: 4000,
-        steps: &[(0, 2000, "shrink $a $b: isolated")],
+        steps: &[
+            (0, 2000, "shrink $a $b: isolated"),
+            (250, 300, "kill leader"),
+        ],
+    },
+    // A slow line runs between the old members and most of the new ones, and the leader leaves.
+    Composition {
+        least: 5,
+        takes_ms: 3500,
+        steps: &[
+            (0, 400, "transfer $a"),
+            (300, 2700, "packets $d $e: delay 50ms"),
+            (600, 1000, "shrink $a $b"),
+        ],
+    },
+    // A majority loses power while it writes snapshots over older ones.
+    Composition {
+        least: 5,
+        takes_ms: 3200,
+        steps: &[
+            (0, 100, "snapshot all"),
+            (150, 100, "snapshot all"),
+            (300, 900, "disk $a $b $c: slow-fsync 300ms"),
+            (400, 100, "snapshot all"),
+            (750, 700, "power-loss $a: torn"),
+            (750, 700, "power-loss $b: torn"),
+            (1050, 400, "power-loss $c: torn"),
+        ],
+    },
+    // Two lose power in the middle of large writes, and once more when they have caught up.
+    Composition {
+        least: 5,
+        takes_ms: 3200,
+        steps: &[
+            (0, 700, "disk $a $b: slow-fsync 200ms"),
+            (500, 200, "power-loss $a: torn"),
+            (500, 200, "power-loss $b: torn"),
+            (1300, 900, "disk $a $b: slow-fsync 200ms"),
+            (1800, 400, "power-loss $a: torn"),
+            (1800, 400, "power-loss $b: torn"),
+        ],
+    },
+    // A node crashes while its disk is far behind what it knows.
+    Composition {
+        least: 3,
+        takes_ms: 1800,
+        steps: &[(0, 700, "disk $a: slow-fsync 200ms"), (500, 200, "kill $a")],
     },
 ];
 
@@ -120,7 +163,7 @@ pub fn plan_with_compositions(spec: &PlanSpec) -> Result<Schedule, PlanError> {
     if spec.nemesis != Nemesis::Mixed || spec.time_ms < TIME_MIN_MS {
         return plan(spec);
     }
-    let part_ms = spec.time_ms.min(3 * TIME_MIN_MS) / 3;
+    let part_ms = spec.time_ms.min(3 * TIME_MIN_MS) / 2;
     let mut faults = composed(spec, part_ms);
     let rest = plan(&PlanSpec {
         time_ms: spec.time_ms - part_ms,
@@ -133,21 +176,51 @@ pub fn plan_with_compositions(spec: &PlanSpec) -> Result<Schedule, PlanError> {
     Ok(numbered(faults))
 }
 
-/// In so many runs, with seeds in a row, each has its turn.
+/// In so many runs of 30 s, with seeds in a row, each has its turn.
 const TURNS: u8 = 3;
 
-/// Those that such a cluster goes on under, in a drawn order, from the one whose turn it is.
-fn in_turn(spec: &PlanSpec) -> Vec<&'static Composition> {
-    // People count from 1.
-    let number = spec.seed.wrapping_sub(1);
-    let round = number / u64::from(TURNS);
-    let turn = usize::try_from(number % u64::from(TURNS)).expect("less than three");
-    let survived = |composition: &&Composition| spec.nodes >= composition.least;
-    let mut compositions: Vec<&Composition> = COMPOSITIONS.iter().filter(survived).collect();
-    compositions.shuffle(&mut ChaCha8Rng::seed_from_u64(round));
-    let first = turn * compositions.len() / usize::from(TURNS);
-    compositions.rotate_left(first);
-    compositions
+/// Which of them this run is. People count seeds from 1.
+fn turn(spec: &PlanSpec) -> usize {
+    usize::try_from(spec.seed.wrapping_sub(1) % u64::from(TURNS)).expect("less than three")
+}
+
+/// Those that such a cluster goes on under, in a drawn order: first those whose turn it is.
+fn in_turn(spec: &PlanSpec, rng: &mut ChaCha8Rng) -> Vec<&'static Composition> {
+    let mut turns = vec![Vec::<&Composition>::new(); usize::from(TURNS)];
+    for composition in COMPOSITIONS.iter().filter(|one| spec.nodes >= one.least) {
+        let emptiest = turns
+            .iter_mut()
+            .min_by_key(|turn| turn.iter().map(|one| one.takes_ms).sum::<u64>());
+        emptiest.expect("there are turns").push(composition);
+    }
+    turns.rotate_left(turn(spec));
+    turns.iter_mut().for_each(|turn| turn.shuffle(rng));
+    turns.concat()
+}
+
+/// So long nodes have their damaged disks.
+const DAMAGE_MS: u64 = 1000;
+
+/// The schedule for a system that promises to notice damage: in one run of three it ends with bits
+/// that flip on a minority of the disks, in place of the faults that would be too close to that.
+#[must_use]
+pub fn with_bit_rot(schedule: Schedule, spec: &PlanSpec) -> Schedule {
+    let nodes = atlas::expendable(spec);
+    let is_possible = !nodes.is_empty() && !spec.without.contains(&FaultClass::Damage);
+    if !is_possible || turn(spec) != 0 || spec.time_ms < TIME_MIN_MS {
+        return schedule;
+    }
+    let at_ms = spec.time_ms - CALM_MS - DAMAGE_MS;
+    let mut faults = schedule.faults;
+    faults
+        .retain(|one| atlas::is_beside(&one.fault) || one.heal_ms() + atlas::CATCH_UP_MS <= at_ms);
+    let damage = format!("damage {}: bit-flip 3", spaced(&nodes)).parse();
+    faults.push(planned(
+        at_ms,
+        DAMAGE_MS,
+        damage.expect("written in this file"),
+    ));
+    numbered(faults)
 }
 
 /// One after the other, as many as there is time for.
@@ -156,7 +229,7 @@ fn composed(spec: &PlanSpec, part_ms: u64) -> Vec<PlannedFault> {
     let mut rng = ChaCha8Rng::seed_from_u64(spec.seed);
     rng.set_stream(4);
     let (mut at_ms, mut faults) = (FIRST_MS, Vec::new());
-    for composition in in_turn(spec) {
+    for composition in in_turn(spec, &mut rng) {
         if at_ms + composition.takes_ms > part_ms {
             continue;
         }
@@ -183,7 +256,7 @@ fn steps(
     let mut nodes: Vec<Node> = Node::first(spec.nodes).collect();
     nodes.shuffle(rng);
     let ill = atlas::expendable(spec).into_iter().next();
-    let names = ["$a", "$b", "$c"].into_iter().zip(nodes);
+    let names = ["$a", "$b", "$c", "$d", "$e"].into_iter().zip(nodes);
     let names: BTreeMap<&str, Node> = names.chain(ill.map(|ill| ("$ill", ill))).collect();
     let steps = composition.steps.iter();
     let named = steps.map(|(after_ms, for_ms, text)| {

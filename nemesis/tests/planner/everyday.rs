@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use ordeal_nemesis::{
     Fault, FaultClass, Schedule,
-    planner::{Nemesis, PlanSpec, atlas, plan, plan_with_compositions, with_everyday_trouble},
+    planner::{
+        Nemesis, PlanSpec, atlas, plan, plan_with_compositions, with_bit_rot, with_everyday_trouble,
+    },
 };
 
 fn schedule(spec: &PlanSpec) -> Schedule {
@@ -81,5 +83,31 @@ fn only_a_short_way_between_all_is_a_distance() {
         "isolate leader",
     ] {
         assert!(!is_distance(other), "{other}");
+    }
+}
+
+#[test]
+fn three_seeds_in_a_row_have_each_composition_and_bit_rot_once() {
+    for first in 0..50 {
+        let mut texts = String::new();
+        for seed in first..first + 3 {
+            let spec = PlanSpec::new(Nemesis::Mixed, 5, 30_000, seed);
+            let schedule = with_bit_rot(schedule(&spec), &spec);
+            schedule.validate(5, 30_000).unwrap();
+            assert_eq!(atlas::too_close(&schedule, 5), None);
+            assert!(atlas::destroyed_most(&schedule, 5) <= 2);
+            texts += &schedule.to_string();
+        }
+        assert_eq!(texts.matches("bit-flip").count(), 1);
+        for text in [
+            "fsync-error",
+            ": isolated",
+            "transfer n",
+            "transfer any",
+            "snapshot all",
+            "slow-fsync 200ms",
+        ] {
+            assert!(texts.contains(text), "{text}, from seed {first} on");
+        }
     }
 }

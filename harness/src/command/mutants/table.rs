@@ -1,6 +1,6 @@
 //! What ordinary runs found, as a table in Markdown.
 
-use super::MutantOutcome;
+use super::{Mutant, MutantOutcome};
 use crate::args::MutantsArgs;
 use std::fmt::Write as _;
 
@@ -25,46 +25,80 @@ pub(super) fn line(outcome: &MutantOutcome) -> String {
     }
 }
 
-pub(super) fn table(
-    outcomes: &[MutantOutcome],
-    defects: &[(String, String)],
-    args: &MutantsArgs,
-) -> Table {
+pub(super) fn table(outcomes: &[MutantOutcome], defects: &[Mutant], args: &MutantsArgs) -> Table {
     let of = |defect: Option<&str>| -> Vec<&MutantOutcome> {
         let all = outcomes.iter();
         all.filter(|outcome| outcome.defect.as_deref() == defect)
             .collect()
     };
-    let mut text = String::from(
-        "| defect | what is wrong | found in | by | median |\n|---|---|---|---|---|\n",
-    );
-    let mut found = 0;
-    for (name, does) in defects {
+    let mut rows = String::new();
+    let mut missed = String::new();
+    // Of each defect that was found: whether it is of tier 1, and after how long.
+    let mut found = Vec::new();
+    for Mutant {
+        name,
+        summary,
+        notes,
+    } in defects
+    {
+        let (tier, origin) = (2 - u8::from(notes.is_tier_1), notes.origin.unwrap_or("–"));
+        let row = format!("| `{name}` | {tier} | {summary} | {origin} |");
         let runs = of(Some(name));
         let hits: Vec<&&MutantOutcome> = runs.iter().filter(|run| run.has_found()).collect();
-        found += usize::from(!hits.is_empty());
-        let (by, after) = match hits.is_empty() {
-            true => ("–".to_owned(), "–".to_owned()),
-            false => (detectors(&hits), format!("{} s", median(&hits))),
+        let Some(ms) = median(hits.iter().map(|run| run.took_ms).collect()) else {
+            let _ = writeln!(missed, "{row} {} |", notes.hides.unwrap_or("not known"));
+            continue;
         };
-        let (hits, runs) = (hits.len(), runs.len());
+        found.push((notes.is_tier_1, ms));
+        let (by, hits, runs) = (detectors(&hits), hits.len(), runs.len());
+        let _ = writeln!(rows, "{row} {hits} of {runs} | {by} | {} s |", seconds(ms));
+    }
+    let (all, count, seeds, time) = (defects.len(), found.len(), args.seeds, args.time);
+    let mut text = format!("{count} of {all} defects were found in {seeds} runs each of {time}.\n");
+    found.retain(|(is_tier_1, _)| *is_tier_1);
+    if let Some(ms) = median(found.iter().map(|(_, ms)| *ms).collect()) {
+        let all = defects.iter().filter(|one| one.notes.is_tier_1).count();
+        let (count, after) = (found.len(), seconds(ms));
         let _ = writeln!(
             text,
-            "| `{name}` | {does} | {hits} of {runs} | {by} | {after} |"
+            "Of tier 1: {count} of {all}, after {after} s in the median."
         );
     }
     let controls = of(None);
     let convicted = controls.iter().filter(|run| run.has_found()).count();
     let undecided = controls.iter().filter(|run| run.exit == 2).count();
-    let (all, clean) = (defects.len(), controls.len());
-    let _ = write!(
+    let _ = writeln!(
         text,
-        "\n{found} of {all} defects were found in {} runs each of {}. Of {clean} runs without a \
-         defect {convicted} were convicted, {undecided} undecided.\n",
-        args.seeds, args.time
+        "Of {} runs without a defect {convicted} were convicted, {undecided} undecided.",
+        controls.len()
     );
-    let is_enough = convicted == 0 && found * 100 >= usize::from(args.at_least) * all;
+    for (head, rows) in [
+        (
+            "| found | tier | what is wrong | seen in | runs | by | median |",
+            rows,
+        ),
+        (
+            "| not found | tier | what is wrong | seen in | why it hides |",
+            missed,
+        ),
+    ] {
+        if !rows.is_empty() {
+            let rule = "---|".repeat(head.matches(" |").count());
+            let _ = write!(text, "\n{head}\n|{rule}\n{rows}");
+        }
+    }
+    let is_enough = convicted == 0 && count * 100 >= usize::from(args.at_least) * all;
     Table { text, is_enough }
+}
+
+/// The page with the table between its marks, or what it lacks.
+pub(super) fn placed(page: &str, table: &str) -> Result<String, String> {
+    const BEGIN: &str = "<!-- mutants -->";
+    const END: &str = "<!-- /mutants -->";
+    let unmarked = || format!("mark its place with a line `{BEGIN}` and a line `{END}`");
+    let (before, rest) = page.split_once(BEGIN).ok_or_else(unmarked)?;
+    let (_, after) = rest.split_once(END).ok_or_else(unmarked)?;
+    Ok(format!("{before}{BEGIN}\n{table}\n{END}{after}"))
 }
 
 /// Who found it, with how often.
@@ -80,10 +114,9 @@ fn detectors(hits: &[&&MutantOutcome]) -> String {
     counted.collect::<Vec<_>>().join(", ")
 }
 
-fn median(hits: &[&&MutantOutcome]) -> String {
-    let mut took: Vec<u64> = hits.iter().map(|run| run.took_ms).collect();
+fn median(mut took: Vec<u64>) -> Option<u64> {
     took.sort_unstable();
-    seconds(took[took.len() / 2])
+    took.get(took.len() / 2).copied()
 }
 
 fn seconds(ms: u64) -> String {
@@ -115,7 +148,16 @@ mod tests {
 
     fn told(outcomes: &[MutantOutcome], flags: &[&str]) -> Table {
         let defects = [("a", "does a"), ("b", "does b")];
-        let defects = defects.map(|(name, does)| (name.to_owned(), does.to_owned()));
+        let notes = crate::target::DefectNotes {
+            is_tier_1: true,
+            origin: Some("x"),
+            hides: Some("rare"),
+        };
+        let defects = defects.map(|(name, summary)| Mutant {
+            name,
+            summary,
+            notes,
+        });
         let line = Line::parse_from([&["mutants"], flags].concat());
         table(outcomes, &defects, &line.args)
     }
@@ -129,13 +171,21 @@ mod tests {
             outcome(Some("b"), 2, &[], 30_000),
         ];
         let table = told(&outcomes, &[]);
-        let row = "| `a` | does a | 2 of 2 | consistency 1, progress 1, trace 1 | 30.0 s |";
+        let row = "| 1 | does a | x | 2 of 2 | consistency 1, progress 1, trace 1 | 30.0 s |";
         assert!(table.text.contains(row), "{}", table.text);
-        assert!(table.text.contains("| `b` | does b | 0 of 1 | – | – |"));
+        assert!(table.text.contains("| `b` | 1 | does b | x | rare |"));
+        assert!(table.text.contains("Of tier 1: 1 of 2, after 30.0 s"));
         assert!(table.text.contains("1 of 2 defects were found"));
         assert!(table.is_enough);
         assert!(told(&outcomes, &["--at-least", "50"]).is_enough);
         assert!(!told(&outcomes, &["--at-least", "51"]).is_enough);
+    }
+
+    #[test]
+    fn a_page_keeps_all_but_its_old_table() {
+        let page = |table| format!("a\n<!-- mutants -->\n{table}\n<!-- /mutants -->\nb\n");
+        assert_eq!(placed(&page("old"), "new"), Ok(page("new")));
+        assert!(placed("<!-- mutants -->", "new").is_err());
     }
 
     #[test]

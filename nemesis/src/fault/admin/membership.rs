@@ -164,6 +164,12 @@ impl Injection<'_> {
         let cut = network.cut(&grudge).map_err(failed)?;
         self.mark_in_force();
         let reply = admin.order(leader, &order);
+        if matches!((&order, &reply), (Order::Change(_), Ok(()))) {
+            // Who sees a change hang takes it back. Whether that is refused, as it should be, proves
+            // nothing about the fault, and the heal asks for the same.
+            let first = Node::first(self.injector.nodes).collect();
+            drop(admin.order(leader, &Order::Change(first)));
+        }
         self.await_heal_time();
         self.healing();
         let (dropped, is_healed) = heal(network, cut, &grudge);
