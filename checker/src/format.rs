@@ -66,6 +66,7 @@ use serde_json::Value;
 
 use crate::history::Event;
 
+pub(crate) use client::UNNAMED;
 pub use edn::{EdnLines, write_edn};
 use jepsen::EventStream;
 pub(crate) use jepsen::Stamp;

@@ -31,10 +31,10 @@
 //! (`order_search.rs`). Where neither is found within the budget, the answer is unknown.
 //! (`tests/all/isolation_levels.rs` holds all of it against exhaustive search.)
 //!
-//! **Assumed:** what a register holds at first, or a list has at its beginning, is told by whoever
-//! read there what nobody had written, and binds. A verdict of valid that rests on it says so. Of a
-//! file somebody may say it instead ([`Question::initial`](crate::judge::Question)). Where it is
-//! written again, it condemns nothing (`first_value.rs`).
+//! **Assumed:** lists are empty at first. What a register holds at first is told by whoever read
+//! there what nobody had written, and binds. A verdict of valid that rests on it says so. Of a file
+//! somebody may say both instead ([`Question::initial`](crate::judge::Question)). A first value
+//! that is written again condemns nothing (`first_value.rs`).
 //! Nobody writes one value to one object twice: an object where that may have happened is left out,
 //! and then the answer is unknown unless there is a violation elsewhere. The [`Budget`] bounds
 //! bytes and time of everything: where they are spent, the answer is what is known by then. Its

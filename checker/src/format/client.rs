@@ -27,7 +27,7 @@ impl ClientField {
 }
 
 /// What all that has no name is done by.
-const UNNAMED: &str = "the client";
+pub(crate) const UNNAMED: &str = "the client";
 
 /// What each thing is done by of which nobody says who it was, nor that it was asked.
 const SOMEBODY: &str = "somebody";

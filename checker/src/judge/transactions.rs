@@ -10,7 +10,7 @@ use super::reading::{InputError, event_error};
 use super::source::SourceFile;
 use super::{EventSink, Judged, Unjudgeable, dispute, verdict_text};
 use crate::budget::Budget;
-use crate::format::FormatError;
+use crate::format::{FormatError, UNNAMED};
 use crate::history::{Event, EventKind, Process, Time};
 use crate::transaction::{self, Kind, Level, Log, Name, OutcomeKind, Step};
 use crate::verdict::{Anomaly, Validity};
@@ -148,9 +148,15 @@ impl EventSink for Transactions {
     }
 
     fn begin_with(&mut self, initial: &Initial) -> Result<(), InputError> {
-        self.log.begin_with(initial.initial_contents(self.kind)?);
+        self.log.initial_contents = initial.initial_contents(self.kind)?;
         self.initial = initial.clone();
         Ok(())
+    }
+
+    fn name_clients(&mut self, names: &[String]) -> Vec<String> {
+        // Whatever records a whole test says which process invoked what.
+        self.log.initial_contents.is_excerpt = names == [UNNAMED];
+        names.to_vec()
     }
 
     fn strangers(&self) -> Vec<String> {

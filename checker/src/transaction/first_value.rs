@@ -11,7 +11,7 @@
 //! same: [`told_apart`] gives each write of a first value one of its own, and each read what it may
 //! have seen. What explains that explains what was read, whatever was assumed of who saw what. Of a
 //! list no assumption is needed, for it only grows: the first of equal elements is the one that was
-//! there.
+//! there. That it was there must have been declared: else such a read is one from the future.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ pub(super) fn mark(objects: &mut ObjectHistories<'_>) {
                 again.filter(is_read).collect()
             }
             (None, Kind::RwRegister) => object.first_of_register(log).into_iter().collect(),
-            (None, Kind::ListAppend) => object.first_of_list(log),
+            (None, Kind::ListAppend) => Vec::new(),
         };
         object.is_zero_open = log.kind() == Kind::RwRegister
             && object.declared.is_none()
@@ -112,29 +112,6 @@ impl ObjectHistory<'_> {
         let reads = self.reads.iter();
         let reads = reads.filter_map(|read| Some((read.reader, read.value()?)));
         reads.chain(self.read_again.iter().copied())
-    }
-
-    /// What was in a list at first and is appended again.
-    fn first_of_list(&self, log: &Log) -> Vec<i64> {
-        // What was there at first is in every read.
-        let size = |read: &&ExternalRead| read.version().size();
-        let Some(shortest) = self.reads.iter().min_by_key(size) else {
-            return Vec::new();
-        };
-        let again = |value: &i64| {
-            let is_early = |read: &ExternalRead| {
-                self.is_read_first(log, read.reader, *value) && self.others(read).contains(value)
-            };
-            self.is_written(*value) && self.reads.iter().any(is_early)
-        };
-        self.others(shortest).into_iter().filter(again).collect()
-    }
-
-    /// What a read saw of a list that the reader had not appended itself.
-    fn others(&self, read: &ExternalRead) -> Vec<i64> {
-        let mut seen: Vec<i64> = self.seen(read).iter().collect();
-        seen.truncate(seen.len().saturating_sub(read.own as usize));
-        seen
     }
 }
 

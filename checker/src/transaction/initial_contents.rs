@@ -1,7 +1,7 @@
 //! What lists and registers hold before the first transaction, where somebody said so.
 //!
-//! Then it need not be inferred from reads (`list.rs`, `register.rs`): what is read and nobody
-//! wrote was there at first, or came out of nowhere.
+//! Where nobody did, a list is empty, and what a register holds is inferred from reads
+//! (`register.rs`).
 
 use std::collections::BTreeMap;
 
@@ -14,6 +14,8 @@ pub(crate) struct InitialContents {
     pub(crate) named: BTreeMap<String, Elements>,
     /// Of all others, if that was declared.
     pub(crate) others: Option<Elements>,
+    /// The history is cut out of a longer one, which may have filled the lists that it only reads.
+    pub(crate) is_excerpt: bool,
 }
 
 impl InitialContents {

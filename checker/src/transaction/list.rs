@@ -11,8 +11,8 @@
 //!        T1' → T5   T4 → T5    what no read shows was appended after all that one shows
 //! ```
 //!
-//! What stands at its beginning and nobody appended was there at first, and is in every read; or
-//! somebody said what was there.
+//! It begins empty, unless somebody said what was there or it is preloaded
+//! ([`ObjectHistory::is_preloaded`]). What was there at first is in every read.
 //!
 //! After Kingsbury and Alvaro 2020 (Elle), section 4: a list is *traceable*, each of its versions
 //! tells all those before. The argument for each edge: a list only grows, so whoever saw a

@@ -20,7 +20,7 @@ use crate::history::{History, Outcome, Process, Time};
 /// Transactions with their outcomes; after [`Log::finish`] in order of invocation.
 pub(crate) struct Log {
     kind: Kind,
-    initial_contents: InitialContents,
+    pub(crate) initial_contents: InitialContents,
     names: Vec<Name>,
     numbers: FxHashMap<Name, u32>,
     /// By object.
@@ -97,11 +97,6 @@ impl Log {
             steps: Vec::new(),
             is_apart: false,
         }
-    }
-
-    /// What objects hold before all of it.
-    pub(crate) fn begin_with(&mut self, initial_contents: InitialContents) {
-        self.initial_contents = initial_contents;
     }
 
     /// Those of a history.

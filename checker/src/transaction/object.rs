@@ -316,6 +316,11 @@ impl ObjectHistory<'_> {
         });
     }
 
+    /// True of a list whose reads tell what it held at first: an excerpt never appends to it.
+    pub(super) fn is_preloaded(&self, log: &Log) -> bool {
+        log.initial_contents.is_excerpt && self.declared.is_none() && self.writes.is_empty()
+    }
+
     /// What that read saw of a list.
     pub(super) fn seen(&self, read: &ExternalRead) -> Elements {
         self.versions.elements(read.version())

@@ -432,7 +432,7 @@ fn transactions_of_which_only_the_answers_are_there_have_no_order_in_time() {
     // Whoever stands before another need not have come before it, but for those of one client.
     for (second, validity) in [("", Valid), (":process 1, ", Invalid)] {
         let event = |steps: &str| format!("{{{second}:type :ok, :value [{steps}]}}\n");
-        let text = event("[:r 1 []]") + &event("[:r 1 [7]]") + &event("[:append 1 7]");
+        let text = event("[:r 1 [7]]") + &event("[:append 1 7]");
         let answer = judged(&text);
         assert_eq!(answer.finding.validity, validity, "{}", said(&answer));
         assert!(

@@ -170,7 +170,7 @@ fn at(level: Level, text: &str, initial: &str) -> Answer {
 const CONDITION: &str = "held at first what was read and nobody had written";
 
 #[test]
-fn transactions_begin_with_what_is_said_or_else_with_what_is_read_first() {
+fn transactions_begin_with_what_is_said_or_else_registers_with_what_is_read_first() {
     let register = [
         "0 invoke txn [[:r x nil]]",
         "0 ok txn [[:r x 7]]",
@@ -186,17 +186,17 @@ fn transactions_begin_with_what_is_said_or_else_with_what_is_read_first() {
     let isolation = Level::ALL.iter().map(|(_, level)| *level);
     let isolation = isolation.filter(|level| matches!(level, Level::Isolation(_)));
     for level in isolation {
+        let unsaid = at(level, &edn(&register), "");
+        assert_eq!(unsaid.finding.validity, Valid, "{level}");
+        assert!(
+            said(&unsaid).contains(CONDITION),
+            "{level}: {}",
+            said(&unsaid)
+        );
         for (text, right, wrong) in [
-            (edn(&register), ["7", "{x 7}"], ["nil", "0"]),
-            (edn(&list), ["[7]", "{x [7]}"], ["nil", "[7 9]"]),
+            (edn(&register), ["7", "{x 7}"], ["nil", "0", "{x 0}"]),
+            (edn(&list), ["[7]", "{x [7]}"], ["", "nil", "[7 9]"]),
         ] {
-            let unsaid = at(level, &text, "");
-            assert_eq!(unsaid.finding.validity, Valid, "{level}");
-            assert!(
-                said(&unsaid).contains(CONDITION),
-                "{level}: {}",
-                said(&unsaid)
-            );
             for initial in right {
                 let given = at(level, &text, initial);
                 assert_eq!(given.finding.validity, Valid, "{level} {initial}");
@@ -226,6 +226,34 @@ fn transactions_begin_with_what_is_said_or_else_with_what_is_read_first() {
         stranger.notes,
         ["--initial names what no operation is on: y"]
     );
+}
+
+#[test]
+fn a_list_that_an_excerpt_only_reads_holds_what_is_read() {
+    let whole = |steps: &str| {
+        edn(&[
+            &format!("0 invoke txn {steps}"),
+            &format!("0 ok txn {steps}"),
+        ])
+    };
+    let excerpt = |steps: &str| whole(steps).replace(":process 0, ", "");
+    let steps = "[[:append x 8] [:r y [2 5]]]";
+    for (_, level) in transaction::Level::ALL {
+        let level = Level::Isolation(level);
+        let answer = at(level, &excerpt(steps), "");
+        assert_eq!(answer.finding.validity, Valid, "{}", said(&answer));
+        assert!(said(&answer).contains(CONDITION), "{}", said(&answer));
+        for (text, initial) in [
+            (whole(steps), ""),
+            (excerpt(steps), "nil"),
+            (excerpt(steps) + &excerpt("[[:r y [2]]]"), ""),
+            (excerpt(steps) + &excerpt("[[:append y 6]]"), ""),
+        ] {
+            let finding = at(level, &text, initial).finding;
+            assert_eq!(finding.validity, Invalid, "{level}: {text}");
+            assert_eq!(finding.anomalies[0].kind, "garbage-read");
+        }
+    }
 }
 
 /// Where reads need not be of one moment, a later one may tell it alone.

@@ -49,10 +49,12 @@ fn a_read_of_what_may_have_been_there_at_first_condemns_nobody() {
     ];
     for history in histories {
         let (validity, said) = judged(history, "");
-        assert_eq!(validity, Valid, "{history:?}: {said}");
-        let condition = "held at first what was read and nobody had written";
-        assert!(said.contains(condition), "{history:?}: {said}");
         let is_list = history.concat().contains(":append");
+        // A list begins empty.
+        let expected = if is_list { Invalid } else { Valid };
+        assert_eq!(validity, expected, "{history:?}: {said}");
+        let condition = "held at first what was read and nobody had written";
+        assert_eq!(said.contains(condition), !is_list, "{history:?}: {said}");
         let (validity, said) = judged(history, if is_list { "[0]" } else { "0" });
         assert_eq!(validity, Valid, "{history:?}: {said}");
         // It cannot have been there.

@@ -57,7 +57,7 @@ fn good_drawings_are_valid_and_have_bad_twins() {
         let good = drawings(folder, ".ok.txt");
         for (name, path) in &good {
             let history = history(path);
-            assert!(is_strictly_serializable(&history), "{folder}/{name}");
+            assert!(is_strictly_serializable(kind, &history), "{folder}/{name}");
             let finding = check(kind, &history, &Budget::default()).finding();
             assert_eq!(
                 finding.validity,
@@ -78,7 +78,7 @@ fn bad_drawings_are_told_by_the_name_of_their_anomaly_and_in_words() {
     for (folder, kind, _) in TWINS {
         for (name, path) in drawings(folder, ".bad.txt") {
             let history = history(&path);
-            assert!(!is_strictly_serializable(&history), "{folder}/{name}");
+            assert!(!is_strictly_serializable(kind, &history), "{folder}/{name}");
             let verdict = check(kind, &history, &Budget::default());
             assert_eq!(
                 verdict.finding().validity,

@@ -161,7 +161,7 @@ fn compare(kind: Kind) {
     let mut counts = Counts::default();
     for seed in seeds("ORDEAL_SEEDS", 0..30_000) {
         let history = history(kind, seed);
-        let is_good = is_strictly_serializable(&history);
+        let is_good = is_strictly_serializable(kind, &history);
         let verdict = check(kind, &history, &Budget::default());
         let finding = verdict.finding();
         for violation in &verdict.violations {

@@ -75,12 +75,8 @@ fn of_many_cycles_the_first_are_told_and_the_others_counted() {
 
 #[test]
 fn of_many_wrong_reads_the_first_are_told_and_all_counted() {
-    let each = (0_u64..40).flat_map(|at| {
-        let list = at.cast_signed();
-        let steps = [vec![append(list, 1)], vec![read(list, &[1, 7])]];
-        steps.map(|steps| (at, at + 1, steps))
-    });
-    let verdict = lists(&history(&each.collect::<Vec<_>>()), &Budget::default());
+    let reads = (0_u64..40).map(|at| (at, at + 1, vec![read(at.cast_signed(), &[7])]));
+    let verdict = lists(&history(&reads.collect::<Vec<_>>()), &Budget::default());
     assert_eq!(verdict.violations.len(), 16);
     assert_eq!(verdict.counts["garbage-read"], 40);
     assert_eq!(

@@ -1,8 +1,7 @@
 //! What is wrong with the reads of one list, without a cycle of dependencies.
 //!
 //! ```text
-//!   longest    1  2  9  3        9: nobody appended it (garbage-read), or who did failed (G1a);
-//!                                a 1 that nobody appended was there at first
+//!   longest    1  2  9  3        9: nobody appended it (garbage-read), or who did failed (G1a)
 //!   T3         1  3              no beginning of the longest (incompatible-order)
 //!   T4         1                 T1 appended 1 and 2 together (G1b)
 //! ```
@@ -84,12 +83,11 @@ impl<'h> ListAnomalies<'_, 'h> {
         self.read_at(at).reader
     }
 
-    /// How many elements were there at first: those at the beginning that nobody appended, or that
-    /// somebody said were there.
+    /// How many elements of the longest read were there at first.
     pub(super) fn initial_len(&self) -> usize {
-        let order = self.object.order.iter();
         match self.object.declared {
-            None => order.take_while(|write| **write == NONE).count(),
+            None if self.object.is_preloaded(self.words.0) => self.object.order.len(),
+            None => 0,
             Some(declared) => {
                 let pairs = declared.iter().zip(self.longest.iter());
                 pairs
@@ -119,7 +117,7 @@ impl<'h> ListAnomalies<'_, 'h> {
         }
     }
 
-    /// Reads that miss some of those.
+    /// Reads that miss some of what a preloaded list held.
     fn missing_initial(&self, violations: &mut Violations) {
         let (object, name, first) = (self.object, self.object.name, self.initial_len());
         let is_short = |read: &&ExternalRead| read.length != NONE && (read.length as usize) < first;

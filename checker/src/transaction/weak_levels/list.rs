@@ -82,11 +82,12 @@ fn order_of<'o, 'h>(
     let mut positions = vec![NONE; object.writes.len()];
     let declared: Option<Vec<i64>> = object.declared.map(|declared| declared.iter().collect());
     let mut declared = declared.as_ref().map(|declared| declared.iter());
+    let is_preloaded = object.is_preloaded(check.log);
     let mut first = 0;
     for (at, value) in (0..).zip(elements.iter()) {
         let is_there = declared
             .as_mut()
-            .is_none_or(|declared| declared.next() == Some(&value));
+            .map_or(is_preloaded, |declared| declared.next() == Some(&value));
         match object.write_of(value) {
             Some(write) => {
                 positions[write as usize] = at;

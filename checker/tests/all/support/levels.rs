@@ -29,7 +29,7 @@ pub(crate) type State = BTreeMap<Name, Vec<i64>>;
 
 /// True where some execution explains the history at that level.
 pub(crate) fn keeps(kind: Kind, history: &Transactions, level: Level) -> bool {
-    let mut starts = starts(history.operations()).into_iter();
+    let mut starts = starts(kind, history.operations()).into_iter();
     starts.any(|start| keeps_from(start, kind, history, level))
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ordeal_checker::history::{History, HistoryBuilder, Outcome, Process, Time};
 use ordeal_checker::model::Model;
-use ordeal_checker::transaction::{Elements, Name, Step};
+use ordeal_checker::transaction::{Elements, Kind, Name, Step};
 
 use super::exhaustive;
 use super::starts::starts;
@@ -55,8 +55,8 @@ impl Model for Serial {
 
 /// True where some serial order that real time allows explains what was seen: by exhaustive
 /// search, from whatever was there at first.
-pub(crate) fn is_strictly_serializable(history: &Transactions) -> bool {
-    let mut starts = starts(history.operations()).into_iter();
+pub(crate) fn is_strictly_serializable(kind: Kind, history: &Transactions) -> bool {
+    let mut starts = starts(kind, history.operations()).into_iter();
     starts.any(|start| exhaustive(&Serial(start), history))
 }
 

@@ -2,39 +2,34 @@
 
 use std::collections::BTreeSet;
 
-use ordeal_checker::transaction::{Name, Step};
+use ordeal_checker::transaction::{Kind, Name, Step};
 
 use super::levels::{State, Transaction, done, name};
 
-/// What each list or register holds at first: nothing, or what was read there and nobody had
-/// written, of a list at its beginning and each value once.
-pub(crate) fn starts(all: &[Transaction]) -> Vec<State> {
+/// What each object holds at first: nothing, or of a register what was read there and nobody had
+/// written.
+pub(crate) fn starts(kind: Kind, all: &[Transaction]) -> Vec<State> {
     let mut starts = vec![State::new()];
+    if kind == Kind::ListAppend {
+        return starts;
+    }
     let steps = || all.iter().flat_map(done);
     let names: BTreeSet<&Name> = steps().map(name).collect();
     for name in names {
-        let is_written = |value: &i64| !is_first(all, name, *value);
-        let mut held: BTreeSet<Vec<i64>> = BTreeSet::new();
+        let mut held: BTreeSet<i64> = BTreeSet::new();
         for step in steps() {
             if let Step::Read(of, Some(seen)) = step
                 && of == name
             {
-                let unwritten = seen.iter().take_while(|value| !is_written(value));
-                let unwritten: Vec<i64> = unwritten.collect();
-                held.extend((1..=unwritten.len()).map(|count| unwritten[..count].to_vec()));
+                held.extend(seen.iter().filter(|value| is_first(all, name, *value)));
             }
         }
-        let is_distinct = |values: &Vec<i64>| {
-            let distinct: BTreeSet<&i64> = values.iter().collect();
-            distinct.len() == values.len()
-        };
-        held.retain(is_distinct);
         starts = starts
             .into_iter()
             .flat_map(|start| {
-                let with = held.iter().map(|values| {
+                let with = held.iter().map(|value| {
                     let mut start = start.clone();
-                    start.insert(name.clone(), values.clone());
+                    start.insert(name.clone(), vec![*value]);
                     start
                 });
                 with.chain([start.clone()]).collect::<Vec<_>>()
@@ -46,11 +41,8 @@ pub(crate) fn starts(all: &[Transaction]) -> Vec<State> {
 
 /// True where somebody read that before anybody had written it, if anybody did.
 fn is_first(all: &[Transaction], name: &Name, value: i64) -> bool {
-    let written = [
-        Step::Write(name.clone(), value),
-        Step::Append(name.clone(), value),
-    ];
-    let writes = |one: &&Transaction| done(one).iter().any(|step| written.contains(step));
+    let written = Step::Write(name.clone(), value);
+    let writes = |one: &&Transaction| done(one).contains(&written);
     let writers: Vec<&Transaction> = all.iter().filter(writes).collect();
     let is_before = |reader: &Transaction, writer: &Transaction| {
         let is_same = reader.process() == writer.process();
@@ -72,7 +64,7 @@ fn others(reader: &Transaction, name: &Name) -> Vec<i64> {
             Step::Read(of, Some(seen)) if of == name => {
                 others.extend(seen.iter().take(seen.len().saturating_sub(own)));
             }
-            Step::Write(of, _) | Step::Append(of, _) if of == name => own += 1,
+            Step::Write(of, _) if of == name => own += 1,
             _ => {}
         }
     }
