@@ -60,7 +60,10 @@ fn judge_lines(path: &Path, question: &Question, mut lines: Reading) -> Result<A
         Some(model) => Some(model),
         None => ahead.guess(&mut lines).map_err(unread)?,
     };
-    let model = model.filter(|model| !question.only_subjects || Subject::of(*model).is_some());
+    let model = match question.only_subjects {
+        true => model.and_then(Subject::of).map(ModelName::from),
+        false => model,
+    };
     if ahead.events.is_empty() {
         return Err(nothing(path, lines).into());
     }

@@ -21,7 +21,7 @@ pub enum Subject {
     Stack,
     /// A counter.
     Counter,
-    /// A lock that anybody may release.
+    /// A lock that only its holder may release: [`ModelName::OwnerAwareMutex`].
     Mutex,
     /// A lock that gives a larger token to each holder.
     FencedLock,
@@ -62,6 +62,9 @@ impl Subject {
 
     /// That of a model, if it has one.
     pub(super) fn of(model: ModelName) -> Option<Subject> {
+        if model == ModelName::OwnerAwareMutex {
+            return Some(Subject::Mutex);
+        }
         let subject = Subject::ALL.get(model as usize);
         subject.map(|(_, subject)| *subject)
     }
@@ -80,13 +83,16 @@ const fn named<const N: usize>(subjects: [Subject; N]) -> [(&'static str, Subjec
 
 impl From<Subject> for ModelName {
     fn from(subject: Subject) -> Self {
-        ModelName::ALL[subject as usize].1
+        match subject {
+            Subject::Mutex => ModelName::OwnerAwareMutex,
+            _ => ModelName::ALL[subject as usize].1,
+        }
     }
 }
 
 impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        ModelName::from(*self).fmt(f)
+        f.write_str(Subject::ALL[*self as usize].0)
     }
 }
 
@@ -95,10 +101,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_subject_is_the_model_of_the_same_name() {
+    fn a_subject_is_the_model_of_the_same_name_but_for_the_mutex() {
         for (name, subject) in Subject::ALL {
             let model = ModelName::from(subject);
-            assert_eq!(format!("{subject:?} {name}"), format!("{model:?} {model}"));
+            let is_same = format!("{subject:?} {name}") == format!("{model:?} {model}");
+            assert_eq!(is_same, subject != Subject::Mutex, "{name}");
+            assert_eq!(subject.to_string(), name);
             assert_eq!(Subject::of(model), Some(subject));
         }
         assert_eq!(Subject::of(ModelName::VersionedRegister), None);

@@ -431,6 +431,14 @@ fn the_clients_of_a_lock_are_not_mistaken_for_each_other() {
         let freed = said_of(ModelName::Mutex, &lock(second, "fail"));
         assert_eq!(freed, Ok(Validity::Valid), "{second}");
     }
+    // That of `check_file` has an owner, whether it is asked for or guessed.
+    let stolen = lock(6, "fail");
+    assert_eq!(said(Subject::Mutex, &stolen), Ok(Validity::Invalid));
+    let unfenced = alone(&[["acquire", "nil", "nil"]])
+        + &alone(&[["release", "nil", "nil"]]).replace(":process 1", ":process 2");
+    let guessed = judge(&unfenced, None).unwrap();
+    assert_eq!(guessed.model, Subject::Mutex);
+    assert_eq!(guessed.finding.validity, Validity::Invalid);
     // Elsewhere a number is a name.
     let write = alone(&[["write", "1", "1"]]).replace(":process 1", ":process 4294967301");
     assert_eq!(said(Subject::Register, &write), Ok(Validity::Valid));
