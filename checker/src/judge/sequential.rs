@@ -227,9 +227,10 @@ fn tell<M: Model>(
         key,
         message: format!(
             "No order in which each client did one thing after another explains what was seen. The \
-             longest that was found has {} operations, and then none of these can come next: \
+             longest that was found has {} operation{}, and then none of these can come next: \
              {}{more}.",
             prefix.len(),
+            if prefix.len() == 1 { "" } else { "s" },
             told.join(", ")
         ),
         events: spans().map(|at| at.index).collect(),
