@@ -33,8 +33,8 @@
 //!
 //! **Assumed:** lists are empty at first. What a register holds at first is told by whoever read
 //! there what nobody had written, and binds. A verdict of valid that rests on it says so. Of a file
-//! somebody may say both instead ([`Question::initial`](crate::judge::Question)). A first value
-//! that is written again condemns nothing (`first_value.rs`).
+//! somebody may say both instead ([`Question::initial`](crate::judge::Question)). A read of a
+//! first value that is written again condemns nothing (`first_value.rs`).
 //! Nobody writes one value to one object twice: an object where that may have happened is left out,
 //! and then the answer is unknown unless there is a violation elsewhere. The [`Budget`] bounds
 //! bytes and time of everything: where they are spent, the answer is what is known by then. Its
@@ -202,14 +202,20 @@ fn judge(log: &Log, budget: &Budget, levels: &[Level]) -> Isolation {
     let effort = Effort::new(*budget);
     let (mut isolation, objects) = judge_once(log, &effort, levels);
     if objects.all.iter().any(ObjectHistory::is_first_open) {
+        let is_open = |isolation: &Isolation| {
+            let is_unknown = |level: &Level| isolation.validity(*level) == Validity::Unknown;
+            levels.iter().any(is_unknown) && !effort.is_spent()
+        };
         for assumption in Assumption::ALL {
-            let is_open = |level: &Level| isolation.validity(*level) == Validity::Unknown;
-            if levels.iter().any(is_open)
-                && !effort.is_spent()
+            if is_open(&isolation)
                 && let Some(apart) = first_value::told_apart(&objects, assumption)
             {
                 isolation = isolation.or(judge_once(&apart, &effort, levels).0);
             }
+        }
+        if log.kind() == Kind::RwRegister && is_open(&isolation) {
+            let certain = first_value::without_ambiguous_reads(&objects);
+            isolation = isolation.and(judge_once(&certain, &effort, levels).0);
         }
     }
     isolation

@@ -6,15 +6,19 @@
 //!   T3                               ├ read x 0 ┤     the first 0, or that of T2
 //! ```
 //!
-//! Such an object condemns nothing; nor does a register of which somebody read a 0 that somebody
-//! wrote, where nothing tells what it held at first: most begin with 0. It may be right all the
-//! same: [`told_apart`] gives each write of a first value one of its own, and each read what it may
-//! have seen. What explains that explains what was read, whatever was assumed of who saw what. Of a
-//! list no assumption is needed, for it only grows: the first of equal elements is the one that was
-//! there. That it was there must have been declared: else such a read is one from the future.
+//! Such a read condemns nothing; nor does that of a 0 that somebody wrote, where one was asked for
+//! before any write was acknowledged and nothing tells what the register held at first: most begin
+//! with 0. The object is left out, and then judged from both sides:
+//!
+//! - [`told_apart`] gives each write of a first value one of its own, and each read what it may
+//!   have seen. What explains that explains what was read, whatever was assumed of who saw what. Of
+//!   a list, whose first elements must be declared, no assumption is needed, for it only grows: the
+//!   first of equal elements is the one that was there.
+//! - [`without_ambiguous_reads`] forgets what those reads of registers returned. What is wrong
+//!   without them is wrong with them.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::log::{Log, OutcomeKind};
 use super::object::{ExternalRead, ObjectHistories, ObjectHistory};
@@ -49,7 +53,7 @@ pub(super) fn mark(objects: &mut ObjectHistories<'_>) {
         object.is_zero_open = log.kind() == Kind::RwRegister
             && object.declared.is_none()
             && object.is_written(0)
-            && object.is_read(0)
+            && object.is_read_before_any_commit(log, 0)
             && !object.has_unwritten();
         object.is_ambiguous |= object.is_first_open();
     }
@@ -97,13 +101,39 @@ impl ObjectHistory<'_> {
         writes.all(|write| precedes(log, reader, self.writer(*write)))
     }
 
+    /// True where somebody read that value who had asked before any write was acknowledged.
+    fn is_read_before_any_commit(&self, log: &Log, value: i64) -> bool {
+        let writers = self.writes.iter().map(|write| write.writer);
+        let committed = writers.filter(|writer| log.outcome(*writer) == OutcomeKind::Ok);
+        let first = committed.min_by_key(|writer| log.returned(*writer));
+        let is_early =
+            |reader| first.is_none_or(|first| first == reader || !precedes(log, first, reader));
+        self.values_read()
+            .any(|(reader, seen)| seen == value && is_early(reader))
+    }
+
+    /// The values that were written to a register, and that it may have held at first.
+    fn ambiguous_values(&self, log: &Log) -> BTreeSet<i64> {
+        let mut values = BTreeSet::from_iter(self.first_again.iter().copied());
+        values.extend(self.is_zero_open.then_some(0));
+        if self.declared.is_none() {
+            values.extend(self.values_read_first(log));
+        }
+        values
+    }
+
     /// What a register held at first and is written again.
     fn first_of_register(&self, log: &Log) -> Option<i64> {
         if self.has_unwritten() {
             return None;
         }
-        let mut seen = self.values_read();
-        let early = seen.find(|(reader, value)| self.is_read_first(log, *reader, *value));
+        self.values_read_first(log).next()
+    }
+
+    /// The values of a register that were read before anybody wrote them.
+    fn values_read_first(&self, log: &Log) -> impl Iterator<Item = i64> {
+        let seen = self.values_read();
+        let early = seen.filter(|(reader, value)| self.is_read_first(log, *reader, *value));
         early.map(|(_, value)| value)
     }
 
@@ -129,6 +159,25 @@ pub(super) fn told_apart(objects: &ObjectHistories<'_>, assumption: Assumption) 
         .log
         .with_steps(|index, steps| apart.steps(index, steps));
     apart.are_free.get().then_some(log)
+}
+
+/// The same transactions on registers, where a read that may be of a first value or of a later
+/// write has no result.
+pub(super) fn without_ambiguous_reads(objects: &ObjectHistories<'_>) -> Log {
+    let log = objects.log;
+    let open = objects.all.iter().filter(|one| one.is_first_open());
+    let open = open.map(|one| (one.name, one.ambiguous_values(log)));
+    let ambiguous: BTreeMap<&Name, BTreeSet<i64>> = open.collect();
+    log.with_steps(|_, mut steps| {
+        for step in &mut steps {
+            if let Step::Read(name, seen) = step
+                && let Some(values) = ambiguous.get(name)
+            {
+                seen.take_if(|seen| seen.iter().any(|value| values.contains(&value)));
+            }
+        }
+        steps
+    })
 }
 
 /// What the write of that index has in the place of a first value.

@@ -164,6 +164,21 @@ impl Isolation {
         self
     }
 
+    /// The same, with what is wrong in the other, which has only some of the same reads.
+    pub(super) fn and(self, mut other: Isolation) -> Isolation {
+        let is_new = |broken| self.validity(broken) == Validity::Unknown;
+        if !other.bounds.broken.is_some_and(is_new) {
+            return self;
+        }
+        other.bounds.holds = self.bounds.holds;
+        other.verdict.unwritten = self.verdict.unwritten;
+        let is_open = |(_, level): &(_, Level)| other.validity(*level) == Validity::Unknown;
+        if Level::ALL.iter().any(is_open) {
+            other.verdict.undecided = self.verdict.undecided;
+        }
+        other
+    }
+
     pub(super) fn into_serializability(self) -> Serializability {
         self.verdict
     }

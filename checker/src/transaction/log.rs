@@ -20,6 +20,7 @@ use crate::history::{History, Outcome, Process, Time};
 /// Transactions with their outcomes; after [`Log::finish`] in order of invocation.
 pub(crate) struct Log {
     kind: Kind,
+    /// What objects hold before all of it.
     pub(crate) initial_contents: InitialContents,
     names: Vec<Name>,
     numbers: FxHashMap<Name, u32>,

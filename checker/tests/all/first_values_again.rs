@@ -82,6 +82,44 @@ fn where_neither_the_first_value_nor_the_later_one_explains_a_read_it_is_open() 
     }
 }
 
+#[test]
+fn a_0_that_is_written_before_all_reads_is_a_value_like_any_other() {
+    for (one, other, kind) in [
+        ("1 ok [[:w x 1]]", "2 ok [[:r x 0]]", "G-single-realtime"),
+        (
+            "1 ok [[:r x 0] [:w x 1]]",
+            "2 ok [[:r x 0] [:w x 2]]",
+            "lost-update",
+        ),
+        (
+            "1 ok [[:r x 0] [:r y 0] [:w x 1]]",
+            "2 ok [[:r x 0] [:r y 0] [:w y 1]]",
+            "G2-item",
+        ),
+    ] {
+        let (validity, said) = judged(&["0 ok [[:w x 0] [:w y 0]]", one, other], "");
+        assert_eq!(validity, Invalid, "{said}");
+        assert!(said.contains(kind), "{said}");
+    }
+}
+
+#[test]
+fn a_first_value_that_is_written_again_hides_no_anomaly_of_other_values() {
+    let lost = [
+        "0 ok [[:r x 0]]",
+        "0 ok [[:w x 0]]",
+        "0 ok [[:w x 1]]",
+        "1 ok [[:r x 1] [:w x 2]]",
+        "2 ok [[:r x 1] [:w x 3]]",
+    ];
+    for initial in ["", "0"] {
+        let (validity, said) = judged(&lost, initial);
+        assert_eq!(validity, Invalid, "{said}");
+        let words = "lost-update; read committed is the strongest level that holds";
+        assert!(said.contains(words), "{said}");
+    }
+}
+
 /// Each of a few clients at a time, of a register that begins with 0 and does all in one order.
 #[test]
 fn a_register_that_begins_with_0_is_never_called_wrong() {
