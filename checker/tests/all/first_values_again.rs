@@ -49,10 +49,12 @@ fn a_read_of_what_may_have_been_there_at_first_condemns_nobody() {
     ];
     for history in histories {
         let (validity, said) = judged(history, "");
-        assert_eq!(validity, Valid, "{history:?}: {said}");
-        let condition = "held at first what was read and nobody had written";
-        assert!(said.contains(condition), "{history:?}: {said}");
         let is_list = history.concat().contains(":append");
+        // A list begins empty.
+        let expected = if is_list { Invalid } else { Valid };
+        assert_eq!(validity, expected, "{history:?}: {said}");
+        let condition = "held at first what was read and nobody had written";
+        assert_eq!(said.contains(condition), !is_list, "{history:?}: {said}");
         let (validity, said) = judged(history, if is_list { "[0]" } else { "0" });
         assert_eq!(validity, Valid, "{history:?}: {said}");
         // It cannot have been there.
@@ -77,6 +79,44 @@ fn where_neither_the_first_value_nor_the_later_one_explains_a_read_it_is_open() 
     for more in ["1 ok [[:r y 7] [:r y 8]]", "2 ok [[:r x nil]]"] {
         let all = [&stale[..], &[more]].concat();
         assert_eq!(judged(&all, "").0, Invalid, "{more}");
+    }
+}
+
+#[test]
+fn a_0_that_is_written_before_all_reads_is_a_value_like_any_other() {
+    for (one, other, kind) in [
+        ("1 ok [[:w x 1]]", "2 ok [[:r x 0]]", "G-single-realtime"),
+        (
+            "1 ok [[:r x 0] [:w x 1]]",
+            "2 ok [[:r x 0] [:w x 2]]",
+            "lost-update",
+        ),
+        (
+            "1 ok [[:r x 0] [:r y 0] [:w x 1]]",
+            "2 ok [[:r x 0] [:r y 0] [:w y 1]]",
+            "G2-item",
+        ),
+    ] {
+        let (validity, said) = judged(&["0 ok [[:w x 0] [:w y 0]]", one, other], "");
+        assert_eq!(validity, Invalid, "{said}");
+        assert!(said.contains(kind), "{said}");
+    }
+}
+
+#[test]
+fn a_first_value_that_is_written_again_hides_no_anomaly_of_other_values() {
+    let lost = [
+        "0 ok [[:r x 0]]",
+        "0 ok [[:w x 0]]",
+        "0 ok [[:w x 1]]",
+        "1 ok [[:r x 1] [:w x 2]]",
+        "2 ok [[:r x 1] [:w x 3]]",
+    ];
+    for initial in ["", "0"] {
+        let (validity, said) = judged(&lost, initial);
+        assert_eq!(validity, Invalid, "{said}");
+        let words = "lost-update; read committed is the strongest level that holds";
+        assert!(said.contains(words), "{said}");
     }
 }
 
