@@ -15,8 +15,11 @@ pub(crate) struct Journal<T> {
 
 /// The lines of a journal; one that was cut off is a run that is done again.
 pub(crate) fn lines<T: DeserializeOwned>(path: &Path) -> io::Result<Vec<T>> {
-    let text = fs::read_to_string(path)?;
-    let lines = text.lines().map(serde_json::from_str);
+    // The cut may go through a letter.
+    let bytes = fs::read(path)?;
+    let lines = bytes
+        .split(|byte| *byte == b'\n')
+        .map(serde_json::from_slice);
     Ok(lines.filter_map(Result::ok).collect())
 }
 
@@ -101,5 +104,17 @@ mod tests {
         };
         read_only.note(4).unwrap_err();
         assert_eq!(read_only.done(), [1, 2, 3, 4]);
+    }
+
+    #[test]
+    fn a_line_that_is_cut_within_a_letter_spoils_no_other() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("journal.jsonl");
+        fs::write(&path, b"\"one\"\n\"1 \xe2\x86").unwrap();
+        Journal::open(path.clone())
+            .unwrap()
+            .note("two".to_owned())
+            .unwrap();
+        assert_eq!(lines::<String>(&path).unwrap(), ["one", "two"]);
     }
 }

@@ -2,6 +2,7 @@
 
 use super::report::rendered;
 use super::run::{flags, fresh_seed};
+use super::tell::quoted;
 use crate::args::{CampaignArgs, CampaignCourse, RunArgs};
 use crate::campaign::{
     self, Campaign, CampaignError, Case, CaseEntry, ChildRun, Done, Journal, Outcome, Pace,
@@ -182,9 +183,9 @@ fn done(
     let (planned, left) = (entries.len(), open.len());
     say(format_args!(
         "ordeal: {planned} runs, {} of them done; shard {shard}\n\
-         ordeal: to go on after a stop: ordeal campaign {}",
+         ordeal: to go on after a stop: {}",
         planned - left,
-        printable::path(folder)
+        resume_command(folder, course, shard)
     ));
     let runner = CampaignRunner {
         folder,
@@ -206,6 +207,24 @@ fn done(
         (Some(signal), Exit::Valid | Exit::Undecided) => Exit::Interrupted(signal),
         _ => exit,
     })
+}
+
+/// The command that goes on in that folder, which does not know what flags have said.
+fn resume_command(folder: &Path, course: &CampaignCourse, shard: Shard) -> String {
+    let is_said = shard != Shard::ALL || course.shard.is_some();
+    let flags = [
+        is_said.then(|| format!(" --shard {shard}")),
+        course.jobs.map(|jobs| format!(" --jobs {jobs}")),
+        course
+            .budget
+            .map(|budget| format!(" --budget {}", quoted(&budget.to_string()))),
+        course.stop_at_first.then(|| " --stop-at-first".to_owned()),
+    ];
+    let flags: String = flags.into_iter().flatten().collect();
+    format!(
+        "ordeal campaign {}{flags}",
+        quoted(&folder.to_string_lossy())
+    )
 }
 
 /// What is still to be done: also what had no verdict before.

@@ -142,6 +142,8 @@ fn runs_with_many_seeds_are_told_together_and_a_shard_does_its_own() {
         runs[0]["exit"].as_i64()
     );
     assert!(stdout(&output).contains("1 run: 1 "), "{}", stdout(&output));
+    let resume = "campaigns/seeds-7 --shard 1/2 --jobs 2\n";
+    assert!(stderr(&output).contains(resume), "{}", stderr(&output));
     // What is done is only told again.
     let again = ordeal(&["campaign", "--shard", "1/2"])
         .arg(&folder)
