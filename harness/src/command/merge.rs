@@ -15,6 +15,8 @@ use std::path::{Component, Path, PathBuf};
 enum Failure {
     #[error("{path} is no campaign's folder: {1}", path = printable::path(.0))]
     NoPart(PathBuf, io::Error),
+    #[error("{} lists no runs: do that part again", printable::path(.0))]
+    Empty(PathBuf),
     #[error(
         "{} and {} are of different campaigns: their lists of runs differ",
         printable::path(.0),
@@ -38,6 +40,7 @@ fn merged(args: &MergeArgs) -> Result<Exit, Failure> {
         let no_part = |error| Failure::NoPart(part.clone(), error);
         let own = lines(&part.join(CASES)).map_err(no_part)?;
         match &cases {
+            _ if own.is_empty() => return Err(Failure::Empty(part.join(CASES))),
             Some(cases) if *cases != own => {
                 return Err(Failure::Different(args.parts[0].clone(), part.clone()));
             }
@@ -108,5 +111,16 @@ mod tests {
         assert_eq!(told("/a", "/a/b/c"), "b/c");
         assert_eq!(told("/a/b", "/a/b"), "");
         assert_eq!(told("/x/y", "/z"), "../../z");
+    }
+
+    #[test]
+    fn a_part_without_runs_is_no_pass() {
+        let part = tempfile::tempdir().unwrap();
+        fs::write(part.path().join(CASES), "").unwrap();
+        let args = MergeArgs {
+            parts: vec![part.path().to_owned()],
+            into: part.path().join("merged"),
+        };
+        assert!(matches!(merged(&args), Err(Failure::Empty(_))));
     }
 }

@@ -109,6 +109,19 @@ fn ended(rate: Rate, signal: Option<u8>) -> Exit {
     match (rate.hits, signal) {
         (1.., _) => Exit::Violated,
         (0, Some(signal)) => Exit::Interrupted(signal),
+        // Whoever asks whether it is mended has learnt nothing.
+        (0, None) if rate.runs == 0 => Exit::Undecided,
         (0, None) => Exit::Valid,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn runs_that_are_all_undecided_are_no_pass() {
+        assert_eq!(ended(Rate::default(), None), Exit::Undecided);
+        assert_eq!(ended(Rate { hits: 0, runs: 1 }, None), Exit::Valid);
     }
 }
