@@ -131,7 +131,11 @@ fn judged(status: ExitStatus, is_ended: bool, runs: &Path, log: &Path) -> ChildR
             let said = format!("{}\n{status}", last_lines(log, 3));
             let said = said.lines().map(|line| line.trim_start_matches("ordeal: "));
             let code = u8::try_from(code).unwrap_or(u8::MAX);
-            ChildRun::Failed(said.collect::<Vec<_>>().join(" "), code)
+            let said: Vec<_> = said
+                .map(str::trim)
+                .filter(|line| !line.is_empty())
+                .collect();
+            ChildRun::Failed(said.join("; "), code)
         }
     }
 }
@@ -218,5 +222,16 @@ mod tests {
         assert_eq!(refused.exit(), Exit::Usage, "{refused}");
         drop(held);
         claim(&folder).unwrap();
+    }
+
+    #[test]
+    fn the_last_lines_of_a_run_without_a_verdict_stay_apart() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&log, "\nordeal: no room\nordeal: it failed\n").unwrap();
+        let status = ExitStatus::from_raw(70 << 8);
+        let ChildRun::Failed(why, _) = judged(status, false, Path::new(""), log.path()) else {
+            panic!("it has no verdict");
+        };
+        assert_eq!(why, "no room; it failed; exit status: 70");
     }
 }

@@ -137,7 +137,8 @@ impl Ground {
     }
 }
 
-/// When the operation began that shows what is wrong; the last heal where that is no operation.
+/// When the operation began that shows what is wrong, or the node ended; the last heal where it is
+/// neither.
 ///
 /// # Errors
 /// If the history cannot be read.
@@ -145,7 +146,11 @@ pub(crate) fn violated_at(verdict: &Verdict, evidence: &Evidence) -> Result<Time
     let anomaly = worst(verdict).and_then(|worst| worst.anomaly);
     let events = anomaly.map_or(&[][..], |anomaly| &anomaly.events);
     let at = last_of(events, evidence)?;
-    Ok(at.unwrap_or(evidence.course.phases.last_heal))
+    let mut deaths = evidence.course.deaths.iter().map(|death| death.time);
+    let died = anomaly.filter(|anomaly| anomaly.kind == "unplanned_death");
+    // Others may have ended with a reason.
+    let died = died.and_then(|died| deaths.find(|at| died.message.contains(&format!(" {at} "))));
+    Ok(at.or(died).unwrap_or(evidence.course.phases.last_heal))
 }
 
 /// The finding that counts most.
@@ -176,8 +181,10 @@ fn worst(verdict: &Verdict) -> Option<Worst<'_>> {
         .rev()
         .max_by_key(rank)
         .filter(|it| rank(it) > 0)?;
-    let mut findings = answer.findings.iter();
-    let finding = findings.find(|finding| finding.validity == answer.validity);
+    let findings = answer.findings.iter();
+    let findings = findings.filter(|finding| finding.validity == answer.validity);
+    // That a node which has crashed does not serve is only what follows from it.
+    let finding = findings.min_by_key(|finding| finding.check != "unplanned_deaths");
     Some(Worst {
         axis,
         check: finding.map_or("", |finding| &finding.check),
@@ -242,10 +249,12 @@ fn cause(faults: &[FaultRecord], at: Time) -> String {
     })
 }
 
-/// Words without their numbers, which differ from run to run.
+/// Words without their numbers and the run's folder, which differ from run to run.
 fn masked(words: &str) -> String {
     let mut masked = String::new();
-    for sign in words.chars() {
+    let words = words.split_inclusive(' ');
+    let words = words.map(|word| word.rsplit_once("/nodes/").map_or(word, |(_, file)| file));
+    for sign in words.flat_map(str::chars) {
         match sign.is_ascii_digit() {
             true if masked.ends_with('#') => {}
             true => masked.push('#'),
@@ -290,5 +299,26 @@ mod tests {
         assert_eq!(cause(&faults, Time(30)), "partition");
         assert_eq!(cause(&faults, Time(19)), "kill");
         assert_eq!(cause(&faults, Time(9)), "");
+    }
+
+    #[test]
+    fn a_crash_is_known_by_its_words_and_its_time() {
+        let run = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
+        let mut opened = Evidence::open(&run).unwrap();
+        let death = serde_json::json!({
+            "time": 3_000_000_000_u64, "node": "n2",
+            "pid": 9, "status": "exit status: 65",
+            "log_tail": ["/cases/a-1-0fe3/runs/a-1/nodes/n2/data/7.wal is corrupt"],
+        });
+        opened.evidence.course.deaths = vec![serde_json::from_value(death).unwrap()];
+        opened.verdict = None;
+        let mut verdict = opened.judged().unwrap().into_owned();
+        verdict.consistency.validity = Validity::Valid;
+        verdict.progress.findings[0].validity = Validity::Invalid;
+        let ground = Ground::of(&verdict, &opened.evidence).unwrap().unwrap();
+        assert_eq!(ground.kind, "unplanned_death");
+        assert_eq!(ground.cause, "its last words: n#/data/#.wal is corrupt");
+        let at = violated_at(&verdict, &opened.evidence).unwrap();
+        assert_eq!(at, Time(3_000_000_000));
     }
 }
