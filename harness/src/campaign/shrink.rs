@@ -87,6 +87,11 @@ impl Shrink {
         }
     }
 
+    /// No plan is made to end with its first violation.
+    pub(crate) fn without_stop(&mut self) {
+        self.open.retain(|one| *one != Move::Stop);
+    }
+
     /// The smallest plan so far.
     pub(crate) fn best(&self) -> &Plan {
         &self.last().0
@@ -147,7 +152,8 @@ impl Shrink {
         let next = match (one, is_held) {
             (Move::Only(_), true) => {
                 self.open.retain(|one| !matches!(one, Move::Only(_)));
-                None
+                // All further runs are short then.
+                Some(Move::Earlier)
             }
             (Move::Fewer | Move::Shorter, true) => Some(one.clone()),
             (Move::Without(size, at), _) => {

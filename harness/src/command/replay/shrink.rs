@@ -8,7 +8,8 @@ use crate::console::{end, print, say};
 use crate::evidence::Evidence;
 use crate::plan::Plan;
 use crate::target::Targets;
-use crate::verdict::Exit;
+use crate::verdict::{Exit, Verdict};
+use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::injector::FaultRecord;
 use std::fs;
 use std::io;
@@ -28,11 +29,23 @@ fn before(evidence: &Evidence, at_ns: u64) -> Vec<u32> {
     begun.into_iter().map(|(_, id)| id).collect()
 }
 
+/// Whether a run that ends with its first violation ends with the one on that axis. A trace shows
+/// its own before any client sees one, and progress is judged in the end.
+fn can_stop(verdict: &Verdict, axis: &str) -> bool {
+    let mut answers = verdict.answers();
+    let is_traced = answers.any(|(axis, one)| axis == "trace" && one.validity == Validity::Invalid);
+    axis == "trace" || axis != "progress" && !is_traced
+}
+
 fn shrunk(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failure> {
     let (opened, verdict, ground) = sought(&args.rerun.run)?;
     let evidence = &opened.evidence;
     let at = campaign::violated_at(&verdict, evidence)?;
     let first = evidence.plan.clone();
+    let mut shrink = Shrink::of(first.clone(), &before(evidence, at.0));
+    if !can_stop(&verdict, &ground.axis) {
+        shrink.without_stop();
+    }
     let pool = RunPool::new(None);
     let (replays, _held) = replays(&args.rerun, "shrinks", &opened, ground, &pool)?;
     let mut search = Search {
@@ -43,7 +56,7 @@ fn shrunk(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failure> {
             worked.map(|()| rate)
         },
         is_interrupted: &|| pool.signal().is_some(),
-        shrink: Shrink::of(first.clone(), &before(evidence, at.0)),
+        shrink,
         is_found: false,
     };
     let searched = pool.listening(|| search.run(targets));
@@ -94,6 +107,8 @@ impl Search<'_> {
     /// Looks for the smallest plan. What is found stands, also where it ends with an error. What an
     /// interrupt cut short says nothing.
     fn run(&mut self, targets: &Targets) -> Result<(), Failure> {
+        let own = in_words(self.shrink.best());
+        say(format_args!("trying the run's own plan  ({own})"));
         let (is_held, rate) = self.holds(self.shrink.best())?;
         if !is_held {
             if !(self.is_interrupted)() {
@@ -273,5 +288,17 @@ mod tests {
         assert!(matches!(ended, Err(Failure::Run(_))));
         assert!(kept == best && best.contains("stop_on_violation = true"));
         assert_eq!(rate, Rate { hits: 4, runs: 4 });
+    }
+
+    #[test]
+    fn no_run_ends_with_another_violation_than_the_one_that_is_sought() {
+        let text = include_str!("../../../tests/runs/earlier/verdict.json");
+        let stops = |text: &str| {
+            let verdict = serde_json::from_str(text).unwrap();
+            ["consistency", "progress", "trace"].map(|axis| can_stop(&verdict, axis))
+        };
+        assert_eq!(stops(text), [true, false, true]);
+        let traced = text.replace("\"valid\"", "\"invalid\"");
+        assert_eq!(stops(&traced), [false, false, true]);
     }
 }
