@@ -14,6 +14,9 @@ pub(crate) const COURSE: &str = "course.json";
 /// The format that this version writes.
 const FORMAT: u32 = 1;
 
+/// Where the commit under test is told: by hand, by GitHub Actions, by GitLab.
+const COMMIT_VARIABLES: [&str; 3] = ["ORDEAL_COMMIT", "GITHUB_SHA", "CI_COMMIT_SHA"];
+
 /// How a run went. Plain data: `course.json` is this and nothing else.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Course {
@@ -46,6 +49,9 @@ pub(crate) struct Course {
     pub(crate) burden: Burden,
     /// Versions, kernel, and by which means faults were injected: name and value, as they are told.
     pub(crate) facts: Vec<(String, String)>,
+    /// The commit under test, where the environment tells it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) commit: Option<String>,
     /// How the command was called.
     pub(crate) rerun: Rerun,
 }
@@ -93,10 +99,14 @@ pub(crate) struct Rerun {
 }
 
 impl Course {
-    /// Of this version, with nothing in it.
+    /// Of this version and of the commit under test, with nothing else in it.
     pub(crate) fn begun() -> Self {
+        let mut commits = COMMIT_VARIABLES
+            .iter()
+            .filter_map(|name| std::env::var(name).ok());
         Course {
             format: FORMAT,
+            commit: commits.find(|commit| !commit.is_empty()),
             ..Course::default()
         }
     }

@@ -52,6 +52,7 @@ pub(super) fn course(
         interrupted: verdict.interrupted.clone(),
         signal: verdict.signal,
         facts,
+        commit: None,
         ..Course::begun()
     })
 }

@@ -19,6 +19,7 @@ pub(super) struct ResultsFolder {
 #[derive(Default, Deserialize)]
 struct Facts {
     facts: Vec<(String, String)>,
+    commit: Option<String>,
 }
 
 fn not_found(what: &str) -> Refusal {
@@ -73,11 +74,12 @@ impl ResultsFolder {
         if !run.join("plan.toml").is_file() {
             return None;
         }
-        let facts: Facts = read(&run.join(COURSE)).unwrap_or_default();
+        let Facts { mut facts, commit } = read(&run.join(COURSE)).unwrap_or_default();
+        facts.extend(commit.map(|commit| ("commit".to_owned(), commit)));
         Some(Shelved {
             id,
             verdict: read(&run.join("verdict.json")),
-            facts: facts.facts,
+            facts,
             has_report: run.join("report.html").is_file(),
             plan: fs::read_to_string(run.join("plan.toml")).unwrap_or_default(),
         })
@@ -120,5 +122,24 @@ impl ResultsFolder {
         let path = self.path.join(name).canonicalize().ok();
         let path = path.filter(|path| is_below && path.starts_with(&self.path));
         path.ok_or_else(|| not_found("such thing"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::evidence::Course;
+
+    #[test]
+    fn a_runs_commit_is_among_what_it_is_found_by() {
+        let run = tempfile::tempdir().unwrap();
+        let course = Course {
+            commit: Some("c0ffee".into()),
+            ..Course::begun()
+        };
+        fs::write(run.path().join("plan.toml"), "").unwrap();
+        fs::write(run.path().join(COURSE), course.to_json()).unwrap();
+        let found = ResultsFolder::new(run.path().to_owned()).indexed(run.path());
+        assert_eq!(found.unwrap().facts, [("commit".into(), "c0ffee".into())]);
     }
 }
