@@ -4,7 +4,7 @@
 //! A witness alone convinces nobody: around it stands what else was done to the same object.
 
 use super::RunView;
-use super::cause::cause;
+use super::cause::{cause, is_under_fault};
 use super::drawing::{AnomalyRole, DrawnOperation, diagram};
 use super::figure::{count, millis, thousands};
 use super::loss::{LostWriteGroup, losses_table};
@@ -38,6 +38,8 @@ pub(super) struct Explained<'a> {
     order: Option<Order<'a>>,
     /// How it came to that, in words.
     cause: Option<String>,
+    /// Whether these name a fault on the node that answered wrongly.
+    is_under_fault: bool,
 }
 
 impl<'a> Explained<'a> {
@@ -65,6 +67,7 @@ impl<'a> Explained<'a> {
             witnesses: events_of(anomaly, told),
             order,
             cause: both.and_then(|(wrong, missed)| cause(run, wrong, missed)),
+            is_under_fault: both.is_some_and(|(wrong, _)| is_under_fault(run, wrong)),
         }
     }
 
@@ -99,12 +102,20 @@ pub(super) fn explained<'a>(run: &RunView<'a>, most: usize) -> Vec<Explained<'a>
     all.map(|told| Explained::of(run, told)).collect()
 }
 
-/// What went wrong, in a few sentences: the worst of it.
+/// What went wrong, in a few sentences: the worst of it, and of several of that kind one that a
+/// fault explains.
 pub(super) fn lead(told: &[Explained<'_>], losses: &[LostWriteGroup<'_>]) -> Option<String> {
     let first = told.first()?;
+    let mut alike = (1..)
+        .zip(told)
+        .filter(|(_, one)| one.anomaly.kind == first.anomaly.kind);
+    let plain = alike.find(|(_, one)| one.is_under_fault && one.cause.is_some());
     match losses.first() {
         Some(group) if first.anomaly.kind == "lost_write" => Some(group.sentence()),
-        _ => first.cause.clone(),
+        _ => match plain {
+            Some((number @ 2.., one)) => Some(format!("Anomaly {number}: {}", one.cause.as_ref()?)),
+            _ => first.cause.clone(),
+        },
     }
 }
 
@@ -283,4 +294,27 @@ fn line(operation: &Operation) -> u64 {
 /// To the microsecond: in the table order must be readable from the figures.
 fn precise(time: Time) -> String {
     time.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::sample::Sample;
+
+    #[test]
+    fn a_page_begins_with_an_anomaly_that_a_fault_explains() {
+        let mut sample = Sample::violated();
+        sample.faults[1].installed = Some(Time(3_000_000_000));
+        sample.faults[1].healed = Some(Time(6_000_000_000));
+        for event in &mut sample.history {
+            event.node = Some("n3".into());
+        }
+        sample.told(|run| {
+            let mut told = explained(run, 1);
+            assert!(lead(&told, &[]).unwrap().starts_with("n3 was cut off"));
+            told[0].is_under_fault = false;
+            told.extend(explained(run, 1));
+            assert!(lead(&told, &[]).unwrap().starts_with("Anomaly 2: n3 was"));
+        });
+    }
 }

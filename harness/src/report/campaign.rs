@@ -140,6 +140,7 @@ mod tests {
                 "{form}"
             );
         }
+        assert!(told(page).contains("The shortest run: <a href=\"./cases/raft-register-mixed-3/"));
         assert!(!told(page).contains("<1>"));
     }
 

@@ -87,6 +87,12 @@ fn in_force<'a>(run: &RunView<'a>, node: &str, (from, to): Window) -> Option<&'a
     worst.map(|(fault, _)| fault)
 }
 
+/// Whether a fault was in force on the node that answered.
+pub(super) fn is_under_fault(run: &RunView<'_>, operation: &Operation) -> bool {
+    let answered = operation.node().zip(operation.completed());
+    answered.is_some_and(|(node, at)| in_force(run, node, (operation.invoked(), at)).is_some())
+}
+
 /// How surely a fault keeps a node from learning what others do.
 fn separates(fault: &FaultView) -> u8 {
     match fault.class.as_str() {
@@ -100,6 +106,9 @@ fn separates(fault: &FaultView) -> u8 {
 fn suffered(fault: &FaultView) -> &'static str {
     match fault.class.as_str() {
         "partition" if fault.what.starts_with("client") => "was cut off from clients",
+        "partition" if fault.what.starts_with("one-way") => "was cut off in one direction",
+        "partition" if fault.what.starts_with("ring") => "heard only its neighbours",
+        "partition" if fault.what.starts_with("bridge") => "was in a partial partition",
         "partition" => "was cut off from the others",
         "packet" => "lost or delayed packets",
         "pause" => "was paused",
@@ -258,5 +267,18 @@ mod tests {
             "{story}"
         );
         assert!(story.contains("At 5.304 s n2 was asked"), "{story}");
+    }
+
+    #[test]
+    fn who_still_hears_others_is_not_said_to_be_cut_off_from_them() {
+        let mut fault = Sample::violated().faults.remove(1);
+        for what in [
+            "ring n1 n2 n3 n4",
+            "bridge n1 | n2 | n3",
+            "one-way n1 -> n3",
+        ] {
+            fault.what = what.into();
+            assert!(!suffered(&fault).contains("from the others"), "{what}");
+        }
     }
 }

@@ -128,6 +128,8 @@ fn a_report_of_a_hundred_thousand_operations_opens_at_once_and_shows_each() {
     assert!(took < OPEN_MAX, "open after {took:?}");
     let drawn = page.run("Number(document.querySelector('.timeline').dataset.operations)");
     assert!(drawn.as_u64().unwrap() > MANY, "{drawn}");
+    let rows = "new Set([...document.querySelectorAll('.card')].map((one) => one.offsetTop)).size";
+    assert_eq!(page.run(rows), 1, "all axes stand side by side");
     let before = page.worked();
     page.run(&format!("({ZOOM})({FRAMES})"));
     let frame = (page.worked() - before) / FRAMES;

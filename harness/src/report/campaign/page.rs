@@ -71,6 +71,9 @@ fn group_section(group: &Group) -> Markup {
         article.anomaly.(mood(exit)) {
             h3 { (heading(group)) span.badge.(mood(exit)) { (word(exit)) } }
             p.message { (group.runs[0].says) }
+            @if let Some(report) = report_of(&group.runs[0]) {
+                p { "The shortest run: " a href={ "./" (report) } { (group.runs[0].case) } }
+            }
             details open[group.runs.len() <= 3] {
                 summary { (count(group.runs.len() as u64, "run")) ", the shortest first" }
                 (runs_table(&group.runs))
