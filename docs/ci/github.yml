@@ -1,5 +1,5 @@
 # A campaign in eight jobs, and one summary. Copy it to .github/workflows/, with nightly.toml beside your
-# own files; the first step has to put `ordeal` on the path.
+# own files; the repository's variable ORDEAL_GIT_URL says where ordeal's sources are.
 name: ordeal
 on:
   schedule:
@@ -18,7 +18,7 @@ jobs:
       ORDEAL_JOB_TOTAL: ${{ strategy.job-total }}
     steps:
       - uses: actions/checkout@v4
-      - run: cargo install --locked --path harness --root "$HOME/.local"
+      - run: cargo install --locked --git "${{ vars.ORDEAL_GIT_URL }}" ordeal --root "$HOME/.local"
       - run: sudo --preserve-env "$HOME/.local/bin/ordeal" campaign nightly.toml --budget 1h
       - if: always()
         run: sudo chown -R "$USER" results && tar -czSf part.tar.gz -C results/campaigns nightly
@@ -34,7 +34,7 @@ jobs:
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v4
-      - run: cargo install --locked --path harness --root "$HOME/.local"
+      - run: cargo install --locked --git "${{ vars.ORDEAL_GIT_URL }}" ordeal --root "$HOME/.local"
       - uses: actions/download-artifact@v4
         with:
           path: parts

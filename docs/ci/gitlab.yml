@@ -1,8 +1,10 @@
 # A campaign in eight jobs, and one summary. `include` it, or copy it to .gitlab-ci.yml; the image has
-# to have `ordeal`, and the runner to be privileged.
+# to have `ordeal` and a shell, and the runner to be privileged.
 ordeal:
   stage: test
-  image: $ORDEAL_IMAGE
+  image:
+    name: $ORDEAL_IMAGE
+    entrypoint: [""]
   parallel: 8
   script:
     - ordeal campaign nightly.toml --budget 1h --results "part-$CI_NODE_INDEX"
@@ -13,7 +15,9 @@ ordeal:
 
 ordeal-summary:
   stage: deploy
-  image: $ORDEAL_IMAGE
+  image:
+    name: $ORDEAL_IMAGE
+    entrypoint: [""]
   when: always
   needs:
     - job: ordeal

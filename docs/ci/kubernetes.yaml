@@ -14,7 +14,8 @@ spec:
       restartPolicy: Never
       containers:
         - name: ordeal
-          image: ordeal
+          # One with `ordeal` and a shell, as in docs/install.md: that of the binary alone has none.
+          image: ordeal-debian
           command: ["sh", "-c"]
           args:
             - >-
