@@ -12,7 +12,7 @@ mod earlier;
 mod lines;
 
 pub(crate) use burden::{Account, Burden};
-pub(crate) use course::{COURSE, Course, Milestones, NodeDeath, Rerun};
+pub(crate) use course::{COURSE, Course, Milestones, NodeDeath, NodeStatus, Rerun};
 pub(crate) use lines::{ClockReading, FaultLine, Observation};
 
 use crate::plan::{Plan, PlanError};

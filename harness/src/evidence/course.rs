@@ -33,6 +33,9 @@ pub(crate) struct Course {
     /// Why nobody was asked to, if so: what is still in force.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) not_asked: Option<String>,
+    /// How each node stood when the probe of recovery was over.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) statuses: Vec<NodeStatus>,
     /// Why the main phase ended before its time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) interrupted: Option<String>,
@@ -81,6 +84,24 @@ impl From<(Time, Death)> for NodeDeath {
     fn from((time, death): (Time, Death)) -> Self {
         NodeDeath { time, death }
     }
+}
+
+/// What a node said of itself, to its observer and in its log. It explains, and decides nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NodeStatus {
+    /// Which node.
+    pub(crate) node: String,
+    /// Its role; none where it did not answer.
+    pub(crate) role: Option<String>,
+    /// Its term, where it has one.
+    pub(crate) term: Option<u64>,
+    /// The highest index that it has applied, where it tells.
+    pub(crate) applied: Option<u64>,
+    /// The highest index that it holds, where it tells.
+    pub(crate) last: Option<u64>,
+    /// The last lines that it printed.
+    #[serde(default)]
+    pub(crate) log_tail: String,
 }
 
 /// What of a command line is to be said again for another run like it, besides the plan.

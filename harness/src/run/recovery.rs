@@ -9,8 +9,10 @@
 //!      workers ask: ok                                probe: refused gone
 //! ```
 
+mod diagnosis;
 mod returns;
 
+pub(crate) use diagnosis::Diagnosis;
 pub(crate) use returns::{ProbedKind, RecoveryJudge, nanos};
 
 use crate::verdict::RECOVERY;
@@ -35,6 +37,8 @@ pub(crate) struct Recovery {
     pub(crate) backoff_ms: Option<u64>,
     /// Why nobody was asked, if so: what is still in force.
     pub(crate) not_asked: Option<String>,
+    /// Lines that are told with a complaint about a node, in the order of the nodes.
+    pub(crate) diagnoses: Vec<Vec<String>>,
 }
 
 /// How one node came back; all times from the last heal.
@@ -126,14 +130,15 @@ impl Recovery {
     /// The finding on the progress axis.
     pub(crate) fn finding(&self) -> Finding {
         let bound = self.bound;
-        let anomalies: Vec<Anomaly> = (1..)
+        let anomalies: Vec<Anomaly> = (1_usize..)
             .zip(&self.nodes)
             .filter_map(|(place, node)| {
-                let message = node.complaint(bound)?;
+                let mut lines = vec![format!("n{place} {}", node.complaint(bound)?)];
+                lines.extend(self.diagnoses.get(place - 1).into_iter().flatten().cloned());
                 Some(Anomaly {
                     kind: "no_recovery".into(),
                     key: None,
-                    message: format!("n{place} {message}"),
+                    message: lines.join("\n"),
                     events: Vec::new(),
                     lines: Vec::new(),
                 })
@@ -251,7 +256,7 @@ mod tests {
                 nodes: vec![prompt, last],
                 bound,
                 backoff_ms: Some(700),
-                not_asked: None,
+                ..Recovery::default()
             };
             recovery.finding()
         };

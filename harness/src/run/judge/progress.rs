@@ -2,7 +2,7 @@
 
 use crate::evidence::{Evidence, NodeDeath};
 use crate::run::cache;
-use crate::run::recovery::{self, ProbedKind, Recovery, RecoveryJudge};
+use crate::run::recovery::{self, Diagnosis, ProbedKind, Recovery, RecoveryJudge};
 use crate::run::steps;
 use crate::verdict::AxisVerdict;
 use ordeal_checker::history::Time;
@@ -17,6 +17,7 @@ use std::time::Duration;
 pub(super) struct Progress<'a> {
     evidence: &'a Evidence,
     recovery: RecoveryJudge<'a>,
+    diagnosis: Diagnosis<'a>,
 }
 
 impl<'a> Progress<'a> {
@@ -30,11 +31,13 @@ impl<'a> Progress<'a> {
         Progress {
             evidence,
             recovery: RecoveryJudge::after(last_heal, kinds, plan.recovery_bound.0),
+            diagnosis: Diagnosis::new(&evidence.course),
         }
     }
 
     pub(super) fn see(&mut self, operation: &Operation) {
         self.recovery.see(operation);
+        self.diagnosis.see(operation);
     }
 
     /// The axis, and how long all nodes took to serve again.
@@ -42,7 +45,9 @@ impl<'a> Progress<'a> {
         let course = &self.evidence.course;
         let at = &course.phases;
         let asked_for = Duration::from_nanos(at.recovered.0.saturating_sub(at.last_heal.0));
+        let nodes = (1..=course.served.len()).map(|place| format!("n{place}"));
         let recovery = Recovery {
+            diagnoses: nodes.map(|node| self.diagnosis.lines(&node)).collect(),
             backoff_ms: course.faults.iter().filter_map(recovery::backoff_ms).max(),
             not_asked: course.not_asked.clone(),
             ..self.recovery.finish(&course.served).asked_for(asked_for)
@@ -162,8 +167,19 @@ mod tests {
         let late = json!({ "time": second(11), "late_ns": late_ms * 1_000_000 });
         let burden = json!({ "late": [late], "accounts": [] });
         evidence.course.burden = serde_json::from_value(burden).unwrap();
+        let statuses = json!([{ "node": "n2", "log_tail": "out of files" }]);
+        evidence.course.statuses = serde_json::from_value(statuses).unwrap();
         let probe = WorkloadName::REGISTER.load(1).probes(0);
         Progress::new(&evidence, &probe).finish().0
+    }
+
+    #[test]
+    fn a_complaint_tells_what_is_known_of_its_own_node() {
+        let axis = unserved(0);
+        let told = |place: usize| &axis.findings[0].anomalies[place].message;
+        assert_eq!(told(0).lines().count(), 1, "{}", told(0));
+        assert!(told(1).starts_with("n2 did not serve"), "{}", told(1));
+        assert!(told(1).ends_with("\n  out of files"), "{}", told(1));
     }
 
     #[test]

@@ -133,8 +133,7 @@ impl<'a> RecoveryJudge<'a> {
         Recovery {
             nodes: nodes.collect(),
             bound: self.bound,
-            backoff_ms: None,
-            not_asked: None,
+            ..Recovery::default()
         }
     }
 }

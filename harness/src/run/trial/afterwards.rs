@@ -2,9 +2,11 @@
 
 use super::{Trial, next};
 use crate::clock::Clock;
+use crate::evidence::NodeStatus;
 use crate::run::error::RunError;
 use crate::run::recovery::nanos;
 use crate::run::worker::{Phase, Session};
+use crate::store::last_lines;
 use crate::target::ClientError;
 use ordeal_checker::history::{Outcome, Time};
 use ordeal_nemesis::Node;
@@ -21,15 +23,35 @@ const PAUSE: Duration = Duration::from_millis(25);
 /// Between two attempts of a final read.
 const FINAL_READ_PAUSE: Duration = Duration::from_millis(100);
 
+/// So many lines of a node's log are kept with its status.
+const LOG_LINES: usize = 3;
+
 impl Trial<'_> {
     /// Asks every node until it serves again, all at once; nobody, where a fault is still in force.
     pub(in crate::run) async fn recover(&mut self) -> Result<(), RunError> {
         if self.course.not_asked.is_none() {
             self.live.phase("recovery");
             self.course.served = self.served().await?;
+            let nodes = Node::first(self.plan.nodes);
+            self.course.statuses = nodes.map(|node| self.status(node)).collect();
         }
         self.course.phases.recovered = self.setting.clock.now();
         Ok(())
+    }
+
+    /// How a node stands now: later its log ends with its shutdown.
+    fn status(&self, node: Node) -> NodeStatus {
+        let view = self.observers.cluster.view(node);
+        let (view, node) = (view.as_ref(), node.to_string());
+        let folder = self.setting.folder.file("nodes").join(&node);
+        NodeStatus {
+            node,
+            role: view.map(|view| view.role.clone()),
+            term: view.map(|view| view.term).filter(|term| *term > 0),
+            applied: view.and_then(|view| view.applied),
+            last: view.and_then(|view| view.applied.and(Some(view.last))),
+            log_tail: last_lines(&folder.join("log.txt"), LOG_LINES),
+        }
     }
 
     /// When each node served.
