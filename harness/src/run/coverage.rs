@@ -1,5 +1,6 @@
 //! Did the run mean anything? Planned faults must be proven, and clients must have worked.
 
+mod activity;
 mod majority;
 mod rate;
 mod request;
@@ -9,6 +10,7 @@ use super::left::not_healed;
 use super::steps;
 use crate::evidence::Evidence;
 use crate::verdict::AxisVerdict;
+use activity::Activity;
 use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 use ordeal_nemesis::injector::FaultRecord;
 use ordeal_nemesis::{Effect, FaultClass};
@@ -26,6 +28,7 @@ pub(super) struct Coverage<'a> {
     workload: &'a dyn Load,
     service: ServiceCoverage<'a>,
     request_rate: RequestRate,
+    activity: Activity<'a>,
 }
 
 impl<'a> Coverage<'a> {
@@ -35,6 +38,7 @@ impl<'a> Coverage<'a> {
             workload,
             service: ServiceCoverage::new(evidence, &workload.kinds()),
             request_rate: RequestRate::new(evidence),
+            activity: Activity::new(evidence),
         }
     }
 
@@ -48,6 +52,7 @@ impl<'a> Coverage<'a> {
         if worker < workers {
             let request = Request::of(operation, end);
             self.request_rate.see(&request);
+            self.activity.see(&operation.invocation);
             // Who soon gives up has not shown that nobody is served.
             if request.is_ok || !plan.is_hasty(worker) {
                 let part = self.workload.part_of(&operation.invocation);
@@ -66,12 +71,14 @@ impl<'a> Coverage<'a> {
             evidence,
             service,
             request_rate,
+            activity,
             ..
         } = self;
         let mut findings = vec![faults(evidence), service.finding()];
         findings.extend(steps::finding(evidence));
         let rate = request_rate.finding(evidence);
         findings.extend(rate.clone());
+        findings.extend(activity.finding());
         let axis = AxisVerdict::of(findings, (Validity::Unknown, ""));
         match rate {
             // It is told whatever else there is to say.
