@@ -146,9 +146,12 @@ impl Rig {
         ];
         let leader = plan.stand_in(target.tells_leader());
         let leader = leader.map(|words| ("leader", words));
+        let flags = &plan.node_flags;
+        let flags = (!flags.is_empty()).then(|| ("node flags", flags.join(" ")));
         let all = machine
             .into_iter()
             .chain(version)
+            .chain(flags)
             .chain(means)
             .chain(leader);
         all.map(|(name, value)| (name.to_owned(), value)).collect()
