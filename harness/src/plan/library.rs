@@ -3,93 +3,48 @@
 use super::{Draft, PlanError, draft};
 use std::path::Path;
 
+/// Each name with the text of its file.
+macro_rules! scenarios {
+    ($($name:literal,)*) => {
+        &[$(($name, include_str!(concat!("../../scenarios/", $name, ".toml"))),)*]
+    };
+}
+
 /// Name and text of each scenario, in the order in which they are listed.
-pub(crate) const SCENARIOS: &[(&str, &str)] = &[
-    (
-        "s02-leader-crash",
-        include_str!("../../scenarios/s02-leader-crash.toml"),
-    ),
-    (
-        "s03-old-leader-returns",
-        include_str!("../../scenarios/s03-old-leader-returns.toml"),
-    ),
-    (
-        "s04-isolated-node-rejoins",
-        include_str!("../../scenarios/s04-isolated-node-rejoins.toml"),
-    ),
-    (
-        "disruptive-node",
-        include_str!("../../scenarios/disruptive-node.toml"),
-    ),
-    (
-        "s05-check-quorum",
-        include_str!("../../scenarios/s05-check-quorum.toml"),
-    ),
-    ("deadlock", include_str!("../../scenarios/deadlock.toml")),
-    (
-        "s08-figure-8",
-        include_str!("../../scenarios/s08-figure-8.toml"),
-    ),
-    (
-        "s11-minority-leader",
-        include_str!("../../scenarios/s11-minority-leader.toml"),
-    ),
-    (
-        "stale-read",
-        include_str!("../../scenarios/stale-read.toml"),
-    ),
-    (
-        "s13-two-majorities",
-        include_str!("../../scenarios/s13-two-majorities.toml"),
-    ),
-    (
-        "old-majority",
-        include_str!("../../scenarios/old-majority.toml"),
-    ),
-    (
-        "s17-snapshot-catch-up",
-        include_str!("../../scenarios/s17-snapshot-catch-up.toml"),
-    ),
-    (
-        "s18-transfer",
-        include_str!("../../scenarios/s18-transfer.toml"),
-    ),
-    (
-        "s19-wall-clock",
-        include_str!("../../scenarios/s19-wall-clock.toml"),
-    ),
-    (
-        "s20-power-loss-after-ack",
-        include_str!("../../scenarios/s20-power-loss-after-ack.toml"),
-    ),
-    (
-        "lying-disk",
-        include_str!("../../scenarios/lying-disk.toml"),
-    ),
-    (
-        "failed-fsync",
-        include_str!("../../scenarios/failed-fsync.toml"),
-    ),
-    (
-        "s21-quorum-reads",
-        include_str!("../../scenarios/s21-quorum-reads.toml"),
-    ),
-    (
-        "write-back",
-        include_str!("../../scenarios/write-back.toml"),
-    ),
-    (
-        "s22-async-loss",
-        include_str!("../../scenarios/s22-async-loss.toml"),
-    ),
-    (
-        "s23-semi-sync-loss",
-        include_str!("../../scenarios/s23-semi-sync-loss.toml"),
-    ),
-    (
-        "s24-full-sync-outage",
-        include_str!("../../scenarios/s24-full-sync-outage.toml"),
-    ),
+pub(crate) const SCENARIOS: &[(&str, &str)] = scenarios![
+    "s01-split-vote",
+    "s02-leader-crash",
+    "s03-old-leader-returns",
+    "s04-isolated-node-rejoins",
+    "disruptive-node",
+    "s05-check-quorum",
+    "deadlock",
+    "s06-pre-vote-then-cut",
+    "s07-pre-vote-stale-term",
+    "s08-figure-8",
+    "s09-divergent-logs",
+    "s10-ack-then-crash",
+    "s11-minority-leader",
+    "stale-read",
+    "s12-direct-switch",
+    "s13-two-majorities",
+    "old-majority",
+    "s14-joint-consensus",
+    "s15-leader-removes-itself",
+    "s16-removed-node",
+    "s17-snapshot-catch-up",
+    "s18-transfer",
+    "s19-wall-clock",
+    "s20-power-loss-after-ack",
+    "lying-disk",
+    "failed-fsync",
+    "s21-quorum-reads",
+    "write-back",
+    "s22-async-loss",
+    "s23-semi-sync-loss",
+    "s24-full-sync-outage",
+    "s25-forwarded-write",
+    "s26-session-retry",
 ];
 
 /// The scenario of that name, or in that file.
