@@ -56,6 +56,63 @@ fn a_scenario_ends_with_the_exit_code_that_it_announces() {
     }
 }
 
+/// The manual's table: a scenario, its outcome, its counterpart, and the outcome of that.
+fn counterparts() -> Vec<[&'static str; 4]> {
+    let lines = include_str!("../../../docs/scenarios.md").lines();
+    let rows = lines.filter(|line| line.starts_with("| `s")).map(|row| {
+        let cells = row.trim_matches('|').split('|');
+        let cells: Vec<_> = cells.map(|cell| cell.trim_matches([' ', '`'])).collect();
+        cells.try_into().unwrap()
+    });
+    rows.collect()
+}
+
+/// Plays a scenario with these flags, or without a defect; what it said, if it ends otherwise.
+fn deviation(name: &str, change: &str, outcome: &str) -> Option<String> {
+    let _guard = room_for_a_cluster();
+    let results = Results::new();
+    let file = results.path().join("sound.toml");
+    let mut flags = vec!["--seed=1"];
+    let scenario = if let Some(defect) = change.strip_prefix("without `") {
+        let plan = stdout(&play(&results, name, &["--dry-run"]));
+        let line = format!("defects = [\"{defect}\"]");
+        fs::write(&file, plan.replace(&line, "")).unwrap();
+        file.to_str().unwrap()
+    } else {
+        flags.extend(change.split_whitespace());
+        name
+    };
+    let output = play(&results, scenario, &flags);
+    let is_met = match (outcome.split(':').next().unwrap(), output.status.code()) {
+        ("valid", Some(0)) | ("violation", Some(1)) => true,
+        ("expectation fails", Some(2 | 3)) => stderr(&output).contains("FAILED expect"),
+        _ => false,
+    };
+    (!is_met).then(|| format!("{name} {change}: not \"{outcome}\"\n{}", said(&output)))
+}
+
+/// Plays nothing unless `ORDEAL_SCENARIOS` is `all`, or the beginning of a name.
+#[test]
+fn a_numbered_scenario_and_its_counterpart_end_as_the_manual_says() {
+    let table = counterparts();
+    let names = listed().into_iter().map(|(name, _)| name);
+    let numbered: Vec<_> = names
+        .filter(|name| name[1..3].parse::<u8>().is_ok())
+        .collect();
+    assert_eq!(numbered, table.iter().map(|row| row[0]).collect::<Vec<_>>());
+    let Ok(which) = std::env::var("ORDEAL_SCENARIOS") else {
+        return;
+    };
+    let mut deviations = Vec::new();
+    for [name, outcome, counterpart, its_outcome] in table {
+        if which == "all" || name.starts_with(&which) {
+            deviations.extend(deviation(name, "", outcome));
+            deviations.extend(deviation(name, counterpart, its_outcome));
+        }
+    }
+    assert!(deviations.is_empty(), "{}", deviations.join("\n"));
+}
+
 const FAILOVER: &str = r#"
 nodes = 3
 rate = 100
