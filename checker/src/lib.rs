@@ -53,6 +53,7 @@ pub mod anomaly;
 pub mod budget;
 pub mod format;
 pub mod history;
+mod indirect;
 pub mod judge;
 pub mod linearizability;
 pub mod model;

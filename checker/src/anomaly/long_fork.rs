@@ -31,6 +31,7 @@ use std::collections::BTreeMap;
 
 use super::{FoundAnomalies, counted};
 use crate::history::Process;
+use crate::indirect::SortIndirectly;
 use crate::verdict::{Finding, Validity};
 
 /// Reads of groups of registers, as they come.
@@ -91,7 +92,7 @@ impl LongFork {
         });
         let partly = partly.max();
         for (names, mut reads) in self.groups {
-            reads.sort_by_key(GroupRead::count);
+            reads.sort_indirectly(GroupRead::count);
             for pair in reads.windows(2) {
                 let [one, other] = pair else { continue };
                 // Who saw as many or more saw all of it.

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use serde_json::json;
 
 use crate::history::{Process, Time};
+use crate::indirect::SortIndirectly;
 use crate::verdict::{Anomaly, Finding, Validity};
 
 /// One attempt to add an element.
@@ -134,7 +135,7 @@ impl CompleteRead<'_> {
 impl<'a> LossCheck<'a> {
     fn new(adds: &'a [Add], reads: &'a [SetRead]) -> Self {
         let mut attempts: Vec<&Add> = adds.iter().collect();
-        attempts.sort_by_key(|add| add.element);
+        attempts.sort_indirectly(|add| add.element);
         let mut duplicates = BTreeSet::new();
         let mut complete: Vec<CompleteRead<'a>> = Vec::new();
         for read in reads {
@@ -148,7 +149,7 @@ impl<'a> LossCheck<'a> {
             elements.dedup();
             complete.push(CompleteRead { read, elements });
         }
-        complete.sort_by_key(|complete| (complete.read.invoked, complete.read.event));
+        complete.sort_indirectly(|complete| (complete.read.invoked, complete.read.event));
         LossCheck {
             reads: complete,
             attempts,
@@ -379,7 +380,7 @@ const GROUPS_MAX: usize = 3;
 /// ` (985 acknowledged by n2 in term 4: 17 to 1002; …)`; nothing where nobody is known.
 fn groups(lost: &BTreeMap<Acknowledger, Vec<i64>>) -> String {
     let mut groups: Vec<_> = lost.iter().collect();
-    groups.sort_by_key(|(_, elements)| std::cmp::Reverse(elements.len()));
+    groups.sort_indirectly(|(_, elements)| std::cmp::Reverse(elements.len()));
     let named = groups
         .iter()
         .take(GROUPS_MAX)

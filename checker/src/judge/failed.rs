@@ -12,6 +12,7 @@ use super::packed::{Invocation, OrderBy, PackedOperations};
 use super::source::{SourcePosition, SourceSpan};
 use crate::budget::Budget;
 use crate::history::{Operation, OperationId, Process, Time};
+use crate::indirect::{IndirectMap, SortIndirectly};
 use crate::linearizability::order_of;
 use crate::model::{Model, describe_op};
 
@@ -24,7 +25,7 @@ const TRIED_MAX: usize = 16;
 
 /// Failed operations that would have changed something, by key.
 pub(super) struct FailedOperations<M: Model> {
-    keys: BTreeMap<String, KeyFailures<M>>,
+    keys: IndirectMap<String, KeyFailures<M>>,
     count: usize,
 }
 
@@ -44,7 +45,7 @@ pub(super) struct Culprit {
 impl<M: Model> Default for FailedOperations<M> {
     fn default() -> Self {
         FailedOperations {
-            keys: BTreeMap::new(),
+            keys: IndirectMap::new(),
             count: 0,
         }
     }
@@ -66,14 +67,13 @@ where
             return;
         }
         self.count += 1;
-        if !self.keys.contains_key(key) {
-            let none = KeyFailures {
+        let key = self
+            .keys
+            .slot(key.to_owned())
+            .get_or_insert_with(|| KeyFailures {
                 operations: PackedOperations::default(),
                 ends: BTreeMap::new(),
-            };
-            self.keys.insert(key.to_owned(), none);
-        }
-        let key = self.keys.get_mut(key).expect("it was put there");
+            });
         key.operations.push(invocation, None);
         key.ends.insert(invocation.at.event, end);
     }
@@ -109,7 +109,7 @@ where
         let end = history().iter().map(Operation::invoked).max()?;
         let mut failures = failed.operations.delayed(by, delay);
         failures.retain(|one| one.invoked() <= end);
-        failures.sort_by_key(|one| std::cmp::Reverse(one.invoked()));
+        failures.sort_indirectly(|one| std::cmp::Reverse(one.invoked()));
         let mut tried = failures.into_iter().take(TRIED_MAX);
         tried.find_map(|one| {
             let culprits = failed.needed_of(vec![one], model, history(), budget);
@@ -131,14 +131,13 @@ where
         contradiction: Vec<Operation<M::Op, M::Ret>>,
         budget: &Budget,
     ) -> Vec<Culprit> {
-        let spans = self.operations.spans(OrderBy::Position, 0).into_iter();
-        let spans: BTreeMap<u64, SourceSpan> = spans.map(|one| (one.begin.event, one)).collect();
+        let spans = self.operations.spans(OrderBy::Position, 0);
         let mut all: Vec<_> = contradiction.into_iter().map(|one| (one, None)).collect();
         all.extend(failures.into_iter().map(|one| {
-            let span = spans.get(&(one.id().0 as u64)).copied();
-            (one, span)
+            let place = spans.binary_search_by_key(&(one.id().0 as u64), |span| span.begin.event);
+            (one, place.ok().map(|place| spans[place]))
         }));
-        all.sort_by_key(|(one, _)| one.invoked());
+        all.sort_indirectly(|(one, _)| one.invoked());
         let (mut operations, spans): (Vec<_>, Vec<_>) = all.into_iter().unzip();
         for (rank, operation) in operations.iter_mut().enumerate() {
             operation.renumber(OperationId(rank));

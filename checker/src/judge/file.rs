@@ -13,6 +13,7 @@ use super::session::{LOOK_AHEAD, Session, StampedEvent};
 use super::{Judge, JudgeError, Subject, Unjudgeable};
 use crate::format::{Format, FormatError, Reading};
 use crate::history::{Event, EventKind, Process, Time};
+use crate::indirect::SortIndirectly;
 use crate::verdict::Validity;
 
 /// Reads and judges one file.
@@ -279,7 +280,7 @@ impl LookAhead {
         if !is_whole {
             return Ok(());
         }
-        self.events.sort_by_key(index);
+        self.events.sort_indirectly(index);
         for (place, stamped) in (0..).zip(&mut self.events) {
             if !stamped.stamp.is_timed {
                 stamped.event.time = Time(place);
@@ -304,7 +305,7 @@ impl LookAhead {
                 .is_none_or(|before| before <= *time)
         };
         if self.is_all && self.all().all(keeps_order) {
-            self.events.sort_by_key(time);
+            self.events.sort_indirectly(time);
         }
         Ok(())
     }

@@ -2,7 +2,6 @@
 
 mod order;
 
-use std::collections::BTreeMap;
 use std::hash::BuildHasher;
 
 use rustc_hash::FxBuildHasher;
@@ -21,6 +20,7 @@ use super::source::{SourcePosition, SourceSpan};
 use super::{EventSink, Judged, Unjudgeable};
 use crate::budget::Budget;
 use crate::history::{Event, EventKind, Process};
+use crate::indirect::IndirectMap;
 use crate::model::{Keyed, Model, describe_op};
 use crate::verdict::Anomaly;
 
@@ -48,7 +48,8 @@ fn function_hash(event: &Event) -> FunctionHash {
     FxBuildHasher.hash_one(&event.f)
 }
 
-type OperationsByKey<M> = BTreeMap<String, PackedOperations<<M as Model>::Op, <M as Model>::Ret>>;
+type OperationsByKey<M> =
+    IndirectMap<String, PackedOperations<<M as Model>::Op, <M as Model>::Ret>>;
 
 /// What was read so far.
 pub(super) struct ObjectSink<M: Model> {
@@ -56,7 +57,7 @@ pub(super) struct ObjectSink<M: Model> {
     decoder: EventDecoder<M::Op, M::Ret>,
     keys: OperationsByKey<M>,
     /// What each process waits for.
-    open: BTreeMap<Process, PendingInvocation<M>>,
+    open: IndirectMap<Process, PendingInvocation<M>>,
     process_numbers: ProcessNumbers,
     order: EventOrder,
     /// What no object answers.
@@ -87,8 +88,8 @@ impl<M: Model> ObjectSink<M> {
             is_sequential: settings.level == Some(Level::Sequential),
             record: ObjectRecord::new(settings, model, initial_rules),
             decoder,
-            keys: BTreeMap::new(),
-            open: BTreeMap::new(),
+            keys: IndirectMap::new(),
+            open: IndirectMap::new(),
             process_numbers: ProcessNumbers::Any,
             order: EventOrder::Times,
             flaws: Vec::new(),
@@ -152,8 +153,7 @@ where
                 invoked: event.time,
                 at: self.record.source.read(line, event),
             };
-            self.open
-                .insert(process, (function_hash(event), invocation));
+            *self.open.slot(process) = Some((function_hash(event), invocation));
             return Ok(());
         }
         let invocation = match self.open.remove(&process) {
@@ -236,10 +236,10 @@ where
 
     /// What is open still stays so.
     fn finish(mut self: Box<Self>, budget: &Budget) -> Judged {
-        for (_, invocation) in std::mem::take(&mut self.open).into_values() {
+        for (_, (_, invocation)) in self.open.take_all() {
             self.pack(invocation, None);
         }
-        let keys: Vec<_> = std::mem::take(&mut self.keys).into_iter().collect();
+        let keys = self.keys.take_all();
         let flaws = std::mem::take(&mut self.flaws);
         if self.record.clients.set_back().is_some() {
             self.record.source.stand_still();
@@ -286,14 +286,10 @@ where
             return;
         }
         let (key, invocation) = unkeyed(invocation);
-        match self.keys.get_mut(&key) {
-            Some(packed) => packed.push(&invocation, completion),
-            None => self
-                .keys
-                .entry(key)
-                .or_default()
-                .push(&invocation, completion),
-        }
+        self.keys
+            .slot(key)
+            .get_or_insert_default()
+            .push(&invocation, completion);
     }
 
     /// What did not happen may be what was seen.

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::source::{SourcePosition, SourceSpan};
 use crate::history::{Operation, OperationId, Process, Time};
+use crate::indirect::SortIndirectly;
 
 /// An invocation: who asked what, when, and where that stands in the file.
 pub(super) struct Invocation<O> {
@@ -154,7 +155,7 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
     /// before all others comes first, one after the other.
     pub(super) fn operations(&self, by: OrderBy, before: Vec<(O, R)>) -> Vec<Operation<O, R>> {
         let mut operations = self.delayed(by, delay(before.len()));
-        operations.sort_unstable_by_key(|operation| (operation.invoked(), operation.id()));
+        operations.sort_indirectly(|operation| (operation.invoked(), operation.id()));
         let first = (0..).zip(before).map(|(rank, (op, ret))| {
             let completion = Some((Time(2 * rank + 1), ret));
             Operation::new(
@@ -165,7 +166,9 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
                 completion,
             )
         });
-        operations.splice(0..0, first);
+        let recorded = operations.len();
+        operations.extend(first);
+        operations.rotate_left(recorded);
         for (rank, operation) in operations.iter_mut().enumerate() {
             operation.renumber(OperationId(rank));
         }
@@ -224,7 +227,7 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
                 completed: end.map(|(time, _)| time),
             });
         });
-        spans.sort_unstable_by_key(|span| match by {
+        spans.sort_indirectly(|span| match by {
             OrderBy::Position => (Time(0), span.begin.event),
             OrderBy::Time | OrderBy::TimeThenPosition => (span.invoked, span.begin.event),
         });

@@ -19,6 +19,7 @@ use super::packed::OrderBy;
 use super::source::SourceSpan;
 use crate::budget::Budget;
 use crate::history::{Operation, OperationId, Process};
+use crate::indirect::SortIndirectly;
 use crate::model::Model;
 use crate::sequential::{Decision, ObjectOperation, decide};
 use crate::verdict::{Anomaly, Finding, Validity};
@@ -154,7 +155,7 @@ where
         let spans = packed.spans(OrderBy::Position, 0);
         all.extend(operations.zip(spans).map(|(one, span)| (span, number, one)));
     }
-    all.sort_by_key(|(span, ..)| span.begin.event);
+    all.sort_indirectly(|(span, ..)| span.begin.event);
     let mut some = MergedOperations {
         operations: Vec::with_capacity(all.len()),
         spans: Vec::with_capacity(all.len()),

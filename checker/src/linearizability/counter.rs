@@ -26,6 +26,7 @@ use super::meter::Meter;
 use super::problem::Problem;
 use super::sum::steps;
 use super::zone::MonitorOutcome;
+use crate::indirect::SortIndirectly;
 use crate::model::CounterStep;
 
 /// Looks for a read that saw too little or too much.
@@ -183,7 +184,7 @@ impl<'s, 'p> Sweep<'s, 'p> {
 
 /// The fewest of these that come to more than `missing`; none of them could be left out.
 fn enough(mut adds: Vec<(i64, u32)>, missing: i64) -> Option<Vec<u32>> {
-    adds.sort_unstable_by_key(|(by, index)| (-by, *index));
+    adds.sort_indirectly(|(by, index)| (-by, *index));
     let (mut sum, mut chosen) = (0, Vec::new());
     for (by, index) in adds {
         if sum > missing {

@@ -33,6 +33,7 @@ use super::object::{Fact, Modelled, Object};
 use super::problem::Problem;
 use super::{Contradiction, Early, Prefix, Stuck, Telling};
 use crate::history::{Recall, Time};
+use crate::indirect::SortIndirectly;
 
 pub(super) use budget::ExplanationBudget;
 use diagram::DRAWN_MAX;
@@ -167,7 +168,7 @@ pub(super) fn prefix(problem: &Problem<'_>, order: &[u32]) -> Prefix {
         .filter(|(index, done)| !**done && !problem.is_open(*index))
         .map(|(index, _)| index)
         .collect();
-    left.sort_by_key(|index| problem.returns[*index as usize]);
+    left.sort_indirectly(|index| problem.returns[*index as usize]);
     let front = left.first().map(|index| problem.returns[*index as usize]);
     let until = left.first().and_then(|index| object.returned(*index));
     let next = left.iter().copied();

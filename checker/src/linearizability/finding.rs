@@ -7,6 +7,7 @@ use serde_json::json;
 use super::explain::{ExplanationText, by_time, wrapped};
 use super::{Contradiction, Decision, KeyVerdict, Linearizability, Telling};
 use crate::history::Time;
+use crate::indirect::SortIndirectly;
 use crate::verdict::{Anomaly, Finding, Validity};
 
 /// Where or when an operation was, in words: `lines 3 to 9`.
@@ -105,7 +106,7 @@ pub(crate) fn finding(keys: Vec<KeyReport>) -> Finding {
     let anomalies = keys.into_iter();
     let anomalies = anomalies.filter_map(|key| Some((key.validity, key.anomaly?)));
     let mut anomalies: Vec<(Validity, Anomaly)> = anomalies.collect();
-    anomalies.sort_by_key(|(validity, _)| std::cmp::Reverse(*validity));
+    anomalies.sort_indirectly(|(validity, _)| std::cmp::Reverse(*validity));
     Finding {
         check: "linearizability".into(),
         validity,

@@ -23,6 +23,7 @@ use super::object::{Modelled, States};
 use super::problem::{OPEN, Problem};
 use super::{Contradiction, Decision, KeyVerdict, check_key};
 use crate::history::{Operation, OperationId, Process};
+use crate::indirect::SortIndirectly;
 use crate::model::Model;
 use crate::verdict::Validity;
 
@@ -224,7 +225,7 @@ impl<'p> ProcessOrderSearch<'p> {
         if let Some(read) = next.iter().find(is_read) {
             return vec![*read];
         }
-        next.sort_by_key(|index| std::cmp::Reverse(problem.returns[*index as usize]));
+        next.sort_indirectly(|index| std::cmp::Reverse(problem.returns[*index as usize]));
         next
     }
 

@@ -38,6 +38,7 @@ use smallvec::SmallVec;
 
 use super::meter::Meter;
 use super::problem::Problem;
+use crate::indirect::SortIndirectly;
 use crate::model::CounterStep;
 use open_bounds::{OpenBounds, open_bounds};
 use subset_sum::{Amount, SubsetSum, UsedAdds};
@@ -146,7 +147,7 @@ impl<'p> CounterFrontier<'p> {
         });
         let open: Vec<i64> = open.collect();
         let mut amounts = open.clone();
-        amounts.sort_unstable_by_key(|by| (std::cmp::Reverse(by.unsigned_abs()), *by));
+        amounts.sort_indirectly(|by| (std::cmp::Reverse(by.unsigned_abs()), *by));
         amounts.dedup();
         let open_bounds = open_bounds(problem, &steps);
         CounterFrontier {

@@ -30,6 +30,7 @@ use super::object::{ExternalRead, NONE, ObjectHistory};
 use super::reason::Reasons;
 use super::versions::Version;
 use super::violations::Violations;
+use crate::indirect::SortIndirectly;
 use anomalies::ListAnomalies;
 pub(super) use anomalies::doubled;
 pub(super) use explain_edge::explain_edge;
@@ -124,7 +125,7 @@ pub(super) fn edges(
     let unseen = unseen(object, log, happened);
     if !unseen.is_empty() {
         // Who wrote the last that was seen may have read it too: the stronger reason first.
-        at_end.sort_by_key(|(index, why)| (*index, *why == Reasons::RW));
+        at_end.sort_indirectly(|(index, why)| (*index, *why == Reasons::RW));
         at_end.dedup_by_key(|(index, _)| *index);
         edges.connect_all(&at_end, &unseen);
     }

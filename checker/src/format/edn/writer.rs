@@ -22,6 +22,7 @@ use serde_json::Value;
 
 use crate::format::steps::{are_under_key, is_steps, usual};
 use crate::history::{Event, EventKind, Process};
+use crate::indirect::SortIndirectly;
 
 /// Writes events as Jepsen writes them: one map a line, keys as `[key value]`, the names of a
 /// transaction's steps as keywords.
@@ -250,7 +251,7 @@ fn map_key(key: &str) -> String {
 /// The elements of a set: integers by their size, others by their text.
 pub(super) fn in_order(mut items: Vec<Value>) -> Vec<Value> {
     match items.iter().all(Value::is_i64) {
-        true => items.sort_unstable_by_key(Value::as_i64),
+        true => items.sort_indirectly(Value::as_i64),
         false => items.sort_by_cached_key(Value::to_string),
     }
     items

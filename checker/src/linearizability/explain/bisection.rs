@@ -17,6 +17,7 @@ use std::collections::VecDeque;
 use super::budget::ExplanationBudget;
 use super::recheck::{KnownFacts, Recheck, SMALL};
 use crate::history::Time;
+use crate::indirect::SortIndirectly;
 use crate::verdict::Validity;
 
 /// Configurations of all re-checks together; from then on facts are kept unseen, unless there are
@@ -107,7 +108,7 @@ impl Bisection<'_, '_> {
         let mut begun: Vec<usize> = (0..universe.len()).filter(is_begun).collect();
         self.forget_beginning(&mut begun);
         // Of equal operations often either all are needed or none.
-        begun.sort_by_key(|number| self.recheck.kind_of(*number));
+        begun.sort_indirectly(|number| self.recheck.kind_of(*number));
         // When nothing is known, there is an order.
         let mut ranges = VecDeque::from([(&begun[..], Validity::Valid)]);
         while let Some((range, validity)) = ranges.pop_front() {

@@ -28,6 +28,7 @@ use super::bisection::{Bisection, CHECK_COST};
 use super::budget::ExplanationBudget;
 use super::recheck::{FactPairs, Recheck, judge};
 use crate::history::{OperationId, Recall, Time};
+use crate::indirect::SortIndirectly;
 use crate::linearizability::object::{Fact, Object};
 use crate::linearizability::problem::Problem;
 use crate::model::RegisterStep;
@@ -159,7 +160,7 @@ impl Narrowing<'_> {
         keep_writes(self.object, &narrowed, &mut others);
         let mut facts = narrowed.facts.clone();
         facts.extend(others.into_iter().map(|index| (index, Recall::Forgotten)));
-        facts.sort_by_key(|(index, _)| *index);
+        facts.sort_indirectly(|(index, _)| *index);
         narrowed.is_whole = self.judge(&facts) == Validity::Invalid;
         if narrowed.is_whole {
             narrowed.facts = facts;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::drawing::{Row, drawing};
 use super::width::wrapped;
 use crate::history::{OperationId, Time};
+use crate::indirect::SortIndirectly;
 use crate::linearizability::{Contradiction, Early, Telling};
 
 /// How many operations are drawn, and how many steps are told.
@@ -52,7 +53,7 @@ pub(super) fn diagram(contradiction: &Contradiction) -> String {
         .chain(many.iter().map(|alike| helping(alike)))
         .chain(contradiction.early.iter().map(group))
         .collect();
-    rows.sort_by_key(|row| (row.telling.invoked, row.telling.operation));
+    rows.sort_indirectly(|row| (row.telling.invoked, row.telling.operation));
     let hidden = rows.len().saturating_sub(DRAWN_MAX);
     let hint = match hidden {
         0 => String::new(),

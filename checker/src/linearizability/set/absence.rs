@@ -15,6 +15,7 @@ use super::super::meter::Meter;
 use super::super::zone::MonitorOutcome;
 use super::precedence::{Precedence, Windows};
 use super::{Lifetime, OpKind, SetHistory};
+use crate::indirect::SortIndirectly;
 
 /// So many pairs of a read and an element that it missed, for each operation and element seen.
 const PAIRS_PER_OPERATION: usize = 8;
@@ -123,9 +124,9 @@ fn absences(
         .map(|(number, _)| number)
         .collect();
     let of = |number: u32| &set.elements[number as usize];
-    coming.sort_unstable_by_key(|number| early(of(*number).add));
+    coming.sort_indirectly(|number| early(of(*number).add));
     let mut reads: Vec<usize> = (0..set.reads.len()).collect();
-    reads.sort_unstable_by_key(|read| early(set.reads[*read].index));
+    reads.sort_indirectly(|read| early(set.reads[*read].index));
     let mut seen_by = vec![usize::MAX; set.elements.len()];
     let (mut came, mut there): (usize, Vec<u32>) = (0, Vec::new());
     for number in reads {

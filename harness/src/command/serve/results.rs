@@ -7,7 +7,6 @@ use axum::http::StatusCode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::fs::{self, File};
-use std::io::BufReader;
 use std::path::{Component, Path, PathBuf};
 
 /// A results folder.
@@ -39,7 +38,7 @@ fn folders(path: &Path) -> Vec<PathBuf> {
 }
 
 fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
-    serde_json::from_reader(BufReader::new(File::open(path).ok()?)).ok()
+    serde_json::from_slice(&fs::read(path).ok()?).ok()
 }
 
 impl ResultsFolder {

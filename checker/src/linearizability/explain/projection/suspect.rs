@@ -4,6 +4,7 @@
 use rustc_hash::FxHashMap;
 
 use crate::history::Time;
+use crate::indirect::SortIndirectly;
 use crate::linearizability::object::Object;
 use crate::model::SetStep;
 
@@ -187,7 +188,7 @@ fn crossed(steps: &[SetStep<'_>], known: &ElementHistories) -> Option<Suspect> {
     let mut reads: Vec<_> = reads
         .map(|(at, seen)| (seen.iter().filter(stays).count(), at, seen))
         .collect();
-    reads.sort_by_key(|(count, at, _)| (*count, *at));
+    reads.sort_indirectly(|(count, at, _)| (*count, *at));
     reads.windows(2).find_map(|pair| {
         let [(_, less, fewer), (_, more, many)] = pair else {
             return None;
