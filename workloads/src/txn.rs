@@ -98,7 +98,10 @@ impl Load for TxnLoad {
 
     fn checks(&self) -> Vec<Box<dyn Check>> {
         vec![
-            Box::new(ModelCheck::of(ModelName::RwRegister)),
+            Box::new(ModelCheck {
+                initial: "nil",
+                ..ModelCheck::of(ModelName::RwRegister)
+            }),
             Box::new(TxnRegisterDurability),
         ]
     }

@@ -23,8 +23,8 @@ pub(crate) struct CheckArgs {
     #[arg(long, value_parser = Named("model", ModelName::ALL), conflicts_with = "workload")]
     pub(crate) model: Option<ModelName>,
     /// What every object holds at first, as 0, nil, "text" or [1 2]; or by key, as {x 0, y 1}. For
-    /// a lock who holds it [default: nil, 0 or nothing, as the model begins; of transactions what
-    /// is read first]
+    /// a lock who holds it [default: nil, 0 or nothing, as the model begins; of registers in
+    /// transactions what is read first]
     #[arg(
         long,
         value_name = "VALUE",
