@@ -62,8 +62,8 @@ pub trait Target: Send + Sync {
         DefectNotes::default()
     }
 
-    /// Whether it checksums all that it stores and syncs the directories of new files. Ordinary runs
-    /// then flip bits on a minority of its disks, and lose names that were not synced.
+    /// Whether it checksums all that it stores and syncs the directories of new files. Ordinary
+    /// runs then flip bits on a minority of its disks, and lose names that were not synced.
     fn distrusts_disks(&self) -> bool {
         false
     }

@@ -108,7 +108,8 @@ pub struct NodeArgs {
     #[arg(long, value_name = "BYTES")]
     append_bytes: Option<usize>,
     /// How large the files of the log are; a single write may be larger [default: 16 MiB]
-    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(4096..=1 << 30))]
+    #[arg(long, value_name = "BYTES")]
+    #[arg(value_parser = clap::value_parser!(u64).range(4096..=1 << 30))]
     log_file_bytes: Option<u64>,
     /// Take some messages in a second time, late, as a network may deliver them
     #[arg(long)]

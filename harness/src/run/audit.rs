@@ -54,8 +54,9 @@ impl Audit {
     }
 }
 
-/// Whether the records mean anything under those faults. Fsyncs that fail and bits that flip destroy
-/// nothing here: who writes such records has to write anew what it reads back, and to check it.
+/// Whether the records mean anything under those faults. Fsyncs that fail and bits that flip
+/// destroy nothing here: who writes such records has to write anew what it reads back, and to check
+/// it.
 fn proves(plan: &Plan) -> bool {
     let mut schedule = plan.faults().into_owned();
     schedule.faults.retain(|planned| match &planned.fault {

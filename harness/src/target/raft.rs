@@ -162,8 +162,8 @@ impl Target for Raft {
     fn variations(&self) -> Vec<Vec<String>> {
         let lists: [&[&str]; 10] = [
             &[
-                "--snapshot-entries=100",
-                "--snapshot-entries=500",
+                "--snapshot-entries=200",
+                "--snapshot-entries=700",
                 "--snapshot-entries=2000",
             ],
             &["--log-file-bytes=32768", "--log-file-bytes=131072"],

@@ -164,7 +164,7 @@ impl File {
 fn keep_some(change: &FileChange, keep: Keep, rng: &mut ChaCha8Rng, durable: &mut Content) -> u64 {
     let survives = keep != Keep::Nothing && rng.random_bool(0.5);
     match (change, keep) {
-        (FileChange::Write { at, bytes }, Keep::Torn) if survives => {
+        (FileChange::Write { at, bytes }, Keep::Torn) => {
             let mut dropped = 0;
             for sector in sectors(*at, bytes.len()) {
                 if rng.random_bool(0.75) {

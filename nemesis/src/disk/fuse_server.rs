@@ -137,8 +137,9 @@ impl FuseServer {
         Ok(bytes.len())
     }
 
-    /// An fsync of the thread `caller`. A slow one makes nothing durable before its end, and nothing
-    /// at all if its caller is killed meanwhile: so a power loss can come in the middle of it.
+    /// An fsync of the thread `caller`. A slow one makes nothing durable before its end, and
+    /// nothing at all if its caller is killed meanwhile: so a power loss can come in the middle of
+    /// it.
     fn sync(
         &self,
         number: u64,

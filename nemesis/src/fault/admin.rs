@@ -21,6 +21,7 @@
 pub(crate) mod generators;
 mod injection;
 mod membership;
+mod strategy;
 
 use std::{collections::BTreeSet, fmt};
 

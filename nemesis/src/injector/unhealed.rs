@@ -7,6 +7,7 @@ use crate::{
     fault::{FaultClass, injection::Injection},
     network::Network,
     node::Node,
+    proof::{Effect, Proof},
 };
 
 impl Injector<'_> {
@@ -46,10 +47,13 @@ impl Injector<'_> {
         still
     }
 
-    /// The first members again, now that nothing separates them.
+    /// The first members again, now that nothing separates them. A change that a leader took while
+    /// it was cut off may have won since its heal: that one may have led again, with its entry.
     fn heal_members(&self, records: &mut [FaultRecord]) {
         let is_left = |record: &&mut FaultRecord| {
-            !record.healed && record.planned.fault.class() == FaultClass::Membership
+            let is_doubtful = matches!(record.effect, Effect::Installed(Proof::AskedAlone { .. }));
+            (!record.healed || is_doubtful)
+                && record.planned.fault.class() == FaultClass::Membership
         };
         let mut left: Vec<&mut FaultRecord> = records.iter_mut().filter(is_left).collect();
         let (Some(admin), Some(one)) = (self.levers.admin.as_deref(), left.first()) else {
@@ -57,7 +61,11 @@ impl Injector<'_> {
         };
         let first: BTreeSet<Node> = Node::first(self.nodes).collect();
         let planned = one.planned.clone();
-        let back = Injection::new(self, &planned, Instant::now()).bring_members_back(admin, &first);
+        let injection = Injection::new(self, &planned, Instant::now());
+        if left.iter().all(|record| record.healed) && !injection.has_other_voters(admin, &first) {
+            return;
+        }
+        let back = injection.bring_members_back(admin, &first);
         for record in &mut left {
             record.healed = back.is_ok();
             let message = match &back {

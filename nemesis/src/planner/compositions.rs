@@ -39,10 +39,10 @@ const COMPOSITIONS: &[Composition] = &[
     // What an fsync could not write is in the page cache, and there only.
     Composition {
         least: 3,
-        takes_ms: 4500,
+        takes_ms: 3000,
         steps: &[
-            (0, 700, "disk $ill: fsync-error"),
-            (2700, 800, "power-loss $ill"),
+            (0, 300, "disk $ill: fsync-error"),
+            (600, 500, "power-loss $ill"),
         ],
     },
     // The first leader wakes while its successor is cut off.
@@ -107,11 +107,11 @@ const COMPOSITIONS: &[Composition] = &[
     // A slow line runs between the old members and most of the new ones, and the leader leaves.
     Composition {
         least: 5,
-        takes_ms: 3500,
+        takes_ms: 4500,
         steps: &[
             (0, 400, "transfer $a"),
-            (300, 2700, "packets $d $e: delay 50ms"),
-            (600, 1000, "shrink $a $b"),
+            (300, 3200, "packets $d $e: delay 50ms"),
+            (600, 1500, "shrink $a $b"),
         ],
     },
     // A majority loses power while it writes snapshots over older ones.
@@ -187,7 +187,13 @@ fn turn(spec: &PlanSpec) -> usize {
 /// Those that such a cluster goes on under, in a drawn order: first those whose turn it is.
 fn in_turn(spec: &PlanSpec, rng: &mut ChaCha8Rng) -> Vec<&'static Composition> {
     let mut turns = vec![Vec::<&Composition>::new(); usize::from(TURNS)];
-    for composition in COMPOSITIONS.iter().filter(|one| spec.nodes >= one.least) {
+    let mut survived: Vec<_> = COMPOSITIONS
+        .iter()
+        .filter(|one| spec.nodes >= one.least)
+        .collect();
+    // The longest first, so that the turns come out even.
+    survived.sort_by_key(|one| one.takes_ms);
+    for composition in survived.into_iter().rev() {
         let emptiest = turns
             .iter_mut()
             .min_by_key(|turn| turn.iter().map(|one| one.takes_ms).sum::<u64>());
@@ -269,4 +275,23 @@ fn steps(
         (*after_ms, *for_ms, fault)
     });
     named.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_fits_into_one_of_three_usual_runs() {
+        let mut fitting = Vec::new();
+        for seed in 1..=3 {
+            let spec = PlanSpec::new(Nemesis::Mixed, 5, 30_000, seed);
+            let mut at_ms = FIRST_MS;
+            for composition in in_turn(&spec, &mut ChaCha8Rng::seed_from_u64(seed)) {
+                at_ms += composition.takes_ms;
+                fitting.extend((at_ms <= 15_000).then_some(composition.steps));
+            }
+        }
+        assert!(COMPOSITIONS.iter().all(|one| fitting.contains(&one.steps)));
+    }
 }

@@ -18,6 +18,7 @@ use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng, seq::IndexedRandom};
 
 use super::{
     orders::{hinders_leaving, numbered},
+    pace::REST_OF_MEMBERS_MS,
     spec::{CALM_MS, PlanSpec},
 };
 use crate::{
@@ -93,14 +94,20 @@ fn stumble(faults: &mut Vec<PlannedFault>, end_ms: u64, rng: &mut ChaCha8Rng) {
         let for_ms = first_ms - OVERLAP_MS + second_ms;
         let is_in_the_way = faults.iter().any(|fault| {
             let class = fault.fault.class();
+            // Members come back only after their heal has begun.
+            let rest_ms = match class {
+                FaultClass::Membership => REST_OF_MEMBERS_MS,
+                _ => CUTS_APART_MS,
+            };
             [
                 FaultClass::Partition,
                 FaultClass::Admin,
                 FaultClass::Membership,
+                FaultClass::PowerLoss,
             ]
             .contains(&class)
                 && fault.at_ms < at_ms + for_ms + CUTS_APART_MS
-                && at_ms < fault.heal_ms() + CUTS_APART_MS
+                && at_ms < fault.heal_ms() + rest_ms
         });
         if is_in_the_way {
             at_ms += STEP_MS;

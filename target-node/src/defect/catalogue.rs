@@ -146,7 +146,7 @@ defects! {
     LeaseIgnoresPause "lease_ignores_pause" 1 "TiKV #964"
         "a lease does not run out while the process is paused"
     RemovedNodeServes "removed_node_serves" 1 "RedisRaft #29"
-        "a node that was removed goes on to serve clients"
+        "a node that was removed goes on to answer reads from its own state"
     ConfigNotRolledBack "config_not_rolled_back" 2 "canonical/raft #250"
         "a configuration stays in effect when its entry is cut off"
     ChangeUnderWay "change_under_way" 1 "Valkey #3926"

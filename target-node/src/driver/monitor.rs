@@ -1,9 +1,9 @@
 //! Rules of Raft that one node keeps or breaks alone, checked while it is traced.
 //!
 //! They are about what a core answers to each message, and what it does in time. A trace of every
-//! message would be several times as long, so the driver compares inputs and outputs from outside the
-//! core, and writes a line for a [`Lapse`] only. Time is counted in the node's own ticks, which a
-//! pause or a busy machine does not advance; but for leases, which rest on its clock.
+//! message would be several times as long, so the driver compares inputs and outputs from outside
+//! the core, and writes a line for a [`Lapse`] only. Time is counted in the node's own ticks, which
+//! a pause or a busy machine does not advance; but for leases, which rest on its clock.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -34,6 +34,8 @@ pub(super) struct Monitor {
     owed: Vec<(NodeId, bool)>,
     /// How far the messages of this turn let the log be acknowledged.
     compared: Index,
+    /// Whose append came last in this turn: answers to leaders before that one may be dropped.
+    appender: Option<NodeId>,
     /// Entries whose clients wait, each with the ticks for which its term has not been led.
     waiting: BTreeMap<LogId, u64>,
     /// Since which tick messages are looked at.
@@ -55,6 +57,7 @@ impl Monitor {
 }
 
 /// What a message must leave as it is.
+#[derive(Clone, Copy)]
 pub(super) struct Bounds {
     from: NodeId,
     term: Option<Term>,
@@ -92,6 +95,9 @@ impl<C: ReplicatedLog> Driver<C> {
                 .insert(from, (self.now, self.monitor.now));
             if message.body.is_from_leader() {
                 self.monitor.led_at = self.now;
+            }
+            if matches!(message.body, Body::Append { .. }) {
+                self.monitor.appender = Some(from);
             }
         }
         let compared = match &message.body {
@@ -242,6 +248,12 @@ impl<C: ReplicatedLog> Driver<C> {
                 Some(false) if is_yes => self.lapse(Lapse::VoteRefused, peer, 0),
                 Some(_) => {}
             }
+        }
+        let is_answer = |message: &Message| matches!(message.body, Body::AppendResponse(_));
+        if let Some(leader) = self.monitor.appender.take()
+            && !sent().any(is_answer)
+        {
+            self.lapse(Lapse::Unanswered, leader, 0);
         }
         let compared = mem::take(&mut self.monitor.compared);
         for message in sent() {

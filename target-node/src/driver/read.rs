@@ -7,6 +7,7 @@ use tokio::sync::oneshot;
 
 use super::write::OUTSIDE;
 use super::{Driver, ReplicatedLog};
+use crate::defect::SeededDefect;
 use crate::machine::Versioned;
 use crate::protocol::{
     ChangesResponse, Consistency, DumpResponse, DumpedKey, ErrorCode, ErrorInfo, GetResponse, Meta,
@@ -108,7 +109,7 @@ impl<C: ReplicatedLog> Driver<C> {
         if self.reads_unasked() {
             return self.serve_read(request, None);
         }
-        if self.core.is_outside() {
+        if self.core.is_outside() && !self.carries(SeededDefect::RemovedNodeServes) {
             // Also a read that may be old: it would grow older for ever.
             let refusal = self.standing().read_error(ErrorCode::NotMember, OUTSIDE);
             return request.refuse(refusal);

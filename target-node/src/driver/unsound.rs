@@ -88,9 +88,7 @@ impl<C: ReplicatedLog> Driver<C> {
     /// Whether reads are answered from whatever state there is.
     pub(super) fn reads_unasked(&self) -> bool {
         let log = self.core.log();
-        self.carries(SeededDefect::RemovedNodeServes) && self.core.is_outside()
-            || self.carries(SeededDefect::ServesBeforeReplay)
-                && log.applied == self.unsound.first_applied
+        self.carries(SeededDefect::ServesBeforeReplay) && log.applied == self.unsound.first_applied
     }
 
     /// The answer to a repeated request that only this leader knows of.

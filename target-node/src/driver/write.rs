@@ -143,7 +143,7 @@ impl<C: ReplicatedLog> Driver<C> {
             (Some(CommitOutcome::Superseded(reply_to, _)), _)
                 if self.carries(SeededDefect::DroppedResponder) =>
             {
-                std::mem::forget(reply_to)
+                std::mem::forget(reply_to);
             }
             (Some(CommitOutcome::Superseded(reply_to, own)), _) => {
                 if !self.core.is_commit_final() {

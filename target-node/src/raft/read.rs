@@ -113,9 +113,13 @@ impl Raft {
     /// # Errors
     /// Where no leader is known; nothing is remembered then.
     pub fn read(&mut self, mode: ReadMode) -> Result<u64, NoLeader> {
-        let leader = self.leader.ok_or(NoLeader)?;
+        let is_stray = self.carries(SeededDefect::RemovedNodeServes) && self.is_outside();
+        let leader = self
+            .leader
+            .or(is_stray.then_some(self.config.id))
+            .ok_or(NoLeader)?;
         let read = self.reads.begin(mode);
-        if self.carries(SeededDefect::ReadAnyLocal) {
+        if is_stray || self.carries(SeededDefect::ReadAnyLocal) {
             self.reads.answered(read, 0);
             return Ok(read);
         }

@@ -254,7 +254,7 @@ impl Auditor {
             let is_known = prior.term > 0 && before.term > 0;
             if payload != entry.payload || is_known && prior != before {
                 let detail = format!(
-                    "{id} carries {} behind {before}, and {payload} behind {prior} elsewhere",
+                    "has {id} with {} behind {before}, and another with {payload} behind {prior}",
                     entry.payload
                 );
                 self.find(record, Invariant::LogMatching, detail);
@@ -416,7 +416,8 @@ impl Auditor {
             return;
         };
         if (id, reached) != (last, state) {
-            let detail = format!("a snapshot at {last} with {state:?}; {id} led to {reached:?}");
+            let detail =
+                format!("has a snapshot at {last} with {state:?}; {id} led to {reached:?}");
             self.find(record, Invariant::StateMachineSafety, detail);
         }
     }

@@ -181,6 +181,12 @@ impl Injection<'_> {
         }
     }
 
+    /// Whether somebody leads, with other voters than these.
+    pub(crate) fn has_other_voters(&self, admin: &dyn Admin, voters: &BTreeSet<Node>) -> bool {
+        self.leader_standing(admin)
+            .is_ok_and(|(_, standing)| standing.voters != *voters)
+    }
+
     /// Whoever leads, and says so itself.
     fn await_leader(&self, admin: &dyn Admin) -> Result<(Node, Standing), LeaderUnknown> {
         if self.find_leaders().is_empty() {

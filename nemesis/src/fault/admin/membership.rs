@@ -13,6 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use super::strategy::ChangeStrategy;
 use crate::{
     fault::injection::{FaultRecord, Injection},
     fault::{
@@ -165,8 +166,8 @@ impl Injection<'_> {
         self.mark_in_force();
         let reply = admin.order(leader, &order);
         if matches!((&order, &reply), (Order::Change(_), Ok(()))) {
-            // Who sees a change hang takes it back. Whether that is refused, as it should be, proves
-            // nothing about the fault, and the heal asks for the same.
+            // Who sees a change hang takes it back. Whether that is refused, as it should be,
+            // proves nothing about the fault, and the heal asks for the same.
             let first = Node::first(self.injector.nodes).collect();
             drop(admin.order(leader, &Order::Change(first)));
         }
@@ -355,51 +356,5 @@ fn members_of(leader: Node, standing: &Standing) -> Members {
         leader,
         term: standing.term,
         index: standing.members_index,
-    }
-}
-
-/// How to get from the members that there are to those that are wanted.
-#[derive(Default)]
-struct ChangeStrategy {
-    /// Whether a change of several at once was refused: some targets change one at a time.
-    is_one_by_one: bool,
-}
-
-impl ChangeStrategy {
-    /// The next order; `None` where nothing is left to do.
-    fn next(
-        &self,
-        standing: &Standing,
-        wanted: &BTreeSet<Node>,
-        admin: &dyn Admin,
-    ) -> Option<Order> {
-        let Standing {
-            voters, learners, ..
-        } = standing;
-        let (joining, leaving) = (wanted - voters, voters - wanted);
-        if let Some(node) = joining.difference(learners).next() {
-            return Some(Order::AddLearner(*node));
-        }
-        let turned = joining.len() + leaving.len();
-        let has_log = |node: &Node| {
-            let last = admin.standing(*node).map_or(0, |learner| learner.last);
-            last.saturating_mul(10) >= standing.last.saturating_mul(9)
-        };
-        if turned > 1 && !self.is_one_by_one && joining.iter().all(has_log) {
-            return Some(Order::Change(wanted.clone()));
-        }
-        // A learner that lags is refused: it is promoted as soon as it has caught up.
-        let next = joining.first().map(|node| Order::Promote(*node));
-        let next = next.or_else(|| leaving.first().map(|node| Order::Remove(*node)));
-        next.or_else(|| {
-            learners
-                .difference(wanted)
-                .next()
-                .map(|node| Order::Remove(*node))
-        })
-    }
-
-    fn refused(&mut self, order: &Order, error: &OrderError) {
-        self.is_one_by_one |= matches!(order, Order::Change(_)) && error.is_refusal();
     }
 }

@@ -102,7 +102,7 @@ impl Auditor {
     /// What a client was told can never be committed, is not applied.
     pub(super) fn check_denied(&mut self, record: &Record, id: LogId) {
         if self.clients.denied.contains(&id) {
-            let detail = format!("{id} is applied, and its client was told that it never will be");
+            let detail = format!("has {id} applied, whose client was told that it never will be");
             self.find(record, Invariant::TrueAnswer, detail);
         }
     }

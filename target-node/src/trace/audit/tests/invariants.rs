@@ -174,3 +174,27 @@ fn clients_that_are_told_what_is_not_so_are_found() {
     assert_eq!(told(DENIAL, 2, 1), []);
     assert_eq!(told(DENIAL, 1, 1), [Invariant::TrueAnswer]);
 }
+
+#[test]
+fn a_lapse_is_told_with_its_peer_term_and_index() {
+    let mut trace = good();
+    trace.say(
+        2,
+        promise(Lapse::AcknowledgedUncompared.kind(), 1, 4, Some(9)),
+    );
+    assert_eq!(trace.violated(), [Invariant::AcknowledgeTheSame]);
+    let words = "acknowledges up to 9 in term 4, further than node 1 has compared";
+    assert_eq!(audit(trace.records).findings[0].detail, words);
+}
+
+#[test]
+fn more_than_one_voter_changes_only_through_a_joint_configuration() {
+    let changed = |event| good().say(1, event).violated();
+    assert_eq!(changed(configuration(&[1, 2])), []);
+    assert_eq!(
+        changed(configuration(&[1, 2, 4])),
+        [Invariant::MajoritiesOverlap]
+    );
+    let (voters, outgoing) = (vec![1, 2, 4], vec![1, 2, 3]);
+    assert_eq!(changed(Event::Configuration { voters, outgoing }), []);
+}
