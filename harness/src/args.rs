@@ -233,7 +233,8 @@ pub(crate) struct RunArgs {
     #[arg(long = "defect", value_name = "NAME")]
     pub(crate) defects: Vec<String>,
     /// When a name in a directory is durable, on disks that lose power: with any fsync, or strictly
-    /// with one of that directory [default: journalled]
+    /// with one of that directory [default: journalled; for the bundled node under drawn faults
+    /// strict]
     #[arg(long, value_parser = ["journalled", "strict"])]
     pub(crate) directories: Option<String>,
     /// How long TCP waits before it sends again what was lost: a second at most, where the kernel

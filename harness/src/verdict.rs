@@ -174,9 +174,14 @@ impl Verdict {
         let invalid = |axis: &AxisVerdict| axis.validity == Validity::Invalid;
         let valid = |axis: &AxisVerdict| axis.validity == Validity::Valid;
         let is_broken = self.trace.as_ref().is_some_and(invalid);
-        if invalid(&self.consistency) || invalid(&self.durability) || is_broken {
+        // A trace that breaks rules of liveness only tells why there was no progress.
+        let is_safe =
+            |found: &Finding| found.statistics.get("safety_violations") == Some(&0.into());
+        let mut traced = self.trace.iter().flat_map(|trace| &trace.findings);
+        let is_stuck = is_broken && !valid(&self.progress) && traced.any(is_safe);
+        if invalid(&self.consistency) || invalid(&self.durability) || is_broken && !is_stuck {
             Exit::Violated
-        } else if invalid(&self.progress) {
+        } else if invalid(&self.progress) || is_stuck {
             Exit::NoProgress
         } else if self.axes().iter().all(|(_, axis)| valid(axis)) {
             Exit::Valid

@@ -329,9 +329,7 @@ impl NodeArgs {
                 family: replication.family(),
                 addresses,
                 founders: initial_voters.clone(),
-                client: self
-                    .advertise_client
-                    .unwrap_or_else(|| self.listen_client.clone()),
+                client: self.advertise_client.unwrap_or(self.listen_client.clone()),
             },
             replication,
             listen_client: self.listen_client,

@@ -200,6 +200,7 @@ impl<C: ReplicatedLog> Driver<C> {
     pub(crate) async fn run(mut self, stop: watch::Receiver<bool>) -> Result<(), DriverError> {
         self.misread();
         self.introduce();
+        self.trace_recovered();
         self.parts.beacon.start();
         event_loop::run(&mut self, stop).await?;
         self.stop();

@@ -379,7 +379,7 @@ impl Draft {
         let recovery = self.recovery_bound.unwrap_or_else(|| recovery_of(target));
         // Whoever wrote faults or steps knows what for.
         let is_drawn = self.scenario.is_none() && self.fault.is_none();
-        let drawn = || schedule::flags(target, seed, is_drawn);
+        let drawn = schedule::flags(target, seed, is_drawn && node_binary.is_none());
         let directories = || schedule::directories(target, is_drawn);
         let usual_time = self.scenario.as_ref().map_or(secs(30), |scenario| {
             Span(scenario.longest().min(TIME.end().0))
@@ -410,7 +410,7 @@ impl Draft {
             tcp_backoff: self.tcp_backoff.unwrap_or_default(),
             unsurvivable: self.unsurvivable.unwrap_or(false),
             node_binary,
-            node_flags: self.node_flags.unwrap_or_else(drawn),
+            node_flags: self.node_flags.unwrap_or(drawn),
             promote_after: promotion(self.promote_after)?,
             left_out: LeftOut::new(),
             orders_between: self.orders_between.unwrap_or(false),

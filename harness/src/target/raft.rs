@@ -166,7 +166,7 @@ impl Target for Raft {
                 "--snapshot-entries=700",
                 "--snapshot-entries=2000",
             ],
-            &["--log-file-bytes=32768", "--log-file-bytes=131072"],
+            &["--log-file-bytes=262144", "--log-file-bytes=524288"],
             &["", "--snapshot-trailing=5"],
             &["", "", "--pre-vote=off"],
             &["", "", "--check-quorum=off"],

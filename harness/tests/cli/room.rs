@@ -181,7 +181,13 @@ fn data_that_is_kept_takes_little_room_and_opens_as_before() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let flags = ["--nodes", "3", "--nemesis", "none", "--time", "2s"];
-    let output = results.run(&[&flags[..], &["--keep-data"]].concat());
+    let output = results.run(
+        &[
+            &flags[..],
+            &["--keep-data", "--node-flag=--log-file-bytes=16777216"],
+        ]
+        .concat(),
+    );
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
     for node in ["n1", "n2", "n3"] {
         let data = results.latest("nodes").join(node).join("data");

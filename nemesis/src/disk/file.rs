@@ -254,7 +254,7 @@ mod tests {
     #[test]
     fn a_torn_write_keeps_whole_sectors() {
         let mut seen = std::collections::BTreeSet::new();
-        for seed in 0..50 {
+        for seed in 0..1500 {
             let mut file = File::new(&PageStore::of_a_test());
             file.write(0, &[b'.'; 2048]);
             file.sync();

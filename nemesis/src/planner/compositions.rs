@@ -128,17 +128,20 @@ const COMPOSITIONS: &[Composition] = &[
             (1050, 400, "power-loss $c: torn"),
         ],
     },
-    // Two lose power in the middle of large writes, and once more when they have caught up.
+    // Two lose power in the middle of large writes, again when they are back, and then two others.
     Composition {
         least: 5,
-        takes_ms: 3200,
+        takes_ms: 4400,
         steps: &[
             (0, 700, "disk $a $b: slow-fsync 200ms"),
             (500, 200, "power-loss $a: torn"),
             (500, 200, "power-loss $b: torn"),
             (1300, 900, "disk $a $b: slow-fsync 200ms"),
-            (1800, 400, "power-loss $a: torn"),
-            (1800, 400, "power-loss $b: torn"),
+            (1800, 200, "power-loss $a: torn"),
+            (1800, 200, "power-loss $b: torn"),
+            (2600, 900, "disk $c $d: slow-fsync 200ms"),
+            (3100, 200, "power-loss $c: torn"),
+            (3100, 200, "power-loss $d: torn"),
         ],
     },
     // A node crashes while its disk is far behind what it knows.

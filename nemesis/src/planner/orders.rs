@@ -103,7 +103,7 @@ pub(super) fn hinders_leaving(fault: &PlannedFault, at_ms: u64) -> bool {
     let is_grave = fault.fault.hits_processes() || !is_harmless(fault);
     // Who ends itself for its disk is started again once that is well.
     let rest_ms = match fault.fault.class() {
-        FaultClass::Disk | FaultClass::Membership => rest_ms(&fault.fault),
+        FaultClass::Disk => rest_ms(&fault.fault),
         _ => REST_MS,
     };
     let begins_before = at_ms + AWAY_MS + 2 * REST_MS;

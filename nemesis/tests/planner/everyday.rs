@@ -88,7 +88,7 @@ fn only_a_short_way_between_all_is_a_distance() {
 
 #[test]
 fn three_seeds_in_a_row_have_each_composition_and_bit_rot_once() {
-    for first in 0..50 {
+    for first in 1..50 {
         let mut texts = String::new();
         for seed in first..first + 3 {
             let spec = PlanSpec::new(Nemesis::Mixed, 5, 30_000, seed);

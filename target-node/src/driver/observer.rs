@@ -8,6 +8,9 @@ use crate::protocol;
 use crate::raft::{Batch, Entry, Index, LogId, Members, NodeId, Role, Term};
 use crate::trace::{Event, HardStateView, SnapshotSource, TracedEntry};
 
+/// So many of the newest entries that a start reads back are told.
+const RECOVERED_MAX: Index = 5000;
+
 /// What the core showed when it was last looked at.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct TracedState {
@@ -144,14 +147,26 @@ impl<C: ReplicatedLog> Driver<C> {
                 state,
             });
         }
-        if let Some(first) = batch.append.first() {
+        self.trace_entries(&batch.append);
+    }
+
+    /// What a start has read back has to be what was written.
+    pub(super) fn trace_recovered(&self) {
+        let log = self.core.log();
+        let first = log.last().index.saturating_sub(RECOVERED_MAX) + 1;
+        self.trace_entries(log.range(first, Index::MAX));
+    }
+
+    fn trace_entries(&self, entries: &[Entry]) {
+        let tracer = &self.parts.tracer;
+        if let Some(first) = entries.first().filter(|_| tracer.is_on()) {
             let prev = self.name_of(first.id.index - 1);
             let entry = |entry: &Entry| TracedEntry {
                 index: entry.id.index,
                 term: entry.id.term,
                 payload: machine::payload_hash(&entry.payload),
             };
-            let entries = batch.append.iter().map(entry).collect();
+            let entries = entries.iter().map(entry).collect();
             tracer.emit(|| Event::Append { prev, entries });
         }
     }

@@ -62,7 +62,8 @@ pub enum Event {
         /// For whom.
         candidate: NodeId,
     },
-    /// Entries were put at the end of its log, and handed to the disk.
+    /// Entries were put at the end of its log, and handed to the disk; or a start has read them
+    /// back.
     Append {
         /// The entry before them.
         prev: LogId,

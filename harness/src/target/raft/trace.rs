@@ -89,7 +89,9 @@ impl Auditor for TraceAuditor {
         // What is missing could explain whatever comes after it.
         let told = violations.iter().filter(|_| validity == Validity::Invalid);
         let anomalies = told.take(TOLD_MAX).map(anomaly).collect();
+        let of_safety = violations.iter().filter(|one| !one.invariant.is_liveness());
         let figures = [
+            ("safety_violations", of_safety.count() as u64),
             ("lines", audit.records),
             ("elections", audit.leaders),
             ("starts", audit.lives),

@@ -10,6 +10,7 @@ use std::fs;
 use super::super::vfs::{self, Direct};
 use super::*;
 use crate::raft::{Entry, LogId, Members, Opaque, Payload, Snapshot, Term};
+use crate::storage::recover;
 
 const OWNER: u64 = 42;
 const SMALL: u64 = 4096;

@@ -98,6 +98,17 @@ invariants! {
         "Every node writes every line."
 }
 
+impl Invariant {
+    /// Whether a cluster that breaks it may stand still, but tells no client anything wrong.
+    #[must_use]
+    pub const fn is_liveness(self) -> bool {
+        matches!(
+            self,
+            Self::AnswerRequests | Self::KeepLeader | Self::StepDown
+        )
+    }
+}
+
 /// An invariant that did not hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -240,8 +240,13 @@ fn a_commit_may_be_allowed_by_the_configuration_that_it_brings_into_effect() {
             voters: voters.to_vec(),
             outgoing: Vec::new(),
         };
+        let joint = Event::Configuration {
+            voters: voters.to_vec(),
+            outgoing: vec![1, 2, 3],
+        };
         let mut trace = good();
         trace
+            .say(1, joint)
             .say(1, append(LogId::new(1, 1), 1, 9))
             .say(1, persisted(1, Some(1), Some(LogId::new(1, 2))))
             .say(1, Event::Commit { index: 2 })
