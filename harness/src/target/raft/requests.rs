@@ -171,7 +171,19 @@ impl RaftClient {
             then,
             ..TransactionRequest::default()
         };
-        self.post("txn", &request).await
+        let answer: TransactionResponse = self.post("txn", &request).await?;
+        let asked = if answer.succeeded || request.guards.is_empty() {
+            &request.then
+        } else {
+            &request.otherwise
+        };
+        match answers(asked, &answer.ops) {
+            true => Ok(answer),
+            false => Err(Completion::info(
+                "UNEXPECTED_ANSWER",
+                "the answer to another transaction",
+            )),
+        }
     }
 
     async fn transaction(&self, steps: &Value) -> Result<Reply, Completion> {
@@ -301,5 +313,34 @@ fn balance(op: &MicroOp) -> Option<&Value> {
     match op {
         MicroOp::Read { value, .. } => value.as_ref(),
         _ => None,
+    }
+}
+
+/// Whether these are the operations that were asked for, but for what reads have found.
+fn answers(asked: &[MicroOp], done: &[MicroOp]) -> bool {
+    let is_same = |pair: (&MicroOp, &MicroOp)| match pair {
+        (MicroOp::Read { key, .. }, MicroOp::Read { key: read, .. }) => key == read,
+        (asked, done) => asked == done,
+    };
+    asked.len() == done.len() && asked.iter().zip(done).all(is_same)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_answer_to_another_transaction_is_none() {
+        let ops = |ops| serde_json::from_value::<Vec<MicroOp>>(ops).unwrap();
+        let asked = ops(json!([["append", "x", 1], ["r", "x", null]]));
+        assert!(answers(
+            &asked,
+            &ops(json!([["append", "x", 1], ["r", "x", [1]]]))
+        ));
+        assert!(!answers(
+            &asked,
+            &ops(json!([["r", "x", [1]], ["r", "x", [1]]]))
+        ));
+        assert!(!answers(&asked, &asked[..1]));
     }
 }
