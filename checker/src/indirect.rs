@@ -15,6 +15,9 @@ pub(crate) trait SortIndirectly<T> {
 
 impl<T> SortIndirectly<T> for [T] {
     fn sort_indirectly<K: Ord>(&mut self, key: impl Fn(&T) -> K) {
+        if self.is_sorted_by_key(&key) {
+            return;
+        }
         let sources = sorted_places(self.len(), &|a, b| key(&self[a]).cmp(&key(&self[b])));
         permute(sources, &mut |a, b| self.swap(a, b));
     }

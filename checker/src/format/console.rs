@@ -58,7 +58,7 @@ impl<R: BufRead> ConsoleEvents<R> {
         if text.is_empty() {
             return Ok(Some((number, None)));
         }
-        let is_bare = *self.is_bare.get_or_insert(is_operation(text));
+        let is_bare = *self.is_bare.get_or_insert_with(|| is_operation(text));
         let said = match (&logged, is_bare) {
             (Some(said), _) => said.as_ref(),
             (None, true) => text,
@@ -114,16 +114,19 @@ fn logged(line: &str) -> Option<std::borrow::Cow<'_, str>> {
             .then(|| object["message"].take())?;
         return message.as_str().map(|words| words.to_owned().into());
     }
-    let found = LOGGERS.iter().filter_map(|logger| {
-        let (before, after) = line.split_once(logger)?;
+    // A letter is found much faster than a word.
+    line.match_indices('j').find_map(|(at, _)| {
+        let (before, rest) = line.split_at(at);
+        let after = LOGGERS
+            .iter()
+            .find_map(|logger| rest.strip_prefix(logger))?;
         let is_logger = before.is_empty() || before.ends_with(' ');
         let marked = after.strip_prefix(':').or(after.strip_prefix(" -"));
         let said = marked.unwrap_or(after);
         let is_said =
             said.starts_with([' ', '\t']) && (marked.is_some() || !said.trim().is_empty());
-        (is_logger && is_said).then_some((before.len(), said.trim_start()))
-    });
-    found.min().map(|(_, after)| after.into())
+        (is_logger && is_said).then(|| said.trim_start().into())
+    })
 }
 
 /// `7 :invoke …`, `:nemesis :info …`.
@@ -194,8 +197,12 @@ fn operation(text: &str, reader: &mut Reader) -> Result<Option<Event>, String> {
         false => edn::parse_first(rest)?,
     };
     let fields = &mut reader.fields;
-    fields.put(Field::Process, edn::parse(process)?);
-    fields.put(Field::Kind, Value::from(kind.trim_start_matches(':')));
+    if !fields.put_word(Field::Process, process.as_bytes()) {
+        fields.put(Field::Process, edn::parse(process)?);
+    }
+    if !fields.put_word(Field::Kind, kind.as_bytes()) {
+        fields.put(Field::Kind, Value::from(kind.trim_start_matches(':')));
+    }
     fields.put(Field::F, edn::parse(f)?);
     fields.put(Field::Value, value);
     if !reason.is_empty() {

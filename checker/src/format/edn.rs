@@ -54,6 +54,9 @@ pub(crate) fn parse_all(text: &str) -> Result<Value, String> {
 
 /// One form, and what stands after it.
 pub(super) fn parse_first(text: &str) -> Result<(Value, &str), String> {
+    if let Some(form) = word::lone(text) {
+        return Ok((form, ""));
+    }
     let mut forms = Forms::new(text.as_bytes(), EVENT_MAX);
     let form = forms.value(0).map_err(|error| error.what)?;
     let form = form.ok_or_else(|| "nothing there".to_owned())?;

@@ -109,14 +109,16 @@ where
             minimal.any(|telling| telling.operation == one.id())
         };
         let operations = || self.operations(&self.object.initial, self.by).into_iter();
-        let needed: Ops<M> = operations().filter(is_in).collect();
+        let all = operations();
+        let is_short = all.len() <= LONG;
+        let needed: Ops<M> = all.filter(is_in).collect();
         let Some(end) = needed.iter().filter_map(Operation::returned).max() else {
             return;
         };
         let timing = (self.by, delay(self.before()));
         let (failed, model) = (&self.object.failed, &self.object.model);
         let mut culprits = failed.culprits(model, self.key, needed, timing, &SUPPOSED);
-        if culprits.is_empty() && operations().len() <= LONG {
+        if culprits.is_empty() && is_short {
             let begun = || operations().filter(|one| one.invoked() <= end).collect();
             culprits.extend(failed.culprit(model, self.key, &begun, timing, &SUPPOSED));
         }

@@ -91,7 +91,9 @@ where
         let Some(failed) = self.keys.get(key) else {
             return Vec::new();
         };
-        let failures = failed.operations.delayed(by, delay);
+        let end = contradiction.iter().filter_map(Operation::returned).max();
+        let mut failures = failed.operations.delayed(by, delay);
+        failures.retain(|one| Some(one.invoked()) <= end);
         failed.needed_of(failures, model, contradiction, budget)
     }
 
@@ -106,12 +108,21 @@ where
         budget: &Budget,
     ) -> Option<Culprit> {
         let failed = self.keys.get(key)?;
-        let end = history().iter().map(Operation::invoked).max()?;
-        let mut failures = failed.operations.delayed(by, delay);
-        failures.retain(|one| one.invoked() <= end);
-        failures.sort_indirectly(|one| std::cmp::Reverse(one.invoked()));
-        let mut tried = failures.into_iter().take(TRIED_MAX);
-        tried.find_map(|one| {
+        let whole = history();
+        let end = whole.iter().map(Operation::invoked).max()?;
+        let suspects = || {
+            let mut failures = failed.operations.delayed(by, delay);
+            failures.retain(|one| one.invoked() <= end);
+            failures.sort_indirectly(|one| std::cmp::Reverse(one.invoked()));
+            failures.truncate(TRIED_MAX);
+            failures
+        };
+        // None of them has to happen: what all of them together do not explain, none does alone.
+        let mut needed = failed.needed_of(suspects(), model, whole, budget);
+        if needed.len() < 2 {
+            return needed.pop();
+        }
+        suspects().into_iter().find_map(|one| {
             let culprits = failed.needed_of(vec![one], model, history(), budget);
             culprits.into_iter().next()
         })
@@ -131,6 +142,9 @@ where
         contradiction: Vec<Operation<M::Op, M::Ret>>,
         budget: &Budget,
     ) -> Vec<Culprit> {
+        if failures.is_empty() {
+            return Vec::new();
+        }
         let spans = self.operations.spans(OrderBy::Position, 0);
         let mut all: Vec<_> = contradiction.into_iter().map(|one| (one, None)).collect();
         all.extend(failures.into_iter().map(|one| {

@@ -16,16 +16,25 @@ const fn table(bytes: &[u8]) -> [bool; 256] {
     table
 }
 
+/// What a text is that has one plain word and nothing else, as most fields of a line do.
+pub(super) fn lone(text: &str) -> Option<Value> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b':' | b'-');
+    (!text.is_empty() && text.bytes().all(is_plain)).then(|| of_text(text))
+}
+
 /// What a word is, if it is text at all.
 pub(super) fn meaning(word: &[u8]) -> Option<Value> {
-    let text = str::from_utf8(word).ok()?;
-    Some(match text {
+    str::from_utf8(word).ok().map(of_text)
+}
+
+fn of_text(text: &str) -> Value {
+    match text {
         "nil" | "NaN" | "Inf" | "-Inf" => Value::Null,
         "true" => Value::Bool(true),
         "false" => Value::Bool(false),
         _ if text.starts_with(':') => Value::from(text.trim_start_matches(':')),
         _ => number(text).unwrap_or_else(|| Value::from(text)),
-    })
+    }
 }
 
 fn number(word: &str) -> Option<Value> {
