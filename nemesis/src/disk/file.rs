@@ -58,6 +58,7 @@ pub(super) struct File {
     pending_bytes: u64,
     /// Bytes in `current` that the medium was never given, though it said so.
     lied: u64,
+    failed_syncs: u64,
 }
 
 impl File {
@@ -69,6 +70,7 @@ impl File {
             pending: Vec::new(),
             pending_bytes: 0,
             lied: 0,
+            failed_syncs: 0,
         }
     }
 
@@ -133,6 +135,7 @@ impl File {
 
     /// An fsync that failed: what it was to write never will be. Returns how many bytes.
     pub(super) fn give_up_pending(&mut self) -> u64 {
+        self.failed_syncs += 1;
         self.pending_bytes = 0;
         self.pending.drain(..).map(|change| change.bytes()).sum()
     }
@@ -150,6 +153,11 @@ impl File {
         }
         lost.bytes += dropped;
         self.current = self.durable.clone();
+    }
+
+    /// How often it has given up what was to be written.
+    pub(super) fn failed_syncs(&self) -> u64 {
+        self.failed_syncs
     }
 
     /// What bytes change on the medium itself, under everybody's feet.

@@ -23,6 +23,7 @@ use nix::errno::Errno;
 use super::{
     delayed_reply::DelayedReplies,
     disk_state::DiskState,
+    file::File,
     page_store::PAGE,
     volume::{Inode, InodeKind, Maker, Volume},
 };
@@ -157,6 +158,8 @@ impl FuseServer {
         {
             file.give_up_pending();
         }
+        let failures = move |state: &DiskState| state.volume.file(number).map(File::failed_syncs);
+        let failed = failures(&state);
         drop(state);
         let (state, power) = (Arc::clone(&self.state), self.power);
         self.delayed_replies.send_after(verdict.delay, move || {
@@ -165,7 +168,13 @@ impl FuseServer {
             } else if verdict.fakes_success {
                 Ok(())
             } else {
-                powered(&state, power).and_then(|mut state| make_durable(&mut state.volume))
+                powered(&state, power).and_then(|mut state| {
+                    // One that failed meanwhile has given up what this one was to write.
+                    match failures(&state) == failed {
+                        true => make_durable(&mut state.volume),
+                        false => Err(Errno::EIO),
+                    }
+                })
             };
             acknowledge(answer, reply);
         });

@@ -6,7 +6,9 @@
 //!   power-loss n2                 ├────┤       what the first kept from the disk is gone
 //! ```
 //!
-//! They have the first half of a run, one after the other; what is drawn freely has the rest.
+//! They have the first half of a run, one after the other; what is drawn freely has the rest. A
+//! step begins at its time or later: one about `leader` waits until somebody leads, and one that
+//! hits a process until that node serves again.
 
 use std::collections::BTreeMap;
 
@@ -29,6 +31,8 @@ struct Composition {
     /// Until everybody is back, and the next one may begin.
     takes_ms: u64,
     steps: &'static [TimedFault],
+    /// What takes their place every other time that it is their turn, in a cluster of five or more.
+    variant: &'static [TimedFault],
 }
 
 /// When it begins, how long it lasts, and the fault: `$a` to `$e` are different nodes, and
@@ -44,18 +48,21 @@ const COMPOSITIONS: &[Composition] = &[
             (0, 300, "disk $ill: fsync-error"),
             (600, 500, "power-loss $ill"),
         ],
+        variant: &[],
     },
     // The first leader wakes while its successor is cut off.
     Composition {
         least: 5,
         takes_ms: 3000,
         steps: &[(0, 1500, "pause leader"), (1200, 1200, "isolate leader")],
+        variant: &[],
     },
     // Votes of its first election arrive in its second one.
     Composition {
         least: 3,
         takes_ms: 1500,
         steps: &[(0, 1000, "campaign $a"), (12, 1000, "campaign $a")],
+        variant: &[],
     },
     // Two want to lead, and the members change.
     Composition {
@@ -66,24 +73,39 @@ const COMPOSITIONS: &[Composition] = &[
             (0, 1000, "campaign $b"),
             (0, 1500, "shrink $c"),
         ],
+        variant: &[],
     },
     // As with every new version.
     Composition {
         least: 3,
         takes_ms: 2000,
         steps: &[(0, 1500, "restart leader")],
+        variant: &[],
     },
     // The second leader hardly begins, and the first comes back with what only it has.
     Composition {
         least: 5,
         takes_ms: 3000,
         steps: &[(0, 720, "isolate leader"), (670, 900, "isolate leader")],
+        // Or the leader is cut off, and then the only follower that has all of its log.
+        variant: &[
+            (0, 300, "transfer $a"),
+            (400, 1500, "cut $a | $c $d $e"),
+            (600, 1300, "isolate $a"),
+            (1000, 1200, "isolate $b"),
+        ],
     },
     // A machine that moves: it stands still, and its addresses follow later.
     Composition {
         least: 3,
         takes_ms: 3500,
         steps: &[(0, 1200, "pause leader"), (100, 1900, "isolate leader")],
+        // Or whoever is elected next is killed at once, before it can commit anything.
+        variant: &[
+            (0, 2000, "packets all: delay 80ms"),
+            (100, 1000, "step-down"),
+            (250, 1000, "kill leader"),
+        ],
     },
     // Who hands over to a country far away is cut off while its heir is being elected.
     Composition {
@@ -94,6 +116,13 @@ const COMPOSITIONS: &[Composition] = &[
             (300, 1000, "transfer any"),
             (430, 900, "isolate leader"),
         ],
+        // Or only the way back to it is cut.
+        variant: &[
+            (0, 300, "transfer $a"),
+            (300, 1500, "packets all: delay 50ms"),
+            (500, 1000, "transfer $b"),
+            (630, 1200, "one-way $b $c $d $e -> $a"),
+        ],
     },
     // A change that nobody else hears of has to outlast a crash, and then to be forgotten.
     Composition {
@@ -103,6 +132,7 @@ const COMPOSITIONS: &[Composition] = &[
             (0, 2000, "shrink $a $b: isolated"),
             (250, 300, "kill leader"),
         ],
+        variant: &[],
     },
     // A slow line runs between the old members and most of the new ones, and the leader leaves.
     Composition {
@@ -112,6 +142,12 @@ const COMPOSITIONS: &[Composition] = &[
             (0, 400, "transfer $a"),
             (300, 3200, "packets $d $e: delay 50ms"),
             (600, 1500, "shrink $a $b"),
+        ],
+        // Or that line is cut while the change is under way.
+        variant: &[
+            (0, 400, "transfer $a"),
+            (500, 900, "halves $a $b $c | $d $e"),
+            (600, 1800, "shrink $b $c"),
         ],
     },
     // A majority loses power while it writes snapshots over older ones.
@@ -127,6 +163,7 @@ const COMPOSITIONS: &[Composition] = &[
             (750, 700, "power-loss $b: torn"),
             (1050, 400, "power-loss $c: torn"),
         ],
+        variant: &[],
     },
     // Two lose power in the middle of large writes, again when they are back, and then two others.
     Composition {
@@ -143,12 +180,14 @@ const COMPOSITIONS: &[Composition] = &[
             (3100, 200, "power-loss $c: torn"),
             (3100, 200, "power-loss $d: torn"),
         ],
+        variant: &[],
     },
     // A node crashes while its disk is far behind what it knows.
     Composition {
         least: 3,
         takes_ms: 1800,
         steps: &[(0, 700, "disk $a: slow-fsync 200ms"), (500, 200, "kill $a")],
+        variant: &[],
     },
 ];
 
@@ -267,7 +306,11 @@ fn steps(
     let ill = atlas::expendable(spec).into_iter().next();
     let names = ["$a", "$b", "$c", "$d", "$e"].into_iter().zip(nodes);
     let names: BTreeMap<&str, Node> = names.chain(ill.map(|ill| ("$ill", ill))).collect();
-    let steps = composition.steps.iter();
+    let is_odd = spec.seed.wrapping_sub(1) / u64::from(TURNS) % 2 == 1;
+    let steps = match is_odd && spec.nodes >= 5 && !composition.variant.is_empty() {
+        true => composition.variant.iter(),
+        false => composition.steps.iter(),
+    };
     let named = steps.map(|(after_ms, for_ms, text)| {
         let fill =
             |text: String, (name, node): (&&str, &Node)| text.replace(name, &node.to_string());

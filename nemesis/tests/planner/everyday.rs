@@ -37,6 +37,8 @@ fn whatever_is_composed_is_a_schedule_that_a_cluster_survives() {
         "packets all: delay 3ms ±1ms",
         "campaign n1",
         "shrink n1",
+        "step-down",
+        "one-way n2 n3 n4 n5 -> n1",
         "transfer any",
         "restart leader",
         "restart n1",
@@ -103,7 +105,6 @@ fn three_seeds_in_a_row_have_each_composition_and_bit_rot_once() {
             "fsync-error",
             ": isolated",
             "transfer n",
-            "transfer any",
             "snapshot all",
             "slow-fsync 200ms",
         ] {
