@@ -155,7 +155,7 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
     /// before all others comes first, one after the other.
     pub(super) fn operations(&self, by: OrderBy, before: Vec<(O, R)>) -> Vec<Operation<O, R>> {
         let mut operations = self.delayed(by, delay(before.len()));
-        operations.sort_indirectly(|operation| (operation.invoked(), operation.id()));
+        operations.sort_unstable_by_key(|operation| (operation.invoked(), operation.id()));
         let first = (0..).zip(before).map(|(rank, (op, ret))| {
             let completion = Some((Time(2 * rank + 1), ret));
             Operation::new(

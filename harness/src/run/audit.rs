@@ -12,7 +12,8 @@ use tokio::task::{JoinError, JoinHandle, spawn_blocking};
 /// Between two looks at what the nodes have written.
 const EVERY: Duration = Duration::from_secs(1);
 
-/// More bits may hit both the last write and the mark that it was durable: that looks like a crash.
+/// Two bits may hit the last write and the 24 bytes that mark it as durable, which looks like a
+/// crash. With so few in a log of hundreds of kilobytes that chance is about one in a million.
 const FLIPS_MAX: u16 = 3;
 
 /// Reads on until told that every node has ended.

@@ -40,6 +40,8 @@ pub(super) struct Monitor {
     waiting: BTreeMap<LogId, u64>,
     /// Since which tick messages are looked at.
     since: Option<u64>,
+    /// The tick at which it last had a reason not to campaign.
+    content_at: u64,
 }
 
 impl Monitor {
@@ -90,6 +92,10 @@ impl<C: ReplicatedLog> Driver<C> {
             self.monitor.owed.push((from, is_yes));
         }
         if message.term >= term {
+            // A candidate that has lost waits anew for a rival that it has to refuse.
+            if matches!(message.body, Body::Vote { .. }) && self.core.view().vote == Some(id) {
+                self.monitor.content_at = self.now;
+            }
             self.monitor
                 .heard
                 .insert(from, (self.now, self.monitor.now));
@@ -196,6 +202,7 @@ impl<C: ReplicatedLog> Driver<C> {
         {
             self.lapse(Lapse::LedAlone, 0, 0);
         }
+        self.check_campaign();
         let led = self.leads().then(|| self.core.term());
         let is_overdue = |entry: &LogId, ticks: &mut u64| {
             *ticks += u64::from(led != Some(entry.term));
@@ -206,6 +213,23 @@ impl<C: ReplicatedLog> Driver<C> {
         }
         if self.machine.index() < self.core.log().applied {
             self.lapse(Lapse::NotApplied, 0, self.machine.index() + 1);
+        }
+    }
+
+    /// A voter that hears no leader and gives no vote campaigns within two election timeouts.
+    fn check_campaign(&mut self) {
+        let (log, id) = (self.core.log(), self.parts.membership.id);
+        let may_lead = self
+            .core
+            .members()
+            .is_some_and(|members| members.is_voter(id))
+            && log.applied >= log.commit;
+        if !may_lead || self.core.view().role != Role::Follower || self.monitor.since.is_none() {
+            self.monitor.content_at = self.now;
+        }
+        let since = self.monitor.content_at.max(self.monitor.led_at);
+        if self.now - since == PATIENCE * self.election_ticks() {
+            self.lapse(Lapse::NoCampaign, 0, 0);
         }
     }
 
@@ -261,6 +285,9 @@ impl<C: ReplicatedLog> Driver<C> {
                 Body::AppendResponse(AppendOutcome::Accepted { matched }) if matched > compared => {
                     self.lapse(Lapse::AcknowledgedUncompared, message.to, matched);
                 }
+                Body::VoteResponse { granted: true, .. }
+                | Body::Vote { .. }
+                | Body::PreVote { .. } => self.monitor.content_at = self.now,
                 Body::TimeoutNow if self.core.view().lease.is_some() => {
                     self.lapse(Lapse::LeaseAfterTransfer, message.to, 0);
                 }
@@ -269,20 +296,23 @@ impl<C: ReplicatedLog> Driver<C> {
         }
     }
 
-    /// The configuration in effect is one that the log has.
+    /// The configuration in effect is one that the log has, or that of the snapshot.
     fn check_configuration(&self, members: &Members) {
         let (log, index) = (self.core.log(), self.core.members_index());
         let is_logged = match log.range(index, index).first().map(|entry| &entry.payload) {
             Some(Payload::Members(logged)) if logged == members => true,
-            _ => index <= log.snapshot_index(),
+            _ => match &log.snapshot {
+                Some(snapshot) => index <= snapshot.last.index && snapshot.members == *members,
+                None => index == 0,
+            },
         };
         if !is_logged {
             self.lapse(Lapse::ConfigurationNotInLog, 0, index);
         }
     }
 
-    /// A leader makes one change at a time, and goes when its own removal is committed, neither
-    /// sooner nor much later (sections 4.1 and 4.2.2).
+    /// A leader makes one change at a time and to its end, and goes when its own removal is
+    /// committed, neither sooner nor much later (sections 4.1 and 4.2.2).
     fn check_leader(&self, members: &Members, batch: Option<&Batch>) {
         let (log, index) = (self.core.log(), self.core.members_index());
         if !members.is_voter(self.parts.membership.id) {
@@ -293,6 +323,17 @@ impl<C: ReplicatedLog> Driver<C> {
             }
         }
         let is_change = |entry: &&Entry| matches!(entry.payload, Payload::Members(_));
+        if members.is_joint()
+            && self.leads()
+            && !self.core.is_transferring()
+            && index <= self.machine.index()
+            && !log
+                .range(index + 1, Index::MAX)
+                .iter()
+                .any(|entry| is_change(&entry))
+        {
+            self.lapse(Lapse::StaysJoint, 0, index);
+        }
         let appended = batch.map_or(&[][..], |batch| &batch.append);
         if let Some(change) = appended.iter().rfind(is_change)
             && change.id.term == self.core.term()

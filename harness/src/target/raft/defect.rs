@@ -16,13 +16,34 @@ fn hides(defect: SeededDefect) -> Option<&'static str> {
     use SeededDefect as D;
     Some(match defect {
         D::CommitWithoutMin => {
-            "this node's leaders never send an append that ends before the first conflict"
+            "this node's leaders hardly ever send an append that ends before the first conflict"
         }
         D::NoJitter => "the ticks of real processes are out of step, so somebody wins all the same",
         D::WipedNodeRejoins => {
             "it needs a wiped disk while another node is behind, which no run survives"
         }
         D::SoleVoterReadsEarly => "it needs a cluster of one",
+        D::CorruptionEndsLog => {
+            "a bit must flip in the log behind the newest snapshot, and none before it"
+        }
+        D::ConfchangeNoNoop => "two new leaders must change the members at once: scenario `s13`",
+        D::ConfCampaignUnapplied => {
+            "a candidate must be two changes behind: scenario `old-majority`"
+        }
+        D::LogCheckIndexOnly => {
+            "a deposed leader must campaign while its log is still the longer one"
+        }
+        D::StaleVoteCounted => "late votes must decide the same candidate's next election",
+        D::StaleAckCounted => {
+            "a node must lead twice, with its log cut in between, and then get an old answer"
+        }
+        D::SnapshotDropsTail => {
+            "a snapshot must arrive whose last entry the follower has, uncommitted"
+        }
+        D::ChunksAsTheyCome => "a chunk must come twice while a snapshot of several is on its way",
+        D::ShutdownErrorLies => {
+            "a leader must be stopped with a write in its log that is then committed and read"
+        }
         D::ChecksumIgnored => {
             "a bit must flip in an entry behind the newest snapshot, and in no record's frame"
         }

@@ -84,6 +84,8 @@ invariants! {
         "A leader that is heard and still needed is not given up."
     StepDown "did_not_step_down" ElectionSafety
         "A leader steps down when it is removed, or checks its quorum and has none."
+    MovesOn "stood_still" ElectionSafety
+        "A voter without a leader campaigns; a leader ends a joint configuration that is committed."
     LeaseEnds "kept_its_lease" StateMachineSafety
         "A lease ends before another node can lead."
     ApplyCommitted "stopped_applying" StateMachineSafety
@@ -104,7 +106,7 @@ impl Invariant {
     pub const fn is_liveness(self) -> bool {
         matches!(
             self,
-            Self::AnswerRequests | Self::KeepLeader | Self::StepDown
+            Self::AnswerRequests | Self::KeepLeader | Self::StepDown | Self::MovesOn
         )
     }
 }

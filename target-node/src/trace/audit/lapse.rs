@@ -55,6 +55,10 @@ lapses! {
         "never answers the client of entry INDEX, and is in term TERM by now"
     ConfigurationNotInLog "configuration_not_in_log" ConfigurationOfLog
         "has a configuration in effect in term TERM that its log does not have at INDEX"
+    StaysJoint "stays_joint" MovesOn
+        "leads term TERM, and does not leave the joint configuration at INDEX, which is applied"
+    NoCampaign "no_campaign" MovesOn
+        "does not campaign in term TERM, three election timeouts after its last leader or vote"
     ChangesOverlap "changes_overlap" MajoritiesOverlap
         "changes the members in term TERM before the change at INDEX is committed"
 }
