@@ -166,7 +166,8 @@ pub(super) fn is_console(beginning: &str) -> bool {
 fn fields(text: &str) -> ([&str; 3], &str) {
     let mut rest = text;
     let fields = [(); 3].map(|()| {
-        let (field, after) = rest.split_once(char::is_whitespace).unwrap_or((rest, ""));
+        let end = rest.bytes().position(|byte| byte.is_ascii_whitespace());
+        let (field, after) = rest.split_at(end.unwrap_or(rest.len()));
         rest = after.trim_start();
         field
     });
@@ -203,7 +204,10 @@ fn operation(text: &str, reader: &mut Reader) -> Result<Option<Event>, String> {
     if !fields.put_word(Field::Kind, kind.as_bytes()) {
         fields.put(Field::Kind, Value::from(kind.trim_start_matches(':')));
     }
-    fields.put(Field::F, edn::parse(f)?);
+    let is_plain = f.bytes().skip(1).all(|byte| byte.is_ascii_alphabetic());
+    if !(is_plain && fields.put_word(Field::F, f.as_bytes())) {
+        fields.put(Field::F, edn::parse(f)?);
+    }
     fields.put(Field::Value, value);
     if !reason.is_empty() {
         fields.put(Field::Error, Value::from(reason));

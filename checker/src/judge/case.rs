@@ -96,22 +96,20 @@ where
         if let Some(anomaly) = told.anomaly_mut() {
             locate(anomaly, spans());
         }
-        if let Decision::Invalid(contradiction) = &verdict.decision {
-            self.culprits(contradiction, &mut told);
-        }
+
         told
     }
 
     /// Names what was recorded as failed, and would explain what was seen.
-    fn culprits(&self, contradiction: &Contradiction, told: &mut KeyReport) {
+    fn culprits(&self, all: Ops<M>, contradiction: &Contradiction, told: &mut KeyReport) {
         let is_in = |one: &Operation<_, _>| {
             let mut minimal = contradiction.minimal.iter();
             minimal.any(|telling| telling.operation == one.id())
         };
         let operations = || self.operations(&self.object.initial, self.by).into_iter();
-        let all = operations();
+
         let is_short = all.len() <= LONG;
-        let needed: Ops<M> = all.filter(is_in).collect();
+        let needed: Ops<M> = all.into_iter().filter(is_in).collect();
         let Some(end) = needed.iter().filter_map(Operation::returned).max() else {
             return;
         };
@@ -133,15 +131,13 @@ where
     }
 
     /// What the object may have held at first, so that nothing is wrong.
-    fn first(&self) -> Option<Value> {
-        let nothing = Initial::default();
-        let operations = self.operations(&nothing, self.by);
+    fn first(&self, operations: &[Operation<M::Op, M::Ret>]) -> Option<Value> {
         let tried = if operations.len() > LONG {
             1
         } else {
             usize::MAX
         };
-        let seen = (self.object.initial_rules.candidates)(&operations);
+        let seen = (self.object.initial_rules.candidates)(operations);
         // As much as an order takes that is easily found.
         let mut budget = SUPPOSED;
         budget.states_max = budget.states_max.min(1_000 + 2 * operations.len() as u64);
@@ -182,14 +178,19 @@ where
         |at, mut verdict| {
             let case = case(at);
             verdict.reword(&|words| object.values.restored_text(words));
-            if verdict.validity() == Validity::Invalid
-                && object.initial.is_unsaid()
-                && let Some(first) = case.first()
+            let mut told = case.tell(&verdict, keys.len() == 1);
+            let Decision::Invalid(contradiction) = &verdict.decision else {
+                return told;
+            };
+            let operations = case.operations(&object.initial, by);
+            if object.initial.is_unsaid()
+                && let Some(first) = case.first(&operations)
             {
                 let mut firsts = firsts.lock().expect("nobody panics with it in hand");
                 firsts.insert(case.key.to_owned(), object.restored(first));
             }
-            case.tell(&verdict, keys.len() == 1)
+            case.culprits(operations, contradiction, &mut told);
+            told
         },
     );
     let mut explanation = explanation(&told);

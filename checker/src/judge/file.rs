@@ -191,6 +191,7 @@ struct LookAhead {
 impl LookAhead {
     /// Until there are so many.
     fn read(&mut self, lines: &mut Reading, count: usize) -> Result<(), FormatError> {
+        self.events.reserve(count.min(256));
         while self.events.len() < count && !self.is_all {
             match next(lines)? {
                 Some(stamped) => self.events.push(stamped),

@@ -96,14 +96,21 @@ impl<'p> Classes<'p> {
     }
 
     /// The state after `index`, if it is possible.
+    #[inline]
     pub(crate) fn step(&mut self, state: u32, index: u32) -> Option<u32> {
         let class = self.of[index as usize];
         let cell = state as usize * self.count() + class as usize;
         match self.table.get(cell) {
-            Some(&IMPOSSIBLE) => return None,
-            Some(&next) if next != UNKNOWN => return Some(next),
-            _ => {}
+            Some(&IMPOSSIBLE) => None,
+            Some(&next) if next != UNKNOWN => Some(next),
+            _ => self.first_step(state, index, cell),
         }
+    }
+
+    /// The same where the table does not have it at `cell` yet.
+    #[inline(never)]
+    fn first_step(&mut self, state: u32, index: u32, cell: usize) -> Option<u32> {
+        let class = self.of[index as usize];
         let next = self.states.step(state, self.problem.of_object(index));
         self.grow();
         if let Some(known) = self.table.get_mut(cell) {
