@@ -324,6 +324,8 @@ pub(crate) fn in_go(sandbox: &Sandbox) {
         "--log-outputs=stderr",
         "--heartbeat-interval=10",
         "--election-timeout=100",
+        // Each check is a line in its log.
+        "--experimental-corrupt-check-time=50ms",
     ];
     let mut command = command(etcd, &args, &log);
     command.env.push(("TZ".into(), "UTC".into()));
@@ -336,13 +338,13 @@ pub(crate) fn in_go(sandbox: &Sandbox) {
     // The last that it says of its start.
     let started = "cluster version is updated";
     support::eventually("it serves", || lines().contains(started));
-    let first = lines().lines().count();
     assert_log_is_ahead(&lines(), 0, 3600, began);
     let behind = Skew::Offset { ns: -288 * S };
-    clocks.set(N1, Some(behind)).unwrap();
     let changed = now_ns();
+    clocks.set(N1, Some(behind)).unwrap();
+    let first = lines().lines().count();
+    support::eventually("it goes on", || lines().lines().count() > first + 2);
     processes.terminate(N1, Duration::from_secs(5)).unwrap();
-    assert!(lines().lines().count() > first + 1, "it says goodbye");
     // A line that was begun before the change may have been written after it.
     assert_log_is_ahead(&lines(), first + 1, -288, changed);
 }
