@@ -68,6 +68,12 @@ pub trait Target: Send + Sync {
         false
     }
 
+    /// Whether a node with this one of its variations starts within any limit of its memory. Such a
+    /// flag is not drawn where that limit is to be met.
+    fn saves_memory(&self, _flag: &str) -> bool {
+        false
+    }
+
     /// How to start one node.
     fn command(&self, node: &NodeSpec<'_>) -> NodeProgram;
 

@@ -18,7 +18,7 @@ use ordeal_nemesis::network::{NetworkNameError, TcpBackoff, Wanted};
 use ordeal_nemesis::planner::atlas::CATCH_UP_MS;
 use ordeal_nemesis::planner::{self, Nemesis};
 use ordeal_nemesis::schedule::ScheduleError;
-use ordeal_nemesis::{PlannedFault, Schedule};
+use ordeal_nemesis::{FaultClass, PlannedFault, Schedule};
 use ordeal_workloads::set::WORKERS_MAX;
 use ordeal_workloads::{Mix, WorkloadName};
 use serde::{Deserialize, Serialize};
@@ -355,7 +355,12 @@ impl Draft {
         let defects = known_defects(&*target, self.defects.clone().unwrap_or_default())?;
         let mut this = attack::attacked(self, &defects)?;
         this.target = Some(target.name().to_owned());
-        this.filled(&*target, defects, fresh_seed)
+        let are_flags_drawn = this.node_flags.is_none();
+        let mut plan = this.filled(&*target, defects, fresh_seed)?;
+        if are_flags_drawn && plan.schedule.classes().contains(&FaultClass::Memory) {
+            plan.node_flags.retain(|flag| !target.saves_memory(flag));
+        }
+        Ok(plan)
     }
 
     fn filled(

@@ -87,6 +87,11 @@ impl Target for Raft {
         true
     }
 
+    /// A start reads the files of the log whole.
+    fn saves_memory(&self, flag: &str) -> bool {
+        flag.starts_with("--log-file-bytes")
+    }
+
     fn command(&self, node: &NodeSpec<'_>) -> NodeProgram {
         let address = node.addresses[usize::from(node.id) - 1];
         let mut args = vec![
