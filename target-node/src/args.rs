@@ -3,6 +3,7 @@
 mod replication;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
@@ -107,11 +108,14 @@ pub struct NodeArgs {
     /// KiB]
     #[arg(long, value_name = "BYTES")]
     append_bytes: Option<usize>,
+    /// In how many messages a snapshot is sent at least; none has more than 64 KiB [default: 1]
+    #[arg(long, value_name = "N")]
+    snapshot_chunks: Option<NonZeroUsize>,
     /// How large the files of the log are; a single write may be larger [default: 16 MiB]
     #[arg(long, value_name = "BYTES")]
     #[arg(value_parser = clap::value_parser!(u64).range(4096..=1 << 30))]
     log_file_bytes: Option<u64>,
-    /// Take some messages in a second time, late, as a network may deliver them
+    /// Take some messages in late, or a second time, as a network may deliver them
     #[arg(long)]
     redeliver: bool,
     #[command(flatten)]
@@ -281,6 +285,7 @@ pub(crate) struct Settings {
     pub(crate) snapshot_entries: u64,
     pub(crate) snapshot_trailing: u64,
     pub(crate) append_bytes: usize,
+    pub(crate) snapshot_chunks: NonZeroUsize,
     pub(crate) log_file_bytes: Option<u64>,
     pub(crate) redeliver: bool,
     pub(crate) replication: Replication,
@@ -369,6 +374,7 @@ impl NodeArgs {
             snapshot_entries: self.snapshot_entries,
             snapshot_trailing: self.snapshot_trailing.unwrap_or(500),
             append_bytes: self.append_bytes.unwrap_or(256 << 10),
+            snapshot_chunks: self.snapshot_chunks.unwrap_or(NonZeroUsize::MIN),
             log_file_bytes: self.log_file_bytes,
             redeliver: self.redeliver,
             defects: self.defects.into_iter().collect(),
@@ -389,6 +395,7 @@ impl NodeArgs {
             ("--conf-change", self.conf_change.is_some()),
             ("--conf-effective", self.conf_effective.is_some()),
             ("--append-bytes", self.append_bytes.is_some()),
+            ("--snapshot-chunks", self.snapshot_chunks.is_some()),
             ("--redeliver", self.redeliver),
         ];
         let of_a_log = [

@@ -62,7 +62,7 @@ use crate::storage::Writer;
 use clock::Clock;
 use event_loop::EventLoop;
 use forward::Forwards;
-use monitor::Monitor;
+use monitor::OwedReplies;
 use observer::TracedState;
 use outbox::Outbox;
 use read::PendingReads;
@@ -155,7 +155,7 @@ pub(crate) struct Driver<C: ReplicatedLog> {
     forwards: Forwards,
     log_clock: LogClock,
     traced: Option<TracedState>,
-    monitor: Monitor,
+    owed: OwedReplies,
     redelivery: Redelivery,
     unsound: DefectState,
     /// Snapshots taken from leaders.
@@ -178,7 +178,7 @@ impl<C: ReplicatedLog> Driver<C> {
         let clock = Clock::new(parts.inbox.tick);
         let outbox = Outbox::new(&parts, writer, links);
         Self {
-            monitor: Monitor::default(),
+            owed: None,
             redelivery: Redelivery::new(parts.redeliver, parts.election_ticks),
             unsound: DefectState::default(),
             core,
@@ -201,6 +201,7 @@ impl<C: ReplicatedLog> Driver<C> {
         self.misread();
         self.introduce();
         self.trace_recovered();
+        self.start_monitor();
         self.parts.beacon.start();
         event_loop::run(&mut self, stop).await?;
         self.stop();
@@ -210,9 +211,7 @@ impl<C: ReplicatedLog> Driver<C> {
     /// Tells the core what its clock says: one that is monotonic, and goes on while the process
     /// does not.
     fn observe(&mut self) {
-        let now = self.clock.now();
-        self.core.observe(now);
-        self.check_lease(now);
+        self.core.observe(self.clock.now());
     }
 
     fn take_parcel(&mut self, from: NodeId, parcel: Parcel) {
@@ -220,8 +219,9 @@ impl<C: ReplicatedLog> Driver<C> {
             Parcel::Propose { ticket, command } => self.propose_for(from, ticket, command),
             Parcel::Proposed { ticket, result } => self.forwarded(from, ticket, &result),
             parcel => {
-                self.redelivery.note(&parcel, self.now);
-                self.step(parcel);
+                if self.redelivery.admit(&parcel, self.now) {
+                    self.step(parcel);
+                }
             }
         }
     }
@@ -229,12 +229,10 @@ impl<C: ReplicatedLog> Driver<C> {
     /// Gives the core a message.
     fn step(&mut self, parcel: Parcel) {
         self.observe();
-        let input = self.before_step(&parcel);
         if let Some(message) = C::message(parcel) {
             self.core.step(message);
             self.trace_changes();
         }
-        self.after_step(input);
     }
 
     fn publish_standing(&self) {
@@ -316,7 +314,7 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
         self.expire_writes();
         self.expire_sessions();
         self.drop_abandoned_reads();
-        self.after_tick();
+        self.check_tick();
         while let Some(parcel) = self.redelivery.take_due(self.now) {
             self.step(parcel);
         }
@@ -331,10 +329,9 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
         if let Some(breach) = self.core.breach() {
             return Err(DriverError::Breach(breach));
         }
-        let role = self.core.view().role;
         let output = self.core.take_output();
         self.trace_changes();
-        self.check_output(role, &output);
+        self.trace_lapses();
         if output.is_empty() {
             return Ok(());
         }

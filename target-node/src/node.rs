@@ -324,6 +324,7 @@ fn announce(settings: &Settings, console: Console) {
         snapshot_entries,
         snapshot_trailing,
         append_bytes,
+        snapshot_chunks: _,
         log_file_bytes: _,
         redeliver,
         replication,

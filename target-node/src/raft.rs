@@ -10,7 +10,8 @@
 //!
 //! The same inputs in the same order give the same outputs: randomness is seeded and passed in,
 //! time is counted in ticks. One file per phase: `election`, `replication`, `commit`, `read`; what
-//! they work on: `log`, `progress`, `quorum`, `durability`, `read_round`.
+//! they work on: `log`, `progress`, `quorum`, `durability`, `read_round`. What checks them as they
+//! run: `monitor`.
 //!
 //! What always holds, and where it is enforced:
 //!
@@ -36,6 +37,7 @@ pub(crate) mod log;
 mod members;
 mod membership;
 mod message;
+pub(crate) mod monitor;
 mod output;
 mod progress;
 mod quorum;
@@ -50,6 +52,7 @@ mod unsound;
 mod view;
 
 use std::mem;
+use std::num::NonZeroUsize;
 
 use rand::rngs::ChaCha8Rng;
 use thiserror::Error;
@@ -70,6 +73,7 @@ pub use transfer::TransferError;
 use crate::defect::SeededDefect;
 use log::Log;
 use membership::Membership;
+use monitor::{Input, Monitor};
 use quorum::Quorum;
 use read_round::LocalReads;
 use role::State;
@@ -87,6 +91,8 @@ pub struct Raft {
     leader: Option<NodeId>,
     log: Log,
     partial_snapshot: PartialSnapshot,
+    /// In how many chunks a snapshot is sent at least.
+    snapshot_chunks: NonZeroUsize,
     forgot: Option<Forgot>,
     breach: Option<Breach>,
     reads: LocalReads,
@@ -95,6 +101,7 @@ pub struct Raft {
     now: Moment,
     rng: ChaCha8Rng,
     output: Output,
+    monitor: Option<Box<Monitor>>,
 }
 
 /// No leader is known.
@@ -156,6 +163,7 @@ impl Raft {
             leader: None,
             log,
             partial_snapshot: PartialSnapshot::default(),
+            snapshot_chunks: NonZeroUsize::MIN,
             forgot: None,
             breach: None,
             reads: LocalReads::new(config.first_read),
@@ -163,6 +171,7 @@ impl Raft {
             now: 0,
             rng,
             output: Output::default(),
+            monitor: None,
             config,
         };
         raft.restart_timer();
@@ -171,6 +180,10 @@ impl Raft {
 
     /// One unit of time has passed.
     pub fn tick(&mut self) {
+        self.monitored(Input::Tick, Self::pass_time);
+    }
+
+    fn pass_time(&mut self) {
         self.timer.pass();
         self.count_own_vote();
         match self.role() {
@@ -185,10 +198,19 @@ impl Raft {
         // Whoever it is from: the sender may know of a later configuration.
         let is_ours = message.to == self.config.id && message.from != self.config.id;
         if is_ours && message.is_well_formed() {
-            let committed = message.body.committed();
-            self.take_in(message);
-            self.learn_committed(committed);
+            match self.monitor {
+                Some(_) => self.monitored(Input::Message(&message.clone()), |raft| {
+                    raft.receive(message)
+                }),
+                None => self.receive(message),
+            }
         }
+    }
+
+    fn receive(&mut self, message: Message) {
+        let committed = message.body.committed();
+        self.take_in(message);
+        self.learn_committed(committed);
     }
 
     fn take_in(&mut self, message: Message) {
@@ -321,6 +343,10 @@ impl Raft {
 
     /// All batches up to this one are durable.
     pub fn persisted(&mut self, batch: BatchId) {
+        self.monitored(Input::Persisted(batch), |raft| raft.note_persisted(batch));
+    }
+
+    fn note_persisted(&mut self, batch: BatchId) {
         self.log.durability.persisted(batch);
         self.count_own_vote();
         self.advance_commit();
@@ -328,6 +354,11 @@ impl Raft {
 
     /// Everything that the inputs since the last call have led to.
     pub fn take_output(&mut self) -> Output {
+        self.monitored(Input::Flush, Self::flush);
+        mem::take(&mut self.output)
+    }
+
+    fn flush(&mut self) {
         self.leave_joint();
         self.log_reads();
         self.flush_reads();
@@ -340,7 +371,6 @@ impl Raft {
         self.output.committed = self.take_committed();
         self.answer_logged();
         self.output.reads = self.reads.take_ready(self.readable());
-        mem::take(&mut self.output)
     }
 
     fn say(&mut self, to: NodeId, body: Body) {

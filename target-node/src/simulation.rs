@@ -150,9 +150,20 @@ pub enum Invariant {
 /// # Errors
 /// The first broken invariant.
 pub fn run(seed: u64, plan: &Plan) -> Result<Summary, Violation> {
-    let mut world = World::new(seed, *plan);
+    let mut world = World::new(seed, *plan, false);
     let end = world.live();
     let (summary, time) = (world.summary, world.now());
     end.map(|()| summary)
         .map_err(|broken| Violation { seed, time, broken })
+}
+
+/// Simulates one seed with a monitor in each node, as traced nodes have one: the first rule that a
+/// node broke alone, by its name in a trace and in words.
+#[must_use]
+pub fn first_lapse(seed: u64, plan: &Plan) -> Option<(&'static str, String)> {
+    let mut world = World::new(seed, *plan, true);
+    // What the cluster as a whole breaks is told by `run`.
+    let _ = world.live();
+    let lapse = *world.lapses?.first()?;
+    Some((lapse.kind.name(), lapse.to_string()))
 }

@@ -14,8 +14,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Instant;
 
-use target_node::defect::{Defect, Defects};
-use target_node::simulation::{Count, Disks, Invariant, Plan, Summary, Violation, run};
+use target_node::defect::{Defect, Defects, SeededDefect};
+use target_node::simulation::{
+    Count, Disks, Invariant, Plan, Summary, Violation, first_lapse, run,
+};
 
 /// Runs a seed; a panic of the core names its seed.
 fn simulate(seed: u64, plan: &Plan) -> Result<Summary, Violation> {
@@ -97,6 +99,51 @@ fn the_clean_node_keeps_every_invariant_in_every_schedule() {
         proves_something(&total) && (torn > 0 || count < 500),
         "{total}"
     );
+}
+
+/// On a tenth of the seeds: a monitor takes more time than its node.
+#[test]
+fn the_monitor_finds_nothing_in_the_clean_node() {
+    for seed in seeds(3000).step_by(10) {
+        assert_eq!(first_lapse(seed, &Plan::default()), None, "seed {seed}");
+    }
+}
+
+#[test]
+fn the_monitor_names_the_rule_that_a_defect_breaks() {
+    for (defect, rule) in [
+        ("no_log_check_in_vote", "vote_undeserved"),
+        ("log_check_each_part", "vote_refused"),
+        ("vote_cleared_on_step_down", "vote_taken_back"),
+        ("stale_vote_counted", "stale_heeded"),
+        ("pre_vote_raises_term", "disrupted"),
+        ("transfer_vote_ignored", "term_ignored"),
+        ("no_stale_term_nudge", "unanswered"),
+        ("vote_on_half", "won_too_soon"),
+        ("no_check_quorum", "led_alone"),
+        ("truncate_on_any_append", "wrong_log"),
+        ("ack_beyond_append", "acknowledged_uncompared"),
+        ("stale_ack_counted", "match_unacknowledged"),
+        ("wiped_node_rejoins", "answer_ignored"),
+        ("heartbeat_commit_beyond_match", "sent_other_log"),
+        ("joint_union_quorum", "committed_unacknowledged"),
+        ("apply_before_persist", "not_durable_yet"),
+        ("read_before_noop", "read_unproven"),
+        ("lease_ignores_pause", "lease_outlived"),
+        ("change_under_way", "changes_overlap"),
+        ("joint_lost_on_restart", "configuration_not_in_log"),
+        ("leader_leaves_early", "left_early"),
+    ] {
+        let defects = [defect.parse::<SeededDefect>().unwrap()]
+            .into_iter()
+            .collect();
+        let plan = Plan {
+            defects,
+            ..Plan::default()
+        };
+        let first = (0..100).find_map(|seed| first_lapse(seed, &plan));
+        assert_eq!(first.map(|(name, _)| name), Some(rule), "{defect}");
+    }
 }
 
 /// A run that proves nothing must not pass: everything has happened, and what matters often.

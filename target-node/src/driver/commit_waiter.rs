@@ -96,10 +96,10 @@ impl CommitWaiters {
     }
 
     /// All of them.
-    pub(super) fn take_all(&mut self) -> Vec<ReplyTo> {
+    pub(super) fn take_all(&mut self) -> Vec<(ReplyTo, LogId)> {
         mem::take(&mut self.by_index)
             .into_values()
-            .map(|waiter| waiter.reply_to)
+            .map(|waiter| (waiter.reply_to, waiter.id))
             .collect()
     }
 }

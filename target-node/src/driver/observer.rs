@@ -181,7 +181,7 @@ impl<C: ReplicatedLog> Driver<C> {
 
     /// A client is told what becomes of its entry.
     pub(super) fn trace_reply(&mut self, kind: &str, entry: LogId) {
-        self.monitor.replied(entry);
+        self.settle_reply(entry);
         self.trace_client(kind, 0, entry.term, Some(entry.index));
     }
 

@@ -165,6 +165,7 @@ impl<C: ReplicatedLog> Driver<C> {
         let Some((question, requests)) = self.reads.waiting.remove(&read.name) else {
             return;
         };
+        self.check_read(read);
         let (term, index) = (self.core.term(), self.machine.index());
         self.trace_client(clients::ANSWER, question, term, Some(index));
         for request in requests {

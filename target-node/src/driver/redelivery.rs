@@ -1,4 +1,4 @@
-//! `--redeliver`: some messages arrive a second time, late.
+//! `--redeliver`: some messages arrive a second time, late; and some only late.
 //!
 //! Raft allows the network to double and reorder messages. TCP hides that but for the moment in
 //! which one connection follows another, so no fault of packets tries the code for it.
@@ -10,6 +10,8 @@ use crate::raft::Body;
 
 /// Of so many messages of the kinds that come all the time one is kept; of the others each.
 const ONE_IN: u64 = 23;
+/// Of so many messages of any kind one does not arrive the first time.
+const HELD_ONE_IN: u64 = 7 * ONE_IN;
 
 /// Messages that are to arrive again.
 #[derive(Debug)]
@@ -33,10 +35,10 @@ impl Redelivery {
         }
     }
 
-    /// A parcel has arrived at this tick.
-    pub(super) fn note(&mut self, parcel: &Parcel, now: u64) {
+    /// A parcel has arrived at this tick; whether it is taken in now.
+    pub(super) fn admit(&mut self, parcel: &Parcel, now: u64) -> bool {
         let (true, Parcel::Raft(message)) = (self.is_on, parcel) else {
-            return;
+            return true;
         };
         self.arrived += 1;
         let is_rare = matches!(
@@ -52,6 +54,7 @@ impl Redelivery {
                 .insert((now + self.delays[0], self.arrived), parcel.clone());
             self.delays.rotate_left(1);
         }
+        !self.arrived.is_multiple_of(HELD_ONE_IN)
     }
 
     /// One that is due by this tick.
@@ -69,7 +72,7 @@ mod tests {
     /// After how many ticks copies are due of a parcel that arrives again and again.
     fn due(is_on: bool, parcel: &Parcel) -> Vec<u64> {
         let mut redelivery = Redelivery::new(is_on, 30);
-        (0..5 * ONE_IN).for_each(|_| redelivery.note(parcel, 0));
+        (0..5 * ONE_IN).for_each(|_| redelivery.admit(parcel, 0));
         (0..200)
             .filter(|&now| redelivery.take_due(now).is_some())
             .collect()

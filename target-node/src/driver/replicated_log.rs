@@ -7,6 +7,7 @@
 use crate::peer::{Envelope, Parcel};
 use crate::protocol::ErrorCode;
 use crate::raft::log::Log;
+use crate::raft::monitor::Lapse;
 use crate::raft::{
     BatchId, Breach, Change, ChangeError, Forgot, Index, LogId, Members, Moment, NoLeader, NodeId,
     Opaque, Output, ProposeError, Raft, ReadMode, Role, Term, TransferError,
@@ -20,9 +21,14 @@ pub(crate) trait ReplicatedLog {
     /// The message in a parcel; none where it is for another kind of core.
     fn message(parcel: Parcel) -> Option<Self::Message>;
 
-    /// The message, where it is one of Raft.
-    fn as_raft(_message: &Self::Message) -> Option<&crate::raft::Message> {
-        None
+    /// Has every input checked, if the core has rules for that; whether it has.
+    fn start_monitor(&mut self) -> bool {
+        false
+    }
+
+    /// The rules that it has broken since the last call.
+    fn take_lapses(&mut self) -> Vec<Lapse> {
+        Vec::new()
     }
 
     /// What shows that the node has forgotten what it had acknowledged, if the core can tell.
@@ -164,8 +170,13 @@ impl ReplicatedLog for Raft {
         }
     }
 
-    fn as_raft(message: &Self::Message) -> Option<&Self::Message> {
-        Some(message)
+    fn start_monitor(&mut self) -> bool {
+        self.start_monitor();
+        true
+    }
+
+    fn take_lapses(&mut self) -> Vec<Lapse> {
+        self.take_lapses()
     }
 
     fn observe(&mut self, now: Moment) {

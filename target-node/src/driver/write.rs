@@ -97,7 +97,7 @@ impl<C: ReplicatedLog> Driver<C> {
                 return self.complete(reply_to, Err(refusal));
             }
         };
-        self.monitor.owe_reply(id);
+        self.owe_reply(id);
         if self.carries(SeededDefect::AckOnAppend) {
             let applied = self.speculate(id);
             self.trace_reply(clients::ACKNOWLEDGEMENT, id);
@@ -177,7 +177,7 @@ impl<C: ReplicatedLog> Driver<C> {
     }
 
     fn complete_lost(&mut self, reply_to: ReplyTo, own: LogId) {
-        self.monitor.replied(own);
+        self.settle_reply(own);
         let message = "the node lost its leadership with the entry in its log";
         let (code, stage) = match self.carries(SeededDefect::DefiniteErrorLies) {
             true => (ErrorCode::NotLeader, Stage::PreAppend),
@@ -193,10 +193,13 @@ impl<C: ReplicatedLog> Driver<C> {
     pub(super) fn abandon_writes(&mut self) {
         let message = "the node is stopping";
         let standing = self.standing();
-        for reply_to in self.writes.waiters.take_all() {
+        for (reply_to, own) in self.writes.waiters.take_all() {
             let error = standing.error(ErrorCode::ShuttingDown, Stage::PostAppend, message);
             let lies = self.carries(SeededDefect::ShutdownErrorLies);
             let definite = error.definite || lies;
+            if definite {
+                self.trace_reply(clients::DENIAL, own);
+            }
             self.complete(reply_to, Err(ErrorInfo { definite, ..error }));
         }
         self.abort_deferred();

@@ -132,7 +132,8 @@ fn raft(
     config.append_bytes_max = settings.append_bytes;
     config.first_read = boot;
     config.defects = settings.defects;
-    Ok(Raft::new(config, recovered, jitter(settings.seed, id))?)
+    let raft = Raft::new(config, recovered, jitter(settings.seed, id))?;
+    Ok(raft.with_snapshot_chunks(settings.snapshot_chunks))
 }
 
 /// A node that was never in any term begins as if it had waited for half an election time-out

@@ -104,6 +104,9 @@ impl Raft {
     /// lease is only as right as the last word of it.
     pub fn observe(&mut self, now: Moment) {
         self.now = self.now.max(self.told_time(now));
+        if let Some(monitor) = &mut self.monitor {
+            monitor.now = monitor.now.max(now);
+        }
     }
 
     /// A client of this node wants to read: the name that [`Output::reads`](super::Output) will
@@ -119,6 +122,9 @@ impl Raft {
             .or(is_stray.then_some(self.config.id))
             .ok_or(NoLeader)?;
         let read = self.reads.begin(mode);
+        if let Some(monitor) = &mut self.monitor {
+            monitor.reads.begin(read);
+        }
         if is_stray || self.carries(SeededDefect::ReadAnyLocal) {
             self.reads.answered(read, 0);
             return Ok(read);
@@ -134,6 +140,9 @@ impl Raft {
     /// Nobody waits for this read any more.
     pub fn cancel_read(&mut self, read: u64) {
         self.reads.cancel(read);
+        if let Some(monitor) = &mut self.monitor {
+            monitor.reads.cancel(read);
+        }
     }
 
     /// A question that nobody has answered is asked again: it, or its answer, may be lost.

@@ -125,6 +125,7 @@ impl Raft {
     }
 
     fn next_append(&mut self, peer: NodeId) -> Option<Body> {
+        let chunk_bytes = self.chunk_bytes();
         let State::Leader(leader) = &mut self.state else {
             return None;
         };
@@ -140,7 +141,7 @@ impl Raft {
             let snapshot = self.log.snapshot.clone();
             progress.begin_snapshot(snapshot.expect("only a snapshot lets entries be dropped"));
         }
-        if let Some(chunk) = progress.take_chunk(self.config.chunk_bytes_max) {
+        if let Some(chunk) = progress.take_chunk(chunk_bytes) {
             return Some(chunk);
         }
         let before = progress.next_index() - 1;

@@ -17,6 +17,7 @@
 //! | neither | drops its whole log, and takes the state |
 
 use std::mem;
+use std::num::NonZeroUsize;
 
 use super::Raft;
 use super::entry::{Entry, HardState, Index, LogId, NodeId, Opaque, Term};
@@ -102,6 +103,27 @@ impl PartialSnapshot {
 }
 
 impl Raft {
+    /// Sends even a small snapshot in so many chunks.
+    pub(crate) fn with_snapshot_chunks(self, snapshot_chunks: NonZeroUsize) -> Self {
+        Self {
+            snapshot_chunks,
+            ..self
+        }
+    }
+
+    pub(super) fn chunk_bytes(&self) -> usize {
+        let most = self.config.chunk_bytes_max;
+        match (self.snapshot(), self.snapshot_chunks.get()) {
+            (Some(newest), chunks @ 2..) => newest
+                .state
+                .as_bytes()
+                .len()
+                .div_ceil(chunks)
+                .clamp(1, most),
+            _ => most,
+        }
+    }
+
     /// Takes the state right after the last entry handed out for applying as a snapshot, and drops
     /// entries that it makes superfluous, but for a few that slow followers may still ask for.
     /// Nothing where there is one already.

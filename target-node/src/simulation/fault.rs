@@ -157,7 +157,7 @@ mod tests {
     /// would be of a batch long known to be durable, and promises behind it would never leave.
     #[test]
     fn what_came_while_a_process_was_stopped_is_taken_in_in_that_order() {
-        let mut world = World::new(1, Plan::default());
+        let mut world = World::new(1, Plan::default(), false);
         let synced = |batch| ScheduledEvent::Synced {
             node: 1,
             life: 1,

@@ -97,7 +97,7 @@ impl World {
         let seed = self.rng.random();
         let is_purged = self.rng.random();
         let mut config = self.environment.config(&self.plan, id, &mut self.rng);
-        let disks = self.plan.disks;
+        let (disks, is_monitored) = (self.plan.disks, self.lapses.is_some());
         let node = self.node(id);
         node.life += 1;
         if node.life == 1 && disks == Disks::Files {
@@ -110,7 +110,10 @@ impl World {
         node.heard.fill((0, 0));
         let recovered = node.disk.recover(is_purged);
         let raft = Raft::new(config, recovered, ChaCha8Rng::seed_from_u64(seed));
-        node.raft = Some(raft.expect("the configuration is sound"));
+        let raft = node.raft.insert(raft.expect("the configuration is sound"));
+        if is_monitored {
+            raft.start_monitor();
+        }
         node.durable = 0;
         node.last_sync = now;
         if node.life == 1 {
@@ -201,7 +204,7 @@ impl World {
     /// What a driver does with the core's output; then the invariants.
     pub(super) fn carry_out(&mut self, id: NodeId) -> Result<(), Broken> {
         self.observe(id);
-        let Some(raft) = &mut self.node(id).raft else {
+        let Some(raft) = &mut self.nodes[place(id)].raft else {
             return Ok(());
         };
         let Output {
@@ -214,6 +217,9 @@ impl World {
             reads,
             events,
         } = raft.take_output();
+        if let Some(lapses) = &mut self.lapses {
+            lapses.extend(raft.take_lapses());
+        }
         if let Some(batch) = batch {
             self.write(id, batch);
         }

@@ -11,6 +11,7 @@ use super::invariant::{Invariants, place};
 use super::network::Network;
 use super::summary::{Count, Summary};
 use super::{Broken, Plan};
+use crate::raft::monitor::Lapse;
 use crate::raft::{BatchId, Message, NodeId, Raft, Role};
 
 #[derive(Debug)]
@@ -56,10 +57,12 @@ pub(super) struct World {
     pub(super) summary: Summary,
     pub(super) clients: Clients,
     pub(super) is_healed: bool,
+    /// What the monitors of the nodes have found; none where there are no monitors.
+    pub(super) lapses: Option<Vec<Lapse>>,
 }
 
 impl World {
-    pub(super) fn new(seed: u64, plan: Plan) -> Self {
+    pub(super) fn new(seed: u64, plan: Plan, is_monitored: bool) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let environment = Environment::draw(&plan, &mut rng);
         let count = environment.size + environment.spares;
@@ -82,6 +85,7 @@ impl World {
             summary: Summary::default(),
             clients: Clients::default(),
             is_healed: false,
+            lapses: is_monitored.then(Vec::new),
             rng,
         };
         for id in 1..=count {

@@ -19,7 +19,6 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use activity::Activity;
 pub use files::{TraceError, Traces};
 pub use invariant::{Invariant, Violation};
-pub(crate) use lapse::Lapse;
 pub use rule::{Finding, Rule};
 
 use clients::Clients;
@@ -27,6 +26,7 @@ use node::NodeTrace;
 
 use super::event::{Event, Record, SnapshotSource};
 use crate::protocol::{Digest, Role, StateHash};
+use crate::raft::monitor::{Lapse, LapseKind};
 use crate::raft::{Index, LogId, NodeId, Term};
 
 /// So many of the newest entries are compared, and of what came before them only that it is there:
@@ -297,8 +297,14 @@ impl Auditor {
         term: Term,
         matched: Option<Index>,
     ) {
-        if let Some((invariant, detail)) = lapse::read(kind, to, term, matched.unwrap_or(0)) {
-            return self.find(record, invariant, detail);
+        if let Some(kind) = LapseKind::named(kind) {
+            let lapse = Lapse {
+                kind,
+                peer: to,
+                term,
+                index: matched.unwrap_or(0),
+            };
+            return self.find(record, lapse::invariant(kind), lapse.to_string());
         }
         if clients::KINDS.contains(&kind) {
             return self.answer(record, to, kind, LogId::new(term, matched.unwrap_or(0)));

@@ -85,7 +85,11 @@ invariants! {
     StepDown "did_not_step_down" ElectionSafety
         "A leader steps down when it is removed, or checks its quorum and has none."
     MovesOn "stood_still" ElectionSafety
-        "A voter without a leader campaigns; a leader ends a joint configuration that is committed."
+        "A voter without a leader campaigns; a leader ends its transfers and joint configurations."
+    Replicate "stopped_replicating" LogMatching
+        "A follower that answers gets the log and the commit index, and its answers count."
+    FollowTerms "mistook_the_term" ElectionSafety
+        "A node enters a later term, follows only its leader, and heeds nothing of an earlier one."
     LeaseEnds "kept_its_lease" StateMachineSafety
         "A lease ends before another node can lead."
     ApplyCommitted "stopped_applying" StateMachineSafety
@@ -106,7 +110,11 @@ impl Invariant {
     pub const fn is_liveness(self) -> bool {
         matches!(
             self,
-            Self::AnswerRequests | Self::KeepLeader | Self::StepDown | Self::MovesOn
+            Self::AnswerRequests
+                | Self::KeepLeader
+                | Self::StepDown
+                | Self::MovesOn
+                | Self::Replicate
         )
     }
 }

@@ -180,7 +180,7 @@ fn a_lapse_is_told_with_its_peer_term_and_index() {
     let mut trace = good();
     trace.say(
         2,
-        promise(Lapse::AcknowledgedUncompared.kind(), 1, 4, Some(9)),
+        promise(LapseKind::AcknowledgedUncompared.name(), 1, 4, Some(9)),
     );
     assert_eq!(trace.violated(), [Invariant::AcknowledgeTheSame]);
     let words = "acknowledges up to 9 in term 4, further than node 1 has compared";

@@ -1,0 +1,166 @@
+//! The batches lead to the log that the core has, and that log to its configuration.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::LapseKind::{
+    ConfigurationNotInLog, NotApplied, NotDurableYet, NotWritten, SnapshotDiffers,
+};
+use super::transition::{Input, Transition};
+use crate::raft::{
+    Batch, BatchId, Body, Effect, Entry, HardState, Index, LogId, Members, Output, Payload, Raft,
+    Role,
+};
+
+/// What the disk has once all batches are written.
+#[derive(Debug)]
+pub(super) struct DiskRules {
+    hard_state: HardState,
+    last: LogId,
+    snapshot: Index,
+    /// That of the snapshot, and those of the entries behind it.
+    configurations: BTreeMap<Index, Members>,
+    /// Batches that are not durable yet, each with the first index that it writes.
+    in_flight: VecDeque<(BatchId, Index)>,
+    /// The last batch with a term or a vote.
+    ballot: BatchId,
+}
+
+impl DiskRules {
+    pub(super) fn new(raft: &Raft) -> Self {
+        let (snapshot, founders) = (
+            raft.snapshot_index(),
+            Members::of(raft.config.voters.clone()),
+        );
+        let members = raft
+            .snapshot()
+            .map_or(founders, |snapshot| snapshot.members.clone());
+        let logged = configurations(raft.entries(snapshot + 1, Index::MAX));
+        Self {
+            hard_state: raft.hard_state,
+            last: raft.last(),
+            snapshot,
+            configurations: logged.chain([(snapshot, members)]).collect(),
+            in_flight: VecDeque::new(),
+            ballot: 0,
+        }
+    }
+
+    pub(super) fn check(&mut self, step: &Transition<'_>) {
+        let raft = step.raft;
+        if let Input::Persisted(durable) = step.input {
+            self.in_flight.retain(|&(batch, _)| batch > durable);
+        }
+        if step.leads() && step.prior.role != Role::Leader {
+            let is_durable = self
+                .in_flight
+                .front()
+                .is_none_or(|&(batch, _)| batch > self.ballot);
+            step.require(
+                is_durable && self.hard_state == raft.hard_state,
+                NotDurableYet,
+                0,
+                0,
+            );
+        }
+        let Some(output) = step.output() else {
+            return;
+        };
+        if let Some(batch) = &output.batch {
+            self.write(step, batch);
+        }
+        let is_written = (self.hard_state, self.last, self.snapshot)
+            == (raft.hard_state, raft.last(), raft.snapshot_index());
+        step.require(
+            is_written && raft.base().index <= self.snapshot,
+            NotWritten,
+            0,
+            raft.last().index,
+        );
+        self.check_durable(step, output);
+        let is_in_effect = self.in_effect(raft) == Some(raft.members());
+        step.require(is_in_effect, ConfigurationNotInLog, 0, raft.members_index());
+    }
+
+    fn write(&mut self, step: &Transition<'_>, batch: &Batch) {
+        let log = step.raft.log();
+        if let Some(hard_state) = batch.hard_state {
+            (self.hard_state, self.ballot) = (hard_state, batch.id);
+        }
+        if let Some(from) = batch.truncate_from {
+            self.configurations.split_off(&from);
+            let kept = from.saturating_sub(1).min(self.last.index);
+            self.last = LogId::new(log.term_at(kept).unwrap_or(0), kept);
+        }
+        let mut first = batch
+            .append
+            .first()
+            .map_or(Index::MAX, |entry| entry.id.index);
+        if let Some(snapshot) = &batch.snapshot {
+            self.snapshot = snapshot.last.index;
+            let behind = self.configurations.split_off(&(self.snapshot + 1));
+            let members = std::mem::replace(&mut self.configurations, behind)
+                .into_values()
+                .next_back();
+            if batch.drops_log {
+                (self.last, first) = (snapshot.last, self.snapshot);
+                self.configurations.clear();
+            } else {
+                let is_own =
+                    members.as_ref() == Some(&snapshot.members) && log.contains(snapshot.last);
+                step.require(
+                    is_own && self.snapshot <= step.prior.applied,
+                    SnapshotDiffers,
+                    0,
+                    self.snapshot,
+                );
+            }
+            self.configurations
+                .insert(self.snapshot, snapshot.members.clone());
+        }
+        for entry in &batch.append {
+            let follows = log.contains(self.last) && entry.id.index == self.last.index + 1;
+            step.require(follows, NotWritten, 0, entry.id.index);
+            self.last = entry.id;
+        }
+        self.configurations.extend(configurations(&batch.append));
+        self.in_flight.push_back((batch.id, first));
+    }
+
+    /// Nothing rests on a batch under way; and with none, all that is committed is applied.
+    fn check_durable(&self, step: &Transition<'_>, output: &Output) {
+        let (raft, applied) = (step.raft, step.raft.applied());
+        let relied_on = raft.durable().max(applied);
+        let promises_now = output.send_now.iter().any(|message| {
+            matches!(
+                message.body,
+                Body::Vote { .. } | Body::VoteResponse { .. } | Body::AppendResponse(_)
+            )
+        });
+        for &(batch, first) in &self.in_flight {
+            let is_held =
+                !promises_now && (output.send_durable.is_empty() || batch <= output.barrier);
+            step.require(relied_on < first && is_held, NotDurableYet, 0, relied_on);
+        }
+        let is_behind = applied < step.prior.commit || raft.durable() < raft.last().index;
+        step.require(
+            !(is_behind && self.in_flight.is_empty()),
+            NotApplied,
+            0,
+            applied + 1,
+        );
+    }
+
+    fn in_effect(&self, raft: &Raft) -> Option<&Members> {
+        let mut newest_first = self.configurations.iter().rev();
+        let newest = newest_first.next()?;
+        let waits = raft.config.conf_effective == Effect::Apply && *newest.0 > raft.applied();
+        Some(newest_first.next().filter(|_| waits).unwrap_or(newest).1)
+    }
+}
+
+fn configurations(entries: &[Entry]) -> impl Iterator<Item = (Index, Members)> {
+    entries.iter().filter_map(|entry| match &entry.payload {
+        Payload::Members(members) => Some((entry.id.index, members.clone())),
+        _ => None,
+    })
+}

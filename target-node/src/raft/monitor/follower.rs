@@ -1,0 +1,157 @@
+//! What a leader's message does to a follower's log (Raft paper, figures 2 and 13).
+
+use super::LapseKind::{
+    AcknowledgedUncompared, CommitBehind, CommittedUncompared, SnapshotDiffers, Unanswered,
+    WrongAnswer, WrongLog,
+};
+use super::transition::{Input, Transition};
+use crate::raft::{AppendOutcome, Body, Index, LogId, Message, Raft, Role, Term};
+
+#[derive(Debug, Default)]
+pub(super) struct FollowerRules {
+    expected: Option<Expectation>,
+    /// The snapshot that is coming: its leader's term, its last entry, and its bytes so far.
+    snapshot: (Term, LogId, Vec<u8>),
+}
+
+/// What has to be after a message of the current leader.
+#[derive(Debug)]
+struct Expectation {
+    last: LogId,
+    commit: Index,
+    /// None for a refusal, whose hint is the follower's choice.
+    answer: Option<Body>,
+    installs: bool,
+}
+
+impl FollowerRules {
+    /// Works out what a message has to lead to, while the log is still as it was.
+    pub(super) fn foresee(&mut self, raft: &Raft, message: &Message) {
+        if message.term < raft.term() {
+            return;
+        }
+        let (log, mut end, mut installs) = (raft.log(), raft.last(), false);
+        let accept = |matched| Some(Body::AppendResponse(AppendOutcome::Accepted { matched }));
+        let (commit, answer) = match &message.body {
+            &Body::Heartbeat { commit, round } => (
+                commit.min(end.index),
+                Some(Body::HeartbeatResponse { round }),
+            ),
+            Body::Append { prev, .. } if prev.index < log.base().index => (0, accept(log.commit)),
+            Body::Append { prev, .. } if !log.contains(*prev) => (0, None),
+            Body::Append {
+                prev,
+                entries,
+                commit,
+            } => {
+                let compared = entries.last().map_or(*prev, |entry| entry.id);
+                if !log.contains(compared) {
+                    end = compared;
+                }
+                (compared.index.min(*commit), accept(compared.index))
+            }
+            Body::Snapshot { last, .. } if last.index <= log.commit => {
+                self.snapshot = Default::default();
+                (0, accept(log.commit))
+            }
+            &Body::Snapshot {
+                last,
+                total,
+                offset,
+                ref chunk,
+                ..
+            } => {
+                let received = self.take_chunk((message.term, last), offset, chunk.as_bytes());
+                installs = received >= total && !log.contains(last);
+                end = if installs { last } else { end };
+                match received < total {
+                    true => (0, Some(Body::SnapshotResponse { last, received })),
+                    false => (last.index, accept(last.index)),
+                }
+            }
+            _ => return,
+        };
+        let commit = commit.max(log.commit);
+        self.expected = Some(Expectation {
+            last: end,
+            commit,
+            answer,
+            installs,
+        });
+    }
+
+    /// How many bytes of that snapshot have come without a gap.
+    fn take_chunk(&mut self, name: (Term, LogId), offset: u64, chunk: &[u8]) -> u64 {
+        let (term, last, bytes) = &mut self.snapshot;
+        if (*term, *last) != name {
+            ((*term, *last), *bytes) = (name, Vec::new());
+        }
+        if offset == bytes.len() as u64 {
+            bytes.extend_from_slice(chunk);
+        }
+        bytes.len() as u64
+    }
+
+    pub(super) fn check(&mut self, step: &Transition<'_>) {
+        let (raft, commit) = (step.raft, step.raft.commit());
+        step.require(
+            commit >= step.prior.commit,
+            CommitBehind,
+            0,
+            step.prior.commit,
+        );
+        let Input::Message(message) = step.input else {
+            return;
+        };
+        let from = message.from;
+        let Some(expected) = self.expected.take() else {
+            let told = message.body.committed();
+            let is_told = commit == told.index && raft.log().contains(told);
+            let counts = step.leads() && step.prior.role == Role::Leader;
+            let is_known = commit <= step.prior.commit || is_told || counts;
+            return step.require(is_known, CommittedUncompared, from, commit);
+        };
+        step.require(
+            raft.last() == expected.last,
+            WrongLog,
+            from,
+            expected.last.index,
+        );
+        step.require(commit <= expected.commit, CommittedUncompared, from, commit);
+        step.require(
+            commit >= expected.commit,
+            CommitBehind,
+            from,
+            expected.commit,
+        );
+        if let (true, Body::Snapshot { members, .. }) = (expected.installs, &message.body) {
+            let (_, last, bytes) = std::mem::take(&mut self.snapshot);
+            let is_same = raft.snapshot().is_some_and(|has| {
+                has.last == last && has.members == *members && has.state.as_bytes() == bytes
+            });
+            step.require(is_same, SnapshotDiffers, from, last.index);
+        }
+        check_answer(step, message, expected.answer.as_ref());
+    }
+}
+
+fn check_answer(step: &Transition<'_>, message: &Message, expected: Option<&Body>) {
+    // A new leader is also asked about the reads that wait.
+    let mut said = step.sent().map(|answer| &answer.body);
+    let answer = said.find(|body| !matches!(body, Body::ReadIndex { .. }));
+    let acknowledged = |body: Option<&Body>| match body {
+        Some(Body::AppendResponse(AppendOutcome::Accepted { matched })) => *matched,
+        _ => 0,
+    };
+    let matched = acknowledged(answer);
+    let (holds, kind) = match (answer, &message.body) {
+        (None, _) => (false, Unanswered),
+        _ if matched > acknowledged(expected) => (false, AcknowledgedUncompared),
+        (
+            Some(Body::AppendResponse(AppendOutcome::Rejected { at, .. })),
+            Body::Append { prev, .. },
+        ) => (expected.is_none() && *at == prev.index, WrongAnswer),
+        _ => (answer == expected, WrongAnswer),
+    };
+    step.require(holds, kind, message.from, matched);
+}

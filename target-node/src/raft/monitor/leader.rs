@@ -1,0 +1,186 @@
+//! How long a node leads, what it commits, how it changes the members and hands over (Raft thesis
+//! sections 3.6, 3.10, 4.1, 4.2.2 and 6.2).
+
+use std::collections::BTreeMap;
+
+use super::LapseKind::{
+    ChangesOverlap, CommitBehind, CommittedUnacknowledged, FollowerNeglected, LedAlone,
+    LedAsOutsider, LeftEarly, NoOwnEntry, StaysJoint, SteppedDown, TransferEndless,
+    TransferUnready,
+};
+use super::reads::RoundRules;
+use super::replication::ReplicationRules;
+use super::transition::{Input, Transition};
+use crate::raft::{AppendOutcome, Body, Entry, Event, Index, Members, NodeId, Output, Payload};
+
+/// Of one term that this node leads. Times are ticks.
+#[derive(Debug)]
+pub(super) struct LeaderRules {
+    /// The configuration in effect, and since when it leads that.
+    members: (Members, u64),
+    followers: BTreeMap<NodeId, ReplicationRules>,
+    pub(super) rounds: RoundRules,
+    transfer_since: u64,
+}
+
+impl LeaderRules {
+    /// Checks a transition of any node: there are rules from its election until it steps down.
+    pub(super) fn follow(rules: &mut Option<Self>, step: &Transition<'_>) {
+        if step.leads() {
+            rules.get_or_insert_with(|| Self::new(step)).check(step);
+        } else if let Some(rules) = rules.take() {
+            rules.check_end(step);
+        }
+    }
+
+    fn new(step: &Transition<'_>) -> Self {
+        step.require(step.raft.last().term == step.raft.term(), NoOwnEntry, 0, 0);
+        Self {
+            members: (step.raft.members().clone(), step.tick),
+            followers: BTreeMap::new(),
+            rounds: RoundRules::new(step.prior.last.index + 1),
+            transfer_since: step.tick,
+        }
+    }
+
+    fn check(&mut self, step: &Transition<'_>) {
+        let raft = step.raft;
+        if self.members.0 != *raft.members() {
+            self.members = (raft.members().clone(), step.tick);
+        }
+        let sender = step.received().map(|(from, _)| from);
+        for peer in step.sent().map(|message| message.to).chain(sender) {
+            self.followers.entry(peer).or_default();
+        }
+        for (&peer, rules) in &mut self.followers {
+            rules.check(step, peer);
+        }
+        check_commit(step);
+        self.check_transfer(step);
+        self.rounds.check(step);
+        if step.is_tick() {
+            self.check_contact(step);
+        }
+        if let Some(output) = step.output() {
+            check_changes(step, output);
+        }
+    }
+
+    fn quorum_heard_at(&self, step: &Transition<'_>) -> Option<u64> {
+        step.by_quorum(Some(step.tick), |id| self.followers.get(&id)?.heard_at)
+    }
+
+    fn check_contact(&self, step: &Transition<'_>) {
+        let (config, (members, since)) = (&step.raft.config, &self.members);
+        let age = |tick: Option<u64>| step.tick - tick.unwrap_or(0).max(*since);
+        let is_heard = age(self.quorum_heard_at(step)) <= 2 * step.timeout();
+        step.require(is_heard || !config.check_quorum, LedAlone, 0, 0);
+        for peer in members.all().into_iter().filter(|&peer| peer != config.id) {
+            let silence = age(self.followers.get(&peer).map(|rules| rules.heartbeat_at));
+            step.require(
+                silence <= 2 * u64::from(config.heartbeat_ticks),
+                FollowerNeglected,
+                peer,
+                0,
+            );
+        }
+    }
+
+    /// It goes for a later term, an order, a silent majority, or its own removal.
+    fn check_end(&self, step: &Transition<'_>) {
+        let (raft, index) = (step.raft, step.raft.members_index());
+        let is_silent = self
+            .quorum_heard_at(step)
+            .is_none_or(|at| at + step.timeout() < step.tick);
+        let (holds, kind) = match step.input {
+            _ if raft.term() > step.prior.term => return,
+            Input::Calls => return,
+            Input::Tick => (is_silent && raft.config.check_quorum, SteppedDown),
+            _ if !raft.members().is_voter(raft.id()) => (index <= raft.commit(), LeftEarly),
+            _ => (index != step.prior.members_index, SteppedDown),
+        };
+        step.require(holds, kind, 0, index);
+    }
+
+    /// The log stands still until the heir has all of it, and not for long.
+    fn check_transfer(&mut self, step: &Transition<'_>) {
+        let (Some(heir), last) = (step.raft.transferring_to(), step.raft.last()) else {
+            return;
+        };
+        if step
+            .events
+            .iter()
+            .any(|event| matches!(event, Event::TransferBegan { .. }))
+        {
+            self.transfer_since = step.tick;
+        }
+        step.require(
+            step.tick - self.transfer_since <= step.timeout(),
+            TransferEndless,
+            heir,
+            0,
+        );
+        let has_all = self
+            .followers
+            .get(&heir)
+            .is_some_and(|heir| heir.acknowledged >= last.index);
+        let is_told = step.sent().any(|message| message.body == Body::TimeoutNow);
+        let grows = step.prior.is_transferring && last != step.prior.last;
+        step.require(
+            !grows && (has_all || !is_told),
+            TransferUnready,
+            heir,
+            last.index,
+        );
+    }
+}
+
+/// It commits what a majority has of its own term: no more, and no less.
+fn check_commit(step: &Transition<'_>) {
+    let (raft, commit) = (step.raft, step.raft.commit());
+    let is_news = match step.received() {
+        Some((from, Body::AppendResponse(AppendOutcome::Accepted { .. }))) => {
+            raft.members().is_voter(from)
+        }
+        _ => matches!(step.input, Input::Persisted(_)),
+    };
+    if !is_news && commit == step.prior.commit {
+        return;
+    }
+    let matched = |id| raft.progress(id).map_or(0, |(matched, ..)| matched);
+    let agreed = step.by_quorum(raft.durable(), matched);
+    let is_own = |index| raft.log().term_at(index) == Some(raft.term());
+    // Between two looks there may have been a configuration that neither of them shows.
+    let is_agreed = commit <= agreed || raft.members_index() != step.prior.members_index;
+    let is_right = commit <= step.prior.commit || is_agreed && is_own(commit);
+    step.require(is_right, CommittedUnacknowledged, 0, commit);
+    step.require(commit >= agreed || !is_own(agreed), CommitBehind, 0, agreed);
+}
+
+/// It makes one change at a time and to its end, and goes once its own removal is applied.
+fn check_changes(step: &Transition<'_>, output: &Output) {
+    let (raft, members, index) = (step.raft, step.raft.members(), step.raft.members_index());
+    let is_change = |entry: &&Entry| matches!(entry.payload, Payload::Members(_));
+    let change_in = |first, last| raft.entries(first, last).iter().find(is_change);
+    if index <= step.prior.applied {
+        step.require(members.is_voter(raft.id()), LedAsOutsider, 0, index);
+        let is_due = members.is_joint() && raft.transferring_to().is_none();
+        step.require(
+            !is_due || change_in(index + 1, Index::MAX).is_some(),
+            StaysJoint,
+            0,
+            index,
+        );
+    }
+    if let Some(batch) = &output.batch
+        && let Some(change) = batch.append.iter().rfind(is_change)
+        && let Some(open) = change_in(raft.commit() + 1, change.id.index - 1)
+    {
+        step.require(
+            change.id.term != raft.term(),
+            ChangesOverlap,
+            0,
+            open.id.index,
+        );
+    }
+}
