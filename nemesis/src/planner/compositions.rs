@@ -6,9 +6,9 @@
 //!   power-loss n2                 ├────┤       what the first kept from the disk is gone
 //! ```
 //!
-//! They have the first half of a run, one after the other; what is drawn freely has the rest. A
-//! step begins at its time or later: one about `leader` waits until somebody leads, and one that
-//! hits a process until that node serves again.
+//! They have the first three fifths of a run, one after the other; what is drawn freely has the
+//! rest. A step begins at its time or later: one about `leader` waits until somebody leads, and one
+//! that hits a process until that node serves again.
 
 use std::collections::BTreeMap;
 
@@ -142,6 +142,8 @@ const COMPOSITIONS: &[Composition] = &[
             (0, 400, "transfer $a"),
             (300, 3200, "packets $d $e: delay 50ms"),
             (600, 1500, "shrink $a $b"),
+            (650, 100, "snapshot $c"),
+            (780, 100, "snapshot $d $e"),
         ],
         // Or that line is cut while the change is under way.
         variant: &[
@@ -189,6 +191,41 @@ const COMPOSITIONS: &[Composition] = &[
         steps: &[(0, 700, "disk $a: slow-fsync 200ms"), (500, 200, "kill $a")],
         variant: &[],
     },
+    // A node misses a change of the members and the log that has it, crashes twice while it catches
+    // up, and is to lead with what it has then.
+    Composition {
+        least: 5,
+        takes_ms: 4500,
+        steps: &[
+            (0, 900, "kill $a"),
+            (100, 2600, "shrink $b"),
+            (700, 100, "compact $c $d"),
+            (800, 1000, "packets $a: delay 30ms"),
+            (1300, 200, "kill $a"),
+            (2200, 200, "power-loss $a"),
+            (2200, 200, "kill $e"),
+            (3600, 600, "transfer $a"),
+        ],
+        variant: &[],
+    },
+    // Nothing is left but the disks, right after an election and with short logs.
+    Composition {
+        least: 3,
+        takes_ms: 2500,
+        steps: &[
+            (0, 100, "compact all"),
+            (200, 500, "transfer any"),
+            (700, 200, "power-loss all"),
+        ],
+        variant: &[],
+    },
+    // The heir never hears that it is one.
+    Composition {
+        least: 3,
+        takes_ms: 1800,
+        steps: &[(0, 1000, "transfer any: isolated")],
+        variant: &[],
+    },
 ];
 
 /// Shorter runs have no room for them: every kind of fault is to have its turn.
@@ -205,7 +242,7 @@ pub fn plan_with_compositions(spec: &PlanSpec) -> Result<Schedule, PlanError> {
     if spec.nemesis != Nemesis::Mixed || spec.time_ms < TIME_MIN_MS {
         return plan(spec);
     }
-    let part_ms = spec.time_ms.min(3 * TIME_MIN_MS) / 2;
+    let part_ms = spec.time_ms.min(3 * TIME_MIN_MS) * 3 / 5;
     let mut faults = composed(spec, part_ms);
     let rest = plan(&PlanSpec {
         time_ms: spec.time_ms - part_ms,
@@ -335,7 +372,7 @@ mod tests {
             let mut at_ms = FIRST_MS;
             for composition in in_turn(&spec, &mut ChaCha8Rng::seed_from_u64(seed)) {
                 at_ms += composition.takes_ms;
-                fitting.extend((at_ms <= 15_000).then_some(composition.steps));
+                fitting.extend((at_ms <= 18_000).then_some(composition.steps));
             }
         }
         assert!(COMPOSITIONS.iter().all(|one| fitting.contains(&one.steps)));

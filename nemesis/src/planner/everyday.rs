@@ -104,6 +104,7 @@ fn stumble(faults: &mut Vec<PlannedFault>, end_ms: u64, rng: &mut ChaCha8Rng) {
                 FaultClass::Admin,
                 FaultClass::Membership,
                 FaultClass::PowerLoss,
+                FaultClass::Stop,
             ]
             .contains(&class)
                 && fault.at_ms < at_ms + for_ms + CUTS_APART_MS
