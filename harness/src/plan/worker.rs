@@ -142,6 +142,13 @@ impl Worker {
         self.role == Role::Resting
     }
 
+    /// Whether it begins each burst as fast as it is answered: where nobody wants another rate than
+    /// the usual one, the load is what the machine gives.
+    pub(crate) fn sprints(&self, plan: &Plan) -> bool {
+        self.role == Role::Patient
+            && plan.rate == usual_rate([plan.concurrency, plan.patient, plan.readers])
+    }
+
     /// Whether what it could not ask for in time is left out: it asks for what is of interest now.
     pub(crate) fn skips(&self) -> bool {
         self.role == Role::Reader

@@ -5,6 +5,7 @@ mod defect;
 mod queue;
 mod register;
 mod requests;
+mod session;
 mod trace;
 
 use super::http::{client as http, innermost, unanswered};
@@ -165,7 +166,7 @@ impl Target for Raft {
     /// them quiet; messages that carry little of the log, or come twice; and reads of every
     /// linearizable kind.
     fn variations(&self) -> Vec<Vec<String>> {
-        let lists: [&[&str]; 10] = [
+        let lists: [&[&str]; 11] = [
             &[
                 "--snapshot-entries=200",
                 "--snapshot-entries=700",
@@ -180,6 +181,7 @@ impl Target for Raft {
             &["", "--append-bytes=200"],
             &["", "--redeliver", "--redeliver"],
             &["", "", "--conf-effective=apply"],
+            &["--snapshot-chunks=3", "--snapshot-chunks=6"],
         ];
         let owned = |flags: &[&str]| flags.iter().map(|&flag| flag.to_owned()).collect();
         lists.into_iter().map(owned).collect()

@@ -7,14 +7,13 @@
 //!   add-once  the same write twice, in a session
 //! ```
 
-use super::{RaftClient, SET, register};
+use super::{RaftClient, register};
 use crate::target::{Completion, Reply};
 use ordeal_workloads::{ACCOUNTS, FIRST_BALANCE, Key, Op, Request};
 use serde_json::{Map, Value, json};
 use target_node::protocol::{
-    AddRequest, AddResponse, AppendRequest, AppendResponse, ChangesRequest, ChangesResponse,
-    Compare, Guard, GuardTarget, Meta, MicroOp, OpenSessionRequest, SessionResponse, SessionTurn,
-    TransactionRequest, TransactionResponse,
+    AddRequest, AddResponse, ChangesRequest, ChangesResponse, Compare, Guard, GuardTarget, Meta,
+    MicroOp, TransactionRequest, TransactionResponse,
 };
 
 /// The key whose number is the last id.
@@ -249,34 +248,6 @@ impl RaftClient {
             true => Ok(ok(Value::Null, &answer.meta)),
             false => Err(Completion::fail("CONTENDED", "another transfer came first")),
         }
-    }
-
-    /// In a session of its own, twice: however the first one ended, it is the same write.
-    async fn add_once(&self, element: &Value) -> Result<Reply, Completion> {
-        let open = OpenSessionRequest::default();
-        let session: Result<SessionResponse, Completion> = self.post("session/open", &open).await;
-        // Without a session nothing was added.
-        let session = session.map_err(|completion| completion.harmless_if(true))?;
-        let add = |retry| AppendRequest {
-            key: SET.to_owned(),
-            element: element.clone(),
-            session: Some(SessionTurn {
-                id: session.session,
-                seq: 1,
-                acked_below: 1,
-                retry,
-            }),
-            ..AppendRequest::default()
-        };
-        let first: Result<AppendResponse, Completion> = self.post("kv/append", &add(false)).await;
-        let again: Result<AppendResponse, Completion> = self.post("kv/append", &add(true)).await;
-        let answer = match (first, again) {
-            (Ok(answer), _) | (_, Ok(answer)) => answer,
-            // Who does not know of the first one knows nothing by a second one that was refused.
-            (Err(first), Err(_)) if first.outcome.is_info() => return Err(first),
-            (_, Err(again)) => return Err(again),
-        };
-        Ok(ok(Value::Null, &answer.meta))
     }
 
     /// The place in the log is the token: it only grows.
