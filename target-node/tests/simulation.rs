@@ -126,7 +126,8 @@ fn proves_something(total: &Summary) -> bool {
         let found = total.of(count) as f64;
         found >= times * schedules as f64
     };
-    schedules < 500 || Count::ALL.iter().all(happened) && often.iter().all(is_often)
+    let all_happened = Count::ALL.iter().all(happened) && total.kills > 0 && total.disk_errors > 0;
+    schedules < 500 || all_happened && often.iter().all(is_often)
 }
 
 #[test]

@@ -168,8 +168,8 @@ impl World {
         self.summary.add(Count::Crashes, 1);
         match end {
             End::PowerLoss => {}
-            End::Kill => self.summary.add(Count::Kills, 1),
-            End::DiskError => self.summary.add(Count::DiskErrors, 1),
+            End::Kill => self.summary.kills += 1,
+            End::DiskError => self.summary.disk_errors += 1,
         }
         for count in told {
             self.summary.add(count, 1);

@@ -26,6 +26,7 @@ macro_rules! counts {
     };
 }
 
+// Programs match on all of these: a new counter is a field of `Summary`.
 counts! {
     Schedules "schedules"
     Steps "steps: a tick, a message, a sync, a request or a fault, with all that follows at once"
@@ -52,8 +53,6 @@ counts! {
     OneWay "links cut in one direction only"
     Pauses "processes stopped for a while"
     Crashes "processes that ended, and left on their disks what was synced, and perhaps more"
-    Kills "of those, killed on a machine that ran on"
-    DiskErrors "of those, ended by an error of their disk, on a machine that ran on"
     UnsyncedLost "crashes that lost all that was not synced"
     UnsyncedTorn "crashes that kept a part of what was not synced, cut within a batch"
     UnsyncedKept "crashes that kept all that was not synced"
@@ -64,6 +63,10 @@ counts! {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     counts: [u64; Count::ALL.len()],
+    /// Of the [`Count::Crashes`], those by a kill on a machine that ran on.
+    pub kills: u64,
+    /// Those by an error of the disk, on a machine that ran on.
+    pub disk_errors: u64,
 }
 
 impl Summary {
@@ -83,6 +86,8 @@ impl AddAssign for Summary {
         for (sum, count) in self.counts.iter_mut().zip(other.counts) {
             *sum += count;
         }
+        self.kills += other.kills;
+        self.disk_errors += other.disk_errors;
     }
 }
 
@@ -91,6 +96,14 @@ impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for &count in Count::ALL {
             writeln!(f, "{:>13} {}", self.of(count), count.summary())?;
+            if count == Count::Crashes {
+                for (number, how) in [
+                    (self.kills, "killed"),
+                    (self.disk_errors, "ended by an error of their disk,"),
+                ] {
+                    writeln!(f, "{number:>13} of those, {how} on a machine that ran on")?;
+                }
+            }
         }
         Ok(())
     }
