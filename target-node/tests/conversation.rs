@@ -34,26 +34,56 @@
 //! | `quiet ticks=50` | lets time pass for all, and tells only of elections and steps down |
 //! | `crash 1`, `restart 1` | loses what is not durable, and comes back with the rest |
 //! | `flight`, `status` | shows messages, or nodes |
+//!
+//! Those in `testdata/primary_backup` and `testdata/quorum` are with the other cores:
+//!
+//! | command | does |
+//! |---|---|
+//! | `cluster mode=semisync nodes=3 [patience=5]` | begins anew with a primary, n1, and backups |
+//! | `cluster n=3 w=2 r=2 repair=none\|async\|abd [nodes=3]` | begins anew with replicas |
+//! | `propose 1 x`, `promote 2 [epoch=7]`, `compact 1 state=abc` | a primary's inputs |
+//! | `write 1 x 2`, `unset 1 x` | node 1 coordinates a write of 2 to register x, a deletion |
+//! | `read 1 [x]` | a read, of register x |
 
 #![allow(clippy::unwrap_used, reason = "a test stops where it is surprised")]
 
 #[path = "conversation/command_args.rs"]
 mod command_args;
+#[path = "conversation/cores.rs"]
+mod cores;
+#[path = "support/inputs.rs"]
+mod inputs;
+#[path = "conversation/primary_backup.rs"]
+mod primary_backup;
+#[path = "conversation/quorum.rs"]
+mod quorum;
+#[path = "conversation/raft.rs"]
+mod raft;
 #[path = "conversation/script.rs"]
 mod script;
-#[path = "conversation/setting.rs"]
-mod setting;
 #[path = "conversation/stage.rs"]
 mod stage;
-#[path = "conversation/telling.rs"]
-mod telling;
 
-use stage::Stage;
+use target_node::primary_backup::PrimaryBackup;
+
+fn play_all<C: cores::Core>(folder: &str) {
+    script::play_all(folder, || {
+        let mut stage = stage::Stage::<C>::default();
+        move |line: &str| stage.act(line)
+    });
+}
 
 #[test]
 fn every_conversation_goes_as_it_is_written_down() {
-    script::play_all("", || {
-        let mut stage = Stage::default();
-        move |line: &str| stage.act(line)
-    });
+    play_all::<raft::Node>("");
+}
+
+#[test]
+fn every_conversation_of_primary_and_backups_goes_as_it_is_written_down() {
+    play_all::<PrimaryBackup>("primary_backup");
+}
+
+#[test]
+fn every_conversation_of_a_quorum_goes_as_it_is_written_down() {
+    play_all::<quorum::Node>("quorum");
 }

@@ -16,6 +16,8 @@
 
 #[path = "mode_simulation/counterexample.rs"]
 mod counterexample;
+#[path = "support/inputs.rs"]
+mod inputs;
 #[path = "mode_simulation/primary_backup.rs"]
 mod primary_backup;
 #[path = "mode_simulation/quorum.rs"]

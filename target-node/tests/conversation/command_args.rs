@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use target_node::raft::{Change, NodeId};
 
+use super::inputs::Inputs;
+
 /// The arguments of a command: positional ones and `key=value` pairs.
 pub(crate) struct CommandArgs<'a> {
     pub(crate) positional: Vec<&'a str>,
@@ -27,7 +29,6 @@ impl<'a> CommandArgs<'a> {
         self.positional[0].parse().unwrap()
     }
 
-    #[allow(dead_code, reason = "only Raft's conversations change members")]
     /// `add-voter=4`, or `voters=1,2,4 learners=5`.
     pub(crate) fn change(&self) -> Change {
         let list = |key: &str| -> BTreeSet<NodeId> {
@@ -50,5 +51,32 @@ impl<'a> CommandArgs<'a> {
         self.options
             .get(key)
             .map_or(default, |value| value.parse().unwrap())
+    }
+}
+
+/// Which messages a command means: `[1[->2]] [kind=vote]`. What it leaves out may be anything.
+#[derive(Default)]
+pub(crate) struct MessageFilter {
+    pub(crate) from: Option<NodeId>,
+    to: Option<NodeId>,
+    kind: Option<String>,
+}
+
+impl MessageFilter {
+    pub(crate) fn of(args: &CommandArgs<'_>) -> Self {
+        let ends = args.positional.iter().flat_map(|pair| pair.split("->"));
+        let mut ends = ends.map(|id| id.parse().unwrap());
+        Self {
+            from: ends.next(),
+            to: ends.next(),
+            kind: args.options.get("kind").map(|&kind| kind.to_owned()),
+        }
+    }
+
+    pub(crate) fn covers<C: Inputs>(&self, message: &C::Message) -> bool {
+        let ((from, to), text) = (C::endpoints(message), message.to_string());
+        self.from.is_none_or(|id| id == from)
+            && self.to.is_none_or(|id| id == to)
+            && (self.kind.is_none() || self.kind.as_deref() == text.split(' ').nth(2))
     }
 }

@@ -1,56 +1,53 @@
-//! The nodes of a conversation, the messages between them, and their disks.
+//! The nodes of a conversation, the messages between them, and their disks, whatever their core.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-use rand::SeedableRng;
-use rand::rngs::ChaCha8Rng;
-use target_node::defect::Defects;
 use target_node::raft::{
-    Batch, BatchId, ConfChange, Config, Effect, Entry, HardState, Jitter, LogId, Members, Message,
-    Moment, NodeId, Opaque, Output, Payload, Raft, Recovered,
+    Batch, BatchId, Entry, HardState, LogId, Moment, NodeId, Payload, Recovered,
 };
 
-use super::command_args::CommandArgs;
-use super::telling::{MessageFilter, kind, list, named, shown, told};
+use super::command_args::{CommandArgs, MessageFilter};
+use super::cores::{Core, CoreOutput, shown};
+use super::inputs::{Boot, write};
 
-#[derive(Default)]
-pub(crate) struct Stage {
-    pub(super) election_ticks: u32,
-    pub(super) pre_vote: bool,
-    pub(super) check_quorum: bool,
-    pub(super) leases: bool,
-    pub(super) conf_change: ConfChange,
-    pub(super) conf_effective: Effect,
-    pub(super) defects: Defects,
-    pub(super) jitter: Jitter,
-    /// What is lost as soon as a node says it: as if the node did not say it.
-    pub(super) lost: Vec<MessageFilter>,
-    pub(super) append_bytes_max: usize,
-    pub(super) chunk_bytes_max: usize,
-    pub(super) trailing_entries: u64,
-    pub(super) ids: BTreeSet<NodeId>,
-    /// Who votes at first; everyone else waits to be taken in.
-    pub(super) voters: BTreeSet<NodeId>,
-    nodes: BTreeMap<NodeId, Actor>,
-    pub(super) flight: Vec<Message>,
-    pub(super) cut: BTreeSet<NodeId>,
-    /// What happened since the command began.
-    pub(super) told: String,
+pub(crate) struct Stage<C: Core> {
+    settings: Option<C::Settings>,
+    /// What is lost as soon as a node says it.
+    muted: Vec<MessageFilter>,
+    ids: BTreeSet<NodeId>,
+    nodes: BTreeMap<NodeId, Actor<C>>,
+    flight: Vec<C::Message>,
+    cut: BTreeSet<NodeId>,
+    transcript: String,
 }
 
-struct Actor {
-    raft: Option<Raft>,
+struct Actor<C: Core> {
+    core: Option<C>,
     disk: Recovered,
     pending: Vec<Batch>,
-    held: Vec<(BatchId, Message)>,
+    held: Vec<(BatchId, C::Message)>,
     durable: BatchId,
     life: u64,
     /// What its clock says; a tick is 1000.
     now: Moment,
 }
 
-impl Stage {
+impl<C: Core> Default for Stage<C> {
+    fn default() -> Self {
+        Self {
+            settings: None,
+            muted: Vec::new(),
+            ids: BTreeSet::new(),
+            nodes: BTreeMap::new(),
+            flight: Vec::new(),
+            cut: BTreeSet::new(),
+            transcript: String::new(),
+        }
+    }
+}
+
+impl<C: Core> Stage<C> {
     /// Does what a line says; returns what happened.
     pub(crate) fn act(&mut self, line: &str) -> String {
         let mut args = line.split_whitespace();
@@ -58,27 +55,21 @@ impl Stage {
         let args = CommandArgs::new(args);
         match name {
             "cluster" => self.begin(&args),
-            "node" => self.give_past(&args),
             "tick" => {
                 for _ in 0..args.number("times", 1) {
                     self.tick(args.node());
                 }
             }
-            "pass" => self.pass(args.node(), 1000 * args.number("ticks", 1)),
-            "transfer" => self.transfer(&args),
-            "change" => self.change(&args),
-            "campaign" => self.input(args.node(), Raft::campaign),
-            "propose" => self.propose(&args),
-            "compact" => {
-                let state = args.options.get("state").copied().unwrap_or("");
-                let state = Opaque::from(state.as_bytes());
-                self.input(args.node(), |raft| raft.compact(state));
-            }
-            "read" => self.read(&args),
+            "node" => self.give_past(&args),
+            "set" => C::set(self.settings.as_mut().unwrap(), &args),
+            "pass" => self.pass(args.node(), args.number("ticks", 1)),
+            "quiet" => self.quiet(&args),
+            "mute" => self.muted.push(MessageFilter::of(&args)),
+            "unmute" => self.muted.retain(|filter| filter.from != Some(args.node())),
             "persist" => self.persist(args.node()),
-            "deliver" => self.deliver(&args),
+            "deliver" => self.deliver(&MessageFilter::of(&args)),
             "drop" => {
-                self.take(&args);
+                self.take(&MessageFilter::of(&args));
             }
             "settle" => self.settle(),
             "cut" => {
@@ -87,44 +78,59 @@ impl Stage {
             "heal" => {
                 self.cut.remove(&args.node());
             }
-            "mute" => self.lost.push(MessageFilter::new(
-                args.positional[0],
-                args.options.get("kind").copied(),
-            )),
-            "unmute" => self.lost.retain(|filter| filter.from != args.node()),
-            "set" => self.set(&args),
-            "quiet" => self.quiet(&args),
             "crash" => self.crash(args.node()),
             "restart" => self.start(args.node()),
-            "flight" => self.show_flight(),
+            "flight" => {
+                for message in self.flight.clone() {
+                    self.tell(&message.to_string());
+                }
+            }
             "status" => self.show_status(),
-            _ => panic!("no command is called {name:?}"),
+            other => {
+                let mut refusal = None;
+                self.input(args.node(), |core| {
+                    refusal = core.input(other, &args).err();
+                });
+                if let Some(refusal) = refusal {
+                    self.tell(&format!("n{}: refuses: {refusal}", args.node()));
+                }
+            }
         }
-        std::mem::take(&mut self.told)
+        std::mem::take(&mut self.transcript)
     }
 
-    pub(super) fn tell(&mut self, line: &str) {
-        writeln!(self.told, "{line}").unwrap();
+    fn tell(&mut self, line: &str) {
+        writeln!(self.transcript, "{line}").unwrap();
     }
 
     fn begin(&mut self, args: &CommandArgs<'_>) {
-        self.election_ticks = u32::try_from(args.number("election", 10)).unwrap();
-        let bytes = args.number("append-bytes", 1 << 20);
-        self.chunk_bytes_max = usize::try_from(args.number("chunk-bytes", 4)).unwrap();
-        self.trailing_entries = args.number("trailing", 0);
-        self.append_bytes_max = usize::try_from(bytes).unwrap();
-        self.set(args);
-        self.lost.clear();
-        let nodes = args.number("nodes", 3);
-        self.ids = (1..=nodes).collect();
-        self.voters = (1..=args.number("voters", nodes)).collect();
+        self.settings = Some(C::parse_settings(args));
+        self.muted.clear();
+        self.ids = (1..=args.number("nodes", 3)).collect();
         self.flight.clear();
         self.cut.clear();
         self.nodes.clear();
         for id in self.ids.clone() {
-            self.nodes.insert(id, Actor::new(Recovered::default()));
+            self.nodes
+                .insert(id, Actor::new(Recovered::default(), 0, 0));
             self.start(id);
         }
+    }
+
+    fn start(&mut self, id: NodeId) {
+        let actor = self.nodes.get_mut(&id).unwrap();
+        actor.life += 1;
+        let boot = Boot {
+            disk: actor.disk.clone(),
+            life: actor.life,
+        };
+        actor.core = Some(C::make(
+            self.settings.as_ref().unwrap(),
+            &self.ids,
+            id,
+            boot,
+        ));
+        self.input(id, |_| {});
     }
 
     fn give_past(&mut self, args: &CommandArgs<'_>) {
@@ -144,75 +150,73 @@ impl Stage {
             entries: entries.collect(),
             ..Recovered::default()
         };
-        self.nodes.insert(args.node(), Actor::new(disk));
+        self.nodes.insert(args.node(), Actor::new(disk, 0, 0));
         self.start(args.node());
     }
 
-    fn start(&mut self, id: NodeId) {
-        let voters = match self.voters.contains(&id) {
-            true => self.voters.clone(),
-            false => BTreeSet::new(),
+    /// Lets time pass for all nodes, delivering and persisting all that there is; tells only what
+    /// is asked for: elections and steps down.
+    fn quiet(&mut self, args: &CommandArgs<'_>) {
+        for _ in 0..args.number("ticks", 1) {
+            for id in self.ids.clone() {
+                self.tick(id);
+            }
+            self.settle();
+        }
+        let told = std::mem::take(&mut self.transcript);
+        let is_news = |line: &&str| {
+            [
+                "asks",
+                "campaigns",
+                "leads",
+                "hands",
+                "steps down",
+                "has not heard",
+                "configuration",
+            ]
+            .iter()
+            .any(|word| line.starts_with('n') && line.contains(word))
         };
+        for line in told.lines().filter(is_news) {
+            self.tell(line);
+        }
+    }
+
+    fn tick(&mut self, id: NodeId) {
+        self.pass(id, 1);
+        self.input(id, C::tick);
+    }
+
+    /// Time that only the node's clock notices, as while its process is paused.
+    fn pass(&mut self, id: NodeId, ticks: u64) {
         let actor = self.nodes.get_mut(&id).unwrap();
-        actor.life += 1;
-        let config = Config {
-            election_ticks: self.election_ticks,
-            append_bytes_max: self.append_bytes_max,
-            chunk_bytes_max: self.chunk_bytes_max,
-            trailing_entries: self.trailing_entries,
-            pre_vote: self.pre_vote,
-            check_quorum: self.check_quorum,
-            leases: self.leases,
-            conf_change: self.conf_change,
-            conf_effective: self.conf_effective,
-            defects: self.defects,
-            jitter: self.jitter,
-            first_read: actor.life * 100,
-            ..Config::new(id, voters)
-        };
-        let rng = ChaCha8Rng::seed_from_u64(id);
-        actor.raft = Some(Raft::new(config, actor.disk.clone(), rng).unwrap());
+        actor.now += 1000 * ticks;
+        let now = actor.now;
+        self.input(id, |core| core.observe(now));
     }
 
     fn crash(&mut self, id: NodeId) {
         let actor = self.nodes.get_mut(&id).unwrap();
-        let (life, now) = (actor.life, actor.now);
-        *actor = Actor::new(std::mem::take(&mut actor.disk));
-        (actor.life, actor.now) = (life, now);
+        *actor = Actor::new(std::mem::take(&mut actor.disk), actor.life, actor.now);
     }
 
-    pub(super) fn tick(&mut self, id: NodeId) {
-        self.pass(id, 1000);
-        self.input(id, Raft::tick);
-    }
-
-    /// Time that only the node's clock notices, as while its process is paused.
-    fn pass(&mut self, id: NodeId, time: Moment) {
-        let actor = self.nodes.get_mut(&id).unwrap();
-        actor.now += time;
-        let now = actor.now;
-        self.input(id, |raft| raft.observe(now));
-    }
-
-    pub(super) fn input(&mut self, id: NodeId, act: impl FnOnce(&mut Raft)) {
-        let Some(raft) = &mut self.nodes.get_mut(&id).unwrap().raft else {
+    fn input(&mut self, id: NodeId, act: impl FnOnce(&mut C)) {
+        let Some(core) = &mut self.nodes.get_mut(&id).unwrap().core else {
             return;
         };
-        act(raft);
-        if let Some(breach) = raft.breach() {
-            return self.tell(&format!("n{id}: stops: {breach}"));
+        act(core);
+        for output in core.take() {
+            self.carry_out(id, output);
         }
-        let output = raft.take_output();
-        self.carry_out(id, output);
     }
 
     /// What a driver does with an output, and says about it.
-    fn carry_out(&mut self, id: NodeId, output: Output) {
-        for event in &output.events {
-            self.tell(&format!("n{id}: {}", told(event)));
+    fn carry_out(&mut self, id: NodeId, output: CoreOutput<C::Message>) {
+        for line in output.before {
+            self.tell(&format!("n{id}: {line}"));
         }
         if let Some(batch) = output.batch {
-            self.tell(&format!("n{id}: persists {}", shown(&batch)));
+            self.tell(&format!("n{id}: persists {}", shown::<C>(&batch)));
             self.nodes.get_mut(&id).unwrap().pending.push(batch);
         }
         for message in output.send_now {
@@ -226,34 +230,19 @@ impl Stage {
                     "  until #{} is durable: {message}",
                     output.barrier
                 ));
-                self.nodes
-                    .get_mut(&id)
-                    .unwrap()
-                    .held
-                    .push((output.barrier, message));
+                let held = &mut self.nodes.get_mut(&id).unwrap().held;
+                held.push((output.barrier, message));
             }
         }
-        if output.rebuild {
-            let raft = self.nodes[&id].raft.as_ref().unwrap();
-            let state = raft
-                .snapshot()
-                .map(|snapshot| format!("{:?}", snapshot.state));
-            self.tell(&format!(
-                "n{id}: its state is {}",
-                state.unwrap_or("empty".to_owned())
-            ));
-        }
-        for entry in output.committed {
-            self.tell(&format!("n{id}: applies {entry}"));
-        }
-        for read in output.reads {
-            self.tell(&format!("n{id}: answers read {}", read.name));
+        for line in output.after {
+            self.tell(&format!("n{id}: {line}"));
         }
     }
 
-    fn send(&mut self, message: Message) {
-        let is_lost = self.lost.iter().any(|filter| filter.covers(&message));
-        if is_lost || self.cut.contains(&message.from) || self.cut.contains(&message.to) {
+    fn send(&mut self, message: C::Message) {
+        let (from, to) = C::endpoints(&message);
+        let is_muted = self.muted.iter().any(|filter| filter.covers::<C>(&message));
+        if is_muted || self.cut.contains(&from) || self.cut.contains(&to) {
             return self.tell(&format!("  lost: {message}"));
         }
         self.tell(&format!("  {message}"));
@@ -266,7 +255,7 @@ impl Stage {
             return;
         };
         for batch in std::mem::take(&mut actor.pending) {
-            actor.write(batch);
+            write(&mut actor.disk, batch);
         }
         actor.durable = last;
         let (free, held) = std::mem::take(&mut actor.held)
@@ -276,118 +265,54 @@ impl Stage {
         for (_, message) in free {
             self.send(message);
         }
-        self.input(id, |raft| raft.persisted(last));
+        self.input(id, |core| core.persisted(last));
     }
 
     /// Takes the messages that a command names out of the flight.
-    fn take(&mut self, args: &CommandArgs<'_>) -> Vec<Message> {
-        let pair = args
-            .positional
-            .first()
-            .map(|pair| pair.split_once("->").unwrap());
-        let pair = pair.map(|(a, b)| (a.parse().unwrap(), b.parse().unwrap()));
-        let kinds = args.options.get("kind").copied();
-        let is_meant = |message: &Message| {
-            pair.is_none_or(|pair| pair == (message.from, message.to))
-                && kinds.is_none_or(|meant| kind(message) == meant)
-        };
-        let (taken, rest) = std::mem::take(&mut self.flight)
-            .into_iter()
-            .partition(is_meant);
+    fn take(&mut self, filter: &MessageFilter) -> Vec<C::Message> {
+        let flight = std::mem::take(&mut self.flight).into_iter();
+        let (selected, rest) = flight.partition(|message| filter.covers::<C>(message));
         self.flight = rest;
-        taken
+        selected
     }
 
-    fn deliver(&mut self, args: &CommandArgs<'_>) {
-        for message in self.take(args) {
-            if self.cut.contains(&message.from) || self.cut.contains(&message.to) {
-                continue;
+    fn deliver(&mut self, filter: &MessageFilter) {
+        for message in self.take(filter) {
+            let (from, to) = C::endpoints(&message);
+            if !self.cut.contains(&from) && !self.cut.contains(&to) {
+                self.input(to, |core| core.step(message));
             }
-            self.input(message.to, |raft| raft.step(message));
         }
     }
 
-    pub(super) fn settle(&mut self) {
-        let all = CommandArgs {
-            positional: Vec::new(),
-            options: BTreeMap::new(),
-        };
+    fn settle(&mut self) {
         while !self.flight.is_empty() || self.nodes.values().any(|node| !node.pending.is_empty()) {
             for id in self.ids.clone() {
                 self.persist(id);
             }
-            self.deliver(&all);
-        }
-    }
-
-    fn show_flight(&mut self) {
-        for message in self.flight.clone() {
-            self.tell(&message.to_string());
+            self.deliver(&MessageFilter::default());
         }
     }
 
     fn show_status(&mut self) {
-        let initial = Members::of(self.voters.clone());
-        let nodes = self.nodes.iter();
-        let lines: Vec<String> = nodes
-            .map(|(id, actor)| format!("n{id}: {}", actor.status(&initial)))
-            .collect();
-        for line in lines {
-            self.tell(&line);
+        for id in self.ids.clone() {
+            let core = self.nodes[&id].core.as_ref();
+            let status = core.map_or_else(|| "down".to_owned(), C::status);
+            self.tell(&format!("n{id}: {status}"));
         }
     }
 }
 
-impl Actor {
-    fn new(disk: Recovered) -> Self {
+impl<C: Core> Actor<C> {
+    fn new(disk: Recovered, life: u64, now: Moment) -> Self {
         Self {
-            raft: None,
+            core: None,
             disk,
             pending: Vec::new(),
             held: Vec::new(),
             durable: 0,
-            life: 0,
-            now: 0,
+            life,
+            now,
         }
-    }
-
-    fn write(&mut self, batch: Batch) {
-        if let Some(hard_state) = batch.hard_state {
-            self.disk.hard_state = hard_state;
-        }
-        if let Some(first) = batch.truncate_from {
-            self.disk.entries.retain(|entry| entry.id.index < first);
-        }
-        if let Some(snapshot) = batch.snapshot {
-            if batch.drops_log {
-                (self.disk.base, self.disk.entries) = (snapshot.last, Vec::new());
-            }
-            self.disk.snapshot = Some(snapshot);
-        }
-        self.disk.entries.extend(batch.append);
-    }
-
-    fn status(&self, initial: &Members) -> String {
-        let Some(raft) = &self.raft else {
-            return "down".to_owned();
-        };
-        let snapshot = raft.snapshot();
-        let snapshot = snapshot.map(|snapshot| format!(" snapshot={}", snapshot.last));
-        // Told only where it says something: every story begins with one configuration for all.
-        let members = match raft.members() == initial {
-            true => String::new(),
-            false => format!(" members={}", raft.members()),
-        };
-        let outside = if raft.is_outside() { " outside" } else { "" };
-        format!(
-            "{:?} term={}{}{}{members}{outside} commit={} durable={} log={}",
-            raft.role(),
-            raft.term(),
-            named("vote", raft.vote()) + &named("leader", raft.leader()),
-            snapshot.unwrap_or_default(),
-            raft.commit(),
-            raft.durable(),
-            list(raft.entries(1, u64::MAX)),
-        )
     }
 }

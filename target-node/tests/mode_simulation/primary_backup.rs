@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ordeal_checker::model::RegisterOp;
 use target_node::primary_backup::{Acknowledge, Body, Config, Message, PrimaryBackup};
-use target_node::raft::{
-    BatchId, Entry, Event, Index, LogId, NodeId, Opaque, Output, Payload, Role, Term,
-};
+use target_node::raft::{Entry, Event, Index, LogId, NodeId, Opaque, Output, Payload, Role, Term};
 
-use super::world::{Answer, Boot, Node, NodeOutput, Op};
+use super::inputs::{Boot, inputs};
+use super::world::{Answer, Node, NodeOutput, Op};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setting {
@@ -146,8 +145,9 @@ impl Log {
     }
 }
 
+inputs!(Message, Host, core);
+
 impl Node for Host {
-    type Message = Message;
     type Setting = Setting;
     type Log = Log;
 
@@ -170,22 +170,6 @@ impl Node for Host {
             reads: BTreeMap::new(),
             refused: Vec::new(),
         }
-    }
-
-    fn endpoints(message: &Message) -> (NodeId, NodeId) {
-        (message.from, message.to)
-    }
-
-    fn tick(&mut self) {
-        self.core.tick();
-    }
-
-    fn step(&mut self, message: Message) {
-        self.core.step(message);
-    }
-
-    fn persisted(&mut self, batch: BatchId) {
-        self.core.persisted(batch);
     }
 
     fn ask(&mut self, name: u64, op: &Op) {

@@ -6,9 +6,10 @@ use ordeal_checker::model::RegisterOp;
 use target_node::quorum::{
     Answer as QuorumAnswer, Body, Config, Message, Quorum, Register, Repair, Stage, Stamp,
 };
-use target_node::raft::{BatchId, NodeId, Opaque};
+use target_node::raft::{NodeId, Opaque};
 
-use super::world::{Answer, Boot, Node, NodeOutput, Op};
+use super::inputs::{Boot, inputs};
+use super::world::{Answer, Node, NodeOutput, Op};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setting {
@@ -58,8 +59,9 @@ fn answer(answer: QuorumAnswer) -> Answer {
     }
 }
 
+inputs!(Message, Host, core);
+
 impl Node for Host {
-    type Message = Message;
     type Setting = Setting;
     type Log = Log;
 
@@ -79,22 +81,6 @@ impl Node for Host {
             core: Quorum::new(config, &boot.disk).expect("a sound configuration"),
             asked: BTreeMap::new(),
         }
-    }
-
-    fn endpoints(message: &Message) -> (NodeId, NodeId) {
-        (message.from, message.to)
-    }
-
-    fn tick(&mut self) {
-        self.core.tick();
-    }
-
-    fn step(&mut self, message: Message) {
-        self.core.step(message);
-    }
-
-    fn persisted(&mut self, batch: BatchId) {
-        self.core.persisted(batch);
     }
 
     fn ask(&mut self, name: u64, op: &Op) {

@@ -9,6 +9,8 @@ use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 use target_node::raft::{Batch, BatchId, NodeId, Recovered};
 
+use super::inputs::{Boot, Inputs, write};
+
 /// A key of a register, and what is asked of it.
 pub(crate) type Op = Keyed<u8, RegisterOp>;
 pub(crate) type ClientHistory = History<Op, RegisterRet>;
@@ -41,28 +43,17 @@ pub(crate) struct NodeOutput<M> {
 }
 
 /// One node with what its driver would keep, and what all nodes of a world share.
-pub(crate) trait Node: Sized {
-    type Message: Clone;
+pub(crate) trait Node: Inputs + Sized {
     type Setting: Clone;
     /// What is known of the whole run: invariants live here.
     type Log: Default;
 
     fn start(setting: &Self::Setting, members: &BTreeSet<NodeId>, own: NodeId, boot: Boot) -> Self;
-    fn endpoints(message: &Self::Message) -> (NodeId, NodeId);
-    fn tick(&mut self);
-    fn step(&mut self, message: Self::Message);
-    fn persisted(&mut self, batch: BatchId);
     /// A client asks.
     fn ask(&mut self, name: u64, op: &Op);
     /// An operator makes it the primary, where there is such a thing.
     fn promote(&mut self, _log: &mut Self::Log) {}
     fn take_output(&mut self, log: &mut Self::Log) -> Vec<NodeOutput<Self::Message>>;
-}
-
-/// What a node begins with.
-pub(crate) struct Boot {
-    pub(crate) disk: Recovered,
-    pub(crate) life: u64,
 }
 
 /// How a run goes.
@@ -282,7 +273,7 @@ impl<N: Node> World<N> {
         }
         while host.pending.front().is_some_and(|first| first.id <= batch) {
             let first = host.pending.pop_front().expect("a front was just seen");
-            take(&mut host.disk, first);
+            write(&mut host.disk, first);
         }
         host.durable = batch;
         let mut free = Vec::new();
@@ -321,7 +312,7 @@ impl<N: Node> World<N> {
             return;
         }
         for batch in host.pending.drain(..).take(kept) {
-            take(&mut host.disk, batch);
+            write(&mut host.disk, batch);
         }
         host.pending.clear();
         host.held.clear();
@@ -417,20 +408,4 @@ impl<N: Node> Host<N> {
             last_sync: 0,
         }
     }
-}
-
-fn take(disk: &mut Recovered, batch: Batch) {
-    if let Some(hard_state) = batch.hard_state {
-        disk.hard_state = hard_state;
-    }
-    if let Some(first) = batch.truncate_from {
-        disk.entries.retain(|entry| entry.id.index < first);
-    }
-    if let Some(snapshot) = batch.snapshot {
-        if batch.drops_log {
-            (disk.base, disk.entries) = (snapshot.last, Vec::new());
-        }
-        disk.snapshot = Some(snapshot);
-    }
-    disk.entries.extend(batch.append);
 }

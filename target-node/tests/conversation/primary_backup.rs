@@ -1,17 +1,14 @@
 //! Primary and backups on a stage.
 
 use std::collections::BTreeSet;
+use std::error::Error;
 
 use target_node::primary_backup::{Acknowledge, Config, Message, PrimaryBackup};
-use target_node::raft::{BatchId, Event, NodeId, Opaque, Role};
+use target_node::raft::{Event, NodeId, Opaque, Role};
 
 use super::command_args::CommandArgs;
-use super::stage::{Boot, Core, CoreOutput, Stage, list};
-
-pub(crate) fn stage() -> impl FnMut(&str) -> String {
-    let mut stage = Stage::<PrimaryBackup>::default();
-    move |line: &str| stage.act(line)
-}
+use super::cores::{Core, CoreOutput, list};
+use super::inputs::{Boot, inputs};
 
 #[derive(Clone, Copy)]
 pub(crate) struct Settings {
@@ -20,18 +17,9 @@ pub(crate) struct Settings {
     chunk_bytes: usize,
 }
 
-impl Default for Settings {
-    fn default() -> Self {
-        Self {
-            acknowledge: Acknowledge::All,
-            trailing: 0,
-            chunk_bytes: 4,
-        }
-    }
-}
+inputs!(Message, PrimaryBackup);
 
 impl Core for PrimaryBackup {
-    type Message = Message;
     type Settings = Settings;
 
     fn parse_settings(args: &CommandArgs<'_>) -> Settings {
@@ -59,73 +47,26 @@ impl Core for PrimaryBackup {
         PrimaryBackup::new(config, boot.disk).unwrap()
     }
 
-    fn endpoints(message: &Message) -> (NodeId, NodeId) {
-        (message.from, message.to)
-    }
-
-    fn tick(&mut self) {
-        self.tick();
-    }
-
-    fn step(&mut self, message: Message) {
-        self.step(message);
-    }
-
-    fn persisted(&mut self, batch: BatchId) {
-        self.persisted(batch);
-    }
-
-    fn input(&mut self, name: &str, args: &CommandArgs<'_>) -> Result<(), String> {
+    fn input(&mut self, name: &str, args: &CommandArgs<'_>) -> Result<(), Box<dyn Error>> {
         match name {
-            "propose" => {
-                let command = Opaque::from(args.positional[1].as_bytes());
-                let refused = self.propose(command).err();
-                refused.map_or(Ok(()), |refused| Err(refused.to_string()))
-            }
+            "propose" => _ = self.propose(Opaque::from(args.positional[1].as_bytes()))?,
             "promote" => {
-                let epoch = args
-                    .options
-                    .get("epoch")
-                    .map(|epoch| epoch.parse().unwrap());
-                let stale = self.promote(epoch).err();
-                stale.map_or(Ok(()), |stale| Err(stale.to_string()))
+                let epoch = args.options.get("epoch");
+                self.promote(epoch.map(|epoch| epoch.parse().unwrap()))?;
             }
             "compact" => {
                 let state = args.options.get("state").copied().unwrap_or("");
                 self.compact(Opaque::from(state.as_bytes()));
-                Ok(())
             }
-            "read" => self.read().map(|_| ()).map_err(|error| error.to_string()),
+            "read" => _ = self.read()?,
             _ => panic!("no command is called {name:?}"),
         }
+        Ok(())
     }
 
     fn take(&mut self) -> Vec<CoreOutput<Message>> {
         let output = self.take_output();
-        let mut after = Vec::new();
-        if output.rebuild {
-            let state = self
-                .snapshot()
-                .map(|snapshot| format!("{:?}", snapshot.state));
-            let state = state.unwrap_or_else(|| "empty".to_owned());
-            after.push(format!("its state is {state}"));
-        }
-        let applied = output.committed.iter();
-        after.extend(applied.map(|entry| format!("applies {entry}")));
-        after.extend(
-            output
-                .reads
-                .iter()
-                .map(|read| format!("answers read {}", read.name)),
-        );
-        vec![CoreOutput {
-            told: output.events.iter().map(told).collect(),
-            batch: output.batch,
-            send_now: output.send_now,
-            send_durable: output.send_durable,
-            barrier: output.barrier,
-            after,
-        }]
+        vec![CoreOutput::of_log(output, self.snapshot(), describe)]
     }
 
     fn status(&self) -> String {
@@ -154,7 +95,7 @@ impl Core for PrimaryBackup {
     }
 }
 
-fn told(event: &Event) -> String {
+fn describe(event: &Event) -> String {
     match event {
         Event::BecameLeader { term, last } => {
             format!("is primary in epoch {term}, log ends at {last}")

@@ -1,17 +1,14 @@
 //! Replicas and coordinators on a stage.
 
 use std::collections::BTreeSet;
+use std::error::Error;
 
 use target_node::quorum::{Answer, Config, Decision, Message, Quorum, Register, Repair};
-use target_node::raft::{BatchId, NodeId, Opaque};
+use target_node::raft::{NodeId, Opaque};
 
 use super::command_args::CommandArgs;
-use super::stage::{Boot, Core, CoreOutput, Stage};
-
-pub(crate) fn stage() -> impl FnMut(&str) -> String {
-    let mut stage = Stage::<Node>::default();
-    move |line: &str| stage.act(line)
-}
+use super::cores::{Core, CoreOutput};
+use super::inputs::{Boot, inputs};
 
 /// A core, and what its writes under way are to set.
 pub(crate) struct Node {
@@ -22,14 +19,9 @@ pub(crate) struct Node {
 #[derive(Clone)]
 pub(crate) struct Settings(Config);
 
-impl Default for Settings {
-    fn default() -> Self {
-        Self(Config::new(1, BTreeSet::from([1])))
-    }
-}
+inputs!(Message, Node, core);
 
 impl Core for Node {
-    type Message = Message;
     type Settings = Settings;
 
     fn parse_settings(args: &CommandArgs<'_>) -> Settings {
@@ -64,23 +56,7 @@ impl Core for Node {
         }
     }
 
-    fn endpoints(message: &Message) -> (NodeId, NodeId) {
-        (message.from, message.to)
-    }
-
-    fn tick(&mut self) {
-        self.core.tick();
-    }
-
-    fn step(&mut self, message: Message) {
-        self.core.step(message);
-    }
-
-    fn persisted(&mut self, batch: BatchId) {
-        self.core.persisted(batch);
-    }
-
-    fn input(&mut self, name: &str, args: &CommandArgs<'_>) -> Result<(), String> {
+    fn input(&mut self, name: &str, args: &CommandArgs<'_>) -> Result<(), Box<dyn Error>> {
         let key = args.positional[1];
         match name {
             "write" => {
@@ -104,7 +80,8 @@ impl Core for Node {
                 return all;
             }
             let answers = output.answers.iter();
-            let mut after: Vec<String> = answers.map(|(op, answer)| told(*op, answer)).collect();
+            let mut after: Vec<String> =
+                answers.map(|(op, answer)| describe(*op, answer)).collect();
             for Decision {
                 operation,
                 key,
@@ -119,7 +96,7 @@ impl Core for Node {
                 self.core.decide(operation, Some(value.clone()));
             }
             all.push(CoreOutput {
-                told: Vec::new(),
+                before: Vec::new(),
                 batch: output.batch,
                 send_now: output.send_now,
                 send_durable: output.send_durable,
@@ -145,7 +122,7 @@ fn shown(register: Option<&Register>) -> String {
     register.map_or_else(|| "nothing".to_owned(), Register::to_string)
 }
 
-fn told(operation: u64, answer: &Answer) -> String {
+fn describe(operation: u64, answer: &Answer) -> String {
     match answer {
         Answer::Read(register) => format!("op={operation}: read {}", shown(register.as_ref())),
         Answer::Written(stamp) => format!("op={operation}: written at {stamp}"),
