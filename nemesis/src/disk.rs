@@ -36,7 +36,7 @@ use std::{
     os::unix::fs::{PermissionsExt, symlink},
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
@@ -62,6 +62,7 @@ use crate::{
     node::Node,
     proof::{Damaged, Lost},
     sandbox::Sandbox,
+    sync::lock,
 };
 
 /// One installed ailment. Never reused within a deployment.
@@ -366,11 +367,6 @@ fn copy_out(volume: &Volume, number: u64, path: &Path) -> io::Result<()> {
             Ok(())
         }
     }
-}
-
-/// No holder of these locks leaves anything half done, so a panic elsewhere does not spoil them.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// What to do where `/dev/fuse` cannot be opened.

@@ -21,10 +21,7 @@ pub use self::{
     setting::{Setting, settings},
 };
 use crate::{
-    fault::{
-        FaultClass, PacketEffect, clock::probe as clock, disk::probe as disk,
-        packets::probe as packets, partition::probe as partition, process::probe as process,
-    },
+    fault::{FaultClass, PacketEffect, packets::probe as packets},
     network::{Backend, Choice, Switch, SwitchOptions, Wanted},
     probe::{Probe, in_time},
     sandbox::Sandbox,
@@ -90,7 +87,7 @@ fn examine_effects(
 ) -> Vec<Row> {
     let probes = classes
         .iter()
-        .filter_map(|class| Some((*class, probe_of(*class)?)));
+        .filter_map(|class| Some((*class, class.probe()?)));
     let probes: Vec<(FaultClass, Probe)> = probes.collect();
     if probes.is_empty() {
         return Vec::new();
@@ -119,26 +116,6 @@ fn examine_effects(
         }
     });
     examined.collect()
-}
-
-/// How a class is tried; `None` for what the target must offer, and not the machine.
-fn probe_of(class: FaultClass) -> Option<Probe> {
-    Some(match class {
-        FaultClass::Kill => process::KILL,
-        FaultClass::Pause => process::PAUSE,
-        FaultClass::Stop => process::STOP,
-        FaultClass::CrashLoop => process::CRASH_LOOP,
-        FaultClass::StartKill => process::KILL_STARTING,
-        FaultClass::SlowCpu => process::SLOW_CPU,
-        FaultClass::Memory => process::MEMORY,
-        FaultClass::Partition => partition::PARTITION,
-        FaultClass::Packet => packets::PACKETS,
-        FaultClass::PowerLoss => disk::POWER_LOSS,
-        FaultClass::Disk => disk::DISK,
-        FaultClass::Damage => disk::DAMAGE,
-        FaultClass::Clock => clock::CLOCK,
-        FaultClass::Membership | FaultClass::Admin => return None,
-    })
 }
 
 /// Tries every class with every backend there is.

@@ -6,6 +6,7 @@
 //!
 //! | file | what it tells |
 //! |---|---|
+//! | `fault/process/FAULT.rs` | of one fault of processes, all of the next four |
 //! | `fault/FAMILY.rs` | how the faults are written, and whom they hit |
 //! | `fault/FAMILY/generators.rs` | how they are drawn from a seed |
 //! | `fault/FAMILY/injection.rs` | how they are injected and healed |
@@ -45,16 +46,22 @@ pub use self::partition::Shape;
 pub use self::planned::PlannedFault;
 pub use self::process::{CrashLoop, MemoryLimit, SlowCpu, StartKill};
 pub use self::target::Targets;
-use self::{notation::Problem, particulars::Particulars};
+use self::{
+    injection::{FaultRecord, Injection},
+    notation::Problem,
+    particulars::Particulars,
+};
 pub use crate::shaping::{self, PacketEffect, Shaping};
-use crate::{node::Node, text::stored_as_text};
+use crate::{node::Node, probe::Probe, text::stored_as_text};
 
-/// Declares the faults, by class: the class with its name, and for each of its faults the variant,
-/// the type that has its particulars, and the first words of its text.
+/// Declares the faults, by class: the class with its name and its probe, and for each of its faults
+/// the variant, the type that has its particulars, the first words of its text, and the method of
+/// [`Injection`] that injects it.
 macro_rules! faults {
     ($(
         $class:ident $name:literal $about:literal {
-            $($variant:ident($particulars:ty) $effect:literal $($word:literal)+;)+
+            probe: $probe:expr;
+            $($variant:ident($particulars:ty) $effect:literal $($word:literal)+ => $inject:ident;)+
         }
     )*) => {
         /// Something to do to the cluster, and by implication to undo.
@@ -75,8 +82,22 @@ macro_rules! faults {
             /// Every class, in order.
             pub const ALL: [FaultClass; [$($name),*].len()] = [$(Self::$class,)*];
 
+            /// How it is tried; `None` for what the target must offer, and not the machine.
+            pub(crate) fn probe(self) -> Option<Probe> {
+                match self { $(Self::$class => $probe,)* }
+            }
+
             fn name(self) -> &'static str {
                 match self { $(Self::$class => $name,)* }
+            }
+        }
+
+        impl Injection<'_> {
+            /// Injects its fault, keeps it as long as planned and heals it.
+            pub(crate) fn inject(self, nodes: &BTreeSet<Node>) -> FaultRecord {
+                match &self.planned.fault {
+                    $($(Fault::$variant(fault) => self.$inject(nodes, fault),)+)*
+                }
             }
         }
 
@@ -111,59 +132,75 @@ macro_rules! faults {
 // `cargo fmt` does not look into the table.
 faults! {
     Kill "kill" "Processes killed and started again." {
-        Kill(Targets) "SIGKILL; heals by starting the same nodes again." "kill";
+        probe: Some(process::kill::PROBE);
+        Kill(Targets) "SIGKILL; heals by starting the same nodes again." "kill" => kill;
     }
     Pause "pause" "Processes stopped and continued." {
-        Pause(Targets) "SIGSTOP; heals by SIGCONT." "pause";
+        probe: Some(process::pause::PROBE);
+        Pause(Targets) "SIGSTOP; heals by SIGCONT." "pause" => pause;
     }
     Stop "stop" "Processes told to end, and started again." {
-        Stop(Targets) "SIGTERM; heals by starting the same nodes again." "stop";
-        Restart(Targets) "SIGTERM, and started again as soon as they have ended." "restart";
+        probe: Some(process::stop::PROBE);
+        Stop(Targets) "SIGTERM; heals by starting the same nodes again." "stop" => stop;
+        Restart(Targets) "SIGTERM, and started again as soon as they have ended." "restart" => stop;
     }
     CrashLoop "crash-loop" "Processes killed as often as they come up." {
+        probe: Some(process::crash_loop::PROBE);
         CrashLoop(CrashLoop) "SIGKILL as often as it comes up; heals by leaving it alone."
-            "crash-loop";
+            "crash-loop" => crash_loop;
     }
     StartKill "kill-starting" "Processes killed while they start." {
+        probe: Some(process::kill_starting::PROBE);
         StartKill(StartKill) "SIGKILL while it starts; heals by starting it again."
-            "kill-starting";
+            "kill-starting" => kill_starting;
     }
     SlowCpu "slow-cpu" "Processes that get a share of the processor." {
-        SlowCpu(SlowCpu) "A share of the processor; heals by giving it back." "slow-cpu";
+        probe: Some(process::slow_cpu::PROBE);
+        SlowCpu(SlowCpu) "A share of the processor; heals by giving it back."
+            "slow-cpu" => slow_cpu;
     }
     Memory "memory" "Processes that get no more memory." {
-        Memory(MemoryLimit) "No more memory; heals by allowing it again." "memory";
+        probe: Some(process::memory::PROBE);
+        Memory(MemoryLimit) "No more memory; heals by allowing it again." "memory" => limit_memory;
     }
     Partition "partition" "Packets dropped." {
+        probe: Some(partition::probe::PARTITION);
         Partition(Shape) "A cut in the network; heals by removing it."
-            "halves" "isolate" "bridge" "ring" "one-way" "clients" "cut";
+            "halves" "isolate" "bridge" "ring" "one-way" "clients" "cut" => cut;
     }
     Packet "packet" "Packets slowed, lost, doubled, broken." {
+        probe: Some(packets::probe::PACKETS);
         Packets(Packets) "Packets treated in some way; heals by letting them pass as they are."
-            "packets";
+            "packets" => shape;
     }
     PowerLoss "power-loss" "Machines that lost power, and what was not fsynced with it." {
+        probe: Some(disk::probe::POWER_LOSS);
         PowerLoss(PowerLoss) "Cut off, killed, what was not fsynced lost; heals by starting again."
-            "power-loss";
+            "power-loss" => power_loss;
     }
     Disk "disk" "Disks that fail, wait or lie." {
+        probe: Some(disk::probe::DISK);
         Disk(DiskFault) "Requests that fail, wait or are lied about; heals by doing them again."
-            "disk";
+            "disk" => disk_failure;
     }
     Damage "damage" "Disks whose bytes are not what they were." {
+        probe: Some(disk::probe::DAMAGE);
         Damage(DamageFault) "Bytes changed; heals by undoing that for who ended because of it."
-            "damage";
+            "damage" => damage;
     }
     Clock "clock" "Wall clocks that are wrong." {
-        Clock(ClockFault) "Wall clocks that are wrong; heals by making them right." "clock";
+        probe: Some(clock::probe::CLOCK);
+        Clock(ClockFault) "Wall clocks that are wrong; heals by making them right." "clock" => skew;
     }
     Membership "membership" "Members that join and leave." {
+        probe: None;
         Member(MemberFault) "The members changed; heals by bringing back the first ones."
-            "grow" "shrink" "replace";
+            "grow" "shrink" "replace" => reconfigure;
     }
     Admin "admin" "What an administrator orders besides: who leads, what of the log is kept." {
+        probe: None;
         Admin(AdminFault) "Something an administrator orders; there is nothing to undo."
-            "transfer" "campaign" "step-down" "snapshot" "compact";
+            "transfer" "campaign" "step-down" "snapshot" "compact" => order;
     }
 }
 

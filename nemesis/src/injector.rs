@@ -1,6 +1,5 @@
 //! The injector: runs a schedule with the levers, and says of every fault what became of it.
 
-mod dispatch;
 mod targeting;
 mod unhealed;
 

@@ -51,6 +51,7 @@ pub mod sandbox;
 pub mod scenario;
 pub mod schedule;
 pub mod shaping;
+mod sync;
 mod sys;
 mod text;
 

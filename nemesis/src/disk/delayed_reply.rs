@@ -2,10 +2,12 @@
 
 use std::{
     io,
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Condvar, Mutex, PoisonError},
     thread::JoinHandle,
     time::{Duration, Instant},
 };
+
+use crate::sync::lock;
 
 type Reply = Box<dyn FnOnce() + Send>;
 
@@ -86,9 +88,4 @@ fn run((queue, changed): &(Mutex<ReplyQueue>, Condvar)) {
             }
         };
     }
-}
-
-/// A reply that panics has been taken out before.
-fn lock(queue: &Mutex<ReplyQueue>) -> MutexGuard<'_, ReplyQueue> {
-    queue.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -6,7 +6,7 @@ mod strength;
 
 pub(crate) use self::{
     draw::{ClusterView, Draw},
-    strength::{Strength, StrengthKind, StrengthPoint},
+    strength::{Strength, StrengthPoint, StrengthStream},
 };
 use crate::{
     fault::{Fault, FaultClass},

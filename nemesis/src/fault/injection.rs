@@ -22,7 +22,7 @@ pub use self::{
     stop::Stop,
 };
 pub(crate) use self::{
-    outcome::{each, lingers, messages, proven},
+    outcome::{each, each_in_parallel, lingers, messages, proven},
     reservation::{NodeReservations, ReservationGuard, ReservedNode},
     serving::{LATE_EXIT, STARTS_MAX},
 };
@@ -93,6 +93,8 @@ pub(crate) struct Injection<'a> {
     heal_at: Instant,
     /// Who `leader` and the like meant, where what is done names only edges.
     pub(crate) role_holders: Vec<Node>,
+    /// Who said that they lead when its time came, where that had to be asked.
+    pub(crate) leaders: Vec<Node>,
     trigger_schedule: TriggerSchedule,
     /// The triggers so far, each with its time.
     triggers: Vec<String>,
@@ -116,6 +118,7 @@ impl<'a> Injection<'a> {
             due: start + Duration::from_millis(planned.at_ms),
             heal_at: start + Duration::from_millis(planned.heal_ms()),
             role_holders: Vec::new(),
+            leaders: Vec::new(),
             trigger_schedule: TriggerSchedule::of(Duration::from_millis(planned.for_ms)),
             triggers: Vec::new(),
             nodes: Vec::new(),

@@ -1,4 +1,4 @@
-//! Faults of processes.
+//! Faults of processes, a file each: its text, how it is drawn, injected and tried on a machine.
 //!
 //! | text | what happens, and what heals it |
 //! |---|---|
@@ -14,85 +14,30 @@
 //! A node that ends itself because it gets no memory does what most programs do: it is started
 //! again when there is memory.
 
-pub(crate) mod generators;
-mod injection;
-mod limits;
-pub(crate) mod probe;
-mod restart;
+pub(crate) mod crash_loop;
+pub(crate) mod kill;
+pub(crate) mod kill_starting;
+pub(crate) mod memory;
+pub(crate) mod pause;
+pub(crate) mod slow_cpu;
+pub(crate) mod stop;
 
-use std::{fmt, time::Duration};
+use std::{collections::BTreeMap, fmt};
 
-use super::{
-    notation::Problem,
-    particulars::Particulars,
-    target::{Targets, targets},
+use rand::RngExt;
+
+pub use self::{
+    crash_loop::CrashLoop, kill_starting::StartKill, memory::MemoryLimit, slow_cpu::SlowCpu,
+};
+use crate::{
+    fault::generator::{Draw, Generator, Hits},
+    fault::{Fault, FaultClass, Particulars, Problem, Targets, target::targets},
+    network::Switch,
+    probe::N1,
+    process::{Lifecycle, NodeCommand, ProcessError, Processes},
 };
 
-/// A node that is killed as often as it comes up.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CrashLoop {
-    /// Who.
-    pub targets: Targets,
-    /// How often at most.
-    pub kills: u16,
-}
-
-/// A node that is killed while it starts.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StartKill {
-    /// Who.
-    pub targets: Targets,
-    /// The longest time from its start to the kill; the time itself is drawn.
-    pub within: Duration,
-}
-
-/// A node that gets a share of the processor.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SlowCpu {
-    /// Who.
-    pub targets: Targets,
-    /// How much of the time it runs, in percent: 1 to 99.
-    pub percent: u8,
-}
-
-/// A node that gets little more memory than it has.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MemoryLimit {
-    /// Who.
-    pub targets: Targets,
-    /// How much more than it has when the fault begins, in MiB.
-    pub room_mb: u32,
-}
-
-impl fmt::Display for CrashLoop {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "crash-loop {}: {}", self.targets, self.kills)
-    }
-}
-
-impl fmt::Display for StartKill {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let within_ms = self.within.as_millis();
-        write!(f, "kill-starting {}: {within_ms}ms", self.targets)
-    }
-}
-
-impl fmt::Display for SlowCpu {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "slow-cpu {}: {}%", self.targets, self.percent)
-    }
-}
-
-impl fmt::Display for MemoryLimit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "memory {}: {}mb", self.targets, self.room_mb)
-    }
-}
-
-const CRASH_LOOP: &str = "crash-loop n1: 5` (2 to 1000 kills) or `crash-loop leader: 3";
-const KILL_STARTING: &str = "kill-starting n1: 20ms` (1ms to 10000ms) or `kill-starting all: 5ms";
-const SLOW_CPU: &str = "slow-cpu n1: 20%` (1% to 99%) or `slow-cpu leader: 5%";
-const MEMORY: &str = "memory n1: 4mb` (0mb to 1048576mb) or `memory leader: 0mb";
+const NO_PROCESSES: &str = "there are no processes that can be ended here";
 
 /// Of `kill`, `pause`, `stop` and `restart`: the nodes are all there is.
 impl Particulars for Targets {
@@ -115,63 +60,6 @@ impl Particulars for Targets {
     }
 }
 
-impl Particulars for CrashLoop {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
-        let (targets, kills) = parts(text, "", CRASH_LOOP)?;
-        match u16::try_from(kills) {
-            Ok(kills @ 2..=1000) => Ok(Self { targets, kills }),
-            _ => Err(Problem::Form(CRASH_LOOP)),
-        }
-    }
-
-    fn targets(&self) -> Option<&Targets> {
-        Some(&self.targets)
-    }
-}
-
-impl Particulars for StartKill {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
-        let (targets, within_ms) = parts(text, "ms", KILL_STARTING)?;
-        if !(1..=10_000).contains(&within_ms) {
-            return Err(Problem::Form(KILL_STARTING));
-        }
-        let within = Duration::from_millis(within_ms.into());
-        Ok(Self { targets, within })
-    }
-
-    fn targets(&self) -> Option<&Targets> {
-        Some(&self.targets)
-    }
-}
-
-impl Particulars for SlowCpu {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
-        let (targets, percent) = parts(text, "%", SLOW_CPU)?;
-        match u8::try_from(percent) {
-            Ok(percent @ 1..=99) => Ok(Self { targets, percent }),
-            _ => Err(Problem::Form(SLOW_CPU)),
-        }
-    }
-
-    fn targets(&self) -> Option<&Targets> {
-        Some(&self.targets)
-    }
-}
-
-impl Particulars for MemoryLimit {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
-        let (targets, room_mb) = parts(text, "mb", MEMORY)?;
-        if room_mb > 1 << 20 {
-            return Err(Problem::Form(MEMORY));
-        }
-        Ok(Self { targets, room_mb })
-    }
-
-    fn targets(&self) -> Option<&Targets> {
-        Some(&self.targets)
-    }
-}
-
 /// `n1 n2: 20UNIT`.
 fn parts(text: &str, unit: &str, form: &'static str) -> Result<(Targets, u32), Problem> {
     let (who, how) = text.split_once(':').ok_or(Problem::Form(form))?;
@@ -182,4 +70,44 @@ fn parts(text: &str, unit: &str, form: &'static str) -> Result<(Targets, u32), P
     }
     let number = number.parse().map_err(|_| Problem::Form(form))?;
     Ok((targets(who.trim(), form)?, number))
+}
+
+const fn some(class: FaultClass, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
+    Generator::new(class, Hits::Some, draw)
+}
+
+const fn anybody(class: FaultClass, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
+    Generator::new(class, Hits::Anybody, draw)
+}
+
+/// Some of those that are free; where all are, the leader half of the time.
+fn whom(draw: &mut Draw<'_>) -> Targets {
+    if draw.view.nobody_is_hit && draw.rng.random_bool(0.5) {
+        Targets::Leader
+    } else {
+        draw.some()
+    }
+}
+
+fn small(number: u64) -> u8 {
+    u8::try_from(number).expect("a share of a hundred")
+}
+
+/// A process for a probe to try its fault on.
+fn started(switch: &Switch, program: &str, args: &[&str]) -> Result<Processes, ProcessError> {
+    let command = NodeCommand {
+        program: program.into(),
+        args: args.iter().map(Into::into).collect(),
+        env: Vec::new(),
+        cwd: "/".into(),
+        log: "/dev/null".into(),
+    };
+    let commands = BTreeMap::from([(N1, command)]);
+    let processes = Processes::new(switch, commands, |_| {});
+    processes.start(N1)?;
+    Ok(processes)
+}
+
+fn sleeper(switch: &Switch) -> Result<Processes, ProcessError> {
+    started(switch, "sleep", &["60"])
 }

@@ -8,7 +8,7 @@ use std::{
 use crate::{
     fault::{
         AdminFault, Fault, Scope, Shape, Targets,
-        injection::{Injection, ReservationGuard, ReservedNode},
+        injection::{FaultRecord, Injection, ReservationGuard, ReservedNode},
     },
     node::Node,
 };
@@ -17,18 +17,29 @@ use crate::{
 const SOON: Duration = Duration::from_millis(50);
 
 /// Who `leader` and the like are now.
-pub(super) struct ResolvedTargets {
+struct ResolvedTargets {
     /// Who says that they lead, where that had to be asked.
-    pub(super) leaders: Vec<Node>,
+    leaders: Vec<Node>,
     /// The nodes that it is done to, unless it is the network's.
-    pub(super) nodes: BTreeSet<Node>,
+    nodes: BTreeSet<Node>,
 }
 
 impl<'a> Injection<'a> {
+    /// Waits for the fault's targets, injects it, keeps it as long as planned and heals it.
+    pub(super) fn run(mut self) -> FaultRecord {
+        match self.acquire_targets() {
+            Ok((targets, _reserved)) => {
+                self.leaders = targets.leaders;
+                self.inject(&targets.nodes)
+            }
+            Err(why) => self.skip(&why),
+        }
+    }
+
     /// The fault's targets now, reserved where it may end their processes. Waits for whoever
     /// another fault still has, is bringing back or has just brought back, and for somebody to
     /// lead; from there on it lasts as long as planned. Or why there is nobody.
-    pub(super) fn acquire_targets(
+    fn acquire_targets(
         &mut self,
     ) -> Result<(ResolvedTargets, Option<ReservationGuard<'a>>), String> {
         let (begun, mut has_waited) = (Instant::now(), false);

@@ -25,7 +25,7 @@ pub use self::tools::Variant;
 use self::{
     installed::{
         FaultRules, InstalledCut, InstalledShaping, IptablesFaults, check_effects, check_nodes,
-        dropped, ends_of, lock, shaped,
+        dropped, ends_of, shaped,
     },
     queues::Egress,
     removal::Removal,
@@ -42,6 +42,7 @@ use crate::{
     proof::{Dropped, Shaped},
     sandbox::Sandbox,
     shaping::Shaping,
+    sync::lock,
 };
 
 /// How to build the kernel's network.

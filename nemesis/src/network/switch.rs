@@ -24,7 +24,7 @@ use std::{
     io,
     os::fd::OwnedFd,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     thread::JoinHandle,
@@ -48,6 +48,7 @@ use crate::{
     proof::{Dropped, Shaped},
     sandbox::Sandbox,
     shaping::Shaping,
+    sync::lock,
 };
 
 /// How to build a switch.
@@ -336,9 +337,4 @@ impl Drop for Switch {
             let _ = thread.join();
         }
     }
-}
-
-/// No holder of these locks leaves anything half done, so a panic elsewhere does not spoil them.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -8,9 +8,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     fault::{
-        FaultClass, admin::generators as admin, clock::generators as clock,
-        disk::generators as disk, generator::Generator, packets::generators as packets,
-        partition::generators as partition, process::generators as process,
+        FaultClass,
+        admin::generators as admin,
+        clock::generators as clock,
+        disk::generators as disk,
+        generator::Generator,
+        packets::generators as packets,
+        partition::generators as partition,
+        process::{crash_loop, kill, kill_starting, memory, pause, slow_cpu, stop},
     },
     text::stored_as_text,
 };
@@ -51,25 +56,25 @@ nemeses! {
     None "none" [], "no fault at all";
 
     // Of processes.
-    Kill "kill" [process::KILL], "SIGKILL for up to a minority of the nodes, then start them again";
-    KillLeader "kill-leader" [process::KILL_LEADER],
+    Kill "kill" [kill::SOME], "SIGKILL for up to a minority of the nodes, then start them again";
+    KillLeader "kill-leader" [kill::LEADER],
         "SIGKILL for whoever leads at that moment, then start it again";
-    KillAll "kill-all" [process::KILL_ALL],
+    KillAll "kill-all" [kill::ALL],
         "SIGKILL for every node at once, then start them all again";
-    Pause "pause" [process::PAUSE], "SIGSTOP for up to a minority of the nodes, then SIGCONT";
-    PauseLeader "pause-leader" [process::PAUSE_LEADER],
+    Pause "pause" [pause::SOME], "SIGSTOP for up to a minority of the nodes, then SIGCONT";
+    PauseLeader "pause-leader" [pause::LEADER],
         "SIGSTOP for whoever leads at that moment, then SIGCONT";
-    PauseAll "pause-all" [process::PAUSE_ALL], "SIGSTOP for every node at once, then SIGCONT";
-    Stop "stop" [process::STOP],
+    PauseAll "pause-all" [pause::ALL], "SIGSTOP for every node at once, then SIGCONT";
+    Stop "stop" [stop::SOME],
         "SIGTERM for a minority or the leader, seen to end in order, then start them again";
-    Restart "restart" [process::RESTART], "SIGTERM, and started again as soon as they have ended";
-    RestartAll "restart-all" [process::RESTART_ALL], "every node restarted in order, all at once";
-    CrashLoop "crash-loop" [process::CRASH_LOOP], "SIGKILL as often as they come up, 3 to 10 times";
-    KillStarting "kill-starting" [process::KILL_STARTING],
+    Restart "restart" [stop::RESTART], "SIGTERM, and started again as soon as they have ended";
+    RestartAll "restart-all" [stop::RESTART_ALL], "every node restarted in order, all at once";
+    CrashLoop "crash-loop" [crash_loop::SOME], "SIGKILL as often as they come up, 3 to 10 times";
+    KillStarting "kill-starting" [kill_starting::SOME],
         "SIGKILL within 2 to 50 ms after their start, before they listen";
-    SlowCpu "slow-cpu" [process::SLOW_CPU],
+    SlowCpu "slow-cpu" [slow_cpu::SOME],
         "they run 5 to 50 % of the time, by SIGSTOP and SIGCONT";
-    Memory "memory" [process::MEMORY], "they get no more memory than they have, or 1 MiB";
+    Memory "memory" [memory::SOME], "they get no more memory than they have, or 1 MiB";
 
     // Of the network.
     Partition "partition" partition::SHAPES, "cuts of every shape below, in turn";
@@ -161,10 +166,10 @@ nemeses! {
 /// Of disks only what every node that writes meets at once: few read once they have started, and
 /// need room that was not taken beforehand.
 const MIXED: [Generator; 15] = [
-    process::KILL,
-    process::KILL_LEADER,
-    process::PAUSE,
-    process::PAUSE_LEADER,
+    kill::SOME,
+    kill::LEADER,
+    pause::SOME,
+    pause::LEADER,
     partition::HALVES,
     partition::ISOLATE,
     partition::ISOLATE_LEADER,
@@ -180,11 +185,7 @@ const MIXED: [Generator; 15] = [
 
 /// The same kind of fault, done to whoever leads.
 pub(super) fn at_leader(class: FaultClass) -> Option<Generator> {
-    let all = [
-        process::KILL_LEADER,
-        process::PAUSE_LEADER,
-        disk::POWER_LOSS_LEADER,
-    ];
+    let all = [kill::LEADER, pause::LEADER, disk::POWER_LOSS_LEADER];
     all.into_iter().find(|one| one.class == class)
 }
 
@@ -193,7 +194,8 @@ pub(super) fn at_leader(class: FaultClass) -> Option<Generator> {
 fn survivable() -> Vec<Generator> {
     let families = [
         &MIXED[..],
-        &process::OTHERS,
+        &[stop::SOME, stop::RESTART, crash_loop::SOME],
+        &[kill_starting::SOME, slow_cpu::SOME, memory::SOME],
         &partition::MORE_SHAPES,
         &packets::EFFECTS,
         &clock::ALL,

@@ -18,7 +18,7 @@ use super::{
     ProcessError,
     supervisor::{ProcessState, Supervisor, micros, number},
 };
-use crate::{process_tree::ProcessTree, proof::Slowed};
+use crate::{process_tree::ProcessTree, proof::Slowed, sync::lock};
 
 /// From one stop to the next: short enough for heartbeats to come late rather than not at all,
 /// long enough for the scheduler to do something in between.
@@ -165,9 +165,4 @@ impl Supervisor {
 fn is_over_within((over, changed): &(Mutex<bool>, Condvar), wait: Duration) -> bool {
     let waited = changed.wait_timeout_while(lock(over), wait, |over| !*over);
     *waited.unwrap_or_else(PoisonError::into_inner).0
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    // Plain numbers: nobody leaves them half changed.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

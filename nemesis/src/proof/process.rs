@@ -188,10 +188,7 @@ impl Starved {
 impl fmt::Display for Killed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} pid {} gone", self.node, self.pid)?;
-        match &self.successor {
-            Some(successor) => write!(f, ", pid {} serving", successor.pid),
-            None => Ok(()),
-        }
+        serving(f, self.successor.as_ref())
     }
 }
 

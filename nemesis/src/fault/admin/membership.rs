@@ -13,6 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use super::MemberFault;
 use super::strategy::ChangeStrategy;
 use crate::{
     fault::injection::{FaultRecord, Injection},
@@ -47,12 +48,8 @@ enum MembershipOutcome {
 }
 
 impl Injection<'_> {
-    pub(crate) fn reconfigure(
-        mut self,
-        old: &BTreeSet<Node>,
-        new: &BTreeSet<Node>,
-        asked: Addressee,
-    ) -> FaultRecord {
+    pub(crate) fn reconfigure(mut self, old: &BTreeSet<Node>, fault: &MemberFault) -> FaultRecord {
+        let (new, asked) = (&fault.joining(), fault.asked);
         let Some(admin) = self.injector.levers.admin.as_deref() else {
             return self.skip(NO_ADMIN);
         };

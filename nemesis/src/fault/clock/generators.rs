@@ -4,7 +4,7 @@ use rand::RngExt;
 
 use crate::fault::{
     ClockFault, Fault, FaultClass, Skew,
-    generator::{Draw, Generator, Hits, StrengthKind},
+    generator::{Draw, Generator, Hits, StrengthStream},
 };
 
 /// A few milliseconds, about an election, some minutes, an hour: what a bad time server, a
@@ -12,7 +12,7 @@ use crate::fault::{
 pub(crate) const OFFSET: Generator = clock(|draw| {
     wrong(draw, |draw, is_ahead| {
         let offsets_ms = [11, 218, 6_300, 288_000, 3_600_000];
-        let ms = draw.strength(StrengthKind::ClockOffset, &offsets_ms);
+        let ms = draw.strength(StrengthStream(7), &offsets_ms);
         Skew::Offset {
             ns: signed_ns(is_ahead, ms),
         }
@@ -28,7 +28,7 @@ pub(crate) const RATE: Generator = clock(|draw| {
             (false, true) => &[1_010_000, 1_100_000, 2_000_000],
             (false, false) => &[990_000, 900_000, 500_000],
         };
-        let millionths = draw.strength(StrengthKind::ClockRate, millionths);
+        let millionths = draw.strength(StrengthStream(8), millionths);
         Skew::Rate {
             millionths: u32::try_from(millionths).expect("two at most"),
         }
@@ -37,8 +37,8 @@ pub(crate) const RATE: Generator = clock(|draw| {
 
 pub(crate) const STROBE: Generator = clock(|draw| {
     wrong(draw, |draw, is_ahead| {
-        let ms = draw.strength(StrengthKind::ClockStrobe, &[4, 200, 5_000]);
-        let period_ms = draw.strength(StrengthKind::ClockStrobe, &[1, 10, 100]);
+        let ms = draw.strength(StrengthStream(9), &[4, 200, 5_000]);
+        let period_ms = draw.strength(StrengthStream(9), &[1, 10, 100]);
         Skew::Strobe {
             ns: signed_ns(is_ahead, ms),
             period_ns: signed_ns(true, period_ms),

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use super::ClockFault;
 use crate::{
     clock::{Clocks, time_report::TimeReports},
     fault::Skew,
@@ -22,7 +23,8 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(10);
 type ReportsByNode = BTreeMap<Node, ((u64, u64), TimeReports)>;
 
 impl Injection<'_> {
-    pub(crate) fn skew(mut self, nodes: &BTreeSet<Node>, skew: Skew) -> FaultRecord {
+    pub(crate) fn skew(mut self, nodes: &BTreeSet<Node>, fault: &ClockFault) -> FaultRecord {
+        let skew = fault.skew;
         let Some(clocks) = self.injector.levers.clocks.as_deref() else {
             return self.skip("the clocks of these processes cannot be changed");
         };

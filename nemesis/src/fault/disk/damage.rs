@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use super::DamageFault;
 use super::injection::NO_DISK;
 use crate::{
     disk::Disks,
@@ -23,7 +24,8 @@ const OLD_LOOK: Duration = Duration::from_millis(300);
 const LEVEL_AFTER: Duration = Duration::from_millis(500);
 
 impl Injection<'_> {
-    pub(crate) fn damage(mut self, nodes: &BTreeSet<Node>, damage: Damage) -> FaultRecord {
+    pub(crate) fn damage(mut self, nodes: &BTreeSet<Node>, fault: &DamageFault) -> FaultRecord {
+        let damage = fault.damage;
         let levers = self.injector.levers;
         let Some(processes) = levers.processes.as_deref() else {
             return self.skip("there are no processes that can be killed here");

@@ -6,7 +6,7 @@ use rand::RngExt;
 
 use crate::fault::{
     Ailment, Damage, DamageFault, DiskFault, Fault, FaultClass, Keep, PowerLoss, Targets,
-    generator::{Draw, Generator, Hits, Lasts, StrengthKind},
+    generator::{Draw, Generator, Hits, Lasts, StrengthStream},
 };
 
 pub(crate) const POWER_LOSS: Generator =
@@ -33,7 +33,7 @@ pub(crate) const FSYNC_ERROR: Generator = failing(Hits::Unsyncable, |draw| {
 });
 pub(crate) const FULL: Generator = failing(Hits::Some, |draw| disk(draw.some(), Ailment::Full));
 pub(crate) const SLOW_FSYNC: Generator = failing(Hits::Nobody, |draw| {
-    let late = draw.strength(StrengthKind::SlowFsync, &[5, 20, 100]);
+    let late = draw.strength(StrengthStream(5), &[5, 20, 100]);
     disk(
         draw.anybody(),
         Ailment::SlowFsync(Duration::from_millis(late)),
@@ -48,7 +48,7 @@ pub(crate) const LYING_FSYNC: Generator = Generator {
 };
 
 pub(crate) const BIT_FLIP: Generator = damaged(|draw| {
-    let bits = draw.strength(StrengthKind::BitFlip, &[1, 8, 64]);
+    let bits = draw.strength(StrengthStream(6), &[1, 8, 64]);
     let bits = u8::try_from(bits).expect("64 at most");
     damage(draw, Damage::BitFlip(bits.into()))
 });

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::DiskFault;
 use crate::{
     disk::{AilmentId, Disks},
     fault::{
@@ -21,7 +22,8 @@ use crate::{
 pub(super) const NO_DISK: &str = "there is no disk of ours under the nodes' data";
 
 impl Injection<'_> {
-    pub(crate) fn disk_failure(mut self, nodes: &BTreeSet<Node>, ailment: Ailment) -> FaultRecord {
+    pub(crate) fn disk_failure(mut self, nodes: &BTreeSet<Node>, fault: &DiskFault) -> FaultRecord {
+        let ailment = fault.ailment;
         let Some(disks) = self.injector.levers.disks.as_deref() else {
             return self.skip(NO_DISK);
         };

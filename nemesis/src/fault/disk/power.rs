@@ -11,6 +11,7 @@
 
 use std::collections::BTreeSet;
 
+use super::PowerLoss;
 use crate::{
     disk::Disks,
     fault::{
@@ -26,7 +27,8 @@ use crate::{
 };
 
 impl Injection<'_> {
-    pub(crate) fn power_loss(mut self, nodes: &BTreeSet<Node>, keep: Keep) -> FaultRecord {
+    pub(crate) fn power_loss(mut self, nodes: &BTreeSet<Node>, fault: &PowerLoss) -> FaultRecord {
+        let keep = fault.keep;
         let levers = self.injector.levers;
         let Some(processes) = levers.processes.as_deref() else {
             return self.skip("there are no processes that can be killed here");

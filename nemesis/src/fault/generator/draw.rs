@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use rand::{RngExt, rngs::ChaCha8Rng, seq::SliceRandom};
 
-use super::strength::{Strength, StrengthKind, StrengthPoint};
+use super::strength::{Strength, StrengthPoint, StrengthStream};
 use crate::{fault::Targets, node::Node};
 
 /// One draw.
@@ -86,13 +86,13 @@ impl Draw<'_> {
     }
 
     /// How hard it hits: one of these strengths, or what lies between them.
-    pub(crate) fn strength(&mut self, kind: StrengthKind, strengths: &[u64]) -> u64 {
-        self.point(kind, strengths.len()).of(strengths)
+    pub(crate) fn strength(&mut self, stream: StrengthStream, strengths: &[u64]) -> u64 {
+        self.point(stream, strengths.len()).of(strengths)
     }
 
     /// The place of that among so many strengths, for what has several numbers.
-    pub(crate) fn point(&mut self, kind: StrengthKind, strengths: usize) -> StrengthPoint {
-        self.strength.point(kind, strengths, self.rng)
+    pub(crate) fn point(&mut self, stream: StrengthStream, strengths: usize) -> StrengthPoint {
+        self.strength.point(stream, strengths, self.rng)
     }
 }
 

@@ -10,23 +10,10 @@ use std::ops::RangeInclusive;
 
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 
-use crate::fault::PacketEffect;
-
-/// What has a strength of its own.
+/// The random stream from which a swarm draws how hard one kind of fault hits. Kinds with the same
+/// number are mild or hard together. 0 to 99 are taken, from 10 on by effects on packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum StrengthKind {
-    Packets(PacketEffect),
-    Flaky,
-    CrashLoop,
-    StartKill,
-    SlowCpu,
-    Memory,
-    SlowFsync,
-    BitFlip,
-    ClockOffset,
-    ClockRate,
-    ClockStrobe,
-}
+pub(crate) struct StrengthStream(pub(crate) u64);
 
 /// How strengths are drawn in one run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,13 +38,13 @@ impl Strength {
     /// Draws a place among so many strengths.
     pub(super) fn point(
         self,
-        kind: StrengthKind,
+        stream: StrengthStream,
         strengths: usize,
         rng: &mut ChaCha8Rng,
     ) -> StrengthPoint {
         match self {
             Self::Usual => StrengthPoint(rng.random_range(0..strengths) as u64 * STEP),
-            Self::Swarm(seed) => StrengthPoint(rng.random_range(part(seed, kind, strengths))),
+            Self::Swarm(seed) => StrengthPoint(rng.random_range(part(seed, stream, strengths))),
         }
     }
 
@@ -68,31 +55,12 @@ impl Strength {
 
 /// From where to where a run draws the places of one kind. Dice of its own, so that it does not
 /// depend on what else is drawn.
-fn part(seed: u64, kind: StrengthKind, strengths: usize) -> RangeInclusive<u64> {
+fn part(seed: u64, stream: StrengthStream, strengths: usize) -> RangeInclusive<u64> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    rng.set_stream(STREAMS_TAKEN + kind.number());
+    rng.set_stream(STREAMS_TAKEN + stream.0);
     let last = (strengths as u64 - 1) * STEP;
     let ends = [0; 2].map(|_: u8| rng.random_range(0..=last));
     ends[0].min(ends[1])..=ends[0].max(ends[1])
-}
-
-impl StrengthKind {
-    fn number(self) -> u64 {
-        match self {
-            Self::Flaky => 0,
-            Self::CrashLoop => 1,
-            Self::StartKill => 2,
-            Self::SlowCpu => 3,
-            Self::Memory => 4,
-            Self::SlowFsync => 5,
-            Self::BitFlip => 6,
-            Self::ClockOffset => 7,
-            Self::ClockRate => 8,
-            Self::ClockStrobe => 9,
-            // Up to 99; whatever is new comes behind those.
-            Self::Packets(effect) => 10 + effect as u64,
-        }
-    }
 }
 
 impl StrengthPoint {
@@ -128,13 +96,13 @@ mod tests {
     fn usual_strengths_are_the_few_and_a_swarm_keeps_to_its_part() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let mut draw = |strength: Strength| {
-            let points = (0..50).map(|_| strength.point(StrengthKind::Flaky, 3, &mut rng).0);
+            let points = (0..50).map(|_| strength.point(StrengthStream(0), 3, &mut rng).0);
             points.collect::<Vec<u64>>()
         };
         assert!(draw(Strength::Usual).iter().all(|point| point % STEP == 0));
         let mut parts = Vec::new();
         for seed in 0..20 {
-            let part = part(seed, StrengthKind::Flaky, 3);
+            let part = part(seed, StrengthStream(0), 3);
             assert!(
                 draw(Strength::Swarm(seed))
                     .iter()

@@ -1,6 +1,10 @@
 //! What came of doing one thing to several nodes.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    panic::resume_unwind,
+    thread,
+};
 
 use super::{FaultRecord, Injection};
 use crate::{
@@ -38,6 +42,22 @@ pub(crate) fn each<T>(
         }
     }
     (done, trouble)
+}
+
+/// The same, to all at the same time.
+pub(crate) fn each_in_parallel<T: Send>(
+    nodes: &BTreeSet<Node>,
+    pull: impl Fn(Node) -> Result<T, ProcessError> + Sync,
+) -> (Vec<T>, Vec<ProcessError>) {
+    thread::scope(|scope| {
+        let pull = &pull;
+        let start = |&node| (node, scope.spawn(move || pull(node)));
+        let mut threads: BTreeMap<_, _> = nodes.iter().map(start).collect();
+        each(nodes, |node| {
+            let thread = threads.remove(&node).expect("each node has a thread");
+            thread.join().unwrap_or_else(|panic| resume_unwind(panic))
+        })
+    })
 }
 
 /// The proof, unless something else went wrong: then it cannot be said what happened.

@@ -3,7 +3,7 @@
 
 use crate::fault::{
     Fault, FaultClass, PacketEffect, Packets, Scope,
-    generator::{Draw, Generator, Hits, StrengthKind, StrengthPoint},
+    generator::{Draw, Generator, Hits, StrengthPoint, StrengthStream},
 };
 
 pub(crate) const DELAY: Generator = packets(|draw| {
@@ -47,7 +47,7 @@ pub(crate) const FLAKY: Generator = packets(|draw| {
         "delay 5ms ±5ms, loss 10%, duplicate 10%, reorder 10%",
         "delay 20ms ±10ms, loss 1%, rate 1mbit",
     ];
-    let point = draw.point(StrengthKind::Flaky, 3);
+    let point = draw.point(StrengthStream(0), 3);
     if draw.strength.is_usual() {
         let index = usize::try_from(point.of(&[0, 1, 2])).expect("one of three");
         return around(draw, USUAL[index]);
@@ -75,7 +75,7 @@ fn one(
     effect: PacketEffect,
     value: impl FnOnce(StrengthPoint) -> String,
 ) -> Fault {
-    let point = draw.point(StrengthKind::Packets(effect), 3);
+    let point = draw.point(StrengthStream(10 + effect as u64), 3);
     around(draw, &format!("{effect} {}", value(point)))
 }
 

@@ -2,14 +2,15 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use super::Packets;
 use crate::{
     fault::{
-        PacketEffect, Shaping,
+        PacketEffect,
         injection::{FaultRecord, Injection},
         partition::injection::{nodes, senders, unhealed},
     },
     network::{Network, PacketSeed, ShapingId},
-    node::Edge,
+    node::{Edge, Node},
     proof::{Effect, Proof, Shaped},
 };
 
@@ -17,7 +18,10 @@ use crate::{
 const RESETTING: Duration = Duration::from_millis(100);
 
 impl Injection<'_> {
-    pub(crate) fn shape(mut self, edges: &BTreeSet<Edge>, shaping: &Shaping) -> FaultRecord {
+    pub(crate) fn shape(mut self, _: &BTreeSet<Node>, fault: &Packets) -> FaultRecord {
+        let Packets { scope, shaping } = fault;
+        let leader = self.leaders.first().copied();
+        let edges = &scope.edges(self.node_count(), leader, self.seed_of(Node(0)));
         if edges.is_empty() {
             return self.skip("there is no such edge in this cluster");
         }

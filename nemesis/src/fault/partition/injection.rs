@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, time::Instant};
 
+use super::Shape;
 use crate::{
     fault::injection::{FaultRecord, Injection},
     grudge::Grudge,
@@ -53,7 +54,9 @@ pub(crate) fn unhealed(error: &NetworkError) -> (String, bool) {
 }
 
 impl Injection<'_> {
-    pub(crate) fn cut(mut self, grudge: &Grudge) -> FaultRecord {
+    pub(crate) fn cut(mut self, _: &BTreeSet<Node>, shape: &Shape) -> FaultRecord {
+        let grudge = shape.grudge(self.node_count(), &self.leaders);
+        let grudge = &grudge.unwrap_or_default();
         if grudge.is_empty() {
             return self.skip("it would cut nothing");
         }

@@ -1,9 +1,6 @@
 //! What is installed, and what its counters say.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     queues::{Egress, EgressLine},
@@ -157,11 +154,6 @@ pub(super) fn shaped(installed: &InstalledShaping, counts: &[RuleCount]) -> Shap
 /// All ends of these edges.
 pub(super) fn ends_of(edges: &BTreeSet<Edge>) -> BTreeSet<Endpoint> {
     edges.iter().flat_map(|edge| [edge.from, edge.to]).collect()
-}
-
-/// No holder of this lock leaves anything half done, so a panic elsewhere does not spoil it.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Refuses edges of nodes that there are not.

@@ -1,63 +1,69 @@
-//! Less processor time and no more memory: proven by stops seen, and by what met its limit.
+//! `memory`: proven by a process that met its limit.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, fmt};
 
+use super::{parts, small, some, started, whom};
 use crate::{
+    fault::generator::{Generator, StrengthStream},
     fault::injection::{FaultRecord, Injection, LATE_EXIT, STARTS_MAX, each, messages, proven},
+    fault::{Fault, FaultClass, Particulars, Problem, Targets},
+    network::Switch,
     node::Node,
+    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult},
     process::{Lifecycle, State},
-    proof::{Effect, Proof, Slowed, Starved},
+    proof::{Effect, Proof, Starved},
+    sandbox::Sandbox,
     text::spaced,
 };
 
 /// How much room at most a node is taken to need when it starts, beyond what it has when it runs.
 const NARROW: u64 = 64 << 20;
 
-impl Injection<'_> {
-    pub(crate) fn slow_cpu(mut self, nodes: &BTreeSet<Node>, percent: u8) -> FaultRecord {
-        let Some(processes) = self.injector.levers.processes.as_deref() else {
-            return self.skip("there are no processes that can be slowed down here");
-        };
-        let what = format!("let {} run {percent} % of the time", spaced(nodes));
-        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
-        let (slowed, errors) = each(nodes, |node| processes.slow(node, percent).map(|_| node));
-        if slowed.is_empty() {
-            return self.nothing_done(&errors);
+const FORM: &str = "memory n1: 4mb` (0mb to 1048576mb) or `memory leader: 0mb";
+
+/// A node that gets little more memory than it has.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MemoryLimit {
+    /// Who.
+    pub targets: Targets,
+    /// How much more than it has when the fault begins, in MiB.
+    pub room_mb: u32,
+}
+
+impl fmt::Display for MemoryLimit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "memory {}: {}mb", self.targets, self.room_mb)
+    }
+}
+
+impl Particulars for MemoryLimit {
+    fn read(_: &str, text: &str) -> Result<Self, Problem> {
+        let (targets, room_mb) = parts(text, "mb", FORM)?;
+        if room_mb > 1 << 20 {
+            return Err(Problem::Form(FORM));
         }
-        self.mark_in_force();
-        let mut seen = false;
-        while !self.is_over() && !seen {
-            let so_far: Vec<Slowed> = slowed
-                .iter()
-                .filter_map(|node| processes.slowed(*node))
-                .collect();
-            seen = so_far.iter().any(|one| one.stops > 0);
-            if seen {
-                self.installed(&Proof::Slowed { processes: so_far });
-            } else {
-                self.wait_to_poll();
-            }
-        }
-        self.await_heal_time();
-        self.healing();
-        let slowed: BTreeSet<Node> = slowed.into_iter().collect();
-        let (hastened, stuck) = each(&slowed, |node| processes.hasten(node));
-        let healed = stuck.is_empty();
-        let trouble = messages(errors.iter().chain(&stuck));
-        if hastened.iter().all(|one| one.stops == 0) && trouble.is_empty() {
-            let why = "it was never seen to stand still".to_owned();
-            return self.finish(Effect::NoEffect(why), healed);
-        }
-        let proof = Proof::Slowed {
-            processes: hastened,
-        };
-        if !seen {
-            self.installed(&proof);
-        }
-        self.finish(proven(proof, &trouble), healed)
+        Ok(Self { targets, room_mb })
     }
 
-    pub(crate) fn starve(mut self, nodes: &BTreeSet<Node>, room: u64) -> FaultRecord {
+    fn targets(&self) -> Option<&Targets> {
+        Some(&self.targets)
+    }
+}
+
+pub(crate) const SOME: Generator = some(FaultClass::Memory, |draw| {
+    Fault::Memory(MemoryLimit {
+        targets: whom(draw),
+        room_mb: small(draw.strength(StrengthStream(4), &[0, 0, 1])).into(),
+    })
+});
+
+impl Injection<'_> {
+    pub(crate) fn limit_memory(
+        mut self,
+        nodes: &BTreeSet<Node>,
+        fault: &MemoryLimit,
+    ) -> FaultRecord {
+        let room = u64::from(fault.room_mb) << 20;
         let Some(processes) = self.injector.levers.processes.as_deref() else {
             return self.skip("there are no processes whose memory can be limited here");
         };
@@ -174,6 +180,35 @@ impl Injection<'_> {
                     break;
                 }
             }
+        }
+    }
+}
+
+/// A mebibyte more every few milliseconds: not much by the time that it is limited, however late
+/// that is.
+const GROWS: &str = "a=x; for i in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20; do a=$a$a; \
+                     done; b=; while :; do b=$b$a; sleep 0.01; done";
+
+pub(crate) const PROBE: Probe = Probe {
+    mechanism: "RLIMIT_DATA, set from outside",
+    description: "limit a process that takes more and more, see it refused",
+    attempt,
+};
+
+fn attempt(_: &Sandbox, switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
+    let processes = started(switch, "sh", &["-c", GROWS])?;
+    let _ = processes.pause(N1)?;
+    let limited = processes.limit_memory(N1, 8 << 20)?;
+    processes.resume(N1)?;
+    let most = || processes.memory(N1).unwrap_or_default();
+    let died = || matches!(processes.state(N1), State::Died(_)) || most() > limited.limit;
+    budget.until("it did not ask for more memory than it was allowed", died)?;
+    let kib = limited.limit >> 10;
+    match processes.state(N1) {
+        State::Died(_) => Ok(format!("refused above {kib} KiB of data, and ended by it")),
+        _ => {
+            let why = format!("it got more than the {kib} KiB of data that it was allowed");
+            Err(ProbeError::Failed(why))
         }
     }
 }

@@ -1,40 +1,29 @@
-//! Kills and pauses: proven by the reaped process and the service of its successor, and by state
-//! `T`.
+//! `pause`: proven by state `T` of all threads.
 
 use std::collections::BTreeSet;
 
+use super::{anybody, sleeper, some};
 use crate::{
-    fault::injection::{FaultRecord, Injection, each, lingers, messages, proven},
+    fault::generator::Generator,
+    fault::injection::{FaultRecord, Injection, each, messages, proven},
+    fault::{Fault, FaultClass, Targets},
+    network::Switch,
     node::Node,
-    process::{ProcessError, State},
+    probe::{N1, Probe, ProbeBudget, ProbeResult},
+    process::{Lifecycle, ProcessError, State},
     proof::Proof,
+    sandbox::Sandbox,
     text::spaced,
 };
 
-impl Injection<'_> {
-    pub(crate) fn kill(mut self, nodes: &BTreeSet<Node>) -> FaultRecord {
-        let Some(processes) = self.injector.levers.processes.as_deref() else {
-            return self.skip("there are no processes that can be killed here");
-        };
-        let what = format!("kill {}", spaced(nodes));
-        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
-        let (mut killed, errors) = each(nodes, |node| processes.kill(node));
-        if killed.is_empty() {
-            return self.nothing_done(&errors);
-        }
-        self.mark_in_force();
-        self.installed(&Proof::Killed {
-            processes: killed.clone(),
-        });
-        self.await_heal_time();
-        self.healing();
-        let mut trouble = messages(&errors);
-        let healed = self.bring_up(processes, &mut killed, &mut trouble) && !lingers(&errors);
-        let proof = Proof::Killed { processes: killed };
-        self.finish(proven(proof, &trouble), healed)
-    }
+pub(crate) const SOME: Generator = some(FaultClass::Pause, |draw| Fault::Pause(draw.some()));
 
-    pub(crate) fn pause(mut self, nodes: &BTreeSet<Node>) -> FaultRecord {
+pub(crate) const LEADER: Generator = anybody(FaultClass::Pause, |_| Fault::Pause(Targets::Leader));
+
+pub(crate) const ALL: Generator = anybody(FaultClass::Pause, |_| Fault::Pause(Targets::All));
+
+impl Injection<'_> {
+    pub(crate) fn pause(mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultRecord {
         let Some(processes) = self.injector.levers.processes.as_deref() else {
             return self.skip("there are no processes that can be paused here");
         };
@@ -68,4 +57,18 @@ impl Injection<'_> {
 /// Whether this says that the node was not in a state for it, so that nothing was done to it.
 fn refuses(error: &ProcessError, which: Node) -> bool {
     matches!(error, ProcessError::State { node, .. } if *node == which)
+}
+
+pub(crate) const PROBE: Probe = Probe {
+    mechanism: "SIGSTOP, held by pidfd",
+    description: "stop a process, see all its threads in state T",
+    attempt,
+};
+
+fn attempt(_: &Sandbox, switch: &Switch, _: &ProbeBudget) -> ProbeResult {
+    let processes = sleeper(switch)?;
+    let paused = processes.pause(N1)?;
+    processes.resume(N1)?;
+    let _ = processes.kill(N1)?;
+    Ok(format!("stopped after {} µs", paused.stopped_after_us))
 }

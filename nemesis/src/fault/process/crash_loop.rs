@@ -1,0 +1,157 @@
+//! `crash-loop`: proven by the processes reaped, and by the one that serves in the end.
+
+use std::{collections::BTreeSet, fmt, time::Instant};
+
+use super::{NO_PROCESSES, parts, sleeper, small, some, whom};
+use crate::{
+    fault::generator::{Generator, Lasts, StrengthStream},
+    fault::injection::{FaultRecord, Injection, each, each_in_parallel, lingers, messages, proven},
+    fault::{Fault, FaultClass, Particulars, Problem, Targets},
+    network::Switch,
+    node::Node,
+    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult},
+    process::{Lifecycle, State},
+    proof::{CrashLooped, Effect, Proof},
+    sandbox::Sandbox,
+    text::spaced,
+};
+
+const FORM: &str = "crash-loop n1: 5` (2 to 1000 kills) or `crash-loop leader: 3";
+
+/// A node that is killed as often as it comes up.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CrashLoop {
+    /// Who.
+    pub targets: Targets,
+    /// How often at most.
+    pub kills: u16,
+}
+
+impl fmt::Display for CrashLoop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "crash-loop {}: {}", self.targets, self.kills)
+    }
+}
+
+impl Particulars for CrashLoop {
+    fn read(_: &str, text: &str) -> Result<Self, Problem> {
+        let (targets, kills) = parts(text, "", FORM)?;
+        match u16::try_from(kills) {
+            Ok(kills @ 2..=1000) => Ok(Self { targets, kills }),
+            _ => Err(Problem::Form(FORM)),
+        }
+    }
+
+    fn targets(&self) -> Option<&Targets> {
+        Some(&self.targets)
+    }
+}
+
+pub(crate) const SOME: Generator = Generator {
+    lasts: Lasts::UntilUpAgain,
+    ..some(FaultClass::CrashLoop, |draw| {
+        Fault::CrashLoop(CrashLoop {
+            targets: whom(draw),
+            kills: small(draw.strength(StrengthStream(1), &[3, 5, 10])).into(),
+        })
+    })
+};
+
+impl Injection<'_> {
+    pub(crate) fn crash_loop(mut self, nodes: &BTreeSet<Node>, fault: &CrashLoop) -> FaultRecord {
+        let Some(processes) = self.injector.levers.processes.as_deref() else {
+            return self.skip(NO_PROCESSES);
+        };
+        let what = format!("kill {} as often as it comes up", spaced(nodes));
+        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        let (killed, errors) = each(nodes, |node| processes.kill(node));
+        if killed.is_empty() {
+            return self.nothing_done(&errors);
+        }
+        self.mark_in_force();
+        let hit: BTreeSet<Node> = killed.iter().map(|one| one.node).collect();
+        let (again, _) = each_in_parallel(&hit, |node| {
+            Ok(self.kill_again(processes, node, fault.kills))
+        });
+        let mut looped: Vec<CrashLooped> = Vec::new();
+        let mut trouble = messages(&errors);
+        for (first, (mut pids, why)) in killed.into_iter().zip(again) {
+            pids.insert(0, first.pid);
+            trouble.extend(why);
+            looped.push(CrashLooped {
+                node: first.node,
+                pids,
+                successor: None,
+            });
+        }
+        let is_loop = looped.iter().any(|one| one.pids.len() > 1);
+        if is_loop {
+            self.installed(&Proof::CrashLooped {
+                nodes: looped.clone(),
+            });
+        }
+        self.healing();
+        let all_run = self.bring_up(processes, &mut looped, &mut trouble);
+        let healed = all_run && !lingers(&errors);
+        if !is_loop && trouble.is_empty() {
+            let why = "it did not come up a second time while there was time to kill it".to_owned();
+            return self.finish(Effect::NoEffect(why), healed);
+        }
+        self.finish(
+            proven(Proof::CrashLooped { nodes: looped }, &trouble),
+            healed,
+        )
+    }
+
+    /// Starts a node and kills it once it serves, until it was killed often enough (it was once) or
+    /// it is time to heal. Returns whom it killed, and what went wrong.
+    fn kill_again(
+        &self,
+        processes: &dyn Lifecycle,
+        node: Node,
+        kills: u16,
+    ) -> (Vec<u32>, Option<String>) {
+        let mut pids = Vec::new();
+        while pids.len() + 1 < usize::from(kills) && !self.is_over() {
+            let since = Instant::now();
+            let pid = match processes.start(node) {
+                Ok(pid) => pid,
+                Err(error) => return (pids, Some(error.to_string())),
+            };
+            while !self.injector.observer.serves_since(node, pid, since) {
+                let runs = matches!(processes.state(node), State::Running { .. });
+                if self.is_over() || !runs {
+                    return (pids, None);
+                }
+                self.wait_to_poll();
+            }
+            match processes.kill(node) {
+                Ok(killed) => pids.push(killed.pid),
+                Err(error) => return (pids, Some(error.to_string())),
+            }
+        }
+        (pids, None)
+    }
+}
+
+pub(crate) const PROBE: Probe = Probe {
+    mechanism: "SIGKILL, held by pidfd",
+    description: "kill a process three times, starting it in between",
+    attempt,
+};
+
+fn attempt(_: &Sandbox, switch: &Switch, _: &ProbeBudget) -> ProbeResult {
+    let processes = sleeper(switch)?;
+    let mut pids = vec![processes.kill(N1)?.pid];
+    for _ in 0..2 {
+        processes.start(N1)?;
+        pids.push(processes.kill(N1)?.pid);
+    }
+    pids.dedup();
+    match pids.len() {
+        3 => Ok("three processes in turn, each reaped".to_owned()),
+        _ => Err(ProbeError::Failed(format!(
+            "one process was reaped twice: {pids:?}"
+        ))),
+    }
+}

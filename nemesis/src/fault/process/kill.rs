@@ -1,0 +1,61 @@
+//! `kill`: proven by the reaped process and the service of its successor.
+
+use std::collections::BTreeSet;
+
+use super::{anybody, sleeper, some};
+use crate::{
+    fault::generator::Generator,
+    fault::injection::{FaultRecord, Injection, each, lingers, messages, proven},
+    fault::{Fault, FaultClass, Targets},
+    network::Switch,
+    node::Node,
+    probe::{N1, Probe, ProbeBudget, ProbeResult},
+    process::Lifecycle,
+    proof::Proof,
+    sandbox::Sandbox,
+    text::spaced,
+};
+
+pub(crate) const SOME: Generator = some(FaultClass::Kill, |draw| Fault::Kill(draw.some()));
+
+pub(crate) const LEADER: Generator = anybody(FaultClass::Kill, |_| Fault::Kill(Targets::Leader));
+
+pub(crate) const ALL: Generator = anybody(FaultClass::Kill, |_| Fault::Kill(Targets::All));
+
+impl Injection<'_> {
+    pub(crate) fn kill(mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultRecord {
+        let Some(processes) = self.injector.levers.processes.as_deref() else {
+            return self.skip("there are no processes that can be killed here");
+        };
+        let what = format!("kill {}", spaced(nodes));
+        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        let (mut killed, errors) = each(nodes, |node| processes.kill(node));
+        if killed.is_empty() {
+            return self.nothing_done(&errors);
+        }
+        self.mark_in_force();
+        self.installed(&Proof::Killed {
+            processes: killed.clone(),
+        });
+        self.await_heal_time();
+        self.healing();
+        let mut trouble = messages(&errors);
+        let healed = self.bring_up(processes, &mut killed, &mut trouble) && !lingers(&errors);
+        let proof = Proof::Killed { processes: killed };
+        self.finish(proven(proof, &trouble), healed)
+    }
+}
+
+pub(crate) const PROBE: Probe = Probe {
+    mechanism: "SIGKILL, held by pidfd",
+    description: "kill a process, start another in its place",
+    attempt,
+};
+
+fn attempt(_: &Sandbox, switch: &Switch, _: &ProbeBudget) -> ProbeResult {
+    let processes = sleeper(switch)?;
+    let killed = processes.kill(N1)?;
+    processes.start(N1)?;
+    let _ = processes.kill(N1)?;
+    Ok(format!("gone after {} µs", killed.gone_after_us))
+}

@@ -1,0 +1,169 @@
+//! `kill-starting`: proven by a reaped process that was not up yet.
+
+use std::{
+    collections::BTreeSet,
+    fmt, thread,
+    time::{Duration, Instant},
+};
+
+use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
+
+use super::{NO_PROCESSES, parts, sleeper, some, whom};
+use crate::{
+    fault::generator::{Generator, StrengthStream},
+    fault::injection::{FaultRecord, Injection, each, each_in_parallel, lingers, messages, proven},
+    fault::{Fault, FaultClass, Particulars, Problem, Targets},
+    network::Switch,
+    node::Node,
+    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult},
+    process::{Lifecycle, ProcessError},
+    proof::{Effect, Proof, StartKilled},
+    sandbox::Sandbox,
+    text::spaced,
+};
+
+/// How often a start is tried to be met before it is over, each time in half the time.
+const START_KILLS_MAX: u32 = 6;
+
+const FORM: &str = "kill-starting n1: 20ms` (1ms to 10000ms) or `kill-starting all: 5ms";
+
+/// A node that is killed while it starts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StartKill {
+    /// Who.
+    pub targets: Targets,
+    /// The longest time from its start to the kill; the time itself is drawn.
+    pub within: Duration,
+}
+
+impl fmt::Display for StartKill {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let within_ms = self.within.as_millis();
+        write!(f, "kill-starting {}: {within_ms}ms", self.targets)
+    }
+}
+
+impl Particulars for StartKill {
+    fn read(_: &str, text: &str) -> Result<Self, Problem> {
+        let (targets, within_ms) = parts(text, "ms", FORM)?;
+        if !(1..=10_000).contains(&within_ms) {
+            return Err(Problem::Form(FORM));
+        }
+        let within = Duration::from_millis(within_ms.into());
+        Ok(Self { targets, within })
+    }
+
+    fn targets(&self) -> Option<&Targets> {
+        Some(&self.targets)
+    }
+}
+
+pub(crate) const SOME: Generator = some(FaultClass::StartKill, |draw| {
+    Fault::StartKill(StartKill {
+        targets: whom(draw),
+        within: Duration::from_millis(draw.strength(StrengthStream(2), &[2, 10, 50])),
+    })
+});
+
+impl Injection<'_> {
+    pub(crate) fn kill_starting(
+        mut self,
+        nodes: &BTreeSet<Node>,
+        fault: &StartKill,
+    ) -> FaultRecord {
+        let Some(processes) = self.injector.levers.processes.as_deref() else {
+            return self.skip(NO_PROCESSES);
+        };
+        let what = format!("kill {}, and once more while it starts", spaced(nodes));
+        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        let (mut killed, mut errors) = each(nodes, |node| processes.kill(node));
+        if killed.is_empty() {
+            return self.nothing_done(&errors);
+        }
+        self.mark_in_force();
+        let hit: BTreeSet<Node> = killed.iter().map(|one| one.node).collect();
+        let (mut done, more) =
+            each_in_parallel(&hit, |node| self.kill_one_starting(processes, node, fault));
+        errors.extend(more);
+        let met = done.iter().any(|one| !one.was_up);
+        if met {
+            self.installed(&Proof::StartKilled {
+                processes: done.clone(),
+            });
+        }
+        self.await_heal_time();
+        self.healing();
+        let mut trouble = messages(&errors);
+        let all_run = self.bring_up(processes, &mut killed, &mut trouble);
+        for one in &mut done {
+            let first = killed.iter().find(|first| first.node == one.node);
+            one.successor = first.and_then(|first| first.successor.clone());
+        }
+        let healed = all_run && !lingers(&errors);
+        if !met && trouble.is_empty() {
+            let why = "it was up before it was killed, however soon".to_owned();
+            return self.finish(Effect::NoEffect(why), healed);
+        }
+        self.finish(
+            proven(Proof::StartKilled { processes: done }, &trouble),
+            healed,
+        )
+    }
+
+    /// Starts a node and kills it after a drawn time. One that is up by then is started once more,
+    /// and killed in half the time.
+    fn kill_one_starting(
+        &self,
+        processes: &dyn Lifecycle,
+        node: Node,
+        fault: &StartKill,
+    ) -> Result<StartKilled, ProcessError> {
+        let mut rng = ChaCha8Rng::seed_from_u64(self.seed_of(node));
+        let mut after = fault.within.mul_f64(rng.random_range(0.0..=1.0));
+        let mut tries = 1;
+        loop {
+            let since = Instant::now();
+            let pid = processes.start(node)?;
+            let started = Instant::now();
+            thread::sleep(after);
+            let _ = processes.pause(node)?;
+            let killed_after = started.elapsed();
+            let serves = self.injector.observer.serves_since(node, pid, since);
+            let was_up = processes.listens(node)? || serves;
+            let killed = processes.kill(node)?;
+            if !was_up || tries == START_KILLS_MAX {
+                let killed_after_us = killed_after.as_micros();
+                return Ok(StartKilled {
+                    node,
+                    pid: killed.pid,
+                    killed_after_us: u64::try_from(killed_after_us).unwrap_or(u64::MAX),
+                    was_up,
+                    successor: None,
+                });
+            }
+            (tries, after) = (tries + 1, after / 2);
+        }
+    }
+}
+
+pub(crate) const PROBE: Probe = Probe {
+    mechanism: "SIGSTOP, a look at its sockets, SIGKILL",
+    description: "start a process, kill it before it listens",
+    attempt,
+};
+
+fn attempt(_: &Sandbox, switch: &Switch, _: &ProbeBudget) -> ProbeResult {
+    let processes = sleeper(switch)?;
+    let _ = processes.pause(N1)?;
+    let listens = processes.listens(N1)?;
+    let killed = processes.kill(N1)?;
+    if listens {
+        return Err(ProbeError::Failed(
+            "a `sleep` was seen to listen".to_owned(),
+        ));
+    }
+    Ok(format!(
+        "gone after {} µs, not listening yet",
+        killed.gone_after_us
+    ))
+}

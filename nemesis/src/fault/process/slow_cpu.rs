@@ -1,0 +1,123 @@
+//! `slow-cpu`: proven by the stops that were seen.
+
+use std::{collections::BTreeSet, fmt};
+
+use super::{parts, small, some, started, whom};
+use crate::{
+    fault::generator::{Generator, StrengthStream},
+    fault::injection::{FaultRecord, Injection, each, messages, proven},
+    fault::{Fault, FaultClass, Particulars, Problem, Targets},
+    network::Switch,
+    node::Node,
+    probe::{N1, Probe, ProbeBudget, ProbeResult},
+    process::Lifecycle,
+    proof::{Effect, Proof, Slowed},
+    sandbox::Sandbox,
+    text::spaced,
+};
+
+const FORM: &str = "slow-cpu n1: 20%` (1% to 99%) or `slow-cpu leader: 5%";
+
+/// A node that gets a share of the processor.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SlowCpu {
+    /// Who.
+    pub targets: Targets,
+    /// How much of the time it runs, in percent: 1 to 99.
+    pub percent: u8,
+}
+
+impl fmt::Display for SlowCpu {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "slow-cpu {}: {}%", self.targets, self.percent)
+    }
+}
+
+impl Particulars for SlowCpu {
+    fn read(_: &str, text: &str) -> Result<Self, Problem> {
+        let (targets, percent) = parts(text, "%", FORM)?;
+        match u8::try_from(percent) {
+            Ok(percent @ 1..=99) => Ok(Self { targets, percent }),
+            _ => Err(Problem::Form(FORM)),
+        }
+    }
+
+    fn targets(&self) -> Option<&Targets> {
+        Some(&self.targets)
+    }
+}
+
+pub(crate) const SOME: Generator = some(FaultClass::SlowCpu, |draw| {
+    Fault::SlowCpu(SlowCpu {
+        targets: whom(draw),
+        percent: small(draw.strength(StrengthStream(3), &[5, 20, 50])),
+    })
+});
+
+impl Injection<'_> {
+    pub(crate) fn slow_cpu(mut self, nodes: &BTreeSet<Node>, fault: &SlowCpu) -> FaultRecord {
+        let percent = fault.percent;
+        let Some(processes) = self.injector.levers.processes.as_deref() else {
+            return self.skip("there are no processes that can be slowed down here");
+        };
+        let what = format!("let {} run {percent} % of the time", spaced(nodes));
+        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        let (slowed, errors) = each(nodes, |node| processes.slow(node, percent).map(|_| node));
+        if slowed.is_empty() {
+            return self.nothing_done(&errors);
+        }
+        self.mark_in_force();
+        let mut seen = false;
+        while !self.is_over() && !seen {
+            let so_far: Vec<Slowed> = slowed
+                .iter()
+                .filter_map(|node| processes.slowed(*node))
+                .collect();
+            seen = so_far.iter().any(|one| one.stops > 0);
+            if seen {
+                self.installed(&Proof::Slowed { processes: so_far });
+            } else {
+                self.wait_to_poll();
+            }
+        }
+        self.await_heal_time();
+        self.healing();
+        let slowed: BTreeSet<Node> = slowed.into_iter().collect();
+        let (hastened, stuck) = each(&slowed, |node| processes.hasten(node));
+        let healed = stuck.is_empty();
+        let trouble = messages(errors.iter().chain(&stuck));
+        if hastened.iter().all(|one| one.stops == 0) && trouble.is_empty() {
+            let why = "it was never seen to stand still".to_owned();
+            return self.finish(Effect::NoEffect(why), healed);
+        }
+        let proof = Proof::Slowed {
+            processes: hastened,
+        };
+        if !seen {
+            self.installed(&proof);
+        }
+        self.finish(proven(proof, &trouble), healed)
+    }
+}
+
+pub(crate) const PROBE: Probe = Probe {
+    mechanism: "SIGSTOP and SIGCONT, in turn",
+    description: "let a process that is never idle run 20 % of the time",
+    attempt,
+};
+
+fn attempt(_: &Sandbox, switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
+    let processes = started(switch, "sh", &["-c", "while :; do :; done"])?;
+    processes.slow(N1, 20)?;
+    let seen = || processes.slowed(N1).is_some_and(|so_far| so_far.stops >= 4);
+    let seen = budget.until("it was not seen to stop and go", seen);
+    let slowed = processes.hasten(N1)?;
+    let _ = processes.kill(N1)?;
+    seen?;
+    let ms = |us: u64| us / 1000;
+    let (had, of) = (ms(slowed.cpu_us), ms(slowed.lasted_us));
+    Ok(format!(
+        "{} stops, {had} of {of} ms of processor time",
+        slowed.stops
+    ))
+}

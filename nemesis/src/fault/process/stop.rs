@@ -1,0 +1,89 @@
+//! `stop` and `restart`: proven by an orderly end and the service of the successor.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use super::{NO_PROCESSES, anybody, sleeper, some, whom};
+use crate::{
+    fault::generator::Generator,
+    fault::injection::{FaultRecord, Injection, each_in_parallel, lingers, messages, proven},
+    fault::{Fault, FaultClass, Targets},
+    network::Switch,
+    node::Node,
+    probe::{N1, Probe, ProbeBudget, ProbeResult},
+    process::Lifecycle,
+    proof::{Effect, Proof},
+    sandbox::Sandbox,
+    text::spaced,
+};
+
+/// How long a node that was told to end may take for it.
+const ORDER_WITHIN: Duration = Duration::from_secs(5);
+
+pub(crate) const SOME: Generator = some(FaultClass::Stop, |draw| Fault::Stop(whom(draw)));
+
+pub(crate) const RESTART: Generator = some(FaultClass::Stop, |draw| Fault::Restart(whom(draw)));
+
+pub(crate) const RESTART_ALL: Generator =
+    anybody(FaultClass::Stop, |_| Fault::Restart(Targets::All));
+
+impl Injection<'_> {
+    /// SIGTERM; started again when healed, or at once.
+    pub(crate) fn stop(mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultRecord {
+        let at_once = matches!(self.planned.fault, Fault::Restart(_));
+        let Some(processes) = self.injector.levers.processes.as_deref() else {
+            return self.skip(NO_PROCESSES);
+        };
+        let what = format!("stop {}", spaced(nodes));
+        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        let (mut stopped, errors) =
+            each_in_parallel(nodes, |node| processes.terminate(node, ORDER_WITHIN));
+        if stopped.is_empty() {
+            return self.nothing_done(&errors);
+        }
+        self.mark_in_force();
+        let in_order = stopped.iter().all(|one| one.in_order);
+        if in_order {
+            self.installed(&Proof::Stopped {
+                processes: stopped.clone(),
+            });
+        }
+        if !at_once {
+            self.await_heal_time();
+        }
+        let mut healed = !lingers(&errors);
+        let mut trouble = messages(&errors);
+        if !at_once {
+            self.healing();
+        }
+        healed &= self.bring_up(processes, &mut stopped, &mut trouble);
+        if at_once {
+            // Who is back may have led: what that does to clients shows now.
+            self.await_heal_time();
+            self.healing();
+        }
+        let proof = Proof::Stopped { processes: stopped };
+        if in_order {
+            return self.finish(proven(proof, &trouble), healed);
+        }
+        trouble.insert(0, proof.to_string());
+        self.finish(Effect::Indeterminate(trouble.join("; ")), healed)
+    }
+}
+
+pub(crate) const PROBE: Probe = Probe {
+    mechanism: "SIGTERM, held by pidfd",
+    description: "tell a process to end, see how it ended",
+    attempt,
+};
+
+fn attempt(_: &Sandbox, switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
+    let processes = sleeper(switch)?;
+    let stopped = processes.terminate(N1, budget.wait)?;
+    if !stopped.in_order {
+        return Err(budget.timed_out("`sleep` did not end when it was told to"));
+    }
+    Ok(format!(
+        "{} after {} µs",
+        stopped.status, stopped.gone_after_us
+    ))
+}
