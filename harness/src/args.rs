@@ -17,16 +17,12 @@ pub(crate) use serve::ServeArgs;
 
 use crate::evidence::plan_in;
 use crate::names::{self, UnknownName};
-use crate::plan::Draft;
-use crate::span::Span;
+use crate::plan::{Draft, PlanError};
 use crate::target::{Targets, system};
 use clap::builder::{PossibleValue, TypedValueParser};
 use clap::{Args, Parser, Subcommand};
 use ordeal_checker::format::Format;
-use ordeal_nemesis::disk::Directories;
-use ordeal_nemesis::network::TcpBackoff;
 use ordeal_workloads::WorkloadName;
-use std::convert::Infallible;
 use std::ffi::OsStr;
 use std::path::PathBuf;
 
@@ -169,96 +165,12 @@ pub(crate) struct RunArgs {
     /// A plan file, or the folder of an earlier run; flags win over it
     #[arg(value_name = "PLAN")]
     pub(crate) plan: Option<PathBuf>,
-    /// What to put on trial: a name of `ordeal list`, or a target.toml or its folder
-    /// [default: raft]
-    #[arg(long, value_name = "NAME|PATH")]
-    pub(crate) target: Option<String>,
+    /// What a plan file may say, too.
+    #[command(flatten)]
+    pub(crate) settings: Draft,
     /// How the target is to be, where it can be chosen: see `ordeal list`; repeatable
-    #[arg(long = "option", value_name = "NAME=VALUE", value_parser = option)]
+    #[arg(long = "option", value_name = "NAME=VALUE", value_parser = option, display_order = 1)]
     pub(crate) options: Vec<(String, String)>,
-    /// What clients do: a name of `ordeal list`, or a file with a mix of them
-    /// [default: mixed, where the target serves that]
-    #[arg(long, value_name = "NAME|PATH")]
-    pub(crate) workload: Option<String>,
-    /// What to do to the target: see `ordeal list` [default: mixed]
-    #[arg(long, value_name = "NAME")]
-    pub(crate) nemesis: Option<String>,
-    /// How many nodes [default: 5]
-    #[arg(long, value_name = "N", allow_negative_numbers = true)]
-    pub(crate) nodes: Option<u32>,
-    /// What carries their packets: auto, iptables (with tc) or switch [default: auto, which is
-    /// iptables where it can do all that is planned]
-    #[arg(long, value_name = "NAME")]
-    pub(crate) network: Option<String>,
-    /// What makes disks ill where faults do that: auto, fuse or seccomp, which needs no device but
-    /// can neither lose power nor damage [default: auto, which is fuse where it works]
-    #[arg(long, value_name = "NAME")]
-    pub(crate) disk: Option<String>,
-    /// How long faults come and go [default: 30s]
-    #[arg(long, value_name = "SPAN", allow_hyphen_values = true)]
-    pub(crate) time: Option<Span>,
-    /// How long clients work before the first fault may come [default: 1s]
-    #[arg(long, value_name = "SPAN", allow_hyphen_values = true)]
-    pub(crate) warm_up: Option<Span>,
-    /// Operations a second, over all workers [default: 20 for
-    /// each worker; 4 for one that waits longer, 10 for one that only reads]
-    #[arg(long, value_name = "N", allow_negative_numbers = true)]
-    pub(crate) rate: Option<u32>,
-    /// How many workers do what the workload has; with this flag there are no others, unless they
-    /// are asked for [default: 10]
-    #[arg(long, value_name = "N", allow_negative_numbers = true)]
-    pub(crate) concurrency: Option<u32>,
-    /// How many more do so, and wait six times as long for an answer [default: one a node]
-    #[arg(long, value_name = "N", allow_negative_numbers = true)]
-    pub(crate) patient: Option<u32>,
-    /// How many more only read, and wait a quarter as long for an answer [default: one a node,
-    /// where the workload reads]
-    #[arg(long, value_name = "N", allow_negative_numbers = true)]
-    pub(crate) readers: Option<u32>,
-    /// How long a worker waits for an answer [default: 1s]
-    #[arg(long, value_name = "SPAN", allow_hyphen_values = true)]
-    pub(crate) op_timeout: Option<Span>,
-    /// How soon after the last heal every node must serve [default: 15s, or as the target says]
-    #[arg(long, value_name = "SPAN", allow_hyphen_values = true)]
-    pub(crate) recovery_bound: Option<Span>,
-    /// Everything random is derived from it [default: a fresh one]
-    #[arg(long, value_name = "N", allow_negative_numbers = true)]
-    pub(crate) seed: Option<u64>,
-    /// End the faults and the clients as soon as a violation is certain; the rest goes on as if the
-    /// time were up
-    #[arg(long)]
-    pub(crate) stop_on_violation: bool,
-    /// Switch a defect on in the target; repeatable. Without --workload and --nemesis it also
-    /// chooses those that bring it to light
-    #[arg(long = "defect", value_name = "NAME")]
-    pub(crate) defects: Vec<String>,
-    /// When a name in a directory is durable, on disks that lose power: with any fsync, or strictly
-    /// with one of that directory [default: journalled; for the bundled node under drawn faults
-    /// strict]
-    #[arg(long, value_parser = ["journalled", "strict"])]
-    pub(crate) directories: Option<String>,
-    /// How long TCP waits before it sends again what was lost: a second at most, where the kernel
-    /// can bound it, and up to four if a fault lasts longer than four minutes, so that connections
-    /// outlive it; or as the kernel has it, and what outlasts a cut is measured
-    /// [default: bounded]
-    #[arg(long, value_parser = ["bounded", "kernel"])]
-    pub(crate) tcp_backoff: Option<String>,
-    /// Allow faults that destroy more disks than the cluster can be expected to survive, or that
-    /// make a node forget while others may not have what it had
-    #[arg(long)]
-    pub(crate) unsurvivable: bool,
-    /// Run this program as the node instead of the bundled one. It is started as the bundled one
-    /// is, with `node` as its first argument and then the flags of `ordeal node` (see its --help),
-    /// and serves the same HTTP API
-    #[arg(long, value_name = "PATH", value_parser = utf8_path)]
-    pub(crate) node_binary: Option<PathBuf>,
-    /// Start every node with this flag too; repeatable. Replaces those that --defect chooses
-    #[arg(long = "node-flag", value_name = "FLAG", allow_hyphen_values = true)]
-    pub(crate) node_flags: Vec<String>,
-    /// Promote the most advanced node once a majority have not heard their primary for so long:
-    /// for targets that elect none [default: never]
-    #[arg(long, value_name = "SPAN", allow_hyphen_values = true)]
-    pub(crate) promote_after: Option<Span>,
     /// Do so many runs, each with the seed after the last one's, and tell them as `ordeal campaign`
     /// does
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
@@ -387,12 +299,6 @@ impl<T: Copy + Send + Sync + 'static> TypedValueParser for Named<T> {
     }
 }
 
-/// A path that a plan can hold: plans are text.
-#[expect(clippy::unnecessary_wraps, reason = "clap asks like this")]
-fn utf8_path(word: &str) -> Result<PathBuf, Infallible> {
-    Ok(PathBuf::from(word))
-}
-
 /// An option of a target.
 fn option(word: &str) -> Result<(String, String), String> {
     let (name, value) = word.split_once('=').ok_or("write it as NAME=VALUE")?;
@@ -441,67 +347,39 @@ impl Command {
 
 impl RunArgs {
     fn complete(&mut self, targets: &Targets) -> Result<(), UnknownName> {
-        if let Some(name) = &mut self.target
+        let draft = &mut self.settings;
+        if let Some(name) = &mut draft.target
             && !names::is_path(name)
         {
             *name = names::meant("target", name, targets.names())?.to_owned();
         }
-        if let Some(name) = &mut self.workload
+        if let Some(name) = &mut draft.workload
             && !names::is_path(name)
         {
             *name = names::meant("workload", name, names::workloads())?.to_owned();
         }
-        if let Some(name) = &mut self.nemesis {
+        if let Some(name) = &mut draft.nemesis {
             *name = names::meant("nemesis", name, names::nemeses())?.to_owned();
         }
         // Where no flag names the target a plan may, and it is not read yet.
-        let asked = |name: &str| self.target.as_deref().is_none_or(|target| target == name);
+        let asked = |name: &str| draft.target.as_deref().is_none_or(|target| target == name);
         let asked = targets.iter().filter(|target| asked(target.name()));
         let defects: Vec<&str> = asked
             .flat_map(|target| target.defects())
             .map(|(name, _)| name)
             .collect();
-        for name in &mut self.defects {
+        for name in draft.defects.iter_mut().flatten() {
             *name = names::meant("defect", name, defects.iter().copied())?.to_owned();
         }
         Ok(())
     }
 
-    /// The flags as a draft of a plan.
-    pub(crate) fn draft(&self) -> Draft {
-        Draft {
-            target: self.target.clone(),
-            workload: self.workload.clone(),
-            nemesis: self.nemesis.clone(),
-            nodes: self.nodes,
-            network: self.network.clone(),
-            disk: self.disk.clone(),
-            time: self.time,
-            warm_up: self.warm_up,
-            rate: self.rate,
-            concurrency: self.concurrency,
-            patient: self.patient,
-            readers: self.readers,
-            op_timeout: self.op_timeout,
-            recovery_bound: self.recovery_bound,
-            seed: self.seed,
-            stop_on_violation: self.stop_on_violation.then_some(true),
-            defects: (!self.defects.is_empty()).then(|| self.defects.clone()),
-            directories: self.directories.as_deref().map(|name| match name {
-                "strict" => Directories::Strict,
-                _ => Directories::Journalled,
-            }),
-            tcp_backoff: self.tcp_backoff.as_deref().map(|name| match name {
-                "kernel" => TcpBackoff::Kernel,
-                _ => TcpBackoff::Bounded,
-            }),
-            unsurvivable: self.unsurvivable.then_some(true),
-            node_binary: self.node_binary.clone(),
-            node_flags: (!self.node_flags.is_empty()).then(|| self.node_flags.clone()),
-            promote_after: self.promote_after,
-            options: (!self.options.is_empty()).then(|| self.options.iter().cloned().collect()),
-            ..Draft::default()
-        }
+    /// The flags as a draft of a plan, with what the files say that they name.
+    pub(crate) fn draft(&self) -> Result<Draft, PlanError> {
+        let mut draft = self.settings.clone();
+        draft.options = (!self.options.is_empty()).then(|| self.options.iter().cloned().collect());
+        draft.read_files()?;
+        Ok(draft)
     }
 }
 

@@ -22,7 +22,7 @@ mod shrink;
 mod summary;
 
 pub(crate) use child::{ChildRun, Failure, claim, convicted, run};
-pub(crate) use journal::{Journal, lines};
+pub(crate) use journal::{Journal, lines, to_lines};
 pub(crate) use matrix::{Campaign, CampaignError, Case, CaseEntry, absolute};
 pub(crate) use outcome::{Ground, Outcome, violated_at};
 pub(crate) use pace::Pace;

@@ -163,18 +163,21 @@ impl Evidence {
     }
 }
 
-/// The whole file as one value; none where there is no such file.
+/// The text of a file; none where there is no such file.
+fn text(path: &Path) -> Result<Option<String>, OpenError> {
+    match fs::read_to_string(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(|source| OpenError::Unread {
+            path: path.to_owned(),
+            source,
+        }),
+    }
+}
+
+/// The whole file as one value, if it is there.
 fn json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Option<T>, OpenError> {
-    let text = match fs::read(path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(source) => {
-            let path = path.to_owned();
-            return Err(OpenError::Unread { path, source });
-        }
-    };
-    let read = serde_json::from_slice(&text).map(Some);
-    read.map_err(|error| OpenError::Malformed {
+    let read = text(path)?.map(|text| serde_json::from_str(&text));
+    read.transpose().map_err(|error| OpenError::Malformed {
         path: path.to_owned(),
         why: error.to_string(),
     })

@@ -46,30 +46,31 @@ pub fn main_with(targets: &Targets) -> ExitCode {
         console::say(format_args!("ordeal: {unknown}"));
         return Exit::Usage.code().into();
     }
-    match command {
+    let exit = match command {
         Command::Run(args) => match args.runs {
-            None => command::run(&args, targets).code().into(),
-            Some(runs) => command::many(&args, runs, targets).code().into(),
+            None => command::run(&args, targets),
+            Some(runs) => command::many(&args, runs, targets),
         },
-        Command::Campaign(args) => command::campaign(&args, targets).code().into(),
-        Command::Replay(args) => command::replay(&args).code().into(),
-        Command::Shrink(args) => command::shrink(&args, targets).code().into(),
-        Command::Merge(args) => command::merge(&args).code().into(),
-        Command::Scenario(args) => command::scenario(&args, targets).code().into(),
-        Command::Mutants(args) => command::mutants(&args, targets).code().into(),
-        Command::Doctor => command::doctor().code().into(),
-        Command::Target(command) => command::target(&command, targets).code().into(),
-        Command::Check(args) => command::check(&args).code().into(),
-        Command::Report(args) => command::report(&args).code().into(),
-        Command::Serve(args) => command::serve(&args).code().into(),
-        Command::Export(args) => command::export(&args).code().into(),
-        Command::Clean(args) => command::clean(&args).code().into(),
-        Command::List => command::list(targets).code().into(),
-        Command::Completions(args) => command::completions(&args, targets).code().into(),
-        Command::Man(args) => command::man(&args).code().into(),
-        Command::Node(args) => target_node::run(args),
-        Command::Launch(args) => target::system::launch(&args.json),
-    }
+        Command::Campaign(args) => command::campaign(&args, targets),
+        Command::Replay(args) => command::replay(&args),
+        Command::Shrink(args) => command::shrink(&args, targets),
+        Command::Merge(args) => command::merge(&args),
+        Command::Scenario(args) => command::scenario(&args, targets),
+        Command::Mutants(args) => command::mutants(&args, targets),
+        Command::Doctor => command::doctor(),
+        Command::Target(command) => command::target(&command, targets),
+        Command::Check(args) => command::check(&args),
+        Command::Report(args) => command::report(&args),
+        Command::Serve(args) => command::serve(&args),
+        Command::Export(args) => command::export(&args),
+        Command::Clean(args) => command::clean(&args),
+        Command::List => command::list(targets),
+        Command::Completions(args) => command::completions(&args, targets),
+        Command::Man(args) => command::man(&args),
+        Command::Node(args) => return target_node::run(args),
+        Command::Launch(args) => return target::system::launch(&args.json),
+    };
+    exit.code().into()
 }
 
 /// Tells what clap has to say: help that was asked for, or what is wrong with the command line.

@@ -11,6 +11,7 @@
 
 mod attack;
 mod draft;
+mod error;
 mod layer;
 mod library;
 mod scenario;
@@ -20,7 +21,8 @@ mod words;
 mod worker;
 mod workload;
 
-pub(crate) use draft::{Draft, PlanError, read};
+pub(crate) use draft::{Draft, read};
+pub(crate) use error::PlanError;
 pub(crate) use layer::over;
 #[cfg(test)]
 use library::SCENARIOS;
@@ -64,13 +66,11 @@ pub(crate) struct Plan {
     /// Which network is to carry their packets.
     pub(crate) network: Wanted,
     /// Which one did, and why: known once it was tried what this machine can do.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) network_used: Option<String>,
     /// What is to make their disks ill, where faults do that.
     #[serde(default, skip_serializing_if = "is_usual")]
     pub(crate) disk: DiskWanted,
     /// What did, and why: known once it was tried what this machine can do.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) disk_used: Option<String>,
     /// How long the main phase lasts, in which faults come and go.
     pub(crate) time: Span,
@@ -111,13 +111,11 @@ pub(crate) struct Plan {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) unsurvivable: bool,
     /// The program to run as a node instead of the bundled one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) node_binary: Option<PathBuf>,
     /// Further flags for every node, as the target's own command line spells them.
     pub(crate) node_flags: Vec<String>,
     /// For targets that elect no leader: after so long without its primary, a majority gets
     /// another, promoted from outside.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) promote_after: Option<Span>,
     /// Classes that a choice of many was drawn without, each with the reason.
     #[serde(default, skip_serializing_if = "LeftOut::is_empty")]
@@ -129,16 +127,13 @@ pub(crate) struct Plan {
     #[serde(default, rename = "fault")]
     pub(crate) schedule: Schedule,
     /// Steps, in the place of a schedule.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) scenario: Option<Scenario>,
     /// What `mixed` is made of, where it is not the usual.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) mix: Option<Mix>,
     /// How the target is to be, where it can be chosen.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) options: BTreeMap<String, String>,
     /// All that is to be known of a target that this program does not know by itself.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) system: Option<Description>,
 }
 

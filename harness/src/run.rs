@@ -42,8 +42,9 @@ mod worker;
 
 pub(crate) use crate::evidence::{ClockReading, Observation};
 pub(crate) use error::RunError;
+pub(crate) use finished::{EvidenceError, open_judged};
 pub(crate) use inspection::{Point, inspect};
-pub(crate) use interrupt::Interrupt;
+pub(crate) use interrupt::{Interrupt, on_signals};
 pub(crate) use judge::{JudgeError, Judged, judge};
 pub(crate) use watch::Violation;
 

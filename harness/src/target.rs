@@ -324,7 +324,7 @@ pub enum Disobedience {
 }
 
 /// What a node says of itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct View {
     /// `leader`, `follower`, … in the target's words.
     pub role: String,

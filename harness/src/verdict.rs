@@ -211,6 +211,15 @@ pub(crate) enum Exit {
 }
 
 impl Exit {
+    /// What it says of the target.
+    pub(crate) fn validity(self) -> Validity {
+        match self {
+            Exit::Valid => Validity::Valid,
+            Exit::Violated | Exit::NoProgress => Validity::Invalid,
+            _ => Validity::Unknown,
+        }
+    }
+
     /// The process's exit code.
     pub(crate) fn code(self) -> u8 {
         match self {

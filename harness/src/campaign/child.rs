@@ -1,9 +1,9 @@
 //! One run, as a process of its own that ends with this one.
 
 use super::pool::RunPool;
-use crate::evidence::{Evidence, OpenError, Opened};
+use crate::evidence::Opened;
 use crate::printable;
-use crate::run::JudgeError;
+use crate::run::open_judged;
 use crate::store::{hold, last_lines};
 use crate::verdict::{Exit, Verdict};
 use std::fs::{self, File};
@@ -112,7 +112,7 @@ fn command(plan: &Path, is_drawn: bool, folder: &Path) -> Command {
 
 fn judged(status: ExitStatus, is_ended: bool, runs: &Path, log: &Path) -> ChildRun {
     match status.code() {
-        Some(0..=3) => match found(runs) {
+        Some(0..=3) => match open_judged(runs) {
             Ok(found) => ChildRun::Judged(Box::new(found)),
             // On a full disk that may be all that is left of a violation.
             Err(why) => ChildRun::Failed(
@@ -140,25 +140,10 @@ fn judged(status: ExitStatus, is_ended: bool, runs: &Path, log: &Path) -> ChildR
     }
 }
 
-/// Why nobody knows what a run found.
-#[derive(Debug, thiserror::Error)]
-enum Unread {
-    #[error(transparent)]
-    Open(#[from] OpenError),
-    #[error(transparent)]
-    Judge(#[from] JudgeError),
-}
-
-fn found(runs: &Path) -> Result<(Opened, Verdict), Unread> {
-    let opened = Evidence::open(runs)?;
-    let verdict = opened.judged()?.into_owned();
-    Ok((opened, verdict))
-}
-
 /// A run in that folder that convicts its target. Where nobody has taken it down, as on a full
 /// disk, it counts as it is: done again, it may find nothing.
 pub(crate) fn convicted(folder: &Path) -> Option<ChildRun> {
-    let found = found(&folder.join("runs")).ok()?;
+    let found = open_judged(&folder.join("runs")).ok()?;
     let is_convicted = matches!(found.1.exit(), Exit::Violated | Exit::NoProgress);
     is_convicted.then(|| ChildRun::Judged(Box::new(found)))
 }

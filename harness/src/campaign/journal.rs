@@ -1,11 +1,11 @@
 //! What is done already, line by line: whoever was stopped, be it by SIGKILL, goes on from there.
 
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 /// A file of one outcome a line, and its lines.
 pub(crate) struct Journal<T> {
@@ -52,8 +52,7 @@ impl<T: Serialize + DeserializeOwned + Clone> Journal<T> {
 
     /// Everything that is done.
     pub(crate) fn done(&self) -> Vec<T> {
-        let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
-        lines.1.clone()
+        self.lines.lock().1.clone()
     }
 
     /// Takes one down. Where it cannot be written it is among those that are done nevertheless, as
@@ -62,19 +61,24 @@ impl<T: Serialize + DeserializeOwned + Clone> Journal<T> {
     /// # Errors
     /// If it cannot be written.
     pub(crate) fn note(&self, outcome: T) -> io::Result<()> {
-        let mut line = serde_json::to_vec(&outcome).expect("an outcome is plain data");
-        line.push(b'\n');
-        let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
+        let line = to_lines([&outcome]);
+        let mut lines = self.lines.lock();
         let (file, done) = &mut *lines;
         done.push(outcome);
         let end = file.metadata()?.len();
-        let written = file.write_all(&line);
+        let written = file.write_all(line.as_bytes());
         if written.is_err() {
             // Half a line would spoil the next one.
             drop(file.set_len(end));
         }
         written
     }
+}
+
+/// The text of a file with one of these a line.
+pub(crate) fn to_lines<T: Serialize>(values: impl IntoIterator<Item = T>) -> String {
+    let line = |value| serde_json::to_string(&value).expect("it is plain data") + "\n";
+    values.into_iter().map(line).collect()
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@ use crate::plan::{self, Draft, Plan, PlanError};
 use crate::printable;
 use crate::span::Span;
 use crate::target::Targets;
-use crate::target::system::Description;
 use ordeal_workloads::seed;
 use rand::Rng;
 use serde::{Deserialize, Serialize};
@@ -38,16 +37,13 @@ pub(crate) struct Campaign {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) defects: Vec<String>,
     /// How long runs are begun.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) budget: Option<Span>,
     /// How many at once; found out if absent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) jobs: Option<u16>,
     /// Whether the first violation ends it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) stop_at_first: bool,
     /// A plan for all runs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) plan: Option<PathBuf>,
     /// What else a plan may say, over that plan.
     #[serde(default)]
@@ -197,33 +193,21 @@ impl Campaign {
 
     fn check(&self) -> Result<(), CampaignError> {
         let run = &self.run;
-        let said = [
-            (run.seed.is_some(), "seed", "first_seed"),
-            (
-                run.target.is_some() && !self.targets.is_empty(),
-                "target",
-                "targets",
-            ),
-            (
-                run.workload.is_some() && !self.workloads.is_empty(),
-                "workload",
-                "workloads",
-            ),
-            (
-                run.nemesis.is_some() && !self.nemeses.is_empty(),
-                "nemesis",
-                "nemeses",
-            ),
-            (
-                run.defects.is_some() && !self.defects.is_empty(),
-                "defects",
-                "defects",
-            ),
-        ];
-        if let Some((_, key, other)) = said.into_iter().find(|(is_twice, ..)| *is_twice) {
-            return Err(CampaignError::Twice(key, other));
+        let rows = self.rows();
+        if run.seed.is_some() {
+            return Err(CampaignError::Twice("seed", "first_seed"));
         }
-        let rows = [&self.targets, &self.workloads, &self.nemeses, &self.defects];
+        let keys = [
+            (run.target.is_some(), "target", "targets"),
+            (run.workload.is_some(), "workload", "workloads"),
+            (run.nemesis.is_some(), "nemesis", "nemeses"),
+            (run.defects.is_some(), "defects", "defects"),
+        ];
+        for ((is_set, key, other), row) in keys.into_iter().zip(rows) {
+            if is_set && !row.is_empty() {
+                return Err(CampaignError::Twice(key, other));
+            }
+        }
         let sizes = rows.map(|row| row.len().max(1) as u64);
         let count = sizes.into_iter().fold(self.seeds, u64::saturating_mul);
         match (1..=CASES_MAX).contains(&count) {
@@ -232,10 +216,13 @@ impl Campaign {
         }
     }
 
+    fn rows(&self) -> [&Vec<String>; 4] {
+        [&self.targets, &self.workloads, &self.nemeses, &self.defects]
+    }
+
     fn choices(&self) -> Vec<CaseChoice<'_>> {
-        let rows = [&self.targets, &self.workloads, &self.nemeses, &self.defects];
         let mut choices: Vec<CaseChoice<'_>> = vec![[None; 4]];
-        let rows = rows.into_iter().enumerate();
+        let rows = self.rows().into_iter().enumerate();
         for (place, row) in rows.filter(|(_, row)| !row.is_empty()) {
             let mut with = Vec::new();
             for choice in choices {
@@ -258,12 +245,7 @@ impl Campaign {
         draft.target = target.or(draft.target);
         draft.workload = workload.or(draft.workload);
         draft.nemesis = nemesis.or(draft.nemesis);
-        if let Some(path) = draft.target.take_if(|name| names::is_path(name)) {
-            let system = Description::read(Path::new(&path)).map_err(PlanError::Described)?;
-            draft.target = Some(system.name.clone());
-            draft.system = Some(system);
-        }
-        draft.read_mix()?;
+        draft.read_files()?;
         match defect {
             Some(defect) if defect != NONE => draft.defects = Some(vec![defect]),
             _ => {}

@@ -1,19 +1,18 @@
 //! Does many runs, several at once, until all are done or there is a reason to end.
 
 use super::pace::Pace;
-use crate::run::Interrupt;
+use crate::run::{Interrupt, on_signals};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{Id, WaitPidFlag, waitid};
 use nix::unistd::Pid;
+use parking_lot::{Condvar, Mutex};
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::process::{Command, ExitStatus};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::mpsc;
 use std::thread;
 use std::time::Instant;
-use tokio::runtime::Handle;
-use tokio::signal::unix::{SignalKind, signal};
 
 /// What came of one of them.
 #[derive(Debug)]
@@ -100,7 +99,6 @@ impl RunPool {
             failure: None,
         });
         let turn = Condvar::new();
-        let lock = || queue.lock().unwrap_or_else(PoisonError::into_inner);
         let next = || -> Option<T> {
             let waits = |queue: &mut Queue<T, E>| {
                 // Who runs may yet want it done again.
@@ -108,8 +106,8 @@ impl RunPool {
                 let is_idle = queue.open.is_empty() && queue.running > 0;
                 !self.is_over() && queue.failure.is_none() && (is_full || is_idle)
             };
-            let waited = turn.wait_while(lock(), waits);
-            let mut queue = waited.unwrap_or_else(PoisonError::into_inner);
+            let mut queue = queue.lock();
+            turn.wait_while(&mut queue, waits);
             if self.is_over() || queue.failure.is_some() {
                 return None;
             }
@@ -120,7 +118,7 @@ impl RunPool {
         let member = || {
             while let Some(one) = next() {
                 let done = work(one);
-                let mut queue = lock();
+                let mut queue = queue.lock();
                 queue.running -= 1;
                 match done {
                     Err(failure) => queue.failure = queue.failure.take().or(Some(failure)),
@@ -139,8 +137,7 @@ impl RunPool {
             turn.notify_all();
         };
         thread::scope(|scope| (0..most).for_each(|_| drop(scope.spawn(member))));
-        let queue = queue.into_inner().unwrap_or_else(PoisonError::into_inner);
-        queue.failure.map_or(Ok(()), Err)
+        queue.into_inner().failure.map_or(Ok(()), Err)
     }
 
     /// Runs it to its end, or to that of this process, whichever comes first; nothing where runs
@@ -150,7 +147,7 @@ impl RunPool {
     /// If it cannot be started.
     pub(crate) fn run(&self, command: &mut Command) -> io::Result<Option<ExitStatus>> {
         let (mut child, pid) = {
-            let mut children = self.children();
+            let mut children = self.children.lock();
             if self.has_ended() {
                 return Ok(None);
             }
@@ -162,17 +159,13 @@ impl RunPool {
         // Nobody else gets its number before it is taken off the list.
         let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
         while waitid(Id::Pid(Pid::from_raw(pid)), flags) == Err(nix::errno::Errno::EINTR) {}
-        self.children().remove(&pid);
+        self.children.lock().remove(&pid);
         child.wait().map(Some)
-    }
-
-    fn children(&self) -> MutexGuard<'_, BTreeSet<i32>> {
-        self.children.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Asks every run that goes on to end.
     fn end(&self, signal: Signal) {
-        let children = self.children();
+        let children = self.children.lock();
         self.is_ended.store(true, Relaxed);
         for child in children.iter() {
             // One that has ended needs none.
@@ -189,60 +182,21 @@ impl RunPool {
             .worker_threads(1)
             .enable_all()
             .build()?;
-        let _inside = runtime.enter();
+        let (heard, signals) = mpsc::channel();
+        runtime.block_on(async { on_signals(move |signal| _ = heard.send(signal)) })?;
         thread::scope(|scope| {
-            let (over, ended) = tokio::sync::oneshot::channel::<()>();
-            let signals = Signals::new()?;
-            let handle = runtime.handle().clone();
-            scope.spawn(move || self.pass_on(&handle, signals, ended));
-            let done = work();
-            drop(over);
-            Ok(done)
+            // The senders go with it, and so the thread ends.
+            let _runtime = runtime;
+            scope.spawn(move || signals.iter().for_each(|signal| self.pass_on(signal)));
+            Ok(work())
         })
     }
 
-    fn pass_on(
-        &self,
-        runtime: &Handle,
-        mut signals: Signals,
-        mut ended: tokio::sync::oneshot::Receiver<()>,
-    ) {
-        runtime.block_on(async {
-            loop {
-                let (signal, number) = tokio::select! {
-                    signal = signals.next() => signal,
-                    _ = &mut ended => return,
-                };
-                if self.interrupt.ask(number) {
-                    crate::console::say(
-                        "ordeal: interrupted: no further run is begun (again: end)",
-                    );
-                }
-                self.end(signal);
-            }
-        });
-    }
-}
-
-/// Signals that ask for an end.
-struct Signals([tokio::signal::unix::Signal; 3]);
-
-impl Signals {
-    fn new() -> io::Result<Self> {
-        Ok(Signals([
-            signal(SignalKind::interrupt())?,
-            signal(SignalKind::terminate())?,
-            signal(SignalKind::hangup())?,
-        ]))
-    }
-
-    async fn next(&mut self) -> (Signal, u8) {
-        let [interrupt, terminate, hangup] = &mut self.0;
-        tokio::select! {
-            _ = interrupt.recv() => (Signal::SIGINT, 2),
-            _ = terminate.recv() => (Signal::SIGTERM, 15),
-            _ = hangup.recv() => (Signal::SIGHUP, 1),
+    fn pass_on(&self, signal: Signal) {
+        if self.interrupt.ask(signal as u8) {
+            crate::console::say("ordeal: interrupted: no further run is begun (again: end)");
         }
+        self.end(signal);
     }
 }
 
@@ -261,7 +215,7 @@ mod tests {
             most.fetch_max(at_once.fetch_add(1, Relaxed) + 1, Relaxed);
             thread::sleep(Duration::from_millis(2));
             at_once.fetch_sub(1, Relaxed);
-            done.lock().unwrap().push(one);
+            done.lock().push(one);
             let again = (one == 3).then_some(30);
             Ok::<_, ()>(Done {
                 again,
@@ -269,7 +223,7 @@ mod tests {
             })
         };
         pool.work((0..20).collect(), Pace::Fixed(3), work).unwrap();
-        let mut done = done.into_inner().unwrap();
+        let mut done = done.into_inner();
         done.sort_unstable();
         let all: Vec<u32> = (0..20).chain([30]).collect();
         assert_eq!(done, all);
@@ -317,7 +271,7 @@ mod tests {
             while !is_last && !pool.has_ended() {
                 thread::yield_now();
             }
-            done.lock().unwrap().push((one, begins()));
+            done.lock().push((one, begins()));
             Ok::<_, ()>(Done {
                 again: (one == 2).then_some(3),
                 is_last,
@@ -325,7 +279,7 @@ mod tests {
             })
         };
         pool.work(vec![1, 2], Pace::Fixed(2), work).unwrap();
-        assert_eq!(done.into_inner().unwrap(), [(1, true), (2, false)]);
+        assert_eq!(done.into_inner(), [(1, true), (2, false)]);
         // Others may follow.
         let next = |_| {
             assert!(!pool.has_ended() && begins());

@@ -8,9 +8,9 @@ use super::rate::Rate;
 use crate::console::say;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::verdict::Validity;
+use parking_lot::Mutex;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 /// What is to come back, and who looks for it.
 pub(crate) struct Replays<'a> {
@@ -51,7 +51,7 @@ impl Replays<'_> {
             let Some(is_hit) = once(number)? else {
                 return Ok(Done::default());
             };
-            let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut seen = seen.lock();
             if enough(*seen) {
                 // It was ended before its time, and says nothing.
                 return Ok(Done::default());
@@ -65,7 +65,7 @@ impl Replays<'_> {
             })
         };
         let worked = self.pool.work((1..=times).collect(), self.pace, work);
-        let seen = seen.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let seen = seen.into_inner();
         (seen, worked)
     }
 

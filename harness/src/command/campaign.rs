@@ -1,7 +1,7 @@
 //! `ordeal campaign`, and `ordeal run --runs`: many runs, and one summary.
 
 use super::report::rendered;
-use super::run::{flags, fresh_seed};
+use super::run::fresh_seed;
 use super::tell::quoted;
 use crate::args::{CampaignArgs, CampaignCourse, RunArgs};
 use crate::campaign::{
@@ -16,11 +16,11 @@ use crate::report::campaign::{self as report, CampaignView};
 use crate::span::Span;
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 /// The file that a campaign's folder has of it.
@@ -125,7 +125,7 @@ fn with_seeds(args: &RunArgs, seeds: u64, shard: Shard) -> Result<Campaign, Fail
     let wrong = |error| Failure::Plan(Box::new(error));
     let file = args.plan.as_deref().map(plan::read).transpose();
     let planned = file.map_err(wrong)?.and_then(|file| file.seed);
-    let mut run = flags(args).map_err(wrong)?;
+    let mut run = args.draft().map_err(wrong)?;
     let seed = run.seed.take().or(planned);
     if seed.is_none() && shard != Shard::ALL {
         return Err(Failure::Seedless(shard));
@@ -240,11 +240,8 @@ fn open_cases(own: Vec<Case>, before: &[Outcome]) -> Vec<CaseAttempt> {
 /// Says in the folder what is to be done.
 fn begin(folder: &Path, campaign: &Campaign, all: &[Case]) -> io::Result<()> {
     fs::write(folder.join(FILE), campaign.to_toml())?;
-    let lines = all.iter().map(|case| {
-        let line = serde_json::to_string(&case.entry).expect("it is plain data");
-        line + "\n"
-    });
-    fs::write(folder.join(CASES), lines.collect::<String>())
+    let entries = all.iter().map(|case| &case.entry);
+    fs::write(folder.join(CASES), campaign::to_lines(entries))
 }
 
 /// What the campaign in a folder is called.
@@ -359,20 +356,16 @@ impl CampaignRunner<'_> {
     }
 
     fn note(&self, outcome: Outcome) -> Result<(), Failure> {
-        let mut count = self.count();
+        let mut count = self.count.lock();
         count.1 += 1;
         say(report::line(&outcome, count.1, count.0));
         let noted = self.journal.note(outcome);
         noted.map_err(|error| Failure::Written(self.journal.path().to_owned(), error))
     }
 
-    fn count(&self) -> MutexGuard<'_, (usize, usize)> {
-        self.count.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Why not everything is done, where that is so.
     fn left(&self, has_failed: bool, budget: Option<Span>) -> Option<String> {
-        let (planned, done) = *self.count();
+        let (planned, done) = *self.count.lock();
         match self.pool.signal() {
             _ if done == planned => None,
             _ if has_failed => Some("it ended with an error; the same command goes on".to_owned()),

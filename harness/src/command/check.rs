@@ -11,6 +11,7 @@ use crate::args::{CheckArgs, Limit};
 use crate::console::{end, print, say};
 use crate::plan::Plan;
 use crate::printable;
+use crate::run::EvidenceError;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::format::{Format, FormatError, Reading};
 use ordeal_checker::history::Event;
@@ -82,7 +83,7 @@ enum Failure {
     #[error(transparent)]
     UnknownFormat(#[from] UnknownFormat),
     #[error(transparent)]
-    Run(#[from] run::Failure),
+    Run(#[from] EvidenceError),
     #[error("{path}: {source}", path = printable::path(path))]
     Io { path: PathBuf, source: io::Error },
     #[error("{path}: {source}", path = printable::path(path))]

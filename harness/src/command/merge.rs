@@ -2,7 +2,7 @@
 
 use super::campaign::{CASES, JOURNAL, name_of, tell};
 use crate::args::MergeArgs;
-use crate::campaign::{CaseEntry, Outcome, Summary, absolute, lines};
+use crate::campaign::{CaseEntry, Outcome, Summary, absolute, lines, to_lines};
 use crate::console::say;
 use crate::printable;
 use crate::verdict::Exit;
@@ -70,8 +70,8 @@ fn merged(args: &MergeArgs) -> Result<Exit, Failure> {
     let cases = cases.unwrap_or_default();
     let summary = Summary::of(&cases, &outcomes);
     let files = [
-        (JOURNAL, summary.runs.iter().map(line).collect()),
-        (CASES, cases.iter().map(line).collect()),
+        (JOURNAL, to_lines(&summary.runs)),
+        (CASES, to_lines(&cases)),
     ];
     let missing = summary.planned - summary.runs.len();
     let left = (missing > 0).then(|| format!("{missing} runs are in none of the folders"));
@@ -81,10 +81,6 @@ fn merged(args: &MergeArgs) -> Result<Exit, Failure> {
         // What nobody has done is no pass.
         _ => exit.worse(Exit::Undecided),
     })
-}
-
-fn line<T: serde::Serialize>(value: &T) -> String {
-    serde_json::to_string(value).expect("it is plain data") + "\n"
 }
 
 /// The way from one folder to another, both from the root on.

@@ -8,8 +8,8 @@ pub(crate) use shrink::shrink;
 use crate::args::{ReplayArgs, RerunArgs};
 use crate::campaign::{self, Ground, Pace, Rate, Replays, RunPool};
 use crate::console::{end, print, say};
-use crate::evidence::{Evidence, OpenError, Opened};
-use crate::run::JudgeError;
+use crate::evidence::Opened;
+use crate::run::{EvidenceError, open_judged};
 use crate::store::HistoryError;
 use crate::verdict::{Exit, Verdict};
 use std::fs::File;
@@ -20,9 +20,7 @@ use std::path::Path;
 #[derive(Debug, thiserror::Error)]
 enum Failure {
     #[error(transparent)]
-    Open(#[from] OpenError),
-    #[error(transparent)]
-    Judge(#[from] JudgeError),
+    Evidence(#[from] EvidenceError),
     #[error(transparent)]
     History(#[from] HistoryError),
     #[error("nothing is wrong with {0}: there is nothing to come back")]
@@ -37,7 +35,8 @@ impl Failure {
     fn tell(&self) -> Exit {
         say(format_args!("ordeal: {self}"));
         match self {
-            Failure::Open(_) | Failure::Valid(_) => Exit::Usage,
+            Failure::Evidence(error) => error.exit(),
+            Failure::Valid(_) => Exit::Usage,
             Failure::Run(failure) => failure.exit(),
             _ => Exit::Harness,
         }
@@ -46,11 +45,10 @@ impl Failure {
 
 /// The run, its verdict, and what is wrong with it.
 fn sought(run: &Path) -> Result<(Opened, Verdict, Ground), Failure> {
-    let mut opened = Evidence::open(run)?;
+    let (mut opened, verdict) = open_judged(run)?;
     if let Some(system) = &mut opened.evidence.plan.system {
         system.find_beside(opened.folder.path());
     }
-    let verdict = opened.judged()?.into_owned();
     match Ground::of(&verdict, &opened.evidence)? {
         None => Err(Failure::Valid(opened.folder.name())),
         Some(ground) => Ok((opened, verdict, ground)),

@@ -1,17 +1,17 @@
 //! `ordeal run`: one run, from the plan to the verdict.
 
 use super::doctor::RowText;
-use super::tell::{TellError, rerun, tell};
+use super::tell::{rerun, tell};
 use crate::args::{RunArgs, ScenarioArgs};
 use crate::clock::Clock;
 use crate::console::{end, print, say};
 use crate::evidence::{COURSE, Evidence, Rerun};
-use crate::names;
-use crate::plan::{self, Draft, Plan, PlanError};
-use crate::run::{self, Interrupt, JudgeError, RunError, Setting, Violation};
+use crate::plan::{self, Plan, PlanError};
+use crate::run::{
+    self, EvidenceError, Interrupt, JudgeError, RunError, Setting, Violation, on_signals,
+};
 use crate::store::{PROCESSES_FILE, ProcessIdentity, RunFolder, RunProcesses, StoreError};
 use crate::target::Targets;
-use crate::target::system::Description;
 use crate::verdict::{Exit, Verdict};
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
@@ -27,7 +27,6 @@ use rand::rngs::SysRng;
 use std::fmt::Write as _;
 use std::io;
 use std::path::Path;
-use tokio::signal::unix::{SignalKind, signal};
 
 /// Why there is no verdict.
 #[derive(Debug, thiserror::Error)]
@@ -37,7 +36,7 @@ pub(super) enum Failure {
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error("the run is over, but {0}")]
-    Tell(TellError),
+    Tell(EvidenceError),
     #[error(transparent)]
     Sandbox(#[from] SandboxError),
     #[error(transparent)]
@@ -147,9 +146,7 @@ fn attempt(args: &RunArgs, targets: &Targets, clock: Clock, make: Make) -> Resul
         "ordeal {}\n{plan}  results   {path}\n",
         setting.folder.name()
     ));
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()?;
+    let runtime = tokio::runtime::Runtime::new()?;
     let judged = runtime.block_on(async {
         listen(&setting.interrupt)?;
         let evidence = ran(plan, &setting, args.keep_data).await?;
@@ -172,7 +169,7 @@ fn attempt(args: &RunArgs, targets: &Targets, clock: Clock, make: Make) -> Resul
         ));
     }
     let told = tell(&setting.folder, &evidence, &verdict, args.keep_data);
-    match stored.map_err(TellError::from).and(told) {
+    match stored.map_err(EvidenceError::from).and(told) {
         // A violation outranks everything, a full disk too.
         Err(error) if verdict.exit() == Exit::Violated => {
             say(format_args!("ordeal: {}", Failure::Tell(error)));
@@ -184,10 +181,12 @@ fn attempt(args: &RunArgs, targets: &Targets, clock: Clock, make: Make) -> Resul
 
 fn make_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool), PlanError> {
     let file = args.plan.as_deref().map(plan::read).transpose()?;
-    let made = plan::over(flags(args)?, file.unwrap_or_default(), targets, fresh_seed)?;
+    let made = plan::over(args.draft()?, file.unwrap_or_default(), targets, fresh_seed)?;
     if let ((plan, false), Some(path)) = (&made, &args.plan)
         && !plan.schedule.faults.is_empty()
-        && (args.time.is_some() || args.nodes.is_some() || args.seed.is_some())
+        && (args.settings.time.is_some()
+            || args.settings.nodes.is_some()
+            || args.settings.seed.is_some())
     {
         say(format_args!(
             "ordeal: the faults of {} stay as they are; remove its [[fault]] tables to have others \
@@ -201,19 +200,7 @@ fn make_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool), PlanErro
 
 fn make_scripted_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool), PlanError> {
     let name = args.plan.as_deref().expect("the command line requires it");
-    plan::over(flags(args)?, plan::scenario(name)?, targets, fresh_seed)
-}
-
-/// The flags, with the description of the target where they name a file with one.
-pub(super) fn flags(args: &RunArgs) -> Result<Draft, PlanError> {
-    let mut draft = args.draft();
-    if let Some(path) = draft.target.take_if(|name| names::is_path(name)) {
-        let system = Description::read(Path::new(&path)).map_err(PlanError::Described)?;
-        draft.target = Some(system.name.clone());
-        draft.system = Some(system);
-    }
-    draft.read_mix()?;
-    Ok(draft)
+    plan::over(args.draft()?, plan::scenario(name)?, targets, fresh_seed)
 }
 
 /// Short enough to be read out to somebody.
@@ -317,28 +304,17 @@ fn choose_means(
     }
 }
 
-/// Signals that ask for an end, with their numbers.
-const ENDING: [(SignalKind, u8); 3] = [
-    (SignalKind::interrupt(), 2),
-    (SignalKind::terminate(), 15),
-    (SignalKind::hangup(), 1),
-];
-
 /// The first signal asks for an orderly end; the second one ends the sandbox at once.
 fn listen(interrupt: &Interrupt) -> io::Result<()> {
-    for (kind, number) in ENDING {
-        let (mut signal, interrupt) = (signal(kind)?, interrupt.clone());
-        tokio::spawn(async move {
-            while signal.recv().await.is_some() {
-                if !interrupt.ask(number) {
-                    say("ordeal: interrupted twice: ending at once, without a verdict");
-                    std::process::exit(i32::from(Exit::Interrupted(number).code()));
-                }
-                say("ordeal: interrupted: healing, stopping, judging what there is (again: end)");
-            }
-        });
-    }
-    Ok(())
+    let interrupt = interrupt.clone();
+    on_signals(move |signal| {
+        let number = signal as u8;
+        if !interrupt.ask(number) {
+            say("ordeal: interrupted twice: ending at once, without a verdict");
+            std::process::exit(i32::from(Exit::Interrupted(number).code()));
+        }
+        say("ordeal: interrupted: healing, stopping, judging what there is (again: end)");
+    })
 }
 
 /// Runs the plan. One that was interrupted before it began leaves nothing to look into.
@@ -390,6 +366,7 @@ fn judged(mut evidence: Evidence, setting: &Setting) -> Result<JudgedRun, Failur
 mod tests {
     use super::*;
     use crate::args::{Cli, Command};
+    use crate::plan::Draft;
     use clap::Parser;
 
     #[test]

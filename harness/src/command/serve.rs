@@ -49,9 +49,7 @@ pub(crate) fn serve(args: &ServeArgs) -> Exit {
             return Exit::Usage;
         }
     };
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build();
+    let runtime = tokio::runtime::Runtime::new();
     let served = runtime.and_then(|runtime| runtime.block_on(answer(results, args.port)));
     match served {
         Ok(()) => Exit::Valid,

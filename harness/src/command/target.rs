@@ -6,11 +6,11 @@ use crate::args::{Language, NewArgs, TargetCheckArgs, TargetCommand};
 use crate::clock::Clock;
 use crate::console::{end, print, say};
 use crate::names;
-use crate::plan::{Draft, PlanError};
+use crate::plan::Draft;
 use crate::run::{Point, inspect};
 use crate::store::Passing;
 use crate::target::Targets;
-use crate::target::system::{Description, build_command, ready_made, ready_made_files};
+use crate::target::system::{build_command, ready_made, ready_made_files};
 use crate::verdict::Exit;
 use ordeal_nemesis::sandbox;
 use std::fs;
@@ -48,27 +48,18 @@ pub(crate) fn target(command: &TargetCommand, targets: &Targets) -> Exit {
 
 /// The files of a target to begin with, whose client is in that language.
 fn starter(name: &str, language: Language) -> Vec<(&'static str, String)> {
-    let (file, client, command) = match language {
-        Language::Python => {
-            let client = include_str!("../../starter/client.py");
-            ("client.py", client, "\"python3\", \"{dir}/client.py\"")
-        }
-        Language::Go => {
-            let client = include_str!("../../starter/client.go");
-            ("client.go", client, "\"{dir}/client\"")
-        }
-        Language::Rust => {
-            let client = include_str!("../../starter/client.rs");
-            ("client.rs", client, "\"{dir}/client\"")
-        }
-        Language::Shell => {
-            let client = include_str!("../../starter/client.sh");
-            ("client.sh", client, "\"bash\", \"{dir}/client.sh\"")
-        }
-        Language::JavaScript => {
-            let client = include_str!("../../starter/client.mjs");
-            ("client.mjs", client, "\"node\", \"{dir}/client.mjs\"")
-        }
+    let (file, client) = match language {
+        Language::Python => ("client.py", include_str!("../../starter/client.py")),
+        Language::Go => ("client.go", include_str!("../../starter/client.go")),
+        Language::Rust => ("client.rs", include_str!("../../starter/client.rs")),
+        Language::Shell => ("client.sh", include_str!("../../starter/client.sh")),
+        Language::JavaScript => ("client.mjs", include_str!("../../starter/client.mjs")),
+    };
+    let command = match language {
+        Language::Python => r#""python3", "{dir}/client.py""#,
+        Language::Go | Language::Rust => r#""{dir}/client""#,
+        Language::Shell => r#""bash", "{dir}/client.sh""#,
+        Language::JavaScript => r#""node", "{dir}/client.mjs""#,
     };
     let description = include_str!("../../starter/target.toml");
     let description = description.replace("NAME", name).replace("CLIENT", command);
@@ -129,11 +120,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
         options: (!args.options.is_empty()).then(|| args.options.iter().cloned().collect()),
         ..Draft::default()
     };
-    if names::is_path(&args.target) {
-        let system = Description::read(Path::new(&args.target)).map_err(PlanError::Described)?;
-        draft.target = Some(system.name.clone());
-        draft.system = Some(system);
-    }
+    draft.read_files()?;
     let described = draft.system.clone().or_else(|| ready_made(&args.target));
     let options = draft.options.clone().unwrap_or_default();
     let least = described.map_or(1, |system| system.nodes_with(&options));
@@ -150,9 +137,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     let remove = || drop(passing.map(fs::remove_dir_all));
     let enter = || sandbox::enter_until(remove);
     let setting = set(&mut plan, false, results, Clock::start(), targets, enter)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()?;
+    let runtime = tokio::runtime::Runtime::new()?;
     let mut wrong = 0;
     let mut tell = |Point { what, result }: Point| {
         wrong += usize::from(result.is_err());

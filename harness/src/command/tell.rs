@@ -5,6 +5,7 @@ use crate::console::{print, say};
 use crate::evidence::{Course, Evidence, Rerun};
 use crate::printable;
 use crate::report::{self, Clients, FaultView, NodeView, RunView};
+use crate::run::EvidenceError;
 use crate::store::{HistoryError, RunFolder, StoreError, last_lines};
 use crate::verdict::{Exit, Verdict};
 use ordeal_nemesis::process::Death;
@@ -13,17 +14,6 @@ use std::path::Path;
 
 /// How many lines of a node's log a report shows.
 const LOG_LINES: usize = 40;
-
-/// What was found is not all on disk.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum TellError {
-    /// A file cannot be written.
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// What clients saw cannot be told.
-    #[error(transparent)]
-    History(#[from] HistoryError),
-}
 
 /// Writes verdict and reports into the run's folder, and the summary to the terminal; removes what
 /// is of no use any more, unless it is to be kept.
@@ -35,7 +25,7 @@ pub(crate) fn tell(
     evidence: &Evidence,
     verdict: &Verdict,
     keep_data: bool,
-) -> Result<(), TellError> {
+) -> Result<(), EvidenceError> {
     viewed(folder, evidence, verdict, |view| {
         // Before anything is written: it may make the room for that.
         folder.pack_node_data();

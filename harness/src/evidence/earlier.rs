@@ -27,16 +27,9 @@ pub(super) fn course(
     let healed = Time(span.main.0.saturating_add(ms(timing.main_ms)));
     let heals = faults.iter().filter_map(|record| record.window_ns);
     let mut facts = vec![("ordeal".to_owned(), verdict.ordeal.clone())];
-    facts.extend(
-        plan.network_used
-            .iter()
-            .map(|used| ("network".to_owned(), used.clone())),
-    );
-    facts.extend(
-        plan.disk_used
-            .iter()
-            .map(|used| ("disks".to_owned(), used.clone())),
-    );
+    for (name, used) in [("network", &plan.network_used), ("disks", &plan.disk_used)] {
+        facts.extend(used.clone().map(|used| (name.to_owned(), used)));
+    }
     Ok(Course {
         events: span.events,
         phases: Milestones {

@@ -6,8 +6,6 @@ use ordeal_nemesis::injector::FaultEvent;
 use ordeal_nemesis::scenario::StepEvent;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::fs;
-use std::io;
 use std::path::Path;
 
 /// One line of `faults.jsonl`.
@@ -58,14 +56,7 @@ pub(crate) struct ClockReading {
 /// Every line of a file; none where there is no such file. A last line that was cut off is left
 /// out.
 pub(super) fn all<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, OpenError> {
-    let text = match fs::read_to_string(path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(source) => {
-            let path = path.to_owned();
-            return Err(OpenError::Unread { path, source });
-        }
-    };
+    let text = super::text(path)?.unwrap_or_default();
     let whole = text.rfind('\n').map_or("", |end| &text[..end]);
     let lines = (1..).zip(whole.lines());
     let read = lines.map(|(number, line)| {
@@ -93,6 +84,7 @@ pub(super) fn of_faults(path: &Path) -> Result<(Vec<FaultEvent>, Vec<StepEvent>)
 mod tests {
     use super::*;
     use serde_json::Value;
+    use std::fs;
 
     fn read(text: &str) -> Result<usize, String> {
         let folder = tempfile::tempdir().unwrap();

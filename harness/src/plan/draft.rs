@@ -3,24 +3,24 @@
 #[cfg(test)]
 mod tests;
 
-use super::scenario::{ScenarioDraft, ScenarioError};
+use super::scenario::ScenarioDraft;
 use super::schedule::{self, LeftOut};
 use super::worker::usual_rate;
 use super::workload::watched;
-use super::{FORMAT, Plan, attack};
-use crate::names::{self, UnknownName};
+use super::{FORMAT, Plan, PlanError, attack};
+use crate::names::{self};
 use crate::span::Span;
 use crate::target::system::{self, Description};
-use crate::target::{System, SystemError, Target, Targets};
-use ordeal_nemesis::disk::{Directories, DiskNameError, DiskWanted};
-use ordeal_nemesis::lever::OrderKind;
-use ordeal_nemesis::network::{NetworkNameError, TcpBackoff, Wanted};
-use ordeal_nemesis::planner::atlas::CATCH_UP_MS;
-use ordeal_nemesis::planner::{self, Nemesis};
-use ordeal_nemesis::schedule::ScheduleError;
+use crate::target::{System, Target, Targets};
+use clap::Args;
+use clap::builder::{PossibleValuesParser, StringValueParser, TypedValueParser};
+use ordeal_nemesis::disk::{Directories, DiskWanted};
+use ordeal_nemesis::network::{TcpBackoff, Wanted};
+use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::{FaultClass, PlannedFault, Schedule};
+use ordeal_workloads::Mix;
 use ordeal_workloads::set::WORKERS_MAX;
-use ordeal_workloads::{Mix, WorkloadName};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -42,251 +42,137 @@ const NODES: RangeInclusive<u32> = 1..=ordeal_nemesis::network::NODES_MAX as u32
 const RATE: RangeInclusive<u32> = 1..=100_000;
 pub(super) const CONCURRENCY: RangeInclusive<u32> = 1..=WORKERS_MAX;
 
-/// A plan with holes. A stored plan is one without.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// A plan with holes: each field is a key of a plan file and, unless skipped, a flag of a run.
+#[derive(Args, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Draft {
-    /// Version of the file's format.
-    pub(crate) format: Option<u32>,
-    /// See [`Plan`], as all that follow.
+    /// What to put on trial: a name of `ordeal list`, or a target.toml or its folder
+    /// [default: raft]
+    #[arg(long, value_name = "NAME|PATH")]
     pub(crate) target: Option<String>,
+    /// What clients do: a name of `ordeal list`, or a file with a mix of them
+    /// [default: mixed, where the target serves that]
+    #[arg(long, value_name = "NAME|PATH")]
     pub(crate) workload: Option<String>,
+    /// What to do to the target: see `ordeal list` [default: mixed]
+    #[arg(long, value_name = "NAME")]
     pub(crate) nemesis: Option<String>,
+    /// How many nodes [default: 5]
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) nodes: Option<u32>,
+    /// What carries their packets: auto, iptables (with tc) or switch [default: auto, which is
+    /// iptables where it can do all that is planned]
+    #[arg(long, value_name = "NAME")]
     pub(crate) network: Option<String>,
+    /// What makes disks ill where faults do that: auto, fuse or seccomp, which needs no device but
+    /// can neither lose power nor damage [default: auto, which is fuse where it works]
+    #[arg(long, value_name = "NAME")]
+    pub(crate) disk: Option<String>,
+    /// How long faults come and go [default: 30s]
+    #[arg(long, value_name = "SPAN", allow_hyphen_values = true)]
+    pub(crate) time: Option<Span>,
+    /// How long clients work before the first fault may come [default: 1s]
+    #[arg(long, value_name = "SPAN", allow_hyphen_values = true)]
+    pub(crate) warm_up: Option<Span>,
+    /// Operations a second, over all workers [default: 20 for
+    /// each worker; 4 for one that waits longer, 10 for one that only reads]
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    pub(crate) rate: Option<u32>,
+    /// How many workers do what the workload has; with this flag there are no others, unless they
+    /// are asked for [default: 10]
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    pub(crate) concurrency: Option<u32>,
+    /// How many more do so, and wait six times as long for an answer [default: one a node]
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    pub(crate) patient: Option<u32>,
+    /// How many more only read, and wait a quarter as long for an answer [default: one a node,
+    /// where the workload reads]
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    pub(crate) readers: Option<u32>,
+    /// How long a worker waits for an answer [default: 1s]
+    #[arg(long, value_name = "SPAN", allow_hyphen_values = true)]
+    pub(crate) op_timeout: Option<Span>,
+    /// How soon after the last heal every node must serve [default: 15s, or as the target says]
+    #[arg(long, value_name = "SPAN", allow_hyphen_values = true)]
+    pub(crate) recovery_bound: Option<Span>,
+    /// Everything random is derived from it [default: a fresh one]
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    pub(crate) seed: Option<u64>,
+    /// End the faults and the clients as soon as a violation is certain; the rest goes on as if the
+    /// time were up
+    #[arg(long, num_args = 0, default_missing_value = "true")]
+    pub(crate) stop_on_violation: Option<bool>,
+    /// Switch a defect on in the target; repeatable. Without --workload and --nemesis it also
+    /// chooses those that bring it to light
+    #[arg(long = "defect", value_name = "NAME")]
+    pub(crate) defects: Option<Vec<String>>,
+    /// When a name in a directory is durable, on disks that lose power: with any fsync, or strictly
+    /// with one of that directory [default: journalled; for the bundled node under drawn faults
+    /// strict]
+    #[arg(long, value_parser = one_of::<Directories>(["journalled", "strict"]))]
+    pub(crate) directories: Option<Directories>,
+    /// How long TCP waits before it sends again what was lost: a second at most, where the kernel
+    /// can bound it, and up to four if a fault lasts longer than four minutes, so that connections
+    /// outlive it; or as the kernel has it, and what outlasts a cut is measured
+    /// [default: bounded]
+    #[arg(long, value_parser = one_of::<TcpBackoff>(["bounded", "kernel"]))]
+    pub(crate) tcp_backoff: Option<TcpBackoff>,
+    /// Allow faults that destroy more disks than the cluster can be expected to survive, or that
+    /// make a node forget while others may not have what it had
+    #[arg(long, num_args = 0, default_missing_value = "true")]
+    pub(crate) unsurvivable: Option<bool>,
+    /// Run this program as the node instead of the bundled one. It is started as the bundled one
+    /// is, with `node` as its first argument and then the flags of `ordeal node` (see its --help),
+    /// and serves the same HTTP API
+    #[arg(long, value_name = "PATH", value_parser = StringValueParser::new().map(PathBuf::from))]
+    pub(crate) node_binary: Option<PathBuf>,
+    /// Start every node with this flag too; repeatable. Replaces those that --defect chooses
+    #[arg(long = "node-flag", value_name = "FLAG", allow_hyphen_values = true)]
+    pub(crate) node_flags: Option<Vec<String>>,
+    /// Promote the most advanced node once a majority have not heard their primary for so long:
+    /// for targets that elect none [default: never]
+    #[arg(long, value_name = "SPAN", allow_hyphen_values = true)]
+    pub(crate) promote_after: Option<Span>,
+
+    // What only a file says.
+    /// Version of the file's format.
+    #[arg(skip)]
+    pub(crate) format: Option<u32>,
     /// What an earlier run of the plan used: this machine may have something else.
     #[serde(rename = "network_used")]
+    #[arg(skip)]
     pub(crate) _network_used: Option<String>,
-    pub(crate) disk: Option<String>,
     #[serde(rename = "disk_used")]
+    #[arg(skip)]
     pub(crate) _disk_used: Option<String>,
     /// What was not drawn.
+    #[arg(skip)]
     pub(crate) left_out: Option<LeftOut>,
+    #[arg(skip)]
     pub(crate) orders_between: Option<bool>,
-    pub(crate) time: Option<Span>,
-    pub(crate) warm_up: Option<Span>,
-    pub(crate) rate: Option<u32>,
-    pub(crate) concurrency: Option<u32>,
-    pub(crate) patient: Option<u32>,
-    pub(crate) readers: Option<u32>,
-    pub(crate) op_timeout: Option<Span>,
+    #[arg(skip)]
     pub(crate) whole_read_timeout: Option<Span>,
-    pub(crate) recovery_bound: Option<Span>,
-    pub(crate) seed: Option<u64>,
-    pub(crate) stop_on_violation: Option<bool>,
-    pub(crate) defects: Option<Vec<String>>,
-    pub(crate) directories: Option<Directories>,
-    pub(crate) tcp_backoff: Option<TcpBackoff>,
-    pub(crate) unsurvivable: Option<bool>,
-    pub(crate) node_binary: Option<PathBuf>,
-    pub(crate) node_flags: Option<Vec<String>>,
-    pub(crate) promote_after: Option<Span>,
     /// The schedule, where it is not to be drawn.
+    #[arg(skip)]
     pub(crate) fault: Option<Vec<PlannedFault>>,
     /// Steps, in the place of a schedule; flags have none.
     #[serde(skip_serializing)]
+    #[arg(skip)]
     pub(crate) scenario: Option<ScenarioDraft>,
+    #[arg(skip)]
     pub(crate) mix: Option<Mix>,
+    #[arg(skip)]
     pub(crate) options: Option<BTreeMap<String, String>>,
+    #[arg(skip)]
     pub(crate) system: Option<Description>,
 }
 
-/// A plan that cannot be run. Nothing was started.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum PlanError {
-    /// The file cannot be read.
-    #[error("cannot read {path}: {source}", path = path.display())]
-    Unreadable {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-    /// It is a target, and no plan.
-    #[error("{path} describes a target: write `ordeal run --target {path}`", path = .0.display())]
-    IsTarget(PathBuf),
-    /// The file is not a plan: the message shows the line and the key.
-    #[error("{path} is not a plan: {source}", path = path.display())]
-    Malformed {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        source: Box<toml::de::Error>,
-    },
-    /// The file is of another version.
-    #[error("the plan has format {0}, but this ordeal reads format {FORMAT}")]
-    Format(u32),
-    /// Something has no such name.
-    #[error(transparent)]
-    Name(#[from] UnknownName),
-    /// The target is not described as it must be, or has no such option.
-    #[error("target {target}: {source}")]
-    System {
-        /// What it is called.
-        target: String,
-        /// Why.
-        source: SystemError,
-    },
-    /// There is no such description, or it is none.
-    #[error(transparent)]
-    Described(SystemError),
-    /// The target has nothing to choose.
-    #[error("target {target} has no options; leave out {option}")]
-    NoOptions {
-        /// Which target.
-        target: String,
-        /// The first that was chosen.
-        option: String,
-    },
-    /// A nemesis that does to the target what makes no sense for it.
-    #[error("nemesis {nemesis} makes no sense for target {target}: {why}")]
-    Senseless {
-        /// Which nemesis.
-        nemesis: String,
-        /// Which target.
-        target: String,
-        /// The target's own reason.
-        why: String,
-    },
-    /// The target cannot serve the workload.
-    #[error("target {target} cannot serve workload {workload}; it serves {served}")]
-    Unserved {
-        /// Which target.
-        target: String,
-        /// Which workload.
-        workload: WorkloadName,
-        /// Those that it can.
-        served: String,
-    },
-    /// Nothing tells a violation of the workload before the end.
-    #[error(
-        "workload {0} is judged only at the end, so a run with it cannot stop on a violation; \
-         leave out stop_on_violation"
-    )]
-    Unwatched(WorkloadName),
-    /// The file is no mix of workloads: the message shows the line and the key.
-    #[error(
-        "{path} is no mix of workloads, as `shares = {{ register = 3, queue = 1 }}`: {source}",
-        path = path.display()
-    )]
-    BadMix {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        source: Box<toml::de::Error>,
-    },
-    /// A mix belongs to another workload.
-    #[error("a [mix] goes with workload mixed, and this plan has workload {0}: leave out one")]
-    Unmixed(WorkloadName),
-    /// The workload has nothing to read before the end.
-    #[error("workload {0} reads nothing while clients work; leave out readers")]
-    Unread(WorkloadName),
-    /// There is no such network.
-    #[error(transparent)]
-    Network(#[from] NetworkNameError),
-    /// There is nothing of that name that makes disks ill.
-    #[error(transparent)]
-    Disk(#[from] DiskNameError),
-    /// A number is out of its bounds.
-    #[error("{key} = {value} is out of bounds: it must be from {least} to {most}")]
-    Bounds {
-        /// Which setting.
-        key: &'static str,
-        /// Its value.
-        value: String,
-        /// The smallest it may be.
-        least: String,
-        /// The largest it may be.
-        most: String,
-    },
-    /// No schedule can be drawn.
-    #[error(transparent)]
-    Drawing(#[from] planner::PlanError),
-    /// The schedule in the file cannot be run.
-    #[error(transparent)]
-    Schedule(#[from] ScheduleError),
-    /// The faults would destroy more disks than a cluster can be expected to survive.
-    #[error(
-        "the faults may destroy {destroyed} of {nodes} disks, and a cluster of this size can be \
-         expected to survive the loss of {most}; add --unsurvivable (in a plan: `unsurvivable = \
-         true`) to do it all the same"
-    )]
-    Unsurvivable {
-        /// How many.
-        destroyed: usize,
-        /// Of how many.
-        nodes: u16,
-        /// How many it may be.
-        most: usize,
-    },
-    /// A node would forget what others may never have had.
-    #[error(
-        "fault {forgets} makes a node forget what it acknowledged, and fault {other} may keep \
-         others from having it: nothing that stops, slows or separates nodes may be in force from \
-         {} s before until {} s after; move them apart, or add --unsurvivable (in a plan: \
-         `unsurvivable = true`)",
-        CATCH_UP_MS / 1000,
-        CATCH_UP_MS / 1000
-    )]
-    TooClose {
-        /// Which.
-        forgets: String,
-        /// The other one.
-        other: String,
-    },
-    /// The target does not take an order that a fault gives.
-    #[error(
-        "target {target} takes no orders of the kind `{kind}` with the flags of this plan; leave \
-         out the faults that need it, or change node_flags"
-    )]
-    Disobeyed {
-        /// Which target.
-        target: String,
-        /// Which kind.
-        kind: OrderKind,
-    },
-    /// A step of a scenario cannot be done.
-    #[error(transparent)]
-    Scenario(#[from] ScenarioError),
-    /// A flag does not go with the faults of the file.
-    #[error("{flag} contradicts the plan: {why}; leave it out, or {or}")]
-    Contradicted {
-        /// The flag as it was given.
-        flag: String,
-        /// Why not.
-        why: String,
-        /// What else can be done.
-        or: &'static str,
-    },
-    /// The script that finds a defect is for a cluster of another size.
-    #[error(
-        "what finds {defect} is a script for certain nodes: scenario {scenario} has {needed} \
-         nodes, not {nodes}; leave out --nodes, or choose a --nemesis"
-    )]
-    Scripted {
-        /// Which defect.
-        defect: String,
-        /// What finds it.
-        scenario: &'static str,
-        /// How many nodes that has.
-        needed: u32,
-        /// How many were asked for.
-        nodes: u32,
-    },
-    /// The file is a plan without a scenario.
-    #[error("{path} has no [scenario] in it; `ordeal run` runs plans", path = .0.display())]
-    NoSteps(PathBuf),
-    /// Faults are planned in two ways.
-    #[error("a scenario has its own faults: leave out {0}")]
-    TwoNemeses(&'static str),
-    /// The program is not one that can be run.
-    #[error("cannot run {path} as a node: {why}", path = path.display())]
-    Binary {
-        /// Which.
-        path: PathBuf,
-        /// Why not.
-        why: String,
-    },
+/// A flag that takes one of these words, as a plan file does.
+fn one_of<T>(words: [&'static str; 2]) -> impl TypedValueParser<Value = T>
+where
+    T: DeserializeOwned + Clone + Send + Sync + 'static,
+{
+    PossibleValuesParser::new(words).try_map(|word| serde_json::from_value(word.into()))
 }
 
 /// Reads a plan file.
@@ -444,7 +330,7 @@ impl Draft {
             names::exact("target", &name, targets.names())?;
             self.system = match targets.get(&name) {
                 None => system::ready_made(&name),
-                Some(target) => match options.into_keys().next() {
+                Some(target) => match options.keys().next().cloned() {
                     None => return Ok(target.clone()),
                     Some(option) => {
                         let target = name;
@@ -453,7 +339,6 @@ impl Draft {
                 },
             };
         }
-        let options = self.options.clone().unwrap_or_default();
         let system = self.system.clone().expect("it is described");
         let system = System::new(system, &options).map_err(|source| PlanError::System {
             target: name,

@@ -86,27 +86,16 @@ impl FileFaults {
         };
         let rest = rest.or(file);
         rest.clone().validate(targets, || 0).ok()?;
-        let nodes = flags.nodes.map(|nodes| {
-            let with = Draft {
-                nodes: Some(nodes),
-                ..rest.clone()
-            };
-            (format!("--nodes {nodes}"), with)
-        });
-        let time = flags.time.map(|time| {
-            let with = Draft {
-                time: Some(time),
-                ..rest.clone()
-            };
-            (format!("--time {time}"), with)
-        });
-        [nodes, time]
-            .into_iter()
-            .flatten()
-            .find_map(|(flag, with)| {
-                let why = with.validate(targets, || 0).err()?;
-                Some(self.contradicted(flag, why.to_string()))
-            })
+        let (mut with_nodes, mut with_time) = (rest.clone(), rest);
+        (with_nodes.nodes, with_time.time) = (flags.nodes, flags.time);
+        let blamed = |flag, with: Draft| {
+            let why = with.validate(targets, || 0).err()?;
+            Some(self.contradicted(flag, why.to_string()))
+        };
+        let nodes = flags
+            .nodes
+            .and_then(|nodes| blamed(format!("--nodes {nodes}"), with_nodes));
+        nodes.or_else(|| blamed(format!("--time {}", flags.time?), with_time))
     }
 }
 

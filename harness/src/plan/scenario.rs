@@ -191,9 +191,9 @@ impl Scenario {
             .expect("it was checked when the plan was made")
     }
 
-    /// How long it is given, unless the plan says otherwise.
-    pub(super) fn longest(script: &Script) -> Duration {
-        script.longest() + SLACK
+    /// What its waits take in any case.
+    pub(crate) fn least(&self) -> Duration {
+        least(&self.script)
     }
 }
 
@@ -206,6 +206,6 @@ impl ScenarioDraft {
             .iter()
             .filter_map(|step| step.get_ref().clone().step().ok());
         let steps = steps.collect();
-        Scenario::longest(&Script { steps })
+        Script { steps }.longest() + SLACK
     }
 }

@@ -4,6 +4,7 @@ use super::draft::text;
 use super::{Draft, PlanError};
 use crate::names;
 use crate::target::Target;
+use crate::target::system::Description;
 use ordeal_workloads::{Load, Mix, WorkloadName};
 use std::path::PathBuf;
 
@@ -56,11 +57,16 @@ impl Draft {
         }
     }
 
-    /// Where the workload is a path, the mix that is there.
+    /// Where target or workload is a path, takes the description or the mix that is there.
     ///
     /// # Errors
     /// If it is none.
-    pub(crate) fn read_mix(&mut self) -> Result<(), PlanError> {
+    pub(crate) fn read_files(&mut self) -> Result<(), PlanError> {
+        if let Some(path) = self.target.take_if(|name| names::is_path(name)) {
+            let system = Description::read(path.as_ref()).map_err(PlanError::Described)?;
+            self.target = Some(system.name.clone());
+            self.system = Some(system);
+        }
         let Some(path) = self.workload.take_if(|name| names::is_path(name)) else {
             return Ok(());
         };

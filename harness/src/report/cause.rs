@@ -55,19 +55,12 @@ impl<'a> NodeFault<'a> {
 
     /// `n1 was cut off from the others then (isolate n1, 3.000 s – 5.000 s)`.
     pub(super) fn words(self, node: &str, end: Time) -> String {
-        match self {
-            NodeFault::During(fault) => {
-                format!("{node} {} then ({})", suffered(fault), named(fault, end))
-            }
-            NodeFault::Afterwards(fault) => {
-                format!(
-                    "{node} {} soon after ({})",
-                    suffered(fault),
-                    named(fault, end)
-                )
-            }
-            NodeFault::None => format!("No fault hit {node} then"),
-        }
+        let (fault, when) = match self {
+            NodeFault::During(fault) => (fault, "then"),
+            NodeFault::Afterwards(fault) => (fault, "soon after"),
+            NodeFault::None => return format!("No fault hit {node} then"),
+        };
+        format!("{node} {} {when} ({})", suffered(fault), named(fault, end))
     }
 }
 

@@ -168,9 +168,7 @@ struct Picture {
     clients: Clients,
     phases: BTreeMap<String, Time>,
     witnesses: BTreeSet<u64>,
-    explained: BTreeSet<u64>,
-    objects: BTreeSet<String>,
-    lost_writes: BTreeSet<u64>,
+    survey: Survey,
     span: f64,
     /// Boxes closer than this become one.
     gap: f64,
@@ -200,9 +198,7 @@ impl Picture {
             clients,
             phases: BTreeMap::new(),
             witnesses,
-            explained: survey.explained,
-            objects: survey.objects,
-            lost_writes: survey.lost_writes,
+            survey,
             span,
             gap,
         }
@@ -223,13 +219,17 @@ impl Picture {
         if self.clients.selection.takes(operation.ending(), is_witness) {
             lane.lines.add(&operation, is_witness);
         }
-        if self.lost_writes.contains(&operation.invocation.index) {
+        if self
+            .survey
+            .lost_writes
+            .contains(&operation.invocation.index)
+        {
             self.clients.lost_writes.extend(LostWrite::of(&operation));
         }
         let is_explained = || {
             let object = object(&operation.invocation);
-            self.explained.contains(&operation.invocation.index)
-                || object.is_some_and(|object| self.objects.contains(&object))
+            self.survey.explained.contains(&operation.invocation.index)
+                || object.is_some_and(|object| self.survey.objects.contains(&object))
         };
         if self.clients.are_told() || is_explained() {
             self.clients.told.push(operation);
@@ -237,12 +237,8 @@ impl Picture {
     }
 
     fn finish(self) -> Clients {
-        let Picture {
-            mut clients,
-            phases,
-            ..
-        } = self;
-        clients.phases = phases.into_iter().collect();
+        let mut clients = self.clients;
+        clients.phases = self.phases.into_iter().collect();
         clients.phases.sort_by_key(|(_, begun)| *begun);
         let told = &mut clients.told;
         told.sort_by_key(|operation| (operation.invoked(), operation.invocation.index));

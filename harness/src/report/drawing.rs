@@ -8,7 +8,6 @@ use super::RunView;
 use super::fault::{Band, bands, levels};
 use super::figure::{at, float, length};
 use super::operation::{Ending, OperationExt};
-use super::table::class_of;
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use ordeal_workloads::pairing::Operation;
@@ -138,7 +137,7 @@ fn faults(run: &RunView<'_>, moments: &Moments) -> Markup {
                 div.track style={ "height:" (levels(&bands) * 22 + 2) "px" } {
                     @for Band { fault, window: (from, to), level } in bands {
                         @let (left, right) = (moments.place(from), moments.place(to));
-                        div class={ "bar " (class_of(class)) } title=(fault.label())
+                        div class={ "bar " (class) } title=(fault.label())
                             style={ "left:" (percent(left)) ";width:" (percent(right - left))
                                 ";top:" (level * 22 + 3) "px" } { (fault.label()) }
                     }

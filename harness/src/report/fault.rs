@@ -199,6 +199,12 @@ fn at_every_edge(record: &FaultRecord, edges: &[&Edge]) -> Vec<Node> {
     record.nodes.iter().copied().filter(is_end).collect()
 }
 
+/// How many of them really happened.
+pub(super) fn count_proven(faults: &[FaultView]) -> usize {
+    let is_proven = |fault: &&FaultView| fault.status == FaultStatus::Proven;
+    faults.iter().filter(is_proven).count()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,18 +5,19 @@
 //! there without them.
 
 use super::anomaly::{TOLD_MAX, anomalies_section, explained, lead};
+use super::fault::count_proven;
 use super::loss::lost_write_groups;
 use super::sentence::{defects, headline, question, story};
 use super::table::{Row, facts_section, faults_section, nodes_section, steps_section, table};
 use super::timeline::timeline_section;
-use super::{FaultStatus, RunView, figure};
+use super::{RunView, figure};
 use crate::printable;
 use crate::verdict::AxisVerdict;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use ordeal_checker::verdict::Finding;
 use std::borrow::Cow;
 
-pub(super) const STYLE: &str = include_str!("page.css");
+const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = concat!(
     include_str!("lanes.js"),
     include_str!("search.js"),
@@ -29,6 +30,33 @@ pub(crate) fn html(run: &RunView<'_>) -> String {
     let (word, _) = headline(run);
     let title = format!("{word}: {} under {}", verdict.workload, verdict.nemesis);
     let (told, losses) = (explained(run, TOLD_MAX), lost_write_groups(run));
+    let head = html! { meta name="generator" content={ "ordeal " (verdict.ordeal) }; };
+    let body = html! {
+        (verdict_section(run, lead(&told, &losses).as_deref()))
+        main {
+            (story_section(run))
+            (anomalies_section(run, &told, &losses))
+            (timeline_section(run))
+            (steps_section(run.steps))
+            (faults_section(run.faults))
+            (nodes_section(run))
+            (facts_section(run))
+        }
+        footer {
+            p {
+                "Made by ordeal " (verdict.ordeal) ". Everything on this page stands in "
+                code { (run.folder) }
+                " too, as plain text: " code { "history.jsonl" } ", "
+                code { "faults.jsonl" } ", " code { "verdict.json" } "."
+            }
+        }
+        script { (PreEscaped(SCRIPT)) }
+    };
+    document(&title, &head, &body)
+}
+
+/// A page in our style, with more in its head.
+pub(super) fn document(title: &str, head: &Markup, body: &Markup) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -36,31 +64,11 @@ pub(crate) fn html(run: &RunView<'_>) -> String {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta name="color-scheme" content="light dark";
-                meta name="generator" content={ "ordeal " (verdict.ordeal) };
                 title { (title) " · ordeal" }
                 style { (PreEscaped(STYLE)) }
+                (head)
             }
-            body {
-                (verdict_section(run, lead(&told, &losses).as_deref()))
-                main {
-                    (story_section(run))
-                    (anomalies_section(run, &told, &losses))
-                    (timeline_section(run))
-                    (steps_section(run.steps))
-                    (faults_section(run.faults))
-                    (nodes_section(run))
-                    (facts_section(run))
-                }
-                footer {
-                    p {
-                        "Made by ordeal " (verdict.ordeal) ". Everything on this page stands in "
-                        code { (run.folder) }
-                        " too, as plain text: " code { "history.jsonl" } ", "
-                        code { "faults.jsonl" } ", " code { "verdict.json" } "."
-                    }
-                }
-                script { (PreEscaped(SCRIPT)) }
-            }
+            body { (body) }
         }
     };
     // A browser obeys what sets a direction, too.
@@ -74,13 +82,8 @@ pub(crate) fn html(run: &RunView<'_>) -> String {
 fn verdict_section(run: &RunView<'_>, lead: Option<&str>) -> Markup {
     let verdict = run.verdict;
     let (word, sentence) = headline(run);
-    let mood = match verdict.exit() {
-        crate::verdict::Exit::Valid => "valid",
-        crate::verdict::Exit::Undecided => "unknown",
-        _ => "invalid",
-    };
     html! {
-        header class=(mood) {
+        header class=(verdict.exit().validity()) {
             p.run {
                 strong { "ordeal" } " · " (verdict.target) " · " (verdict.workload)
                 " · " (verdict.nemesis) " · seed " (verdict.seed)
@@ -154,11 +157,7 @@ fn check_row((axis, finding): (&str, &Finding)) -> Row {
 fn tiles(run: &RunView<'_>) -> Markup {
     let counts = &run.verdict.operations;
     let total = counts.ok + counts.fail + counts.info;
-    let proven = run
-        .faults
-        .iter()
-        .filter(|fault| fault.status == FaultStatus::Proven)
-        .count();
+    let proven = count_proven(run.faults);
     let recovery = run.verdict.timing.recovery_ms;
     let tiles = [
         (

@@ -161,13 +161,7 @@ struct Responders(BTreeMap<Responder, usize>);
 impl Responders {
     fn number(&mut self, responder: &Responder) -> usize {
         let next = self.0.len();
-        match self.0.get(responder) {
-            Some(number) => *number,
-            None => {
-                self.0.insert(responder.clone(), next);
-                next
-            }
-        }
+        *self.0.entry(responder.clone()).or_insert(next)
     }
 
     fn in_order(&self) -> Vec<&Responder> {

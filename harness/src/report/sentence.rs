@@ -1,5 +1,6 @@
 //! What happened, in words: the sentences that every form of the report shares.
 
+use super::fault::count_proven;
 use super::figure::{count, length, thousands};
 use super::{FaultStatus, FaultView, RunView};
 use crate::verdict::{Exit, RECOVERY, Verdict};
@@ -99,30 +100,17 @@ pub(super) fn anomalies(verdict: &Verdict) -> Vec<(&'static str, Validity, &Anom
     all.into_iter().map(|(_, told)| told).collect()
 }
 
-/// How many faults of one class were planned, and what became of them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct ClassCount {
-    pub(super) planned: u64,
-    pub(super) proven: u64,
-}
-
-/// Fault classes by name.
-pub(super) fn classes(faults: &[FaultView]) -> BTreeMap<&str, ClassCount> {
-    let mut classes: BTreeMap<&str, ClassCount> = BTreeMap::new();
-    for fault in faults {
-        let class = classes.entry(&fault.class).or_default();
-        class.planned += 1;
-        class.proven += u64::from(fault.status == FaultStatus::Proven);
-    }
-    classes
-}
-
 /// `kill 4 of 4, partition 3 of 5`.
 pub(super) fn proven(faults: &[FaultView]) -> String {
-    let classes = classes(faults);
+    let mut classes: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
+    for fault in faults {
+        let (proven, planned) = classes.entry(&fault.class).or_default();
+        *proven += u64::from(fault.status == FaultStatus::Proven);
+        *planned += 1;
+    }
     let each = classes
         .iter()
-        .map(|(class, n)| format!("{class} {} of {}", n.proven, n.planned));
+        .map(|(class, (proven, planned))| format!("{class} {proven} of {planned}"));
     each.collect::<Vec<_>>().join(", ")
 }
 
@@ -199,16 +187,11 @@ pub(super) fn story(run: &RunView<'_>) -> Vec<String> {
     story.push(if run.faults.is_empty() {
         "No fault was planned.".into()
     } else {
-        let done = run
-            .faults
-            .iter()
-            .filter(|fault| fault.status == FaultStatus::Proven)
-            .count();
         format!(
             "{} {} planned, and {} proven to have happened: {}.",
             count(run.faults.len() as u64, "fault"),
             if run.faults.len() == 1 { "was" } else { "were" },
-            match done {
+            match count_proven(run.faults) {
                 0 => "none is".to_owned(),
                 1 => "1 is".to_owned(),
                 n => format!("{} are", thousands(n as u64)),

@@ -6,11 +6,11 @@ mod comparison;
 pub(crate) use comparison::comparison;
 
 use super::figure::{count, thousands};
-use super::html::STYLE;
+use super::html::document;
 use super::table::{Row, figure, table};
-use crate::printable;
 use crate::verdict::{Exit, Verdict};
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{Markup, PreEscaped, html};
+use ordeal_checker::verdict::Validity;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 
@@ -53,12 +53,8 @@ impl Shelved {
         }
     }
 
-    fn mood(&self) -> &'static str {
-        match self.exit() {
-            Some(Exit::Valid) => "valid",
-            Some(Exit::Violated | Exit::NoProgress) => "invalid",
-            _ => "unknown",
-        }
+    fn validity(&self) -> Validity {
+        self.exit().map_or(Validity::Unknown, Exit::validity)
     }
 
     /// What is wrong, or else what was seen.
@@ -123,26 +119,16 @@ impl Filter {
 
 /// A page of ours with that title.
 fn paged(title: &str, body: &Markup) -> String {
-    let page = html! {
-        (DOCTYPE)
-        html lang="en" {
-            head {
-                meta charset="utf-8";
-                meta name="viewport" content="width=device-width, initial-scale=1";
-                meta name="color-scheme" content="light dark";
-                title { (title) " · ordeal" }
-                style { (PreEscaped(STYLE)) (PreEscaped(OWN_STYLE)) }
-            }
-            body { (body) }
-        }
-    };
-    printable::block(&page.0).into_owned()
+    document(title, &html! { style { (PreEscaped(OWN_STYLE)) } }, body)
 }
 
 /// Every run that the filter takes.
 pub(crate) fn shelf_page(runs: &[Shelved], campaigns: &[String], filter: &Filter) -> String {
     let taken: Vec<&Shelved> = runs.iter().filter(|run| filter.takes(run)).collect();
-    let violated = taken.iter().filter(|run| run.mood() == "invalid").count();
+    let violated = taken
+        .iter()
+        .filter(|run| run.validity() == Validity::Invalid)
+        .count();
     let told = match (taken.len(), runs.len()) {
         (_, 0) => "No runs yet: ordeal run makes one.".to_owned(),
         (some, all) if some == all => format!("{}, {violated} violated", count(all as u64, "run")),
@@ -237,7 +223,7 @@ fn list(runs: &[&Shelved]) -> Markup {
         Row::from(vec![
             html! { input type="checkbox" name="run" value=(run.id) aria-label=(compare); },
             html! { (title(run)) br; a.note href={ "/archive/" (encoded(&run.id)) } { "archive" } },
-            html! { span.answer.(run.mood()) { (run.word()) } },
+            html! { span.answer.(run.validity()) { (run.word()) } },
             html! { (told(|verdict| verdict.target.clone()))
             @for defect in defects { br; code { (defect) } } },
             html! { (told(|verdict| verdict.workload.clone())) },

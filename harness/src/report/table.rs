@@ -1,5 +1,6 @@
 //! The tables: faults, nodes, and what the run was made of.
 
+use super::fault::count_proven;
 use super::figure::{at, count, length, thousands};
 use super::{FaultStatus, FaultView, NodeView, RunView};
 use maud::{Markup, Render, html};
@@ -77,10 +78,7 @@ fn outcome(what: StepWhat) -> Markup {
 
 /// What was planned, what became of it, and the proof.
 pub(super) fn faults_section(faults: &[FaultView]) -> Markup {
-    let unproven = faults
-        .iter()
-        .filter(|fault| fault.status != FaultStatus::Proven)
-        .count();
+    let unproven = faults.len() - count_proven(faults);
     html! {
         section #faults {
             h2 { "Faults" }
@@ -114,34 +112,12 @@ fn fault_row(fault: &FaultView) -> Row {
     };
     Row::from(vec![
         figure(at(fault.planned)),
-        html! { span class={ "swatch " (class_of(&fault.class)) } {} (fault.label()) },
+        html! { span class={ "swatch " (fault.class) } {} (fault.label()) },
         figure(fault.installed.map_or("–".into(), at)),
         figure(lasted),
         html! { span class={ "answer " (class) } { (fault.status.word()) } },
         html! { (fault.evidence) },
     ])
-}
-
-/// The class in the page's style: the known ones have a colour each, all others share one.
-pub(super) fn class_of(fault_class: &str) -> &'static str {
-    match fault_class {
-        "kill" => "kill",
-        "pause" => "pause",
-        "stop" => "stop",
-        "crash-loop" => "crash-loop",
-        "kill-starting" => "kill-starting",
-        "slow-cpu" => "slow-cpu",
-        "memory" => "memory",
-        "partition" => "partition",
-        "packet" => "packet",
-        "power-loss" => "power-loss",
-        "disk" => "disk",
-        "damage" => "damage",
-        "clock" => "clock",
-        "membership" => "membership",
-        "admin" => "admin",
-        _ => "other",
-    }
 }
 
 /// Every node: how often it was started again, how it ended unasked, its last words.
@@ -228,14 +204,13 @@ pub(super) fn facts_section(run: &RunView<'_>) -> Markup {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+
     use ordeal_nemesis::FaultClass;
 
     #[test]
     fn every_class_of_faults_has_a_colour_of_its_own() {
         let style = include_str!("page.css");
         for class in FaultClass::ALL.map(|class| class.to_string()) {
-            assert_eq!(class_of(&class), class);
             let rule = format!(".{class} {{ --class: var(--{class}); }}");
             assert!(style.contains(&rule), "{rule}");
         }

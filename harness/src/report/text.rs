@@ -1,9 +1,9 @@
 //! The summary on a terminal: the verdict, why, and the command that reproduces as the last line.
 
+use super::RunView;
 use super::anomaly::explained;
 use super::figure::thousands;
-use super::sentence::{anomalies, classes, defects, heading, headline, outcomes, recovery};
-use super::{FaultView, RunView};
+use super::sentence::{anomalies, defects, heading, headline, outcomes, proven, recovery};
 use crate::printable;
 use ordeal_checker::verdict::{Finding, Validity};
 use std::fmt::Write as _;
@@ -50,7 +50,10 @@ pub(crate) fn text(run: &RunView<'_>) -> String {
             thousands(verdict.operations.ok_during_faults)
         ),
     );
-    tell_faults(&mut out, run.faults);
+    match run.faults {
+        [] => paragraph(&mut out, "faults", "none planned"),
+        faults => paragraph(&mut out, "faults proven", &proven(faults)),
+    }
     paragraph(&mut out, "recovery", &recovery(run));
     out.push('\n');
     // Paths and commands are never wrapped: they are there to be copied.
@@ -82,18 +85,6 @@ pub(crate) fn text(run: &RunView<'_>) -> String {
 
 fn is_invalid(finding: &Finding) -> bool {
     finding.validity == Validity::Invalid
-}
-
-fn tell_faults(out: &mut String, faults: &[FaultView]) {
-    let classes = classes(faults);
-    if classes.is_empty() {
-        paragraph(out, "faults", "none planned");
-        return;
-    }
-    let each = classes
-        .iter()
-        .map(|(class, n)| format!("{class} {} of {}", n.proven, n.planned));
-    paragraph(out, "faults proven", &each.collect::<Vec<_>>().join(", "));
 }
 
 fn tell_anomalies(out: &mut String, run: &RunView<'_>) {

@@ -24,7 +24,6 @@ use super::operation::{Ending, OperationExt};
 use super::plot::plot_rows;
 use super::record::record;
 use super::sentence::anomalies;
-use super::table::class_of;
 use super::{FaultView, RunView};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
@@ -146,7 +145,7 @@ fn underlay(run: &RunView<'_>, span: f64) -> Markup {
     html! {
         div.under aria-hidden="true" {
             @for (fault, window) in windows {
-                i class={ "tint " (class_of(&fault.class)) } style=(stretch(window)) {}
+                i class={ "tint " (fault.class) } style=(stretch(window)) {}
             }
             div.ticks { @for tick in ticks(span) { i.line style={ "--a:" (tick) } {} } }
         }
@@ -224,7 +223,7 @@ fn fault_rows(faults: &[FaultView], end: Time) -> Markup {
         @for (class, bands) in bands(faults, (Time(0), end)) {
             (row("fault", class, levels(&bands) * BAND, &html! {
                 @for Band { fault, window, level } in bands {
-                    div class={ "band " (class_of(&fault.class)) " " (fault.status.word()) }
+                    div class={ "band " (fault.class) " " (fault.status.word()) }
                         style={ (stretch(window)) ";--level:" (level) }
                         title=(told(fault, window)) tabindex="0" { (fault.label()) }
                 }
@@ -257,7 +256,7 @@ fn node_rows(run: &RunView<'_>, end: Time) -> Markup {
                 }
                 @for fault in run.faults.iter().filter(|fault| fault.nodes.contains(&node.name)) {
                     @if let Some(window) = fault.window(end) {
-                        i class={ "hit " (class_of(&fault.class)) } style=(stretch(window))
+                        i class={ "hit " (fault.class) } style=(stretch(window))
                             title=(told(fault, window)) {}
                     }
                 }

@@ -4,10 +4,9 @@
 //! counts attempts, and gives up a connection after 254 s then: where a fault lasts longer, nodes
 //! get a longer back-off.
 
-use crate::plan::Plan;
+use crate::plan::{Plan, Scenario};
 use ordeal_nemesis::network::{Network, backoff_through, bound_backoff};
 use ordeal_nemesis::process::Prepare;
-use ordeal_nemesis::scenario::{Condition, Step};
 use ordeal_nemesis::schedule::PlannedFault;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,18 +38,8 @@ fn longest_together(faults: &[PlannedFault]) -> u64 {
 /// most.
 fn longest(plan: &Plan) -> Duration {
     let planned = longest_together(&plan.schedule.faults);
-    let steps = plan
-        .scenario
-        .iter()
-        .flat_map(|scenario| &scenario.script.steps);
-    let waits = steps.map(|step| match step {
-        Step::Wait {
-            until: Condition::Passed(time),
-            ..
-        } => *time,
-        _ => Duration::ZERO,
-    });
-    Duration::from_millis(planned).max(waits.sum())
+    let waits = plan.scenario.as_ref().map(Scenario::least);
+    Duration::from_millis(planned).max(waits.unwrap_or_default())
 }
 
 /// What is done before a node is started, besides `then`: after a power loss its namespace is a

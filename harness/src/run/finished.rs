@@ -1,10 +1,45 @@
 //! The verdict of a run that is over.
 
 use super::judge::{JudgeError, judge};
-use crate::evidence::Opened;
-use crate::verdict::Verdict;
+use crate::evidence::{Evidence, OpenError, Opened};
+use crate::store::{HistoryError, StoreError};
+use crate::verdict::{Exit, Verdict};
 use ordeal_workloads::check::Effort;
 use std::borrow::Cow;
+use std::path::Path;
+
+/// Why a run that is over cannot be read back, judged or reported.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum EvidenceError {
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    #[error(transparent)]
+    Judge(#[from] JudgeError),
+    #[error(transparent)]
+    History(#[from] HistoryError),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+impl EvidenceError {
+    /// A folder that is no run's is bad usage.
+    pub(crate) fn exit(&self) -> Exit {
+        match self {
+            EvidenceError::Open(_) => Exit::Usage,
+            _ => Exit::Harness,
+        }
+    }
+}
+
+/// Reads a run's folder back, with its verdict.
+///
+/// # Errors
+/// If it is no finished run's, or cannot be judged.
+pub(crate) fn open_judged(path: &Path) -> Result<(Opened, Verdict), EvidenceError> {
+    let opened = Evidence::open(path)?;
+    let verdict = opened.judged()?.into_owned();
+    Ok((opened, verdict))
+}
 
 impl Opened {
     /// What the run was judged to be; where that found no room on the disk, what its evidence

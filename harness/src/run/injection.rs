@@ -12,8 +12,9 @@ use crate::evidence::FaultLine;
 use crate::plan::Plan;
 use crate::target::Times;
 use ordeal_nemesis::injector::{FaultEvent, FaultRecord, Injector, Patience, Step, Stop};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -25,22 +26,16 @@ pub(super) struct ActiveFaults(Arc<Mutex<BTreeMap<u32, String>>>);
 impl ActiveFaults {
     /// In the order of their injection.
     pub(super) fn in_words(&self) -> Vec<String> {
-        self.lock().values().cloned().collect()
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<u32, String>> {
-        self.0
-            .lock()
-            .expect("nobody panics with the faults in hand")
+        self.0.lock().values().cloned().collect()
     }
 
     fn follow(&self, event: &FaultEvent, fault: &str) {
         match event.what {
             Step::Injecting | Step::Installed | Step::Healing => {
-                self.lock().insert(event.fault, fault.to_owned());
+                self.0.lock().insert(event.fault, fault.to_owned());
             }
             Step::Healed | Step::Skipped | Step::NoEffect | Step::Indeterminate => {
-                self.lock().remove(&event.fault);
+                self.0.lock().remove(&event.fault);
             }
         }
     }
@@ -77,24 +72,6 @@ pub(super) struct InjectionContext {
     pub(super) times: Times,
 }
 
-impl InjectionContext {
-    /// What runs the plan's scenario, if it has one.
-    fn scenario_runner(&self, plan: &Plan, fault_states: &FaultStates) -> Option<ScenarioRunner> {
-        let scenario = plan.scenario.as_ref()?;
-        let live = self.live.clone();
-        Some(ScenarioRunner {
-            script: scenario.script.clone(),
-            cluster: self.cluster.clone(),
-            counters: self.counters.clone(),
-            gate: self.gate.clone(),
-            lines: self.lines.clone(),
-            fault_states: fault_states.clone(),
-            longest_ms: plan.time.as_millis(),
-            announce: Arc::new(move |event| live.announce_step(event)),
-        })
-    }
-}
-
 impl Injection {
     /// Begins to run the plan's schedule, counted from now.
     pub(super) fn start(
@@ -106,7 +83,8 @@ impl Injection {
         let (schedule, seed, stop) = (plan.schedule.clone(), plan.seed, Stop::new());
         let (asked, done) = (stop.clone(), oneshot::channel());
         let (fault_states, ended) = (FaultStates::default(), CancellationToken::new());
-        let (scenario, is_over) = (context.scenario_runner(plan, &fault_states), ended.clone());
+        let (scenario, is_over) = (plan.scenario.clone(), ended.clone());
+        let longest_ms = plan.time.as_millis();
         let inject = move || {
             let in_words: BTreeMap<u32, String> = schedule
                 .faults
@@ -136,7 +114,14 @@ impl Injection {
                 patience: patience(context.times),
             };
             let records = match &scenario {
-                Some(scenario) => scenario.play(&injector, || is_over.cancel()),
+                Some(scenario) => {
+                    let runner = ScenarioRunner {
+                        context: &context,
+                        fault_states: &fault_states,
+                        longest_ms,
+                    };
+                    runner.play(&scenario.script, &injector, || is_over.cancel())
+                }
                 None => injector.run(&schedule),
             };
             // Nobody listens any more only where the run has failed already.

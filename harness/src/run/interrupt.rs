@@ -1,7 +1,10 @@
 //! Whoever wants a run to end before its time says so by a signal, and how the run ends tells by
 //! which.
 
+use nix::sys::signal::Signal;
+use std::io;
 use std::sync::{Arc, OnceLock};
+use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 /// Whether a run was asked to end, by which signal. Clones are the same.
@@ -38,4 +41,20 @@ impl Interrupt {
     pub(crate) fn signal(&self) -> Option<u8> {
         self.signal.get().copied()
     }
+}
+
+/// Calls `heard` with each signal that asks for an end, as long as the current runtime lives.
+///
+/// # Errors
+/// If nobody can listen.
+pub(crate) fn on_signals(heard: impl Fn(Signal) + Clone + Send + 'static) -> io::Result<()> {
+    for ending in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP] {
+        let (mut signals, heard) = (signal(SignalKind::from_raw(ending as i32))?, heard.clone());
+        tokio::spawn(async move {
+            while signals.recv().await.is_some() {
+                heard(ending);
+            }
+        });
+    }
+    Ok(())
 }

@@ -14,8 +14,9 @@ use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::injector::{FaultEvent, Step};
 use ordeal_nemesis::process::Death;
 use ordeal_nemesis::scenario::{StepEvent, StepWhat};
+use parking_lot::Mutex;
 use std::io::{IsTerminal, stderr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const REDRAW: Duration = Duration::from_millis(200);
@@ -79,7 +80,7 @@ impl Live {
     /// Begins to show progress; clients will work so long.
     pub(super) fn begin(self: &Arc<Self>, planned: Duration) {
         {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             state.begun = Instant::now();
             state.planned = planned;
             state.phase = "";
@@ -106,7 +107,7 @@ impl Live {
 
     /// Says which phase the run is in.
     pub(super) fn phase(&self, phase: &'static str) {
-        self.state().phase = phase;
+        self.state.lock().phase = phase;
         if self.terminal {
             self.bar.set_message(self.line().unwrap_or_default());
         }
@@ -171,18 +172,12 @@ impl Live {
 
     /// No more lines.
     pub(super) fn end(&self) {
-        self.state().ended = true;
+        self.state.lock().ended = true;
         self.bar.finish_and_clear();
     }
 
-    fn state(&self) -> std::sync::MutexGuard<'_, State> {
-        self.state
-            .lock()
-            .expect("nobody panics with the view in hand")
-    }
-
     fn line(&self) -> Option<String> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.ended {
             return None;
         }

@@ -18,10 +18,11 @@ use ordeal_nemesis::Node;
 use ordeal_nemesis::lever::{ClockTold, Observer};
 use ordeal_nemesis::network::Namespace;
 use ordeal_workloads::seed;
+use parking_lot::Mutex;
 use rand::RngExt;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
@@ -36,7 +37,7 @@ pub(crate) struct ClusterView {
     /// When the look at each node began from which its view is.
     begun: Mutex<Vec<Option<Instant>>>,
     /// What each said of its wall clock last.
-    told: Mutex<Vec<Option<ClockTold>>>,
+    clock_reports: Mutex<Vec<Option<ClockTold>>>,
     /// Who stands for the leader, where nobody says who leads.
     stand_ins: Option<StandIns>,
 }
@@ -66,7 +67,7 @@ impl ClusterView {
         ClusterView {
             views: Mutex::new(vec![None; usize::from(nodes)]),
             begun: Mutex::new(vec![None; usize::from(nodes)]),
-            told: Mutex::new(vec![None; usize::from(nodes)]),
+            clock_reports: Mutex::new(vec![None; usize::from(nodes)]),
             stand_ins: None,
         }
     }
@@ -90,22 +91,19 @@ impl ClusterView {
 
     /// The nodes whose defects differ from those asked for, with what they say.
     pub(crate) fn other_defects(&self, asked: &[String]) -> Option<(Node, Vec<String>)> {
-        let views = self.views();
+        let views = self.views.lock();
         let set = |defects: &[String]| defects.iter().cloned().collect::<BTreeSet<String>>();
-        let odd = |view: &&Option<View>| {
-            view.as_ref()
-                .is_some_and(|view| set(&view.defects) != set(asked))
-        };
-        let place = views.iter().position(|view| odd(&view))?;
-        let defects = views[place].as_ref().map(|view| view.defects.clone());
-        Some((node_at(place), defects.unwrap_or_default()))
+        views.iter().enumerate().find_map(|(place, view)| {
+            let defects = &view.as_ref()?.defects;
+            (set(defects) != set(asked)).then(|| (node_at(place), defects.clone()))
+        })
     }
 
     /// Whether an operator would promote this node now: a majority of all nodes have not heard
     /// who leads them for so long, and of these it has the most. The rule of a sentinel: what the
     /// old primary thinks of itself does not count.
     fn is_successor(&self, place: usize, after: Duration) -> bool {
-        let views = self.views();
+        let views = self.views.lock();
         let nodes = views.iter().enumerate();
         let orphans = nodes.filter_map(|(node, view)| {
             let silent_ms = view.as_ref()?.silent_ms?;
@@ -119,46 +117,37 @@ impl ClusterView {
 
     /// What that node said of itself last.
     pub(super) fn view(&self, node: Node) -> Option<View> {
-        self.views().get(usize::from(node.0) - 1).cloned().flatten()
+        self.views
+            .lock()
+            .get(usize::from(node.0) - 1)
+            .cloned()
+            .flatten()
     }
 
     /// Whether every view is from a look that began after that moment.
     pub(super) fn is_from_after(&self, moment: Instant) -> bool {
         let is_fresh = |begun: &Option<Instant>| begun.is_some_and(|begun| begun > moment);
-        self.begun().iter().all(is_fresh)
+        self.begun.lock().iter().all(is_fresh)
     }
 
     fn take(&self, place: usize, begun: Instant, view: Option<View>) {
-        self.views()[place] = view;
-        self.begun()[place] = Some(begun);
+        self.views.lock()[place] = view;
+        self.begun.lock()[place] = Some(begun);
     }
 
-    fn take_told(&self, place: usize, (asked, answered): (Time, Time), ahead: Option<Ahead>) {
+    fn take_clock_report(
+        &self,
+        place: usize,
+        (asked, answered): (Time, Time),
+        ahead: Option<Ahead>,
+    ) {
         let told = ahead.map(|ahead| ClockTold {
             asked_ns: asked.0,
             answered_ns: answered.0,
             ahead_ns: ahead.ns,
             within_ns: ahead.within_ns,
         });
-        self.told()[place] = told;
-    }
-
-    fn told(&self) -> MutexGuard<'_, Vec<Option<ClockTold>>> {
-        self.told
-            .lock()
-            .expect("no observer panics with the clocks in hand")
-    }
-
-    fn begun(&self) -> MutexGuard<'_, Vec<Option<Instant>>> {
-        self.begun
-            .lock()
-            .expect("no observer panics with the times in hand")
-    }
-
-    fn views(&self) -> MutexGuard<'_, Vec<Option<View>>> {
-        self.views
-            .lock()
-            .expect("no observer panics with the views in hand")
+        self.clock_reports.lock()[place] = told;
     }
 
     /// The leader of the highest term, counted from 0, with that term.
@@ -168,7 +157,7 @@ impl ClusterView {
 
     /// All who say that they lead, with their terms; the highest first.
     fn leaders(&self) -> Vec<(usize, u64)> {
-        let views = self.views();
+        let views = self.views.lock();
         let leaders = views.iter().enumerate().filter_map(|(node, view)| {
             view.as_ref()
                 .filter(|view| view.leads)
@@ -188,16 +177,22 @@ impl Observer for ClusterView {
     fn leaders(&self) -> Vec<Node> {
         let leaders = ClusterView::leaders(self).into_iter();
         let leaders = leaders.map(|(place, _)| place);
-        let stand_in = self.stand_ins.and_then(|all| all.now(self.views().len()));
+        let stand_in = self
+            .stand_ins
+            .and_then(|all| all.now(self.views.lock().len()));
         leaders.chain(stand_in).map(node_at).collect()
     }
 
     fn clock_told(&self, node: Node) -> Option<ClockTold> {
-        self.told().get(usize::from(node.0) - 1).copied().flatten()
+        self.clock_reports
+            .lock()
+            .get(usize::from(node.0) - 1)
+            .copied()
+            .flatten()
     }
 
     fn serving(&self, node: Node, pid: u32) -> bool {
-        let views = self.views();
+        let views = self.views.lock();
         // A target that does not tell its pid is believed: its predecessor was seen to be gone.
         let view = views[usize::from(node.0) - 1].as_ref();
         view.is_some_and(|view| view.pid.is_none_or(|serves| serves == pid))
@@ -206,8 +201,8 @@ impl Observer for ClusterView {
     fn serves_since(&self, node: Node, _pid: u32, since: Instant) -> bool {
         let place = usize::from(node.0) - 1;
         // The time first: it is taken down after the view, so that this one is no older.
-        let is_fresh = self.begun()[place].is_some_and(|begun| begun > since);
-        is_fresh && self.views()[place].is_some()
+        let is_fresh = self.begun.lock()[place].is_some_and(|begun| begun > since);
+        is_fresh && self.views.lock()[place].is_some()
     }
 }
 
@@ -301,7 +296,7 @@ impl ClusterObservers {
 
 /// Keeps a thread in a namespace, also when that is replaced by a fresh one after a power loss.
 pub(crate) struct Entrance {
-    namespace: Option<Namespace>,
+    namespace: Namespace,
     renewals: u64,
 }
 
@@ -310,14 +305,12 @@ impl Entrance {
     fn of(namespace: Namespace) -> Self {
         Entrance {
             renewals: namespace.renewals(),
-            namespace: Some(namespace),
+            namespace,
         }
     }
 
     fn keep_inside(&mut self) {
-        let Some(namespace) = &self.namespace else {
-            return;
-        };
+        let namespace = &self.namespace;
         let renewals = namespace.renewals();
         // Where that fails the node stays silent to us, and the next look tries again.
         if renewals != self.renewals && namespace.enter().is_ok() {
@@ -349,26 +342,28 @@ async fn observe(
     mut entrance: Entrance,
 ) {
     let node = observed.place;
+    let record = |role, term| {
+        lines.record(Observation {
+            time: clock.now(),
+            node: node_at(node).to_string(),
+            role,
+            term,
+        });
+    };
     let mut last = None;
     while !stop.is_cancelled() {
         entrance.keep_inside();
         let (begun, asked) = (Instant::now(), clock.now());
         let view = probe.look().await;
         let ahead = view.as_ref().and_then(|view| view.ahead);
-        cluster.take_told(node, (asked, clock.now()), ahead);
+        cluster.take_clock_report(node, (asked, clock.now()), ahead);
         if let Some(reader) = &observed.reader {
             reader.read(asked, ahead.map(|ahead| ahead.ns));
         }
         let seen = view.as_ref().map(|view| (view.role.clone(), view.term));
         if last.as_ref() != Some(&seen) {
-            lines.record(Observation {
-                time: clock.now(),
-                node: format!("n{}", node + 1),
-                role: seen
-                    .as_ref()
-                    .map_or_else(|| "silent".to_owned(), |(role, _)| role.clone()),
-                term: seen.as_ref().map(|(_, term)| *term),
-            });
+            let (role, term) = seen.clone().unzip();
+            record(role.unwrap_or_else(|| "silent".to_owned()), term);
             last = Some(seen);
         }
         cluster.take(node, begun, view);
@@ -380,12 +375,7 @@ async fn observe(
                 Ok(epoch) => format!("promoted to epoch {epoch}"),
                 Err(why) => format!("not promoted: {why}"),
             };
-            lines.record(Observation {
-                time: clock.now(),
-                node: format!("n{}", node + 1),
-                role,
-                term: None,
-            });
+            record(role, None);
         }
         tokio::select! {
             () = stop.cancelled() => {}
@@ -407,16 +397,10 @@ mod tests {
                 role: "x".into(),
                 leads,
                 term,
-                pid: None,
-                defects: Vec::new(),
-                silent_ms: None,
-                last: 0,
-                applied: None,
-                ahead: None,
-                installed: None,
+                ..View::default()
             })
         };
-        *cluster.views() = vec![view(true, 3), view(false, 9), view(true, 4)];
+        *cluster.views.lock() = vec![view(true, 3), view(false, 9), view(true, 4)];
         assert_eq!(cluster.leader(), Some((2, 4)));
         assert_eq!(Observer::leaders(&cluster), [Node(3), Node(1)]);
     }
@@ -446,12 +430,7 @@ mod tests {
                 leads: false,
                 term: 1,
                 pid,
-                defects: Vec::new(),
-                silent_ms: None,
-                last: 0,
-                applied: None,
-                ahead: None,
-                installed: None,
+                ..View::default()
             })
         };
         let serves = || cluster.serves_since(Node(1), 7, killed);
@@ -474,21 +453,17 @@ mod tests {
                 role: "x".into(),
                 leads: silent_ms.is_none(),
                 term: 1,
-                pid: None,
-                defects: Vec::new(),
                 silent_ms,
                 last,
-                applied: None,
-                ahead: None,
-                installed: None,
+                ..View::default()
             })
         };
         let is_successor = |place| cluster.is_successor(place, Duration::from_millis(500));
-        *cluster.views() = vec![view(None, 9), view(Some(600), 7), view(Some(700), 8)];
+        *cluster.views.lock() = vec![view(None, 9), view(Some(600), 7), view(Some(700), 8)];
         assert_eq!([0, 1, 2].map(is_successor), [false, false, true]);
-        *cluster.views() = vec![None, view(Some(600), 8), view(Some(700), 8)];
+        *cluster.views.lock() = vec![None, view(Some(600), 8), view(Some(700), 8)];
         assert_eq!([0, 1, 2].map(is_successor), [false, true, false]);
-        *cluster.views() = vec![view(None, 9), view(Some(20), 7), view(Some(700), 8)];
+        *cluster.views.lock() = vec![view(None, 9), view(Some(20), 7), view(Some(700), 8)];
         assert_eq!([0, 1, 2].map(is_successor), [false; 3]);
     }
 }

@@ -4,13 +4,14 @@
 use crate::store::{HistoryFile, RunFolder, StoreError};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_nemesis::Node;
+use parking_lot::Mutex;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -153,7 +154,7 @@ impl Counters {
         }
         .fetch_add(1, Relaxed);
         if let (EventKind::Ok, Some(node)) = (event.kind, &event.node) {
-            let mut ok_at = self.ok_at.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut ok_at = self.ok_at.lock();
             match ok_at.get_mut(node) {
                 Some(count) => *count += 1,
                 None => drop(ok_at.insert(node.clone(), 1)),
@@ -163,8 +164,11 @@ impl Counters {
 
     /// How many operations were ok at this node so far.
     pub(crate) fn ok_at(&self, node: Node) -> u64 {
-        let ok_at = self.ok_at.lock().unwrap_or_else(PoisonError::into_inner);
-        ok_at.get(&node.to_string()).copied().unwrap_or(0)
+        self.ok_at
+            .lock()
+            .get(&node.to_string())
+            .copied()
+            .unwrap_or(0)
     }
 
     /// How many operations have begun and not ended.

@@ -17,13 +17,14 @@ use ordeal_nemesis::lever::{Admin, Levers};
 use ordeal_nemesis::network::Network;
 use ordeal_nemesis::process::{Death, Fittings, Lifecycle, NodeCommand, Prepare, Processes, State};
 use ordeal_workloads::seed;
+use parking_lot::Mutex;
 use rand::Rng;
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// How long a node may take to stop in order before it is killed.
@@ -78,9 +79,7 @@ impl Rig {
             if let Some(live) = told.get() {
                 live.tell_death(&death);
             }
-            died.lock()
-                .expect("nobody panics with the deaths in hand")
-                .push((clock.now(), death));
+            died.lock().push((clock.now(), death));
         };
         let fittings = Fittings {
             prepare: backoff::prepared(plan, &network, prepare),
@@ -184,10 +183,7 @@ impl Rig {
 
     /// The deaths so far.
     pub(super) fn deaths(&self) -> Vec<(Time, Death)> {
-        self.deaths
-            .lock()
-            .expect("nobody panics with the deaths in hand")
-            .clone()
+        self.deaths.lock().clone()
     }
 
     /// What the levers say is in force now.

@@ -3,17 +3,15 @@
 //! Everything that is decided is decided in [`Play`]; here are the threads, the clock and the
 //! workers' gate.
 
-use super::gate::Gate;
-use super::observer::ClusterView;
-use super::recorder::{Counters, Recorder};
+use super::injection::InjectionContext;
 use crate::evidence::FaultLine;
 use ordeal_nemesis::injector::{FaultRecord, Injector, Stop};
 use ordeal_nemesis::lever::Observer as _;
 use ordeal_nemesis::process::State;
-use ordeal_nemesis::scenario::{Act, FaultState, Play, Script, Seen, Sight, StepEvent, StepWhat};
+use ordeal_nemesis::scenario::{Act, FaultState, Play, Script, Seen, Sight, StepWhat};
 use ordeal_nemesis::{Effect, Fault, Node, PlannedFault};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
@@ -21,26 +19,20 @@ use std::time::{Duration, Instant};
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 /// What became of each fault so far, and what each is in words.
-#[derive(Clone, Default)]
-pub(super) struct FaultStates(Arc<Mutex<BTreeMap<u32, (String, FaultState)>>>);
+#[derive(Default)]
+pub(super) struct FaultStates(Mutex<BTreeMap<u32, (String, FaultState)>>);
 
 impl FaultStates {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, (String, FaultState)>> {
-        self.0
-            .lock()
-            .expect("nobody panics with what was told in hand")
-    }
-
     /// It is proven to be in force.
     pub(super) fn installed(&self, id: u32) {
-        if let Some((_, state)) = self.lock().get_mut(&id) {
+        if let Some((_, state)) = self.0.lock().get_mut(&id) {
             *state = FaultState::Installed;
         }
     }
 
     /// What it is.
     pub(super) fn words(&self, id: u32) -> Option<String> {
-        self.lock().get(&id).map(|(words, _)| words.clone())
+        self.0.lock().get(&id).map(|(words, _)| words.clone())
     }
 
     fn over(&self, record: &FaultRecord) {
@@ -54,24 +46,18 @@ impl FaultStates {
             healed: record.healed,
             words,
         };
-        if let Some(entry) = self.lock().get_mut(&record.planned.id) {
+        if let Some(entry) = self.0.lock().get_mut(&record.planned.id) {
             entry.1 = state;
         }
     }
 }
 
 /// What a scenario is played with.
-pub(super) struct ScenarioRunner {
-    pub(super) script: Script,
-    pub(super) cluster: Arc<ClusterView>,
-    pub(super) counters: Arc<Counters>,
-    pub(super) gate: Gate,
-    pub(super) lines: Recorder<FaultLine>,
-    pub(super) fault_states: FaultStates,
+pub(super) struct ScenarioRunner<'a> {
+    pub(super) context: &'a InjectionContext,
+    pub(super) fault_states: &'a FaultStates,
     /// How long a fault lasts that nothing heals, in milliseconds.
     pub(super) longest_ms: u64,
-    /// Shows a step to whoever watches.
-    pub(super) announce: Arc<dyn Fn(&StepEvent) + Send + Sync>,
 }
 
 /// A fault on its thread, and how it is told to heal.
@@ -81,21 +67,27 @@ struct Running<'scope> {
     thread: ScopedJoinHandle<'scope, FaultRecord>,
 }
 
-impl ScenarioRunner {
+impl ScenarioRunner<'_> {
     /// Plays the script to its end, or until a stop is requested; then heals everything and lets
     /// the workers go on. `ended` is called when there are no more steps.
-    pub(super) fn play(&self, injector: &Injector<'_>, ended: impl FnOnce()) -> Vec<FaultRecord> {
+    pub(super) fn play(
+        &self,
+        script: &Script,
+        injector: &Injector<'_>,
+        ended: impl FnOnce(),
+    ) -> Vec<FaultRecord> {
         if let Some(disks) = &injector.levers.disks {
             disks.remember();
         }
         let start = Instant::now();
-        let mut play = Play::new(&self.script, injector.nodes, injector.seed);
+        let mut play = Play::new(script, injector.nodes, injector.seed);
         let mut records: Vec<FaultRecord> = std::thread::scope(|scope| {
             let mut running = Vec::new();
             // What was seen before the last step ended says nothing of the next.
             let mut changed = None;
             loop {
-                let is_fresh = changed.is_none_or(|moment| self.cluster.is_from_after(moment));
+                let is_fresh =
+                    changed.is_none_or(|moment| self.context.cluster.is_from_after(moment));
                 if !is_fresh && !injector.stop.is_requested() {
                     injector.stop.wait_for(LOOK_EVERY);
                     continue;
@@ -111,8 +103,8 @@ impl ScenarioRunner {
                     changed = Some(Instant::now());
                 }
                 for event in turn.told {
-                    (self.announce)(&event);
-                    self.lines.record(FaultLine::Step(event));
+                    self.context.live.announce_step(&event);
+                    self.context.lines.record(FaultLine::Step(event));
                 }
                 for act in turn.acts {
                     self.carry_out(act, injector, start, scope, &mut running);
@@ -123,7 +115,7 @@ impl ScenarioRunner {
                 injector.stop.wait_for(LOOK_EVERY);
             }
             running.iter().for_each(|fault| fault.heal.request());
-            self.gate.open();
+            self.context.gate.open();
             ended();
             running.into_iter().map(end).collect()
         });
@@ -140,8 +132,8 @@ impl ScenarioRunner {
         running: &mut Vec<Running<'scope>>,
     ) {
         match act {
-            Act::Hold => self.gate.close(),
-            Act::Resume => self.gate.open(),
+            Act::Hold => self.context.gate.close(),
+            Act::Resume => self.context.gate.open(),
             Act::Heal(ids) => running
                 .iter()
                 .filter(|fault| ids.contains(&fault.planned.id))
@@ -150,6 +142,7 @@ impl ScenarioRunner {
                 let planned = self.planned(id, fault, lasts, start);
                 let words = planned.fault.to_string();
                 self.fault_states
+                    .0
                     .lock()
                     .insert(id, (words, FaultState::Begun));
                 let heal = Stop::new();
@@ -188,7 +181,7 @@ impl ScenarioRunner {
     fn see(&self, injector: &Injector<'_>, start: Instant) -> Sight {
         let processes = injector.levers.processes.as_deref();
         let node = |node: Node| {
-            let view = self.cluster.view(node);
+            let view = self.context.cluster.view(node);
             let state = processes.map(|processes| processes.state(node));
             Seen {
                 runs: matches!(state, Some(State::Running { .. } | State::Paused { .. })),
@@ -196,15 +189,15 @@ impl ScenarioRunner {
                 term: view.as_ref().map_or(0, |view| view.term),
                 applied: view.as_ref().and_then(|view| view.applied),
                 installed: view.as_ref().and_then(|view| view.installed),
-                ok: self.counters.ok_at(node),
+                ok: self.context.counters.ok_at(node),
             }
         };
-        let fault_states = self.fault_states.lock();
+        let fault_states = self.fault_states.0.lock();
         Sight {
             now_ms: millis(start.elapsed()),
-            leaders: self.cluster.leaders(),
+            leaders: self.context.cluster.leaders(),
             nodes: Node::first(injector.nodes).map(node).collect(),
-            under_way: self.counters.under_way(),
+            under_way: self.context.counters.under_way(),
             faults: fault_states
                 .iter()
                 .map(|(id, (_, state))| (*id, state.clone()))

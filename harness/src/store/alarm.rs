@@ -1,7 +1,8 @@
 //! Raised once, when something that belongs into a run's folder cannot be written there.
 
 use super::StoreError;
-use std::sync::{Arc, Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 /// Everybody who writes has it; clones are the same alarm.
@@ -14,7 +15,7 @@ pub(crate) struct Alarm {
 impl Alarm {
     /// Tells what cannot be written. The first one counts: it is why the others cannot, either.
     pub(crate) fn raise(&self, why: StoreError) {
-        let mut first = self.first.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut first = self.first.lock();
         if !self.raised.is_cancelled() {
             *first = Some(why);
         }
@@ -33,7 +34,6 @@ impl Alarm {
 
     /// Why it was raised, for the one who reports it.
     pub(crate) fn take(&self) -> Option<StoreError> {
-        let mut first = self.first.lock().unwrap_or_else(PoisonError::into_inner);
-        first.take()
+        self.first.lock().take()
     }
 }

@@ -101,6 +101,11 @@ impl From<UnknownName> for SystemError {
 }
 
 impl SystemError {
+    fn wrong(key: impl Into<String>, why: impl Into<String>) -> Self {
+        let (key, why) = (key.into(), why.into());
+        SystemError::Wrong { key, why }
+    }
+
     fn of(self, file: &Path) -> Self {
         let path = file.to_owned();
         match self {

@@ -2,23 +2,11 @@
 
 use super::super::tell::viewed;
 use crate::args::CheckArgs;
-use crate::evidence::{Evidence, OpenError, is_finished, run_in};
+use crate::evidence::{Evidence, is_finished, run_in};
 use crate::report;
-use crate::run::{self, JudgeError, Judged};
-use crate::store::HistoryError;
+use crate::run::{self, EvidenceError, Judged};
 use crate::verdict::Verdict;
 use std::path::{Path, PathBuf};
-
-/// Why a run cannot be judged.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum Failure {
-    #[error(transparent)]
-    Open(#[from] OpenError),
-    #[error(transparent)]
-    Judge(#[from] JudgeError),
-    #[error(transparent)]
-    History(#[from] HistoryError),
-}
 
 /// What a run amounts to, judged anew.
 pub(super) struct RejudgedRun {
@@ -41,7 +29,7 @@ pub(super) fn asked(path: &Path, args: &CheckArgs) -> Option<PathBuf> {
 }
 
 /// Judges the run again, from all that it left.
-pub(super) fn judge(run: &Path, args: &CheckArgs) -> Result<RejudgedRun, Failure> {
+pub(super) fn judge(run: &Path, args: &CheckArgs) -> Result<RejudgedRun, EvidenceError> {
     let opened = Evidence::open(run)?;
     let (folder, evidence) = (&opened.folder, &opened.evidence);
     let plan = &evidence.plan;

@@ -4,6 +4,7 @@ use super::*;
 use crate::fuzz::{fuzz, kept};
 use crate::plan::{SCENARIOS, layer};
 use crate::target::NodeSpec;
+use ordeal_workloads::WorkloadName;
 use std::net::Ipv4Addr;
 
 fn plan(toml: &str) -> Result<Plan, PlanError> {

@@ -2,74 +2,51 @@
 
 use super::{CampaignView, heading, in_words, report_of, word};
 use crate::campaign::{Group, Outcome, Row};
-use crate::printable;
 use crate::report::figure::{count, length, thousands};
-use crate::report::html::STYLE;
+use crate::report::html::document;
 use crate::report::table::{Row as Line, figure, table};
-use crate::verdict::Exit;
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{Markup, html};
 
 /// How many valid runs are told one by one before the others are folded away.
 const RUNS_OPEN_MAX: usize = 50;
-
-fn mood(exit: Exit) -> &'static str {
-    match exit {
-        Exit::Valid => "valid",
-        Exit::Violated | Exit::NoProgress => "invalid",
-        _ => "unknown",
-    }
-}
 
 /// The whole page.
 pub(crate) fn page(view: &CampaignView<'_>) -> String {
     let summary = view.summary;
     let (word, sentence) = view.headline();
-    let page = html! {
-        (DOCTYPE)
-        html lang="en" {
-            head {
-                meta charset="utf-8";
-                meta name="viewport" content="width=device-width, initial-scale=1";
-                meta name="color-scheme" content="light dark";
-                title { (word) ": " (view.name) " · ordeal" }
-                style { (PreEscaped(STYLE)) }
+    let body = html! {
+        header class=(summary.exit().validity()) {
+            p.run { strong { "ordeal" } " · campaign · " (view.name) }
+            h1 { span.word { (word) } " " span.sentence { (sentence) } }
+            @if let Some(left) = view.left {
+                p.defects { "Not all runs are done: " (left) "." }
             }
-            body {
-                header class=(mood(summary.exit())) {
-                    p.run { strong { "ordeal" } " · campaign · " (view.name) }
-                    h1 { span.word { (word) } " " span.sentence { (sentence) } }
-                    @if let Some(left) = view.left {
-                        p.defects { "Not all runs are done: " (left) "." }
-                    }
+        }
+        main {
+            @if !summary.groups.is_empty() {
+                section {
+                    h2 { "What is wrong" }
+                    @for group in &summary.groups { (group_section(group)) }
                 }
-                main {
-                    @if !summary.groups.is_empty() {
-                        section {
-                            h2 { "What is wrong" }
-                            @for group in &summary.groups { (group_section(group)) }
-                        }
-                    }
-                    section { h2 { "What was tried" } (rows_table(&summary.rows)) }
-                    section {
-                        h2 { "Every run" }
-                        details open[summary.runs.len() <= RUNS_OPEN_MAX] {
-                            summary { (count(summary.runs.len() as u64, "run")) }
-                            (runs_table(&summary.runs))
-                        }
-                    }
+            }
+            section { h2 { "What was tried" } (rows_table(&summary.rows)) }
+            section {
+                h2 { "Every run" }
+                details open[summary.runs.len() <= RUNS_OPEN_MAX] {
+                    summary { (count(summary.runs.len() as u64, "run")) }
+                    (runs_table(&summary.runs))
                 }
             }
         }
     };
-    // A browser obeys what sets a direction, too.
-    printable::block(&page.0).into_owned()
+    document(&format!("{word}: {}", view.name), &html! {}, &body)
 }
 
 fn group_section(group: &Group) -> Markup {
     let exit = group.runs[0].ended();
     html! {
-        article.anomaly.(mood(exit)) {
-            h3 { (heading(group)) span.badge.(mood(exit)) { (word(exit)) } }
+        article.anomaly.(exit.validity()) {
+            h3 { (heading(group)) span.badge.(exit.validity()) { (word(exit)) } }
             p.message { (group.runs[0].says) }
             @if let Some(report) = report_of(&group.runs[0]) {
                 p { "The shortest run: " a href={ "./" (report) } { (group.runs[0].case) } }
@@ -104,7 +81,7 @@ fn runs_table(runs: &[Outcome]) -> Markup {
                 Some(report) => a href={ "./" (report) } { (run.case) },
                 None => (run.case),
             } },
-            html! { span.answer.(mood(run.ended())) { (word(run.ended())) } },
+            html! { span.answer.(run.ended().validity()) { (word(run.ended())) } },
             figure(length(run.took_ms.saturating_mul(1_000_000))),
             figure(thousands(run.operations)),
             html! { (run.says) },

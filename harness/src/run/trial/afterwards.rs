@@ -12,8 +12,9 @@ use ordeal_checker::history::{Outcome, Time};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::process::{Lifecycle as _, State};
 use ordeal_workloads::Request;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -91,7 +92,7 @@ impl Trial<'_> {
                 let is_over = |served: Instant| {
                     has_died() || served.elapsed() >= silence_max || Instant::now() >= end
                 };
-                let next_left = || to_settle.lock().expect("nobody panics with it").pop_front();
+                let next_left = || to_settle.lock().pop_front();
                 let mut done = read_all(&mut session, &reads, is_over).await;
                 while let Ok(true) = done
                     && let Some(requests) = next_left()

@@ -43,7 +43,6 @@ pub(crate) struct Description {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) summary: String,
     /// What to do where one of its programs is missing.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) install: Option<String>,
     /// The command whose first line is the version.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -212,22 +211,16 @@ impl StopSignal {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Times {
     /// From its start to the first acknowledged write.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) start: Option<Span>,
     /// From the restart of a node until it answers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) serve: Option<Span>,
     /// For saying what a node thinks of itself.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) look: Option<Span>,
     /// Between two questions what a node thinks of itself.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) every: Option<Span>,
     /// To find a new leader.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) elect: Option<Span>,
     /// From the last heal until everybody tells the same.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) settle: Option<Span>,
 }
 
@@ -346,10 +339,7 @@ impl Description {
     /// # Errors
     /// The first thing that is wrong, with its key.
     pub(super) fn check(&self) -> Result<(), SystemError> {
-        let wrong = |key: &str, why: String| SystemError::Wrong {
-            key: key.to_owned(),
-            why,
-        };
+        let wrong = |key: &str, why: String| SystemError::wrong(key, why);
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
         if self.name.is_empty() || !self.name.chars().all(is_plain) {
             let why = format!(
@@ -420,16 +410,12 @@ impl Description {
                 (_, false) => "is taken: another text is filled in for it",
                 _ => continue,
             };
-            return Err(SystemError::Wrong {
-                key: format!("{kind}.{name}"),
-                why: why.to_owned(),
-            });
+            return Err(SystemError::wrong(format!("{kind}.{name}"), why));
         }
         for (name, choice) in &self.options {
-            choice.check().map_err(|why| SystemError::Wrong {
-                key: format!("options.{name}"),
-                why,
-            })?;
+            choice
+                .check()
+                .map_err(|why| SystemError::wrong(format!("options.{name}"), why))?;
         }
         Ok(())
     }

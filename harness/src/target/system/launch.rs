@@ -52,19 +52,15 @@ impl Launch {
             template::fill(text, value).expect("it was checked when it was read")
         };
         let all = |words: &Vec<String>| words.iter().map(|word| fill(word)).collect::<Vec<_>>();
-        let mut first = all(&description.command);
+        let words = description.command.iter();
+        let words = words.flat_map(|word| match word.as_str() {
+            "{flags}" => node.flags.to_vec(),
+            word => vec![fill(word)],
+        });
+        let mut first: Vec<String> = words.collect();
         // Flags are for the node itself; where its command does not say where, they come last.
         if !description.command.iter().any(|word| word == "{flags}") {
-            first.extend(node.flags.iter().cloned());
-        } else {
-            let words = description
-                .command
-                .iter()
-                .flat_map(|word| match word.as_str() {
-                    "{flags}" => node.flags.to_vec(),
-                    word => vec![fill(word)],
-                });
-            first = words.collect();
+            first.extend_from_slice(node.flags);
         }
         let besides = description.beside.iter();
         let besides = besides.map(|(name, beside)| (name.clone(), all(&beside.command)));

@@ -51,14 +51,9 @@ pub(crate) fn get(name: &str) -> Option<Description> {
 /// The files of that system as they are to be written, its description first.
 pub(crate) fn files(name: &str) -> Vec<(&'static str, &'static str)> {
     let system = ALL.iter().find(|system| system.name == name);
-    let files = system.map(|system| {
-        let description = [(super::description::FILE, system.toml)];
-        description
-            .into_iter()
-            .chain(system.files.iter().copied())
-            .collect()
-    });
-    files.unwrap_or_default()
+    system.map_or(Vec::new(), |system| {
+        [&[(super::description::FILE, system.toml)], system.files].concat()
+    })
 }
 
 #[cfg(test)]

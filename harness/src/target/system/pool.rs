@@ -7,10 +7,11 @@ use super::program::{Log, Misconduct, Program, network};
 use super::request::Request;
 use crate::target::{Boxed, Client, ClientError, Completion, Reply};
 use ordeal_workloads::Op;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// All client programs of a run.
@@ -82,7 +83,7 @@ impl Pool {
                     users: Arc::default(),
                 };
                 let users = pooled.users.clone();
-                self.lock().entry(way).or_default().push(pooled);
+                self.programs.lock().entry(way).or_default().push(pooled);
                 (program, users)
             }
         };
@@ -99,7 +100,9 @@ impl Pool {
     /// # Errors
     /// If one has said what no client says, or does not answer.
     pub(super) async fn finish(&self) -> Result<(), ClientError> {
-        let pooled_programs = std::mem::take(&mut *self.lock()).into_values().flatten();
+        let pooled_programs = std::mem::take(&mut *self.programs.lock())
+            .into_values()
+            .flatten();
         let programs: Vec<Program> = pooled_programs.map(|pooled| pooled.program).collect();
         for program in &programs {
             program.has_answered().await;
@@ -108,17 +111,13 @@ impl Pool {
     }
 
     fn idle(&self, way: &(Option<PathBuf>, SocketAddr)) -> Option<(Program, Arc<()>)> {
-        let mut programs = self.lock();
+        let mut programs = self.programs.lock();
         let pooled_programs = programs.get_mut(way)?;
         pooled_programs.retain(|pooled| !pooled.program.has_ended());
         let has_room =
             |pooled: &&PooledProgram| Arc::strong_count(&pooled.users) <= self.at_once as usize;
         let pooled = pooled_programs.iter().find(has_room)?;
         Some((pooled.program.clone(), pooled.users.clone()))
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, Programs> {
-        self.programs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

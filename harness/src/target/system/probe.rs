@@ -108,12 +108,6 @@ fn view(role: &str, leads: bool, term: u64) -> View {
         role: role.to_owned(),
         leads,
         term,
-        pid: None,
-        defects: Vec::new(),
-        silent_ms: None,
-        last: 0,
-        applied: None,
-        ahead: None,
-        installed: None,
+        ..View::default()
     }
 }

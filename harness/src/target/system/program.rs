@@ -9,13 +9,14 @@ mod process;
 use super::answer::Answer;
 use super::request::Request;
 use crate::target::ClientError;
+use parking_lot::Mutex;
 use process::Process;
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -53,12 +54,11 @@ pub(super) struct Log(Arc<Mutex<Option<PathBuf>>>);
 
 impl Log {
     pub(super) fn keep(&self, path: PathBuf) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(path);
+        *self.0.lock() = Some(path);
     }
 
     fn path(&self) -> Option<PathBuf> {
-        let path = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        path.clone()
+        self.0.lock().clone()
     }
 
     fn open(&self) -> Option<File> {

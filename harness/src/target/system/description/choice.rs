@@ -27,7 +27,6 @@ pub(crate) struct Choice {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) replicas: bool,
     /// What it is where nobody chooses; else the first value.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) default: Option<String>,
     /// The oldest version that knows a value, as its last word: `nats-server 2.10`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -96,10 +95,7 @@ impl Choice {
             }
             false => return Ok(()),
         };
-        Err(SystemError::Wrong {
-            key: format!("--option {name}={value}"),
-            why,
-        })
+        Err(SystemError::wrong(format!("--option {name}={value}"), why))
     }
 
     /// How many nodes a run needs with this value.

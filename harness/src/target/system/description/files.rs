@@ -26,10 +26,8 @@ impl Description {
         self.check_paths(folder)?;
         let names = self.named_files();
         if names.len() > FILES_MAX {
-            return Err(SystemError::Wrong {
-                key: "files".to_owned(),
-                why: format!("are more than {FILES_MAX}, with every value of the options in them"),
-            });
+            let why = format!("are more than {FILES_MAX}, with every value of the options in them");
+            return Err(SystemError::wrong("files", why));
         }
         for name in names {
             if self.texts.contains_key(&name) || self.programs.contains_key(&name) {
@@ -39,10 +37,8 @@ impl Description {
                 .components()
                 .any(|part| part == Component::ParentDir)
             {
-                return Err(SystemError::Wrong {
-                    key: format!("files: {name}"),
-                    why: "is not below the folder of the description".to_owned(),
-                });
+                let why = "is not below the folder of the description";
+                return Err(SystemError::wrong(format!("files: {name}"), why));
             }
             let path = folder.join(&name);
             let missing = |source: io::Error| match source.kind() {
@@ -59,10 +55,7 @@ impl Description {
             if metadata.is_dir() {
                 let why = "is a folder, and only files are taken along: name the server that needs \
                            it by its absolute path";
-                return Err(SystemError::Wrong {
-                    key: format!("files: {name}"),
-                    why: why.to_owned(),
-                });
+                return Err(SystemError::wrong(format!("files: {name}"), why));
             }
             let size = metadata.len();
             let text = (size <= TEXT_BYTES_MAX).then(|| fs::read(&path));
@@ -123,10 +116,10 @@ impl Description {
         let lost = texts.find(|(key, word)| !key.starts_with("config.") && is_beside(word));
         match lost {
             None => Ok(()),
-            Some((key, word)) => Err(SystemError::Wrong {
+            Some((key, word)) => Err(SystemError::wrong(
                 key,
-                why: format!("{word} is a file beside the description: write {{dir}}/{word}"),
-            }),
+                format!("{word} is a file beside the description: write {{dir}}/{word}"),
+            )),
         }
     }
 
@@ -154,12 +147,9 @@ impl Description {
             let path = home.join(template::fill(text, value).expect("it was checked"));
             let is_inside = path.starts_with(home) || path.starts_with(dir);
             if !is_inside || path.components().any(|part| part == Component::ParentDir) {
-                return Err(SystemError::Wrong {
-                    key: format!("config.{text}"),
-                    why: "does not lie in the folders of a run: begin it with {data}/, {home}/ or \
-                          {dir}/, without `..`"
-                        .to_owned(),
-                });
+                let why = "does not lie in the folders of a run: begin it with {data}/, {home}/ or \
+                          {dir}/, without `..`";
+                return Err(SystemError::wrong(format!("config.{text}"), why));
             }
         }
         Ok(())

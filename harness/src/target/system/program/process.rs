@@ -5,11 +5,12 @@ use super::Log;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use ordeal_nemesis::process::telling;
+use parking_lot::Mutex;
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
@@ -49,7 +50,7 @@ impl Process {
             .spawn(move || {
                 let mut part = [0; 4096];
                 while let Ok(count @ 1..) = io::Read::read(&mut stderr, &mut part) {
-                    let mut kept = collected.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut kept = collected.lock();
                     kept.extend_from_slice(&part[..count]);
                     let surplus = kept.len().saturating_sub(LAST_WORDS_MAX);
                     kept.drain(..surplus);
@@ -77,7 +78,7 @@ impl Process {
             || "it closed its output".to_owned(),
             |status| status.to_string(),
         );
-        let words = self.words.lock().unwrap_or_else(PoisonError::into_inner);
+        let words = self.words.lock();
         let words = String::from_utf8_lossy(&words);
         match telling(words.lines()).filter(|line| !line.trim().is_empty()) {
             Some(line) => format!("{status}; its last words: {}", line.trim()),
