@@ -8,7 +8,7 @@ mod replay;
 mod scenario;
 mod serve;
 
-pub(crate) use campaign::{CampaignArgs, Course as CampaignCourse, MergeArgs};
+pub(crate) use campaign::{CampaignArgs, CampaignOptions, MergeArgs};
 pub(crate) use check::{CheckArgs, Limit};
 pub(crate) use manual::{CompletionsArgs, ManArgs};
 pub(crate) use mutants::MutantsArgs;
@@ -177,7 +177,7 @@ pub(crate) struct RunArgs {
     pub(crate) runs: Option<u64>,
     /// How these are done; a run alone has no use for it.
     #[command(flatten)]
-    pub(crate) course: CampaignCourse,
+    pub(crate) course: CampaignOptions,
     /// End with this process, which started this one
     #[arg(long, value_name = "PID", hide = true)]
     pub(crate) with_parent: Option<u32>,

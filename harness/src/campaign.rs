@@ -24,7 +24,7 @@ mod summary;
 pub(crate) use child::{ChildRun, Failure, claim, convicted, run};
 pub(crate) use journal::{Journal, lines, to_lines};
 pub(crate) use matrix::{Campaign, CampaignError, Case, CaseEntry, absolute};
-pub(crate) use outcome::{Ground, Outcome, violated_at};
+pub(crate) use outcome::{Outcome, Signature, violated_at};
 pub(crate) use pace::Pace;
 pub(crate) use pool::{Done, RunPool};
 pub(crate) use rate::Rate;

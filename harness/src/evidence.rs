@@ -8,7 +8,7 @@
 
 mod burden;
 mod course;
-mod earlier;
+mod legacy;
 mod lines;
 
 pub(crate) use burden::{Account, Burden};
@@ -43,7 +43,7 @@ pub(crate) struct Evidence {
 
 /// A run's folder, read back.
 #[derive(Debug)]
-pub(crate) struct Opened {
+pub(crate) struct StoredRun {
     /// Where it is.
     pub(crate) folder: RunFolder,
     /// What is in it.
@@ -130,7 +130,7 @@ impl Evidence {
     ///
     /// # Errors
     /// If it is none, if the run has not ended, or if a file is not what a run leaves.
-    pub(crate) fn open(path: &Path) -> Result<Opened, OpenError> {
+    pub(crate) fn open(path: &Path) -> Result<StoredRun, OpenError> {
         let path = run_in(path).ok_or_else(|| OpenError::NoRun(path.to_owned()))?;
         if !is_finished(&path) {
             return Err(OpenError::Unfinished(path));
@@ -143,7 +143,7 @@ impl Evidence {
         let is_whole = course.is_some();
         let course = match (course, &verdict) {
             (Some(course), _) => course.known(&path)?,
-            (None, Some(verdict)) => earlier::course(&plan, &faults, verdict, &path)?,
+            (None, Some(verdict)) => legacy::course(&plan, &faults, verdict, &path)?,
             (None, None) => return Err(OpenError::Unfinished(path)),
         };
         let evidence = Evidence {
@@ -154,7 +154,7 @@ impl Evidence {
             plan,
             course,
         };
-        Ok(Opened {
+        Ok(StoredRun {
             folder,
             evidence,
             verdict,

@@ -15,7 +15,6 @@ pub(crate) mod campaign;
 mod cause;
 mod clients;
 mod clock;
-mod drawing;
 mod fault;
 mod figure;
 mod html;
@@ -24,13 +23,14 @@ mod lane;
 mod loss;
 mod markdown;
 mod operation;
+mod operation_diagram;
 mod order;
 mod plot;
 mod record;
+mod run_list;
 #[cfg(test)]
 mod sample;
 mod sentence;
-mod shelf;
 mod table;
 mod text;
 mod timeline;
@@ -40,7 +40,7 @@ pub(crate) use fault::{FaultStatus, FaultView};
 pub(crate) use html::html;
 pub(crate) use junit::junit;
 pub(crate) use markdown::markdown;
-pub(crate) use shelf::{Filter, Shelved, comparison, shelf_page};
+pub(crate) use run_list::{Filter, ListedRun, comparison, run_list_page};
 pub(crate) use text::text;
 
 use crate::run::{ClockReading, Observation};
@@ -101,12 +101,12 @@ pub(crate) struct NodeView {
 mod tests {
     use super::sample::{Sample, completion};
     use ordeal_checker::history::EventKind;
-    use ordeal_nemesis::injector::{FaultEvent, Step};
+    use ordeal_nemesis::injector::{FaultEvent, FaultPhase};
     use ordeal_nemesis::proof::{
         CrashLooped, Damaged, DamagedNode, DiskMet, Dropped, Killed, Lost, Paused, PowerLost,
         Slowed, StartKilled, Starved, Stopped, Successor,
     };
-    use ordeal_nemesis::scenario::{StepEvent, StepWhat};
+    use ordeal_nemesis::scenario::{StepEvent, StepStatus};
     use ordeal_nemesis::{Edge, FaultClass, Node, Proof};
     use serde_json::{Value, json};
     use std::collections::BTreeSet;
@@ -215,7 +215,7 @@ mod tests {
             time_ns: 1,
             fault: 1,
             class: FaultClass::Kill,
-            what: Step::Healed,
+            what: FaultPhase::Healed,
             nodes: vec![Node(1)],
             edges: vec![Edge::new(Node(1), Node(2))],
             proof: Some(proof),
@@ -227,7 +227,7 @@ mod tests {
         StepEvent {
             time_ns: 1,
             step: 1,
-            what: StepWhat::Met,
+            what: StepStatus::Met,
             text: String::new(),
             message: String::new(),
         }

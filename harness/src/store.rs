@@ -5,15 +5,15 @@ mod files;
 mod history;
 mod log;
 mod packing;
-mod passing;
 mod processes;
+mod temporary;
 
 pub(crate) use alarm::Alarm;
 pub(crate) use files::{files, size};
 pub(crate) use history::{HistoryError, HistoryFile};
 pub(crate) use log::last_lines;
-pub(crate) use passing::{Passing, abandoned};
 pub(crate) use processes::{PROCESSES_FILE, ProcessIdentity, RunProcesses, hold};
+pub(crate) use temporary::{TemporaryFolder, abandoned};
 
 use crate::printable;
 use nix::sys::statvfs::statvfs;

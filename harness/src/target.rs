@@ -8,6 +8,9 @@ mod raft;
 mod reply;
 pub(crate) mod system;
 
+/// As the first release calls them.
+#[doc(no_inline)]
+pub use self::{ClockOffset as Ahead, OrderFailure as Disobedience};
 pub use raft::Raft;
 pub use reply::Reply;
 pub use system::{System, SystemError};
@@ -308,7 +311,7 @@ pub trait Probe: Send {
 /// Whoever may give orders to one node.
 pub trait Administrator: Send {
     /// Gives one order, once.
-    fn order<'a>(&'a mut self, order: &'a Order) -> Boxed<'a, Result<(), Disobedience>>;
+    fn order<'a>(&'a mut self, order: &'a Order) -> Boxed<'a, Result<(), OrderFailure>>;
 
     /// Where the node stands, or why it does not say.
     fn standing(&mut self) -> Boxed<'_, Result<Standing, String>>;
@@ -316,7 +319,7 @@ pub trait Administrator: Send {
 
 /// Why an order is not known to be taken.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Disobedience {
+pub enum OrderFailure {
     /// The node said no, and nothing has changed.
     Refused(String),
     /// No answer, or none that says.
@@ -344,7 +347,7 @@ pub struct View {
     /// The highest index that it has applied, where it tells.
     pub applied: Option<u64>,
     /// How far its wall clock is ahead of this machine's, where it tells the time.
-    pub ahead: Option<Ahead>,
+    pub ahead: Option<ClockOffset>,
     /// How many snapshots it has taken from others in the place of its log since it started, where
     /// it tells.
     pub installed: Option<u64>,
@@ -352,7 +355,7 @@ pub struct View {
 
 /// How far a wall clock is ahead, by the words of whoever has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Ahead {
+pub struct ClockOffset {
     /// In nanoseconds, seen from the middle of question and answer.
     pub ns: i64,
     /// By how much that may be wrong: half of the time between the two.

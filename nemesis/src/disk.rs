@@ -56,7 +56,7 @@ use self::{
     disk_state::DiskState,
     mount::Mount,
     page_store::PageStore,
-    volume::{InodeKind, Maker, Volume},
+    volume::{Creator, InodeKind, Volume},
 };
 use crate::{
     node::Node,
@@ -287,11 +287,11 @@ impl Disk {
             move |source| DiskError::Call { path, call, source }
         };
         let top = fs::metadata(&path).map_err(call("stat"))?.permissions();
-        let maker = Maker {
+        let maker = Creator {
             mode: u16::try_from(top.mode() & 0o7777).expect("twelve bits"),
             uid: nix::unistd::geteuid().as_raw(),
             gid: nix::unistd::getegid().as_raw(),
-            ..Maker::default()
+            ..Creator::default()
         };
         let store = PageStore::within(&path).map_err(call("make a file for pages in it"))?;
         let volume = Volume::new(directories, maker, store);

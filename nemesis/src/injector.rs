@@ -11,9 +11,9 @@ use std::{
 
 /// As the first release calls them.
 #[doc(no_inline)]
-pub use self::FaultPhase as Step;
+pub use self::{FaultPhase as Step, Timeouts as Patience};
 pub use crate::fault::injection::{
-    FaultEvent, FaultPhase, FaultRecord, Injector, Patience, Stop, trusted_caches,
+    FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts, trusted_caches,
 };
 use crate::{
     fault::injection::{Injection, NodeReservations},

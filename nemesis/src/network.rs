@@ -8,7 +8,6 @@
 
 mod backend;
 mod backoff;
-mod cables;
 mod endpoint;
 mod iptables;
 mod namespace;
@@ -16,6 +15,7 @@ mod netlink;
 mod orphan;
 mod resend;
 mod switch;
+mod veth;
 
 use std::{collections::BTreeSet, io, net::Ipv4Addr, time::Duration};
 

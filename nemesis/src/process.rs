@@ -24,6 +24,9 @@ use std::{
     time::Duration,
 };
 
+/// As the first release calls them.
+#[doc(no_inline)]
+pub use self::SpawnOptions as Fittings;
 pub use self::death::{Death, telling};
 use self::supervisor::Supervisor;
 use crate::{
@@ -231,7 +234,7 @@ pub type Prepare = Arc<dyn Fn(Node, &mut Command) -> io::Result<()> + Send + Syn
 
 /// What each process is given besides its command.
 #[derive(Clone, Default)]
-pub struct Fittings {
+pub struct SpawnOptions {
     /// Done to its command before it is executed.
     pub prepare: Option<Prepare>,
     /// Clocks that can be made wrong; the same ones that the injector has as its lever.
@@ -270,7 +273,7 @@ impl Processes {
         on_death: impl Fn(Death) + Send + Sync + 'static,
         prepare: Option<Prepare>,
     ) -> Self {
-        let fittings = Fittings {
+        let fittings = SpawnOptions {
             prepare,
             clocks: None,
         };
@@ -286,7 +289,7 @@ impl Processes {
         network: &dyn Network,
         commands: BTreeMap<Node, NodeCommand>,
         on_death: impl Fn(Death) + Send + Sync + 'static,
-        fittings: &Fittings,
+        fittings: &SpawnOptions,
     ) -> Self {
         let on_death: Arc<dyn Fn(Death) + Send + Sync> = Arc::new(on_death);
         let supervisors = commands.into_iter().map(|(node, command)| {

@@ -34,11 +34,11 @@ mod timeline;
 
 pub use self::condition::{Condition, ConditionError};
 pub use self::observation::{FaultState, NodeObservation, Observation};
-/// As the first release calls them.
-#[doc(no_inline)]
-pub use self::observation::{NodeObservation as Seen, Observation as Sight};
-pub use self::play::{Act, End, Play, StepEvent, StepWhat, Turn};
+pub use self::play::{Act, End, Play, StepEvent, StepStatus, Turn};
 pub use self::script::{Script, ScriptError};
 pub use self::step::{Heal, Step, StepDraft, StepError, Workload};
 pub use self::template::{Template, TemplateError};
 pub use self::timeline::Close;
+/// As the first release calls them.
+#[doc(no_inline)]
+pub use self::{NodeObservation as Seen, Observation as Sight, StepStatus as StepWhat};

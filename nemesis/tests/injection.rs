@@ -17,7 +17,7 @@ use std::{
 use nix::sys::signal::{Signal, kill};
 use ordeal_nemesis::{
     Effect, FaultClass, Node, Schedule,
-    injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Patience, Stop},
+    injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
     lever::{Levers, Observer},
     network::{Network, Switch, SwitchOptions, address},
     planner::{Nemesis, PlanSpec, plan},
@@ -172,7 +172,7 @@ impl Cluster {
                 sink: &|event| events.lock().unwrap().push(event),
                 stop: &self.stop,
                 seed: 1,
-                patience: Patience::default(),
+                patience: Timeouts::default(),
             }
             .run(schedule);
             over.store(true, Relaxed);

@@ -17,7 +17,7 @@ use std::{
 use ordeal_nemesis::{
     Effect, Node, Proof, Schedule,
     disk::{Directories, Disks, FuseDisks},
-    injector::{FaultRecord, Injector, Patience, Stop},
+    injector::{FaultRecord, Injector, Stop, Timeouts},
     lever::{Levers, Observer},
     network::{Network, Switch, SwitchOptions, address},
     process::{Death, Lifecycle, NodeCommand, Processes, State},
@@ -194,7 +194,7 @@ impl Cluster {
             sink: &|_| {},
             stop: &Stop::new(),
             seed: 1,
-            patience: Patience::default(),
+            patience: Timeouts::default(),
         }
         .run(&plan.fault)
     }

@@ -19,7 +19,7 @@ use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use ordeal_nemesis::{
     Node,
     network::{Switch, SwitchOptions},
-    process::{Death, Fittings, Lifecycle, NodeCommand, ProcessError, Processes, State},
+    process::{Death, Lifecycle, NodeCommand, ProcessError, Processes, SpawnOptions, State},
     sandbox::Sandbox,
 };
 use tempfile::TempDir;
@@ -191,12 +191,12 @@ impl Rig {
     }
 
     fn with(sandbox: &Sandbox, command: impl FnOnce(&Path) -> NodeCommand) -> Self {
-        Self::fitted(sandbox, &Fittings::default(), command)
+        Self::fitted(sandbox, &SpawnOptions::default(), command)
     }
 
     fn fitted(
         sandbox: &Sandbox,
-        fittings: &Fittings,
+        fittings: &SpawnOptions,
         command: impl FnOnce(&Path) -> NodeCommand,
     ) -> Self {
         let switch = Switch::create(sandbox, 1, &SwitchOptions::default()).unwrap();

@@ -27,11 +27,11 @@
 
 #![allow(clippy::disallowed_types, reason = "the storage is what touches files")]
 
-mod doubt;
 mod identity;
 mod inspect;
 mod record;
 mod recover;
+mod rewrite;
 mod segment;
 mod simulated;
 mod snapshot;

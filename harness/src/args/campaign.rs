@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 /// How a campaign is done.
 #[derive(Args, Clone, Debug, Default)]
-pub(crate) struct Course {
+pub(crate) struct CampaignOptions {
     /// Do a part of the runs only, as 2/8: its number, counted from 1, and how many parts there are
     /// [default: as GitLab, Kubernetes, Slurm or the workflow of GitHub Actions say, or 1/1]
     #[arg(long, value_name = "N/M")]
@@ -39,7 +39,7 @@ pub(crate) struct CampaignArgs {
     #[arg(long, value_name = "DIR", default_value = RESULTS)]
     pub(crate) results: PathBuf,
     #[command(flatten)]
-    pub(crate) course: Course,
+    pub(crate) course: CampaignOptions,
 }
 
 /// Flags of `ordeal merge`.

@@ -1,7 +1,7 @@
 //! One run, as a process of its own that ends with this one.
 
 use super::pool::RunPool;
-use crate::evidence::Opened;
+use crate::evidence::StoredRun;
 use crate::printable;
 use crate::run::open_judged;
 use crate::store::{hold, last_lines};
@@ -16,7 +16,7 @@ use std::process::{Command, ExitStatus, Stdio};
 #[derive(Debug)]
 pub(crate) enum ChildRun {
     /// It has a verdict: its own, or what it left amounts to one.
-    Judged(Box<(Opened, Verdict)>),
+    Judged(Box<(StoredRun, Verdict)>),
     /// It was told to end, and convicts nobody.
     Interrupted,
     /// Nobody can read one: what is known of it, and its exit code.

@@ -1,7 +1,7 @@
 //! What one run of a campaign came to: a line of its journal.
 
 use super::matrix::CaseEntry;
-use crate::evidence::{Evidence, Opened};
+use crate::evidence::{Evidence, StoredRun};
 use crate::store::HistoryError;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::history::Time;
@@ -23,7 +23,8 @@ pub(crate) struct Outcome {
     pub(crate) says: String,
     /// What that is, where something is wrong.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) ground: Option<Ground>,
+    #[serde(rename = "ground")]
+    pub(crate) signature: Option<Signature>,
     /// How many operations there were.
     pub(crate) operations: u64,
     /// How long the main phase lasted.
@@ -34,9 +35,9 @@ pub(crate) struct Outcome {
 }
 
 /// What is wrong with a run, without all that differs from one to the next: runs with the same
-/// ground look alike.
+/// signature look alike.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Ground {
+pub(crate) struct Signature {
     /// On which axis: `consistency`.
     pub(crate) axis: String,
     /// Of which kind: `nonlinearizable`.
@@ -53,10 +54,10 @@ impl Outcome {
     /// If its history cannot be read.
     pub(crate) fn of(
         case: &CaseEntry,
-        opened: &Opened,
+        opened: &StoredRun,
         verdict: &Verdict,
     ) -> Result<Self, HistoryError> {
-        let ground = Ground::of(verdict, &opened.evidence)?;
+        let signature = Signature::of(verdict, &opened.evidence)?;
         let says = worst(verdict).map_or("", |worst| worst.says);
         let counts = &verdict.operations;
         Ok(Outcome {
@@ -64,7 +65,7 @@ impl Outcome {
             plan: case.plan.clone(),
             exit: verdict.exit().code(),
             says: says.to_owned(),
-            ground,
+            signature,
             operations: counts.ok + counts.fail + counts.info,
             took_ms: verdict.timing.main_ms,
             kept: None,
@@ -77,7 +78,7 @@ impl Outcome {
             case: case.case.clone(),
             plan: case.plan.clone(),
             exit,
-            ground: Some(Ground {
+            signature: Some(Signature {
                 axis: "harness".to_owned(),
                 kind: "no_verdict".to_owned(),
                 cause: masked(&says),
@@ -126,14 +127,14 @@ impl Outcome {
     }
 }
 
-impl Ground {
+impl Signature {
     /// What is wrong with a run, if anything is.
     ///
     /// # Errors
     /// If its history cannot be read.
     pub(crate) fn of(verdict: &Verdict, evidence: &Evidence) -> Result<Option<Self>, HistoryError> {
         let worst = worst(verdict);
-        worst.map(|worst| worst.ground(evidence)).transpose()
+        worst.map(|worst| worst.signature(evidence)).transpose()
     }
 }
 
@@ -195,7 +196,7 @@ fn worst(verdict: &Verdict) -> Option<Worst<'_>> {
 }
 
 impl Worst<'_> {
-    fn ground(&self, evidence: &Evidence) -> Result<Ground, HistoryError> {
+    fn signature(&self, evidence: &Evidence) -> Result<Signature, HistoryError> {
         let kind = self.anomaly.map_or(self.check, |anomaly| &anomaly.kind);
         let cause = match self.anomaly {
             _ if self.validity == Validity::Unknown || self.axis == "coverage" => {
@@ -215,7 +216,7 @@ impl Worst<'_> {
                 cause(&evidence.course.faults, at.unwrap_or(heal))
             }
         };
-        Ok(Ground {
+        Ok(Signature {
             axis: self.axis.to_owned(),
             kind: kind.to_owned(),
             cause,
@@ -315,9 +316,9 @@ mod tests {
         let mut verdict = opened.judged().unwrap().into_owned();
         verdict.consistency.validity = Validity::Valid;
         verdict.progress.findings[0].validity = Validity::Invalid;
-        let ground = Ground::of(&verdict, &opened.evidence).unwrap().unwrap();
-        assert_eq!(ground.kind, "unplanned_death");
-        assert_eq!(ground.cause, "its last words: n#/data/#.wal is corrupt");
+        let signature = Signature::of(&verdict, &opened.evidence).unwrap().unwrap();
+        assert_eq!(signature.kind, "unplanned_death");
+        assert_eq!(signature.cause, "its last words: n#/data/#.wal is corrupt");
         let at = violated_at(&verdict, &opened.evidence).unwrap();
         assert_eq!(at, Time(3_000_000_000));
     }

@@ -1,7 +1,7 @@
 //! The same plan over and over: how often does the same violation come back?
 
 use super::child::{ChildRun, Failure, run};
-use super::outcome::Ground;
+use super::outcome::Signature;
 use super::pace::Pace;
 use super::pool::{Done, RunPool};
 use super::rate::Rate;
@@ -19,7 +19,7 @@ pub(crate) struct Replays<'a> {
     /// Where they are done.
     pub(crate) folder: PathBuf,
     /// What is looked for.
-    pub(crate) ground: Ground,
+    pub(crate) signature: Signature,
     /// How many at once.
     pub(crate) pace: Pace,
 }
@@ -80,7 +80,7 @@ impl Replays<'_> {
             ChildRun::Judged(judged) => judged,
         };
         let (opened, verdict) = &*judged;
-        let is_hit = self.ground.is_in(verdict);
+        let is_hit = self.signature.is_in(verdict);
         if matches!(verdict.ends_with(), Exit::Interrupted(_)) && !is_hit {
             return Ok(None);
         }
@@ -103,7 +103,7 @@ impl Replays<'_> {
 /// An acknowledged write is not there, for good or for now.
 const MISSING: [&str; 3] = ["lost_write", "stale_read", "wrong_sum"];
 
-impl Ground {
+impl Signature {
     /// Whether a verdict has it among its findings: the same kind of anomaly on the same axis. What
     /// brought it about may be another fault; and whether a write that is missing is so for good
     /// depends on who was asked last.
@@ -134,7 +134,7 @@ mod tests {
         let replays = Replays {
             pool: &pool,
             folder: PathBuf::new(),
-            ground: Ground {
+            signature: Signature {
                 axis: String::new(),
                 kind: String::new(),
                 cause: String::new(),

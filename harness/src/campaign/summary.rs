@@ -1,7 +1,7 @@
 //! What a campaign found: a function of its cases and of what came of them, wherever that was.
 
 use super::matrix::CaseEntry;
-use super::outcome::{Ground, Outcome};
+use super::outcome::{Outcome, Signature};
 use crate::verdict::Exit;
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -41,7 +41,8 @@ pub(crate) struct Counts {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct Group {
     /// What they have in common.
-    pub(crate) ground: Ground,
+    #[serde(rename = "ground")]
+    pub(crate) signature: Signature,
     /// Their exit code.
     pub(crate) exit: u8,
     /// The shortest first.
@@ -131,19 +132,19 @@ impl Summary {
 
 /// Puts together what looks alike.
 fn groups(runs: &[Outcome]) -> Vec<Group> {
-    let mut groups: BTreeMap<(u8, &Ground), Vec<&Outcome>> = BTreeMap::new();
+    let mut groups: BTreeMap<(u8, &Signature), Vec<&Outcome>> = BTreeMap::new();
     for run in runs {
-        if let Some(ground) = &run.ground {
-            groups.entry((run.exit, ground)).or_default().push(run);
+        if let Some(signature) = &run.signature {
+            groups.entry((run.exit, signature)).or_default().push(run);
         }
     }
     let shortest = |run: &&Outcome| (run.took_ms, run.operations);
     let mut groups: Vec<Group> = groups
         .into_iter()
-        .map(|((exit, ground), mut runs)| {
+        .map(|((exit, signature), mut runs)| {
             runs.sort_by_key(shortest);
             Group {
-                ground: ground.clone(),
+                signature: signature.clone(),
                 exit,
                 runs: runs.into_iter().cloned().collect(),
             }
@@ -171,8 +172,8 @@ pub(crate) mod tests {
             toml::from_str("seeds = 3\nworkloads = [\"register\", \"set\"]").unwrap();
         let cases = campaign.cases(&Targets::default()).unwrap();
         let cases: Vec<CaseEntry> = cases.into_iter().map(|case| case.entry).collect();
-        let ground = |axis: &str, kind: &str| {
-            Some(Ground {
+        let signature = |axis: &str, kind: &str| {
+            Some(Signature {
                 axis: axis.into(),
                 kind: kind.into(),
                 cause: "partition".into(),
@@ -180,17 +181,17 @@ pub(crate) mod tests {
         };
         let ends = [
             (0, None, 30),
-            (2, ground("coverage", "faults"), 30),
-            (1, ground("consistency", "nonlinearizable"), 20),
-            (1, ground("durability", "lost_write"), 9),
-            (1, ground("consistency", "nonlinearizable"), 7),
+            (2, signature("coverage", "faults"), 30),
+            (1, signature("consistency", "nonlinearizable"), 20),
+            (1, signature("durability", "lost_write"), 9),
+            (1, signature("consistency", "nonlinearizable"), 7),
         ];
-        let outcome = |(case, (exit, ground, took_ms)): (&CaseEntry, (u8, _, u64))| Outcome {
+        let outcome = |(case, (exit, signature, took_ms)): (&CaseEntry, (u8, _, u64))| Outcome {
             case: case.case.clone(),
             plan: case.plan.clone(),
             exit,
             says: "so it was".into(),
-            ground,
+            signature,
             operations: 100,
             took_ms,
             kept: (exit > 0).then(|| format!("cases/{}/runs/latest", case.case).into()),
@@ -207,7 +208,7 @@ pub(crate) mod tests {
         assert_eq!(summary.exit(), Exit::Violated);
         let told = summary.groups.iter().map(|group| {
             let took = group.runs.iter().map(|run| run.took_ms);
-            (group.ground.kind.as_str(), took.collect::<Vec<_>>())
+            (group.signature.kind.as_str(), took.collect::<Vec<_>>())
         });
         let told: Vec<_> = told.collect();
         let expected = [

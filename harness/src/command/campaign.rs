@@ -3,13 +3,13 @@
 use super::report::rendered;
 use super::run::fresh_seed;
 use super::tell::quoted;
-use crate::args::{CampaignArgs, CampaignCourse, RunArgs};
+use crate::args::{CampaignArgs, CampaignOptions, RunArgs};
 use crate::campaign::{
     self, Campaign, CampaignError, Case, CaseEntry, ChildRun, Done, Journal, Outcome, Pace,
     RunPool, Shard, ShardError, Summary,
 };
 use crate::console::{end, print, say};
-use crate::evidence::Opened;
+use crate::evidence::StoredRun;
 use crate::plan::{self, PlanError};
 use crate::printable;
 use crate::report::campaign::{self as report, CampaignView};
@@ -98,7 +98,7 @@ pub(crate) fn campaign(args: &CampaignArgs, targets: &Targets) -> Exit {
 }
 
 /// Which part of a campaign is done here.
-fn part(course: &CampaignCourse) -> Result<Shard, ShardError> {
+fn part(course: &CampaignOptions) -> Result<Shard, ShardError> {
     match course.shard {
         Some(shard) => Ok(shard),
         None => {
@@ -159,7 +159,7 @@ struct CampaignRunner<'a> {
 fn done(
     campaign: &Campaign,
     folder: &Path,
-    course: &CampaignCourse,
+    course: &CampaignOptions,
     shard: Shard,
     targets: &Targets,
 ) -> Result<Exit, Failure> {
@@ -210,7 +210,7 @@ fn done(
 }
 
 /// The command that goes on in that folder, which does not know what flags have said.
-fn resume_command(folder: &Path, course: &CampaignCourse, shard: Shard) -> String {
+fn resume_command(folder: &Path, course: &CampaignOptions, shard: Shard) -> String {
     let is_said = shard != Shard::ALL || course.shard.is_some();
     let flags = [
         is_said.then(|| format!(" --shard {shard}")),
@@ -338,7 +338,7 @@ impl CampaignRunner<'_> {
     }
 
     /// What a run found, whatever else of it can be read or written.
-    fn outcome(&self, entry: &CaseEntry, opened: &Opened, verdict: &Verdict) -> Outcome {
+    fn outcome(&self, entry: &CaseEntry, opened: &StoredRun, verdict: &Verdict) -> Outcome {
         let run = &opened.folder;
         if opened.verdict.is_none()
             && let Err(failure) = rendered(run.path())

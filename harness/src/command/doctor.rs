@@ -20,7 +20,7 @@ pub(crate) fn doctor() -> Exit {
         Err(error) => {
             let table = table("NO   no namespaces are to be had here", &settings, &[]);
             let why = "no fault can be injected without a sandbox".to_owned();
-            let told = format!("{table}{}", Usual::Fails(why));
+            let told = format!("{table}{}", DefaultRun::Fails(why));
             let exit = end(print(&told), Exit::Harness);
             say(format_args!("ordeal: {error}"));
             return exit;
@@ -33,31 +33,31 @@ pub(crate) fn doctor() -> Exit {
     } else {
         ("yes  as root", Vec::new())
     };
-    let usual = Usual::of(&rows);
+    let usual = DefaultRun::of(&rows);
     let printed = print(&format!("{}{usual}", table(who, &settings, &rows)));
     let exit = match usual {
-        Usual::Works(_) => Exit::Valid,
-        Usual::Fails(_) => Exit::Undecided,
+        DefaultRun::Works(_) => Exit::Valid,
+        DefaultRun::Fails(_) => Exit::Undecided,
     };
     end(printed, exit)
 }
 
 /// What becomes of a run without any flags here.
 #[derive(Debug, PartialEq, Eq)]
-enum Usual {
+enum DefaultRun {
     /// It works, and leaves these out.
     Works(Vec<FaultClass>),
     /// It is refused, and why.
     Fails(String),
 }
 
-impl Usual {
+impl DefaultRun {
     /// Asks the plan of such a run what it makes of what is missing, as the run itself does.
     fn of(rows: &[Row]) -> Self {
         let plan = Draft::default().validate(&Targets::default(), || 0);
         let mut plan = match plan {
             Ok(plan) => plan,
-            Err(error) => return Usual::Fails(error.to_string()),
+            Err(error) => return DefaultRun::Fails(error.to_string()),
         };
         let is_had = |class: &FaultClass| {
             // What the target does itself, no machine lacks.
@@ -75,14 +75,16 @@ impl Usual {
             match plan.do_without(&missing) {
                 Ok(true) if !missing.is_empty() => left_out.push(class),
                 Ok(_) => {
-                    return Usual::Fails(format!("it needs {class}, which fails as told above"));
+                    return DefaultRun::Fails(format!(
+                        "it needs {class}, which fails as told above"
+                    ));
                 }
-                Err(error) => return Usual::Fails(error.to_string()),
+                Err(error) => return DefaultRun::Fails(error.to_string()),
             }
         }
         match try_results(Path::new(".")) {
-            Ok(()) => Usual::Works(left_out),
-            Err(why) => Usual::Fails(why),
+            Ok(()) => DefaultRun::Works(left_out),
+            Err(why) => DefaultRun::Fails(why),
         }
     }
 }
@@ -107,13 +109,13 @@ fn try_results(folder: &Path) -> Result<(), String> {
         })
 }
 
-impl fmt::Display for Usual {
+impl fmt::Display for DefaultRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Usual::Works(left_out) if left_out.is_empty() => {
+            DefaultRun::Works(left_out) if left_out.is_empty() => {
                 writeln!(f, "run        yes  `ordeal run` works here")
             }
-            Usual::Works(left_out) => {
+            DefaultRun::Works(left_out) => {
                 let left_out: Vec<String> = left_out.iter().map(ToString::to_string).collect();
                 let left_out = left_out.join(" and ");
                 writeln!(
@@ -121,7 +123,7 @@ impl fmt::Display for Usual {
                     "run        yes  `ordeal run` works here, without {left_out}"
                 )
             }
-            Usual::Fails(why) => {
+            DefaultRun::Fails(why) => {
                 writeln!(f, "run        NO   `ordeal run` does not work here: {why}")
             }
         }
@@ -206,7 +208,7 @@ mod tests {
                 true => row(class, Err("no such thing")),
                 false => row(class, Ok("seen")),
             });
-            Usual::of(&rows).to_string()
+            DefaultRun::of(&rows).to_string()
         };
         let works = "run        yes  `ordeal run` works here";
         assert_eq!(here(&[]), format!("{works}\n"));
@@ -237,8 +239,8 @@ mod tests {
             .filter(|class| *class != FaultClass::Disk);
         let rows = others.map(|class| row(class, Ok("seen"))).chain(filtered);
         assert_eq!(
-            Usual::of(&rows.collect::<Vec<_>>()),
-            Usual::Works(Vec::new())
+            DefaultRun::of(&rows.collect::<Vec<_>>()),
+            DefaultRun::Works(Vec::new())
         );
     }
 

@@ -6,9 +6,9 @@ mod shrink;
 pub(crate) use shrink::shrink;
 
 use crate::args::{ReplayArgs, RerunArgs};
-use crate::campaign::{self, Ground, Pace, Rate, Replays, RunPool};
+use crate::campaign::{self, Pace, Rate, Replays, RunPool, Signature};
 use crate::console::{end, print, say};
-use crate::evidence::Opened;
+use crate::evidence::StoredRun;
 use crate::run::{EvidenceError, open_judged};
 use crate::store::HistoryError;
 use crate::verdict::{Exit, Verdict};
@@ -44,14 +44,14 @@ impl Failure {
 }
 
 /// The run, its verdict, and what is wrong with it.
-fn sought(run: &Path) -> Result<(Opened, Verdict, Ground), Failure> {
+fn sought(run: &Path) -> Result<(StoredRun, Verdict, Signature), Failure> {
     let (mut opened, verdict) = open_judged(run)?;
     if let Some(system) = &mut opened.evidence.plan.system {
         system.find_beside(opened.folder.path());
     }
-    match Ground::of(&verdict, &opened.evidence)? {
+    match Signature::of(&verdict, &opened.evidence)? {
         None => Err(Failure::Valid(opened.folder.name())),
-        Some(ground) => Ok((opened, verdict, ground)),
+        Some(signature) => Ok((opened, verdict, signature)),
     }
 }
 
@@ -59,8 +59,8 @@ fn sought(run: &Path) -> Result<(Opened, Verdict, Ground), Failure> {
 fn replays<'a>(
     args: &RerunArgs,
     kind: &str,
-    run: &Opened,
-    ground: Ground,
+    run: &StoredRun,
+    signature: Signature,
     pool: &'a RunPool,
 ) -> Result<(Replays<'a>, File), Failure> {
     let folder = args.results.join(kind).join(run.folder.name());
@@ -68,7 +68,7 @@ fn replays<'a>(
     let replays = Replays {
         pool,
         folder,
-        ground,
+        signature,
         pace: Pace::new(args.jobs),
     };
     Ok((replays, held))
@@ -80,10 +80,10 @@ pub(crate) fn replay(args: &ReplayArgs) -> Exit {
 }
 
 fn replayed(args: &ReplayArgs) -> Result<Exit, Failure> {
-    let (opened, _, ground) = sought(&args.rerun.run)?;
+    let (opened, _, signature) = sought(&args.rerun.run)?;
     let pool = RunPool::new(None);
-    let what = format!("{}: {}", ground.axis, ground.kind.replace('_', " "));
-    let (replays, _held) = replays(&args.rerun, "replays", &opened, ground, &pool)?;
+    let what = format!("{}: {}", signature.axis, signature.kind.replace('_', " "));
+    let (replays, _held) = replays(&args.rerun, "replays", &opened, signature, &pool)?;
     let plan = opened.evidence.plan.to_toml();
     let tell = |rate: Rate| {
         say(format_args!(

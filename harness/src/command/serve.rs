@@ -13,7 +13,7 @@ mod results;
 use crate::args::ServeArgs;
 use crate::console::{print, say};
 use crate::printable;
-use crate::report::{Filter, comparison, shelf_page};
+use crate::report::{Filter, comparison, run_list_page};
 use crate::verdict::Exit;
 use axum::Router;
 use axum::body::Body;
@@ -119,7 +119,7 @@ async fn index(
     Query(filter): Query<Filter>,
 ) -> Result<Html<String>, Refusal> {
     looked(move || {
-        Ok(Html(shelf_page(
+        Ok(Html(run_list_page(
             &results.runs(),
             &results.campaigns(),
             &filter,

@@ -7,8 +7,8 @@ use crate::clock::Clock;
 use crate::console::{end, print, say};
 use crate::names;
 use crate::plan::Draft;
-use crate::run::{Point, inspect};
-use crate::store::Passing;
+use crate::run::{InspectionResult, inspect};
+use crate::store::TemporaryFolder;
 use crate::target::Targets;
 use crate::target::system::{build_command, ready_made, ready_made_files};
 use crate::verdict::Exit;
@@ -127,10 +127,10 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     draft.nodes = Some(args.nodes.unwrap_or(least));
     let mut plan = draft.validate(targets, || 1)?;
     let kept = match args.results {
-        None => Some(Passing::create()?),
+        None => Some(TemporaryFolder::create()?),
         Some(_) => None,
     };
-    let passing = kept.as_ref().map(Passing::path);
+    let passing = kept.as_ref().map(TemporaryFolder::path);
     let results = passing.or(args.results.as_deref());
     let results = results.expect("there is one of both");
     // Once everything has ended, however it did, nobody writes there any more.
@@ -139,7 +139,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     let setting = set(&mut plan, false, results, Clock::start(), targets, enter)?;
     let runtime = tokio::runtime::Runtime::new()?;
     let mut wrong = 0;
-    let mut tell = |Point { what, result }: Point| {
+    let mut tell = |InspectionResult { what, result }: InspectionResult| {
         wrong += usize::from(result.is_err());
         let (mark, words) = match &result {
             Ok(words) => ("ok   ", words),

@@ -5,10 +5,10 @@
 
 use super::RunView;
 use super::cause::{cause, is_under_fault};
-use super::drawing::{AnomalyRole, DrawnOperation, diagram};
 use super::figure::{count, millis, thousands};
 use super::loss::{LostWriteGroup, losses_table};
 use super::operation::{Ending, OperationExt};
+use super::operation_diagram::{AnomalyRole, DrawnOperation, diagram};
 use super::order::Order;
 use super::sentence::{anomalies, heading};
 use super::table::{Row, figure, table};
@@ -47,7 +47,7 @@ impl<'a> Explained<'a> {
         run: &RunView<'a>,
         (axis, validity, anomaly): (&'static str, Validity, &'a Anomaly),
     ) -> Self {
-        let told: &'a [Operation] = &run.clients.told;
+        let told: &'a [Operation] = &run.clients.operations;
         let order = Order::of(anomaly, told);
         let named = |place: usize| {
             let index = anomaly.events.get(place)?;
@@ -168,7 +168,7 @@ fn anomaly_box(run: &RunView<'_>, number: usize, told: &Explained<'_>) -> Markup
         witnesses,
         ..
     } = told;
-    let mut drawn = around(witnesses, &run.clients.told);
+    let mut drawn = around(witnesses, &run.clients.operations);
     drawn.extend(witnesses.iter().map(|operation| DrawnOperation {
         operation,
         role: match told.is_impossible(operation) {

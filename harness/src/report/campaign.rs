@@ -84,11 +84,11 @@ fn in_words(counts: &Counts) -> String {
 
 /// `consistency: nonlinearizable, after a partition`.
 fn heading(group: &Group) -> String {
-    let ground = &group.ground;
-    let kind = ground.kind.replace(['_', '-'], " ");
-    match ground.cause.as_str() {
-        "" => format!("{}: {kind}", ground.axis),
-        cause => format!("{}: {kind} ({cause})", ground.axis),
+    let signature = &group.signature;
+    let kind = signature.kind.replace(['_', '-'], " ");
+    match signature.cause.as_str() {
+        "" => format!("{}: {kind}", signature.axis),
+        cause => format!("{}: {kind} ({cause})", signature.axis),
     }
 }
 

@@ -219,7 +219,7 @@ mod tests {
     fn told(sample: &Sample) -> String {
         sample.told(|run| {
             let anomaly = &sample.verdict.consistency.findings[0].anomalies[0];
-            let order = Order::of(anomaly, &run.clients.told).unwrap();
+            let order = Order::of(anomaly, &run.clients.operations).unwrap();
             cause(run, order.impossible().unwrap(), order.writer().unwrap()).unwrap()
         })
     }

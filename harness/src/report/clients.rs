@@ -39,7 +39,7 @@ pub(crate) struct Clients {
     /// Counts and latencies over time.
     pub(super) series: Series,
     /// In order of invocation: all where they are few, else what anomalies are about.
-    pub(super) told: Vec<Operation>,
+    pub(super) operations: Vec<Operation>,
     /// Acknowledged writes that are gone.
     pub(super) lost_writes: Vec<LostWrite>,
     /// Which operations the page has one by one.
@@ -69,17 +69,17 @@ impl Clients {
         for event in history()? {
             survey.see(&event?);
         }
-        let mut picture = Picture::new(survey, until, witnesses);
+        let mut builder = ClientsBuilder::new(survey, until, witnesses);
         let mut pairing = Pairing::default();
         for event in history()? {
             let over = pairing.see(event?);
             over.into_iter()
-                .for_each(|operation| picture.add(operation));
+                .for_each(|operation| builder.add(operation));
         }
         pairing
             .into_pending()
-            .for_each(|operation| picture.add(operation));
-        Ok(picture.finish())
+            .for_each(|operation| builder.add(operation));
+        Ok(builder.finish())
     }
 
     /// How many milliseconds the timeline has: there is a little room at the end, for marks.
@@ -88,7 +88,7 @@ impl Clients {
     }
 
     /// Whether all operations are kept whole.
-    pub(super) fn are_told(&self) -> bool {
+    pub(super) fn are_all_kept(&self) -> bool {
         self.count <= OPERATIONS_TOLD_MAX
     }
 
@@ -164,7 +164,7 @@ fn object(invocation: &Event) -> Option<String> {
 }
 
 /// Draws operation after operation.
-struct Picture {
+struct ClientsBuilder {
     clients: Clients,
     phases: BTreeMap<String, Time>,
     witnesses: BTreeSet<u64>,
@@ -174,7 +174,7 @@ struct Picture {
     gap: f64,
 }
 
-impl Picture {
+impl ClientsBuilder {
     fn new(survey: Survey, until: Time, witnesses: BTreeSet<u64>) -> Self {
         let (lane_of, lanes) = survey.lanes();
         let end = survey.end.max(until);
@@ -185,16 +185,16 @@ impl Picture {
             phases: Vec::new(),
             lanes: (0..lanes.min(LANES_MAX)).map(|_| Lane::default()).collect(),
             series: Series::new(span),
-            told: Vec::new(),
+            operations: Vec::new(),
             lost_writes: Vec::new(),
             selection: Selection::of(survey.invocations, survey.succeeded),
             lane_of,
         };
-        let gap = match clients.are_told() {
+        let gap = match clients.are_all_kept() {
             true => 0.0,
             false => span / LANE_BOXES_MAX,
         };
-        Picture {
+        ClientsBuilder {
             clients,
             phases: BTreeMap::new(),
             witnesses,
@@ -231,8 +231,8 @@ impl Picture {
             self.survey.explained.contains(&operation.invocation.index)
                 || object.is_some_and(|object| self.survey.objects.contains(&object))
         };
-        if self.clients.are_told() || is_explained() {
-            self.clients.told.push(operation);
+        if self.clients.are_all_kept() || is_explained() {
+            self.clients.operations.push(operation);
         }
     }
 
@@ -240,7 +240,7 @@ impl Picture {
         let mut clients = self.clients;
         clients.phases = self.phases.into_iter().collect();
         clients.phases.sort_by_key(|(_, begun)| *begun);
-        let told = &mut clients.told;
+        let told = &mut clients.operations;
         told.sort_by_key(|operation| (operation.invoked(), operation.invocation.index));
         clients
     }
@@ -264,7 +264,7 @@ mod tests {
             completion(5, 11, EventKind::Ok, 50),
         ];
         let clients = sample.clients();
-        let lanes = clients.told.iter().map(|it| clients.lane_of(it));
+        let lanes = clients.operations.iter().map(|it| clients.lane_of(it));
         assert_eq!(lanes.collect::<Vec<_>>(), [0, 1, 0]);
         assert_eq!(clients.lanes.len(), 2);
     }
@@ -276,7 +276,7 @@ mod tests {
             completion(0, 1, EventKind::Ok, 5),
             invocation(1, 1, "read", 6),
         ];
-        let told = sample.clients().told;
+        let told = sample.clients().operations;
         assert_eq!(told.len(), 1);
         assert_eq!(told[0].ending(), Ending::Info);
         assert_eq!(told[0].answered(), "never answered");
@@ -291,7 +291,7 @@ mod tests {
         let mut violated = Sample::violated().verdict;
         violated.consistency.findings[0].anomalies[0].events = vec![40_004];
         sample.verdict = violated;
-        let told = sample.clients().told;
+        let told = sample.clients().operations;
         let indices: Vec<u64> = told.iter().map(|it| it.invocation.index).collect();
         assert_eq!(told.len(), 10, "{indices:?}");
         assert!(indices.contains(&40_004));

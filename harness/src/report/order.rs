@@ -239,7 +239,8 @@ mod tests {
         let sample = Sample::violated();
         let clients = sample.clients();
         let anomaly = &sample.verdict.consistency.findings[0].anomalies[0];
-        let order = Order::of(anomaly, &clients.told).expect("the register is searched again");
+        let order =
+            Order::of(anomaly, &clients.operations).expect("the register is searched again");
         assert_eq!(order.impossible().unwrap().answered(), "1");
         assert_eq!(order.writer().unwrap().asked(), "write k3 = 2");
         let page = order.drawn().into_string();
@@ -260,6 +261,6 @@ mod tests {
             event.f = "enqueue".into();
         }
         let anomaly = &sample.verdict.consistency.findings[0].anomalies[0];
-        assert!(Order::of(anomaly, &sample.clients().told).is_none());
+        assert!(Order::of(anomaly, &sample.clients().operations).is_none());
     }
 }

@@ -5,7 +5,7 @@ use super::figure::{at, count, length, thousands};
 use super::{FaultStatus, FaultView, NodeView, RunView};
 use maud::{Markup, Render, html};
 use ordeal_checker::history::Time;
-use ordeal_nemesis::scenario::{StepEvent, StepWhat};
+use ordeal_nemesis::scenario::{StepEvent, StepStatus};
 
 /// A line of a table.
 pub(super) struct Row {
@@ -48,7 +48,7 @@ pub(super) fn figure(text: impl Render) -> Markup {
 
 /// What became of each step of a scenario; nothing where there was none.
 pub(super) fn steps_section(steps: &[StepEvent]) -> Markup {
-    let over = steps.iter().filter(|event| event.what != StepWhat::Begun);
+    let over = steps.iter().filter(|event| event.what != StepStatus::Begun);
     html! {
         @if !steps.is_empty() {
             section #scenario {
@@ -67,11 +67,11 @@ pub(super) fn steps_section(steps: &[StepEvent]) -> Markup {
     }
 }
 
-fn outcome(what: StepWhat) -> Markup {
+fn outcome(what: StepStatus) -> Markup {
     let (class, word) = match what {
-        StepWhat::Begun | StepWhat::Met => ("valid", "met"),
-        StepWhat::Missed => ("unknown", "missed"),
-        StepWhat::Failed => ("invalid", "failed"),
+        StepStatus::Begun | StepStatus::Met => ("valid", "met"),
+        StepStatus::Missed => ("unknown", "missed"),
+        StepStatus::Failed => ("invalid", "failed"),
     };
     html! { span class={ "answer " (class) } { (word) } }
 }

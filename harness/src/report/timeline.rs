@@ -198,7 +198,7 @@ fn anomaly_row(run: &RunView<'_>) -> Markup {
         .iter()
         .enumerate()
         .filter_map(|(number, (_, _, anomaly))| {
-            let witnesses = events_of(anomaly, &run.clients.told);
+            let witnesses = events_of(anomaly, &run.clients.operations);
             let last = witnesses
                 .iter()
                 .map(|operation| operation.completed().unwrap_or(operation.invoked()));

@@ -1,6 +1,6 @@
 //! The nemesis as administrator: each order given from inside the node's own namespace.
 
-use crate::target::{Administrator, Disobedience, Target};
+use crate::target::{Administrator, OrderFailure, Target};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::lever::{Admin, Order, OrderError, Standing};
 use ordeal_nemesis::network::Network;
@@ -51,10 +51,10 @@ impl Admin for Administration {
         match answer {
             Ok(Ok(())) => Ok(()),
             // What was not even asked has changed nothing.
-            Ok(Err(Disobedience::Refused(why))) | Err(why) => {
+            Ok(Err(OrderFailure::Refused(why))) | Err(why) => {
                 Err(OrderError::Refused { node, order, why })
             }
-            Ok(Err(Disobedience::Unclear(why))) => Err(OrderError::Unclear { node, order, why }),
+            Ok(Err(OrderFailure::Unclear(why))) => Err(OrderError::Unclear { node, order, why }),
         }
     }
 

@@ -1,7 +1,7 @@
 //! The verdict of a run that is over.
 
 use super::judge::{JudgeError, judge};
-use crate::evidence::{Evidence, OpenError, Opened};
+use crate::evidence::{Evidence, OpenError, StoredRun};
 use crate::store::{HistoryError, StoreError};
 use crate::verdict::{Exit, Verdict};
 use ordeal_workloads::check::Effort;
@@ -35,13 +35,13 @@ impl EvidenceError {
 ///
 /// # Errors
 /// If it is no finished run's, or cannot be judged.
-pub(crate) fn open_judged(path: &Path) -> Result<(Opened, Verdict), EvidenceError> {
+pub(crate) fn open_judged(path: &Path) -> Result<(StoredRun, Verdict), EvidenceError> {
     let opened = Evidence::open(path)?;
     let verdict = opened.judged()?.into_owned();
     Ok((opened, verdict))
 }
 
-impl Opened {
+impl StoredRun {
     /// What the run was judged to be; where that found no room on the disk, what its evidence
     /// amounts to.
     ///

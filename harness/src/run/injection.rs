@@ -11,7 +11,7 @@ use crate::clock::Clock;
 use crate::evidence::FaultLine;
 use crate::plan::Plan;
 use crate::target::Times;
-use ordeal_nemesis::injector::{FaultEvent, FaultRecord, Injector, Patience, Step, Stop};
+use ordeal_nemesis::injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,10 +31,13 @@ impl ActiveFaults {
 
     fn follow(&self, event: &FaultEvent, fault: &str) {
         match event.what {
-            Step::Injecting | Step::Installed | Step::Healing => {
+            FaultPhase::Injecting | FaultPhase::Installed | FaultPhase::Healing => {
                 self.0.lock().insert(event.fault, fault.to_owned());
             }
-            Step::Healed | Step::Skipped | Step::NoEffect | Step::Indeterminate => {
+            FaultPhase::Healed
+            | FaultPhase::Skipped
+            | FaultPhase::NoEffect
+            | FaultPhase::Indeterminate => {
                 self.0.lock().remove(&event.fault);
             }
         }
@@ -42,8 +45,8 @@ impl ActiveFaults {
 }
 
 /// A cluster may need a while to find a leader, and a node to come back.
-fn patience(times: Times) -> Patience {
-    Patience {
+fn patience(times: Times) -> Timeouts {
+    Timeouts {
         leader: times.elect,
         serving: times.serve,
         refusal: Duration::from_secs(2),
@@ -97,7 +100,7 @@ impl Injection {
                 let fault = fault.map_or("", String::as_str);
                 context.active.follow(&event, fault);
                 context.live.announce(&event, fault);
-                if event.what == Step::Installed {
+                if event.what == FaultPhase::Installed {
                     fault_states.installed(event.fault);
                 }
                 context.lines.record(FaultLine::Fault(event));

@@ -23,7 +23,7 @@ const WITHIN: Duration = Duration::from_secs(5);
 const WORKERS: u32 = 1;
 
 /// One thing that was looked at, and what came of it.
-pub(crate) struct Point {
+pub(crate) struct InspectionResult {
     /// What was tried.
     pub(crate) what: String,
     /// What was seen, or what is wrong with it.
@@ -37,7 +37,7 @@ pub(crate) struct Point {
 pub(crate) async fn inspect(
     plan: Plan,
     setting: &Setting,
-    tell: &mut (dyn FnMut(Point) + Send),
+    tell: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), RunError> {
     let (recorders, _recordings) = record_run(&setting.folder, &plan)?;
     let (began, swaps) = (setting.clock.now(), plan.has_cas());
@@ -47,7 +47,7 @@ pub(crate) async fn inspect(
     }
     let ms = setting.clock.now().0.saturating_sub(began.0) / 1_000_000;
     let (node, network) = (trial.rig().client_addresses[0], trial.rig().network.clone());
-    tell(Point {
+    tell(InspectionResult {
         what: "start".to_owned(),
         result: Ok(format!("the first write was acknowledged after {ms} ms")),
     });
@@ -70,19 +70,22 @@ struct Inspection<'a> {
 }
 
 impl Inspection<'_> {
-    async fn all(&self, tell: &mut (dyn FnMut(Point) + Send)) -> Result<(), ClientError> {
+    async fn all(
+        &self,
+        tell: &mut (dyn FnMut(InspectionResult) + Send),
+    ) -> Result<(), ClientError> {
         let served = self.target.serves().into_iter();
         let examples = served.flat_map(|workload| workload.load(WORKERS).examples());
         for (request, wanted) in examples.filter(|(request, _)| self.swaps || request.f != "cas") {
             let result = self.does(&request, &wanted).await?;
             let what = request.to_string();
-            tell(Point { what, result });
+            tell(InspectionResult { what, result });
         }
         let leader = match self.target.tells_leader() {
             true => "the node says whether it leads",
             false => "nobody says who leads: in faults about the leader another node stands for it",
         };
-        tell(Point {
+        tell(InspectionResult {
             what: "look".to_owned(),
             result: Ok(leader.to_owned()),
         });

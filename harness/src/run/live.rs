@@ -11,9 +11,9 @@ use crate::console::say;
 use crate::printable;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use ordeal_nemesis::FaultClass;
-use ordeal_nemesis::injector::{FaultEvent, Step};
+use ordeal_nemesis::injector::{FaultEvent, FaultPhase};
 use ordeal_nemesis::process::Death;
-use ordeal_nemesis::scenario::{StepEvent, StepWhat};
+use ordeal_nemesis::scenario::{StepEvent, StepStatus};
 use parking_lot::Mutex;
 use std::io::{IsTerminal, stderr};
 use std::sync::Arc;
@@ -116,15 +116,15 @@ impl Live {
     /// Tells of a step of a fault.
     pub(super) fn announce(&self, event: &FaultEvent, fault: &str) {
         let step = match event.what {
-            Step::Injecting | Step::Healing => return,
-            Step::Installed => "installed",
-            Step::Healed => "healed",
-            Step::Skipped => "skipped",
-            Step::NoEffect => "no effect",
-            Step::Indeterminate => "indeterminate",
+            FaultPhase::Injecting | FaultPhase::Healing => return,
+            FaultPhase::Installed => "installed",
+            FaultPhase::Healed => "healed",
+            FaultPhase::Skipped => "skipped",
+            FaultPhase::NoEffect => "no effect",
+            FaultPhase::Indeterminate => "indeterminate",
         };
         // What proved a pause says the opposite of what is true once it is healed.
-        let paused = event.class == FaultClass::Pause && event.what == Step::Healed;
+        let paused = event.class == FaultClass::Pause && event.what == FaultPhase::Healed;
         let message = if paused { "" } else { event.message.as_str() };
         let at = self.clock.elapsed().as_secs_f64();
         self.tell(&format!("{at:6.1}s  {step:<9} {fault:<26} {message}"));
@@ -133,10 +133,10 @@ impl Live {
     /// Tells of a step of a scenario.
     pub(super) fn announce_step(&self, event: &StepEvent) {
         let what = match event.what {
-            StepWhat::Begun => return,
-            StepWhat::Met => "met",
-            StepWhat::Missed => "MISSED",
-            StepWhat::Failed => "FAILED",
+            StepStatus::Begun => return,
+            StepStatus::Met => "met",
+            StepStatus::Missed => "MISSED",
+            StepStatus::Failed => "FAILED",
         };
         let at = self.clock.elapsed().as_secs_f64();
         let StepEvent {

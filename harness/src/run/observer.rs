@@ -5,17 +5,17 @@
 //! operator of a target whose leaders are promoted from outside ([`ClusterView::is_successor`]).
 
 use super::Setting;
+use super::clock_reader::ClockReader;
 use super::error::RunError;
 use super::recorder::Recorder;
 use super::rig::Rig;
-use super::wall::Reader;
 use crate::clock::Clock;
 use crate::evidence::{ClockReading, Observation};
 use crate::plan::Plan;
-use crate::target::{Ahead, Probe, View};
+use crate::target::{ClockOffset, Probe, View};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
-use ordeal_nemesis::lever::{ClockTold, Observer};
+use ordeal_nemesis::lever::{ClockReport, Observer};
 use ordeal_nemesis::network::Namespace;
 use ordeal_workloads::seed;
 use parking_lot::Mutex;
@@ -37,7 +37,7 @@ pub(crate) struct ClusterView {
     /// When the look at each node began from which its view is.
     begun: Mutex<Vec<Option<Instant>>>,
     /// What each said of its wall clock last.
-    clock_reports: Mutex<Vec<Option<ClockTold>>>,
+    clock_reports: Mutex<Vec<Option<ClockReport>>>,
     /// Who stands for the leader, where nobody says who leads.
     stand_ins: Option<StandIns>,
 }
@@ -139,9 +139,9 @@ impl ClusterView {
         &self,
         place: usize,
         (asked, answered): (Time, Time),
-        ahead: Option<Ahead>,
+        ahead: Option<ClockOffset>,
     ) {
-        let told = ahead.map(|ahead| ClockTold {
+        let told = ahead.map(|ahead| ClockReport {
             asked_ns: asked.0,
             answered_ns: answered.0,
             ahead_ns: ahead.ns,
@@ -183,7 +183,7 @@ impl Observer for ClusterView {
         leaders.chain(stand_in).map(node_at).collect()
     }
 
-    fn clock_told(&self, node: Node) -> Option<ClockTold> {
+    fn clock_told(&self, node: Node) -> Option<ClockReport> {
         self.clock_reports
             .lock()
             .get(usize::from(node.0) - 1)
@@ -261,9 +261,9 @@ impl ClusterObservers {
                 .map_err(fails)?;
             let inside = rig.network.namespace(node).clone();
             let reader = rig.clocks.clone().zip(readings.cloned());
-            let reader = reader.map(|(clocks, lines)| Reader::new(node, clocks, lines));
+            let reader = reader.map(|(clocks, lines)| ClockReader::new(node, clocks, lines));
             let look = move || {
-                let enter = Entrance::of(inside);
+                let enter = NamespaceTracker::of(inside);
                 let observed = ObservedNode {
                     place,
                     every,
@@ -295,15 +295,15 @@ impl ClusterObservers {
 }
 
 /// Keeps a thread in a namespace, also when that is replaced by a fresh one after a power loss.
-pub(crate) struct Entrance {
+pub(crate) struct NamespaceTracker {
     namespace: Namespace,
     renewals: u64,
 }
 
-impl Entrance {
+impl NamespaceTracker {
     /// For a thread that is inside already.
     fn of(namespace: Namespace) -> Self {
-        Entrance {
+        NamespaceTracker {
             renewals: namespace.renewals(),
             namespace,
         }
@@ -328,7 +328,7 @@ struct ObservedNode {
     /// When to promote it; never, where the target elects its leaders.
     promote_after: Option<Duration>,
     /// Takes its wall clock down, where faults make that wrong.
-    reader: Option<Reader>,
+    reader: Option<ClockReader>,
 }
 
 /// Looks at one node until told to stop.
@@ -339,7 +339,7 @@ async fn observe(
     clock: Clock,
     lines: &Recorder<Observation>,
     stop: &CancellationToken,
-    mut entrance: Entrance,
+    mut tracker: NamespaceTracker,
 ) {
     let node = observed.place;
     let record = |role, term| {
@@ -352,7 +352,7 @@ async fn observe(
     };
     let mut last = None;
     while !stop.is_cancelled() {
-        entrance.keep_inside();
+        tracker.keep_inside();
         let (begun, asked) = (Instant::now(), clock.now());
         let view = probe.look().await;
         let ahead = view.as_ref().and_then(|view| view.ahead);

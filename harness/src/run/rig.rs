@@ -15,7 +15,9 @@ use ordeal_nemesis::clock::{Clocks, VdsoClocks};
 use ordeal_nemesis::disk::{DiskBackend, Disks, FuseDisks, SeccompDisks};
 use ordeal_nemesis::lever::{Admin, Levers};
 use ordeal_nemesis::network::Network;
-use ordeal_nemesis::process::{Death, Fittings, Lifecycle, NodeCommand, Prepare, Processes, State};
+use ordeal_nemesis::process::{
+    Death, Lifecycle, NodeCommand, Prepare, Processes, SpawnOptions, State,
+};
 use ordeal_workloads::seed;
 use parking_lot::Mutex;
 use rand::Rng;
@@ -81,7 +83,7 @@ impl Rig {
             }
             died.lock().push((clock.now(), death));
         };
-        let fittings = Fittings {
+        let fittings = SpawnOptions {
             prepare: backoff::prepared(plan, &network, prepare),
             clocks: clocks.clone(),
         };

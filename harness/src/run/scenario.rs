@@ -8,7 +8,9 @@ use crate::evidence::FaultLine;
 use ordeal_nemesis::injector::{FaultRecord, Injector, Stop};
 use ordeal_nemesis::lever::Observer as _;
 use ordeal_nemesis::process::State;
-use ordeal_nemesis::scenario::{Act, FaultState, Play, Script, Seen, Sight, StepWhat};
+use ordeal_nemesis::scenario::{
+    Act, FaultState, NodeObservation, Observation, Play, Script, StepStatus,
+};
 use ordeal_nemesis::{Effect, Fault, Node, PlannedFault};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -98,7 +100,10 @@ impl ScenarioRunner<'_> {
                 } else {
                     play.look(&self.see(injector, start), now_ns)
                 };
-                let moves = turn.told.iter().any(|event| event.what != StepWhat::Begun);
+                let moves = turn
+                    .told
+                    .iter()
+                    .any(|event| event.what != StepStatus::Begun);
                 if moves || !turn.acts.is_empty() {
                     changed = Some(Instant::now());
                 }
@@ -178,12 +183,12 @@ impl ScenarioRunner<'_> {
         }
     }
 
-    fn see(&self, injector: &Injector<'_>, start: Instant) -> Sight {
+    fn see(&self, injector: &Injector<'_>, start: Instant) -> Observation {
         let processes = injector.levers.processes.as_deref();
         let node = |node: Node| {
             let view = self.context.cluster.view(node);
             let state = processes.map(|processes| processes.state(node));
-            Seen {
+            NodeObservation {
                 runs: matches!(state, Some(State::Running { .. } | State::Paused { .. })),
                 answers: view.is_some(),
                 term: view.as_ref().map_or(0, |view| view.term),
@@ -193,7 +198,7 @@ impl ScenarioRunner<'_> {
             }
         };
         let fault_states = self.fault_states.0.lock();
-        Sight {
+        Observation {
             now_ms: millis(start.elapsed()),
             leaders: self.context.cluster.leaders(),
             nodes: Node::first(injector.nodes).map(node).collect(),

@@ -5,11 +5,11 @@
 
 use crate::evidence::Evidence;
 use ordeal_checker::verdict::{Anomaly, Finding, Validity};
-use ordeal_nemesis::scenario::{Step, StepEvent, StepWhat};
+use ordeal_nemesis::scenario::{Step, StepEvent, StepStatus};
 use serde_json::json;
 use std::collections::BTreeMap;
 
-fn anomalies(steps: &[StepEvent], what: StepWhat, kind: &str) -> Vec<Anomaly> {
+fn anomalies(steps: &[StepEvent], what: StepStatus, kind: &str) -> Vec<Anomaly> {
     let told = steps.iter().filter(|event| event.what == what);
     told.map(|event| Anomaly {
         kind: kind.into(),
@@ -32,9 +32,9 @@ pub(super) fn finding(evidence: &Evidence) -> Option<Finding> {
 }
 
 fn coverage(planned: usize, steps: &[StepEvent], interrupted: bool) -> Finding {
-    let is_over = |event: &&StepEvent| matches!(event.what, StepWhat::Met | StepWhat::Failed);
+    let is_over = |event: &&StepEvent| matches!(event.what, StepStatus::Met | StepStatus::Failed);
     let done = steps.iter().filter(is_over).count();
-    let anomalies = anomalies(steps, StepWhat::Missed, "step_missed");
+    let anomalies = anomalies(steps, StepStatus::Missed, "step_missed");
     let (validity, summary) = match anomalies.first() {
         None if done == planned => (Validity::Valid, format!("all {planned} steps were done")),
         None => (
@@ -70,7 +70,7 @@ pub(super) fn expectations(evidence: &Evidence) -> Option<Finding> {
 }
 
 fn progress(expected: usize, steps: &[StepEvent]) -> Finding {
-    let anomalies = anomalies(steps, StepWhat::Failed, "expectation_failed");
+    let anomalies = anomalies(steps, StepStatus::Failed, "expectation_failed");
     let (validity, summary) = match anomalies.first() {
         None => (
             Validity::Valid,
@@ -91,7 +91,7 @@ fn progress(expected: usize, steps: &[StepEvent]) -> Finding {
 mod tests {
     use super::*;
 
-    fn event(step: usize, what: StepWhat) -> StepEvent {
+    fn event(step: usize, what: StepStatus) -> StepEvent {
         StepEvent {
             time_ns: 1,
             step,
@@ -103,16 +103,16 @@ mod tests {
 
     #[test]
     fn a_missed_step_is_thin_coverage_and_a_failed_expectation_lost_progress() {
-        let met = [event(1, StepWhat::Begun), event(1, StepWhat::Met)];
+        let met = [event(1, StepStatus::Begun), event(1, StepStatus::Met)];
         assert_eq!(coverage(1, &met, false).validity, Validity::Valid);
         assert_eq!(coverage(2, &met, false).validity, Validity::Unknown);
         assert_eq!(progress(1, &met).validity, Validity::Valid);
-        let failed = [event(1, StepWhat::Failed)];
+        let failed = [event(1, StepStatus::Failed)];
         assert_eq!(coverage(1, &failed, false).validity, Validity::Valid);
         let told = progress(1, &failed);
         assert_eq!(told.validity, Validity::Invalid);
         assert_eq!(told.summary, "failed: step 1 (expect leader): nobody leads");
-        let missed = [event(1, StepWhat::Missed)];
+        let missed = [event(1, StepStatus::Missed)];
         assert_eq!(coverage(1, &missed, false).validity, Validity::Invalid);
         assert_eq!(coverage(1, &missed, true).validity, Validity::Unknown);
     }

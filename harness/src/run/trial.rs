@@ -1,8 +1,8 @@
 //! A run between its first process and its last: what each phase needs, and what it has found.
 //!
-//! The phases are in files of their own, in their order: `start.rs`, `clients.rs`, `afterwards.rs`.
+//! The phases are in files of their own, in their order: `start.rs`, `clients.rs`, `after_heal.rs`.
 
-mod afterwards;
+mod after_heal;
 mod clients;
 mod start;
 
@@ -12,8 +12,8 @@ use super::error::RunError;
 use super::gate::Gate;
 use super::injection::ActiveFaults;
 use super::live::Live;
+use super::load_monitor::LoadMonitor;
 use super::observer::ClusterObservers;
-use super::pulse::Pulse;
 use super::recorder::{HistoryRecorder, Recorder};
 use super::recording::Recorders;
 use super::rig::Rig;
@@ -37,7 +37,7 @@ pub(super) struct Trial<'a> {
     rig: Rig,
     observers: ClusterObservers,
     audit: Audit,
-    pulse: Pulse,
+    load_monitor: LoadMonitor,
     live: Arc<Live>,
     context: WorkerContext,
     faults: Recorder<FaultLine>,
@@ -68,7 +68,7 @@ impl<'a> Trial<'a> {
         setting: &'a Setting,
         recorders: Recorders,
     ) -> Result<Self, RunError> {
-        let pulse = Pulse::start(setting.clock);
+        let load_monitor = LoadMonitor::start(setting.clock);
         let rig = Rig::start(&plan, setting)?;
         let audit = Audit::start(setting, &plan);
         let course = Course {
@@ -110,7 +110,7 @@ impl<'a> Trial<'a> {
             rig,
             observers,
             audit,
-            pulse,
+            load_monitor,
             live,
             context,
             faults,
@@ -174,11 +174,11 @@ impl<'a> Trial<'a> {
             rig,
             observers,
             audit,
-            pulse,
+            load_monitor,
             mut course,
             ..
         } = self;
-        course.burden = pulse.stop().await?;
+        course.burden = load_monitor.stop().await?;
         course.facts.extend(rig.unasked_losses());
         let nodes = plan.processes();
         let deaths = tokio::task::spawn_blocking(move || {

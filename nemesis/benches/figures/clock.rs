@@ -14,7 +14,7 @@ use std::{
 use ordeal_nemesis::{
     Node, Skew,
     clock::{Clocks, VdsoClocks},
-    process::{Fittings, Lifecycle, NodeCommand, Processes},
+    process::{Lifecycle, NodeCommand, Processes, SpawnOptions},
     sandbox::Sandbox,
 };
 
@@ -58,7 +58,7 @@ pub(crate) fn clocks(sandbox: &Sandbox) {
             log: log.clone(),
         };
         let clocks = Arc::new(VdsoClocks::new([n1]));
-        let fittings = Fittings {
+        let fittings = SpawnOptions {
             prepare: None,
             clocks: with.then(|| Arc::clone(&clocks)),
         };

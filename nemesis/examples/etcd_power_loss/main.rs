@@ -32,7 +32,7 @@ use ordeal_nemesis::{
     Ailment, Effect, Fault, Keep, Node, PlannedFault, Proof, Schedule, Targets,
     disk::{Directories, Disks, FuseDisks},
     fault::PowerLoss,
-    injector::{FaultPhase, FaultRecord, Injector, Patience, Stop},
+    injector::{FaultPhase, FaultRecord, Injector, Stop, Timeouts},
     lever::{Levers, Observer},
     network::{Network, Switch, SwitchOptions, address},
     process::{Lifecycle, NodeCommand, Processes},
@@ -252,7 +252,7 @@ impl Cluster {
             },
             stop: &Stop::new(),
             seed: options.seed,
-            patience: Patience::default(),
+            patience: Timeouts::default(),
         }
         .run(&schedule(options))
     }

@@ -25,7 +25,7 @@ use super::{
     disk_state::DiskState,
     file::File,
     page_store::PAGE,
-    volume::{Inode, InodeKind, Maker, Volume},
+    volume::{Creator, Inode, InodeKind, Volume},
 };
 
 /// Nobody but the kernel changes anything while it is mounted.
@@ -214,8 +214,8 @@ fn since_epoch(time: SystemTime) -> Duration {
     time.duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-fn maker(request: &Request, mode: u32) -> Maker {
-    Maker {
+fn maker(request: &Request, mode: u32) -> Creator {
+    Creator {
         mode: u16::try_from(mode & 0o7777).expect("twelve bits"),
         uid: request.uid(),
         gid: request.gid(),

@@ -74,7 +74,7 @@ pub(super) struct Attributes {
 
 /// Who makes something, and when.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Maker {
+pub(super) struct Creator {
     pub(super) mode: u16,
     pub(super) uid: u32,
     pub(super) gid: u32,
@@ -83,7 +83,7 @@ pub(super) struct Maker {
 
 impl Volume {
     /// With nothing in it but its top directory.
-    pub(super) fn new(directories: Directories, maker: Maker, store: Arc<PageStore>) -> Self {
+    pub(super) fn new(directories: Directories, maker: Creator, store: Arc<PageStore>) -> Self {
         let mut volume = Self {
             inodes: BTreeMap::new(),
             journal: Journal::new(directories),
@@ -100,10 +100,10 @@ impl Volume {
         volume
     }
 
-    fn add(&mut self, kind: InodeKind, maker: Maker) -> u64 {
+    fn add(&mut self, kind: InodeKind, maker: Creator) -> u64 {
         let number = self.next;
         self.next += 1;
-        let Maker {
+        let Creator {
             mode,
             uid,
             gid,
@@ -171,12 +171,12 @@ impl Volume {
         found.copied().ok_or(Errno::ENOENT)
     }
 
-    pub(super) fn create(&mut self, parent: u64, name: &OsStr, by: Maker) -> Result<u64, Errno> {
+    pub(super) fn create(&mut self, parent: u64, name: &OsStr, by: Creator) -> Result<u64, Errno> {
         let file = File::new(&self.store);
         self.make(parent, name, InodeKind::File(file), by)
     }
 
-    pub(super) fn mkdir(&mut self, parent: u64, name: &OsStr, by: Maker) -> Result<u64, Errno> {
+    pub(super) fn mkdir(&mut self, parent: u64, name: &OsStr, by: Creator) -> Result<u64, Errno> {
         let directory = Directory {
             parent,
             ..Directory::default()
@@ -189,7 +189,7 @@ impl Volume {
         parent: u64,
         name: &OsStr,
         target: &Path,
-        by: Maker,
+        by: Creator,
     ) -> Result<u64, Errno> {
         self.make(parent, name, InodeKind::Symlink(target.to_owned()), by)
     }
@@ -199,7 +199,7 @@ impl Volume {
         parent: u64,
         name: &OsStr,
         kind: InodeKind,
-        by: Maker,
+        by: Creator,
     ) -> Result<u64, Errno> {
         check_length(name)?;
         if self.directory(parent)?.current.contains_key(name) {

@@ -38,7 +38,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How long the injector waits for what it does not control.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Patience {
+pub struct Timeouts {
     /// For a leader to be known when a fault wants one.
     pub leader: Duration,
     /// For a restarted process to serve, and for a node that another fault has reserved.
@@ -49,7 +49,7 @@ pub struct Patience {
     pub members: Duration,
 }
 
-impl Default for Patience {
+impl Default for Timeouts {
     fn default() -> Self {
         Self {
             leader: Duration::from_secs(1),
@@ -79,7 +79,7 @@ pub struct Injector<'a> {
     /// The plan's seed: what decides by chance about packets.
     pub seed: u64,
     /// How long to wait.
-    pub patience: Patience,
+    pub patience: Timeouts,
 }
 
 pub(crate) struct Injection<'a> {

@@ -34,7 +34,7 @@ use self::{
 };
 use super::{
     CutId, NODES_MAX, Namespace, Network, NetworkError, PacketSeed, ShapingId, TcpBackoff,
-    cables::Cables,
+    veth::VethPairs,
 };
 use crate::{
     grudge::Grudge,
@@ -57,7 +57,7 @@ pub struct IptablesOptions {
 /// The network as the kernel has it: needs the programs of `iptables` and `iproute2`.
 #[derive(Debug)]
 pub struct Iptables {
-    cables: Cables,
+    cables: VethPairs,
     tools: Tools,
     variant: Variant,
     /// Held while a fault comes or goes.
@@ -79,7 +79,7 @@ impl Iptables {
             return Err(NetworkError::Nodes(nodes));
         }
         let tools = Tools::find(options.variant)?;
-        let cables = Cables::lay(nodes, 1500, true, options.backoff)?;
+        let cables = VethPairs::lay(nodes, 1500, true, options.backoff)?;
         bridge::join(&cables.hub, nodes)?;
         cables.await_carrier()?;
         let network = Self {

@@ -42,7 +42,7 @@ use crate::{
     grudge::Grudge,
     network::{
         CutId, NODES_MAX, Namespace, Network, NetworkError, PacketSeed, ShapingId, TcpBackoff,
-        cables::Cables, endpoint::failed, orphan,
+        endpoint::failed, orphan, veth::VethPairs,
     },
     node::{Edge, Endpoint, Node},
     proof::{Dropped, Shaped},
@@ -115,7 +115,7 @@ pub struct Switch {
     rouse: Arc<OwnedFd>,
     thread: Option<JoinHandle<()>>,
     /// Last, so that they are there as long as the switch.
-    cables: Option<Cables>,
+    cables: Option<VethPairs>,
 }
 
 #[derive(Debug, Default)]

@@ -61,7 +61,7 @@ pub struct StepEvent {
     /// Which, counted from 1.
     pub step: usize,
     /// What happened to it.
-    pub what: StepWhat,
+    pub what: StepStatus,
     /// The step in words.
     pub text: String,
     /// What was seen.
@@ -71,7 +71,7 @@ pub struct StepEvent {
 /// What happened to a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum StepWhat {
+pub enum StepStatus {
     /// It is its turn.
     Begun,
     /// It is done, or came to hold.
@@ -140,7 +140,7 @@ impl<'a> Play<'a> {
                 });
             };
             if self.run.is_none() {
-                tell(&mut turn, StepWhat::Begun, String::new());
+                tell(&mut turn, StepStatus::Begun, String::new());
             }
             let mut run = self.run.take().unwrap_or_else(|| StepRun {
                 baseline: observed.clone(),
@@ -155,10 +155,10 @@ impl<'a> Play<'a> {
                     self.run = Some(run);
                     return turn;
                 }
-                Progress::Met(message) => tell(&mut turn, StepWhat::Met, message),
-                Progress::Failed(message) => tell(&mut turn, StepWhat::Failed, message),
+                Progress::Met(message) => tell(&mut turn, StepStatus::Met, message),
+                Progress::Failed(message) => tell(&mut turn, StepStatus::Failed, message),
                 Progress::Missed(message) => {
-                    tell(&mut turn, StepWhat::Missed, message);
+                    tell(&mut turn, StepStatus::Missed, message);
                     turn.end = Some(End::Missed(number));
                     return turn;
                 }
@@ -188,7 +188,7 @@ impl<'a> Play<'a> {
         let event = StepEvent {
             time_ns,
             step: index + 1,
-            what: StepWhat::Missed,
+            what: StepStatus::Missed,
             text: step,
             message: why.to_owned(),
         };
@@ -392,7 +392,7 @@ mod tests {
             for event in turn
                 .told
                 .iter()
-                .filter(|event| event.what != StepWhat::Begun)
+                .filter(|event| event.what != StepStatus::Begun)
             {
                 let StepEvent {
                     step,

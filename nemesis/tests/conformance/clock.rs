@@ -22,7 +22,7 @@ use ordeal_nemesis::{
     Proof, Skew,
     clock::{Clocks, VdsoClocks},
     network::Network,
-    process::{Fittings, Lifecycle, NodeCommand, Processes, State},
+    process::{Lifecycle, NodeCommand, Processes, SpawnOptions, State},
     sandbox::Sandbox,
 };
 
@@ -263,7 +263,7 @@ fn command(program: PathBuf, args: &[&str], log: &Path) -> NodeCommand {
 /// A program of whatever kind as n1, with a clock.
 fn fitted(network: &dyn Network, command: NodeCommand) -> (Arc<VdsoClocks>, Processes) {
     let clocks = Arc::new(VdsoClocks::new([N1]));
-    let fittings = Fittings {
+    let fittings = SpawnOptions {
         prepare: None,
         clocks: Some(Arc::clone(&clocks)),
     };

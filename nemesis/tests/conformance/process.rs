@@ -13,7 +13,7 @@ use std::{
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use ordeal_nemesis::{
     Effect, Node, PlannedFault, Proof, Schedule,
-    injector::{Injector, Patience, Stop},
+    injector::{Injector, Stop, Timeouts},
     lever::{Levers, Observer},
     network::{Switch, SwitchOptions, address},
     process::{Lifecycle, NodeCommand, Processes, State},
@@ -145,7 +145,7 @@ impl Cluster {
                 sink: &|_| {},
                 stop: &stop,
                 seed: 1,
-                patience: Patience::default(),
+                patience: Timeouts::default(),
             }
             .run(&Schedule {
                 faults: vec![planned],

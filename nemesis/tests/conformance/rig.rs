@@ -23,10 +23,10 @@ use ordeal_nemesis::{
     Effect, Node, Proof, Schedule,
     clock::{Clocks, VdsoClocks},
     disk::{Directories, Disks, FuseDisks},
-    injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Patience, Stop},
+    injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
     lever::{Levers, Observer},
     network::Network,
-    process::{Fittings, Lifecycle, NodeCommand, Processes, State},
+    process::{Lifecycle, NodeCommand, Processes, SpawnOptions, State},
     sandbox::Sandbox,
     schedule::PlannedFault,
 };
@@ -110,7 +110,7 @@ impl Rig {
         };
         let commands: BTreeMap<_, _> = Node::first(NODES).map(|n| (n, command(n))).collect();
         let on_death = |death| panic!("nobody told it to: {death:?}");
-        let fittings = Fittings {
+        let fittings = SpawnOptions {
             prepare: None,
             clocks: clocks.clone(),
         };
@@ -237,7 +237,7 @@ impl Rig {
             sink,
             stop,
             seed: 1,
-            patience: Patience::default(),
+            patience: Timeouts::default(),
         }
         .run(schedule)
     }

@@ -15,7 +15,7 @@ use ordeal_nemesis::{
     clock::{Clocks, VdsoClocks},
     disk::{Disks, SeccompDisks},
     network::{Switch, SwitchOptions},
-    process::{Fittings, Lifecycle, NodeCommand, Processes, State},
+    process::{Lifecycle, NodeCommand, Processes, SpawnOptions, State},
     sandbox::Sandbox,
 };
 use tempfile::TempDir;
@@ -208,7 +208,7 @@ impl Rig {
         let ailments: BTreeSet<Ailment> = ailments.iter().copied().collect();
         let disks = Arc::new(SeccompDisks::new(paths, &ailments).unwrap());
         let filter = Arc::clone(&disks);
-        let fittings = Fittings {
+        let fittings = SpawnOptions {
             prepare: Some(Arc::new(move |node, command| filter.filter(node, command))),
             clocks,
         };

@@ -67,7 +67,7 @@ impl ReportingClocks {
             sink: &|event| clocks.events.lock().unwrap().push(event),
             stop: &stop,
             seed: 1,
-            patience: Patience::default(),
+            patience: Timeouts::default(),
         }
         .run(&Schedule { faults });
         let [record] = <[FaultRecord; 1]>::try_from(records).unwrap();

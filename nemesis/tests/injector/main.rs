@@ -19,7 +19,7 @@ use std::{
 use levers::{FakeNetwork, FakeObserver, FakeProcesses, NODES};
 use ordeal_nemesis::{
     Effect, Grudge, Node, PlannedFault, Proof, Schedule,
-    injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Patience, Stop},
+    injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
     lever::{Levers, Observer},
     network::Network,
     process::{Lifecycle, State},
@@ -74,7 +74,7 @@ impl Trial {
             sink: &|event| self.events.lock().unwrap().push(event),
             stop: &self.stop,
             seed: 1,
-            patience: Patience {
+            patience: Timeouts {
                 leader: Duration::from_millis(250),
                 serving: self.patience.unwrap_or(Duration::from_millis(50)),
                 refusal: Duration::from_millis(10),
@@ -375,7 +375,7 @@ fn a_node_that_another_fault_ends_before_it_serves_is_back_with_its_next_process
         sink: &|_| {},
         stop: &trial.stop,
         seed: 1,
-        patience: Patience::default(),
+        patience: Timeouts::default(),
     };
     // As a script does it: faults of a schedule wait until their nodes are back.
     let kill = |id| injector.inject(&planned(id, "0+20 kill n1"), &Stop::new());

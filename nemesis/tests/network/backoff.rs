@@ -14,7 +14,7 @@ use std::{
 
 use ordeal_nemesis::{
     Effect, Grudge, Node, PlannedFault, Proof, Schedule,
-    injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Patience, Stop},
+    injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
     lever::Levers,
     network::{Network, OldConnection, Switch, SwitchOptions, TcpBackoff, address},
     sandbox::Sandbox,
@@ -229,7 +229,7 @@ impl Run {
             sink: &sink,
             stop: &self.stop,
             seed: 1,
-            patience: Patience::default(),
+            patience: Timeouts::default(),
         }
         .run(&Schedule {
             faults: self.faults.clone(),

@@ -16,7 +16,7 @@ use std::{
 use ordeal_nemesis::{
     Edge, Effect, Grudge, Node, Schedule,
     doctor::choose,
-    injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Patience, Stop},
+    injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
     lever::{Levers, Observer},
     network::{Iptables, IptablesOptions, Network, NetworkError, PacketSeed, Wanted},
     sandbox::{self, Sandbox},
@@ -234,7 +234,7 @@ impl Half {
             sink: &sink,
             stop: &Stop::new(),
             seed: 1,
-            patience: Patience::default(),
+            patience: Timeouts::default(),
         }
         .run(&Schedule {
             faults: vec![planned],

@@ -10,7 +10,7 @@ use std::{
 
 use ordeal_nemesis::{
     Edge, Effect, Grudge, Node, Schedule,
-    injector::{FaultEvent, Injector, Patience, Stop},
+    injector::{FaultEvent, Injector, Stop, Timeouts},
     lever::Levers,
     network::{CutId, Iptables, IptablesOptions, Network, NetworkError, PacketSeed, Variant},
     sandbox::Sandbox,
@@ -174,7 +174,7 @@ impl Disturbed {
             sink: &|event: FaultEvent| events.lock().unwrap().push(event.message),
             stop: &stop,
             seed: 1,
-            patience: Patience::default(),
+            patience: Timeouts::default(),
         };
         let schedule = Schedule {
             faults: vec![planned],

@@ -15,7 +15,7 @@ use ordeal_nemesis::{
     Ailment, Skew,
     clock::{Clocks, VdsoClocks},
     disk::SeccompDisks,
-    process::{Fittings, Lifecycle, NodeCommand, Prepare, State},
+    process::{Lifecycle, NodeCommand, Prepare, SpawnOptions, State},
     sandbox::Sandbox,
 };
 
@@ -350,7 +350,7 @@ fn clocks_go_alike(
 ) {
     let clocks = Arc::new(VdsoClocks::new([N1]));
     let folder = tempfile::tempdir().unwrap();
-    let fittings = Fittings {
+    let fittings = SpawnOptions {
         prepare: prepare(folder.path(), &clocks),
         clocks: Some(Arc::clone(&clocks)),
     };

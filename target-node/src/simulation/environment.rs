@@ -28,8 +28,8 @@ pub(super) struct Environment {
     pub(super) fault_pause: Time,
     /// What goes wrong, each as often as it is here.
     pub(super) faults: Vec<Fault>,
-    pub(super) pre_vote: Custom,
-    pub(super) check_quorum: Custom,
+    pub(super) pre_vote: SwitchPolicy,
+    pub(super) check_quorum: SwitchPolicy,
     pub(super) jitter: Jitter,
     /// Raft promises to come back in this world once all is mended. Without jitter votes may split
     /// for ever; and who was removed and does not know it may disrupt the others without end,
@@ -65,14 +65,14 @@ pub(super) enum Fault {
 
 /// How the nodes of a world set a switch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Custom {
+pub(super) enum SwitchPolicy {
     Off,
     On,
     /// Each start draws anew, as while a setting is rolled out.
     Mixed,
 }
 
-impl Custom {
+impl SwitchPolicy {
     pub(super) fn draw(self, rng: &mut ChaCha8Rng) -> bool {
         match self {
             Self::Off => false,
@@ -88,12 +88,12 @@ fn one_of<T: Copy>(rng: &mut ChaCha8Rng, choice: &[T]) -> T {
 
 impl Environment {
     pub(super) fn draw(plan: &Plan, rng: &mut ChaCha8Rng) -> Self {
-        let customs = [Custom::Off, Custom::On, Custom::Mixed];
+        let customs = [SwitchPolicy::Off, SwitchPolicy::On, SwitchPolicy::Mixed];
         let check_quorum = match plan.clocks_drift {
-            true => Custom::On,
+            true => SwitchPolicy::On,
             false => one_of(rng, &customs),
         };
-        let is_sticky = check_quorum == Custom::On;
+        let is_sticky = check_quorum == SwitchPolicy::On;
         let often = if is_sticky { 0.7 } else { 0.2 };
         let is_changing = !plan.clocks_drift && rng.random_bool(often);
         let jitters = [Jitter::Etcd, Jitter::Sofa];
@@ -114,7 +114,7 @@ impl Environment {
             check_quorum,
             jitter,
             is_live: jitter != Jitter::None && (is_sticky || !is_changing),
-            leases: plan.clocks_drift || check_quorum == Custom::On && rng.random_bool(0.7),
+            leases: plan.clocks_drift || check_quorum == SwitchPolicy::On && rng.random_bool(0.7),
             conf_change: one_of(rng, &[ConfChange::Joint, ConfChange::Single]),
             conf_effective: one_of(rng, &[Effect::Append, Effect::Apply]),
             election_ticks: 10,

@@ -9,7 +9,7 @@ use super::recover::Repair;
 use super::segment::{self, HEAD, Head};
 use super::snapshot::SnapshotStore;
 use super::vfs::{Vfs, VfsFile};
-use super::{StorageError, doubt, make_dir, sync_dir, unsound};
+use super::{StorageError, make_dir, rewrite, sync_dir, unsound};
 use crate::defect::SeededDefect;
 use crate::raft::{Batch, BatchId, HardState, Index, LogId, Recovered};
 
@@ -132,7 +132,7 @@ impl Wal {
             ..Repair::default()
         };
         let snapshots = store.restore(&mut replay, &mut repair)?;
-        repair.doubtful_bytes = doubt::settle(&**store.files(), dir, &segments, &replay)?;
+        repair.doubtful_bytes = rewrite::settle(&**store.files(), dir, &segments, &replay)?;
         // Until now the disk may have known of another last snapshot than was read.
         store.keep_only(&snapshots)?;
         let (sequence, bytes) = segments.pop().expect("there is a segment");

@@ -18,7 +18,7 @@ pub(super) const REMOVED: &str = ".removed-";
 
 /// What speaks for or against a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum RunState {
     /// It goes on still.
     GoesOn,
     /// It found that something is violated, or nobody can read what it found.
@@ -30,13 +30,13 @@ enum Standing {
 /// Removes runs until only those are left that are to be kept, and says which, and how much room
 /// that gave.
 pub(super) fn thin(runs: &Path, folders: &[PathBuf], args: &CleanArgs, tally: &mut Tally) {
-    let all: Vec<(&Path, Standing)> = folders
+    let all: Vec<(&Path, RunState)> = folders
         .iter()
         .filter(|folder| is_run(folder))
-        .map(|folder| (folder.as_path(), standing(folder)))
+        .map(|folder| (folder.as_path(), state(folder)))
         .collect();
-    let standings: Vec<Standing> = all.iter().map(|(_, standing)| *standing).collect();
-    let goes = to_remove(&standings, args.keep, args.violated);
+    let states: Vec<RunState> = all.iter().map(|(_, state)| *state).collect();
+    let goes = to_remove(&states, args.keep, args.violated);
     let (mut removed, mut room) = (0_usize, 0);
     for (run, _) in all
         .iter()
@@ -71,12 +71,12 @@ pub(super) fn thin(runs: &Path, folders: &[PathBuf], args: &CleanArgs, tally: &m
 }
 
 /// Which of these runs are to go; the last one is the newest.
-fn to_remove(runs: &[Standing], keep: usize, violated_too: bool) -> Vec<bool> {
+fn to_remove(runs: &[RunState], keep: usize, violated_too: bool) -> Vec<bool> {
     let old = runs.len().saturating_sub(keep);
-    let goes = |(place, standing): (usize, &Standing)| match standing {
-        Standing::GoesOn => false,
-        Standing::Violated => place < old && violated_too,
-        Standing::Over => place < old,
+    let goes = |(place, state): (usize, &RunState)| match state {
+        RunState::GoesOn => false,
+        RunState::Violated => place < old && violated_too,
+        RunState::Over => place < old,
     };
     runs.iter().enumerate().map(goes).collect()
 }
@@ -106,19 +106,19 @@ fn is_run(folder: &Path) -> bool {
     is_named && is_folder && is_begun(folder)
 }
 
-fn standing(run: &Path) -> Standing {
+fn state(run: &Path) -> RunState {
     let is_held = hold(run).is_ok_and(|held| held.is_none());
     if is_held || matches!(RunProcesses::of(run), Ok(Some(processes)) if is_going_on(&processes)) {
-        return Standing::GoesOn;
+        return RunState::GoesOn;
     }
     let path = run.join("verdict.json");
     match path.symlink_metadata() {
         // Where it was judged, what was found had no room, and may be anything.
         Err(error) if error.kind() == io::ErrorKind::NotFound && !is_finished(run) => {
-            Standing::Over
+            RunState::Over
         }
-        Ok(file) if file.is_file() && is_sound(&path) == Some(true) => Standing::Over,
-        _ => Standing::Violated,
+        Ok(file) if file.is_file() && is_sound(&path) == Some(true) => RunState::Over,
+        _ => RunState::Violated,
     }
 }
 
@@ -171,7 +171,7 @@ fn settle_latest(runs: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use Standing::{GoesOn, Over, Violated};
+    use RunState::{GoesOn, Over, Violated};
     use std::os::unix::fs::symlink;
 
     #[test]
@@ -189,7 +189,7 @@ mod tests {
         let run = tempfile::tempdir().unwrap();
         let stands = |name: &str, text: &str| {
             fs::write(run.path().join(name), text).unwrap();
-            standing(run.path())
+            state(run.path())
         };
         let verdict = |trace: &str| {
             let axis = "{\"validity\":\"valid\"}";

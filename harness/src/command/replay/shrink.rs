@@ -38,16 +38,16 @@ fn can_stop(verdict: &Verdict, axis: &str) -> bool {
 }
 
 fn shrunk(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failure> {
-    let (opened, verdict, ground) = sought(&args.rerun.run)?;
+    let (opened, verdict, signature) = sought(&args.rerun.run)?;
     let evidence = &opened.evidence;
     let at = campaign::violated_at(&verdict, evidence)?;
     let first = evidence.plan.clone();
     let mut shrink = Shrink::of(first.clone(), &before(evidence, at.0));
-    if !can_stop(&verdict, &ground.axis) {
+    if !can_stop(&verdict, &signature.axis) {
         shrink.without_stop();
     }
     let pool = RunPool::new(None);
-    let (replays, _held) = replays(&args.rerun, "shrinks", &opened, ground, &pool)?;
+    let (replays, _held) = replays(&args.rerun, "shrinks", &opened, signature, &pool)?;
     let mut search = Search {
         args,
         path: replays.folder.join("plan.toml"),

@@ -2,7 +2,7 @@
 
 use super::Refusal;
 use crate::evidence::COURSE;
-use crate::report::Shelved;
+use crate::report::ListedRun;
 use axum::http::StatusCode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -48,12 +48,12 @@ impl ResultsFolder {
     }
 
     /// All runs, those of campaigns that were kept among them; the newest first.
-    pub(super) fn runs(&self) -> Vec<Shelved> {
+    pub(super) fn runs(&self) -> Vec<ListedRun> {
         let campaigns = folders(&self.path.join("campaigns")).into_iter();
         let cases = campaigns.flat_map(|campaign| folders(&campaign.join("cases")));
         let places = [self.path.clone()].into_iter().chain(cases);
         let runs = places.flat_map(|place| folders(&place.join("runs")));
-        let mut runs: Vec<Shelved> = runs.filter_map(|run| self.indexed(&run)).collect();
+        let mut runs: Vec<ListedRun> = runs.filter_map(|run| self.indexed(&run)).collect();
         runs.sort_by(|one, other| other.name().cmp(one.name()));
         runs
     }
@@ -68,14 +68,14 @@ impl ResultsFolder {
         names
     }
 
-    fn indexed(&self, run: &Path) -> Option<Shelved> {
+    fn indexed(&self, run: &Path) -> Option<ListedRun> {
         let id = run.strip_prefix(&self.path).ok()?.to_str()?.to_owned();
         if !run.join("plan.toml").is_file() {
             return None;
         }
         let Facts { mut facts, commit } = read(&run.join(COURSE)).unwrap_or_default();
         facts.extend(commit.map(|commit| ("commit".to_owned(), commit)));
-        Some(Shelved {
+        Some(ListedRun {
             id,
             verdict: read(&run.join("verdict.json")),
             facts,
@@ -88,7 +88,7 @@ impl ResultsFolder {
     ///
     /// # Errors
     /// If there is none of that name.
-    pub(super) fn run(&self, id: &str) -> Result<Shelved, Refusal> {
+    pub(super) fn run(&self, id: &str) -> Result<ListedRun, Refusal> {
         let folder = self.folder(id)?;
         self.indexed(&folder).ok_or_else(|| not_found("such run"))
     }

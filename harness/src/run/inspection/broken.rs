@@ -10,7 +10,7 @@
 //! request has happened is seen at that moment, before its client can ask again.
 
 use super::relay::{BrokenConnection, Direction, Disruption, Relay, listeners, listening};
-use super::{Point, WITHIN, WORKERS, asked};
+use super::{InspectionResult, WITHIN, WORKERS, asked};
 use crate::target::{ClientError, Reply, Target};
 use ordeal_checker::history::Outcome;
 use ordeal_nemesis::network::{Namespace, Network};
@@ -39,7 +39,7 @@ pub(super) async fn inspect(
     node: SocketAddr,
     has_cas: bool,
     network: &dyn Network,
-    tell: &mut (dyn FnMut(Point) + Send),
+    tell: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), ClientError> {
     let (stand_in, nodes) = (Namespace::stand_in()?, listening(network)?);
     let (points, mut heard) = mpsc::unbounded_channel();
@@ -117,11 +117,11 @@ impl DisruptedClients {
         operations: &[DisruptedOperation],
         namespace: &Namespace,
         nodes: BTreeSet<SocketAddr>,
-        tell: &mpsc::UnboundedSender<Point>,
+        tell: &mpsc::UnboundedSender<InspectionResult>,
     ) -> Result<(), ClientError> {
         let point = |what: String, result| {
             // Whoever hears it waits until we are through.
-            let _ = tell.send(Point { what, result });
+            let _ = tell.send(InspectionResult { what, result });
         };
         point("nobody there".into(), self.nobody_there(operations).await?);
         let listeners = listeners(namespace, nodes)?;

@@ -79,7 +79,7 @@ pub(crate) struct Description {
     pub(crate) config: BTreeMap<String, String>,
     /// Programs that run beside the first, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) beside: BTreeMap<String, Beside>,
+    pub(crate) beside: BTreeMap<String, Sidecar>,
     /// Texts that stand once for every node.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) lists: BTreeMap<String, List>,
@@ -118,7 +118,7 @@ fn is_usually(is: &bool) -> bool {
 /// A program that runs beside a node's first.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Beside {
+pub(crate) struct Sidecar {
     pub(crate) command: Vec<String>,
 }
 

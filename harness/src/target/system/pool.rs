@@ -3,7 +3,7 @@
 
 use super::answer::{Answer, End};
 use super::description::ClientProgram;
-use super::program::{Log, Misconduct, Program, network};
+use super::program::{Log, Program, ProtocolViolation, network};
 use super::request::Request;
 use crate::target::{Boxed, Client, ClientError, Completion, Reply};
 use ordeal_workloads::Op;
@@ -19,7 +19,7 @@ pub(super) struct Pool {
     /// So many may ask one program at once.
     at_once: u32,
     programs: Mutex<Programs>,
-    misconduct: Misconduct,
+    violation: ProtocolViolation,
     log: Log,
     /// An interpreter or a JVM takes its time to start on a busy machine.
     ready_within: Duration,
@@ -37,7 +37,7 @@ struct PooledProgram {
 }
 
 /// One's place at a program: a client has it, and so has what it has asked, until that is answered.
-struct Seat(#[allow(dead_code, reason = "it is counted")] Arc<()>);
+struct ProgramSlot(#[allow(dead_code, reason = "it is counted")] Arc<()>);
 
 impl Pool {
     pub(super) fn new(client: &ClientProgram, ready_within: Duration) -> Self {
@@ -46,7 +46,7 @@ impl Pool {
             ready_within,
             takes_texts: client.texts,
             programs: Mutex::default(),
-            misconduct: Misconduct::default(),
+            violation: ProtocolViolation::default(),
             log: Log::default(),
         }
     }
@@ -69,14 +69,14 @@ impl Pool {
         command: impl FnOnce() -> Vec<String>,
         within: Duration,
     ) -> Result<PooledClient, ClientError> {
-        self.misconduct.check(&self.log)?;
+        self.violation.check(&self.log)?;
         let way = (network(), node);
         let (program, users) = match self.idle(&way) {
             Some(idle) => idle,
             None => {
                 let command = command();
-                let (log, misconduct) = (&self.log, &self.misconduct);
-                let program = Program::start(&command, node, log, misconduct, self.ready_within);
+                let (log, violation) = (&self.log, &self.violation);
+                let program = Program::start(&command, node, log, violation, self.ready_within);
                 let program = program.await?;
                 let pooled = PooledProgram {
                     program: program.clone(),
@@ -89,7 +89,7 @@ impl Pool {
         };
         Ok(PooledClient {
             program,
-            seat: Arc::new(Seat(users)),
+            slot: Arc::new(ProgramSlot(users)),
             within,
             takes_texts: self.takes_texts,
         })
@@ -107,7 +107,7 @@ impl Pool {
         for program in &programs {
             program.has_answered().await;
         }
-        self.misconduct.check(&self.log)
+        self.violation.check(&self.log)
     }
 
     fn idle(&self, way: &(Option<PathBuf>, SocketAddr)) -> Option<(Program, Arc<()>)> {
@@ -124,7 +124,7 @@ impl Pool {
 /// A worker's client: a seat at a program.
 pub(super) struct PooledClient {
     program: Program,
-    seat: Arc<Seat>,
+    slot: Arc<ProgramSlot>,
     within: Duration,
     takes_texts: bool,
 }
@@ -133,7 +133,7 @@ impl PooledClient {
     /// Asks for the set-up once.
     pub(super) async fn set_up(&mut self, within: Duration) -> Result<(), String> {
         let request = Request::about("setup");
-        let answer = self.program.ask(request, within, Some(self.seat.clone()));
+        let answer = self.program.ask(request, within, Some(self.slot.clone()));
         let answer = tokio::time::timeout(within, answer).await;
         match answer.map(|answer| answer.map(|answer| answer.end)) {
             Ok(Some(End::Ok(_))) => Ok(()),
@@ -152,8 +152,8 @@ impl PooledClient {
         read: impl FnOnce(Answer) -> Result<T, String>,
     ) -> Result<T, (&'static str, String)> {
         let request = Request::operation(operation, self.takes_texts);
-        let seat = Some(self.seat.clone() as Arc<dyn Send + Sync>);
-        let answer = self.program.ask(request.clone(), self.within, seat).await;
+        let slot = Some(self.slot.clone() as Arc<dyn Send + Sync>);
+        let answer = self.program.ask(request.clone(), self.within, slot).await;
         let nothing = || "the client program gave no answer".to_owned();
         let answer = answer.ok_or_else(|| ("CLIENT_ENDED", nothing()))?;
         let answer = match self.takes_texts && !operation.is_answered_in_text() {

@@ -1,7 +1,7 @@
 //! What is seen of a node from inside its own namespace, where no fault is in the way.
 
 use super::answer::End;
-use super::program::{Log, Misconduct, Program, network};
+use super::program::{Log, Program, ProtocolViolation, network};
 use super::request::Request;
 use crate::target::{Boxed, Probe, View};
 use serde::Deserialize;
@@ -50,9 +50,9 @@ impl ProgramProbe {
             None => {
                 let node = SocketAddr::from(([127, 0, 0, 1], 0));
                 // What it does wrong here keeps the node silent, and is in the log.
-                let misconduct = Misconduct::default();
+                let violation = ProtocolViolation::default();
                 let (command, within) = (&self.command, READY_WITHIN);
-                let program = Program::start(command, node, &self.log, &misconduct, within);
+                let program = Program::start(command, node, &self.log, &violation, within);
                 program.await.ok()?
             }
         };

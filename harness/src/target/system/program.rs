@@ -28,9 +28,9 @@ const LATE: Duration = Duration::from_secs(10);
 /// Why a client program cannot be used. It is the user's own, and no part of the system: whatever
 /// it does wrong ends the run, and never becomes a verdict.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Misconduct(Arc<OnceLock<String>>);
+pub(super) struct ProtocolViolation(Arc<OnceLock<String>>);
 
-impl Misconduct {
+impl ProtocolViolation {
     /// The first one counts.
     fn tell(&self, why: String) {
         let _ = self.0.set(why);
@@ -79,7 +79,7 @@ pub(super) struct Program {
     requests: mpsc::UnboundedSender<QueuedRequest>,
     /// How many requests it has not answered yet.
     pending_count: watch::Receiver<usize>,
-    misconduct: Misconduct,
+    violation: ProtocolViolation,
 }
 
 /// A request, and who waits for its answer.
@@ -100,7 +100,7 @@ impl Program {
         words: &[String],
         node: SocketAddr,
         log: &Log,
-        misconduct: &Misconduct,
+        violation: &ProtocolViolation,
         ready_within: Duration,
     ) -> Result<Self, ClientError> {
         let named = words.join(" ");
@@ -110,7 +110,7 @@ impl Program {
             ))
         };
         let mut process = Process::start(words, log).map_err(fails)?;
-        let ready = timeout(ready_within, process.said.next()).await;
+        let ready = timeout(ready_within, process.stdout.next()).await;
         match ready {
             Ok(Ok(Some(line))) if line.trim_ascii() == b"ready" => {}
             Ok(Ok(Some(line))) => {
@@ -136,7 +136,7 @@ impl Program {
         let task = ProgramTask {
             name: format!("the client program of {node}"),
             process,
-            misconduct: misconduct.clone(),
+            violation: violation.clone(),
             pending: BTreeMap::new(),
             count_sender,
             last: 0,
@@ -145,7 +145,7 @@ impl Program {
         Ok(Program {
             requests,
             pending_count,
-            misconduct: misconduct.clone(),
+            violation: violation.clone(),
         })
     }
 
@@ -186,7 +186,7 @@ impl Program {
         let line = request.line(0, Duration::ZERO);
         let line = line.trim_end();
         let why = format!("a client program answered {line} with what is no answer: {why}");
-        self.misconduct.tell(why);
+        self.violation.tell(why);
     }
 }
 
@@ -203,7 +203,7 @@ struct PendingRequest {
 struct ProgramTask {
     name: String,
     process: Process,
-    misconduct: Misconduct,
+    violation: ProtocolViolation,
     pending: BTreeMap<u64, PendingRequest>,
     /// Tells how many of them there are.
     count_sender: watch::Sender<usize>,
@@ -223,9 +223,9 @@ impl ProgramTask {
             };
             tokio::select! {
                 biased;
-                said = self.process.said.next() => match said {
+                said = self.process.stdout.next() => match said {
                     Ok(Some(line)) => if let Err(why) = self.hear(&line) {
-                        return self.misconduct.tell(why);
+                        return self.violation.tell(why);
                     },
                     Ok(None) | Err(_) => return self.has_ended().await,
                 },
@@ -250,7 +250,7 @@ impl ProgramTask {
         let latest = self.pending.values().min_by_key(|pending| pending.until);
         let request = latest.map(|pending| pending.line.trim());
         let (name, request) = (&self.name, request.unwrap_or_default());
-        self.misconduct.tell(format!(
+        self.violation.tell(format!(
             "{name} did not answer {request} within {LATE:?} more than it had: a client gives up \
              by itself, and says `info`"
         ));
@@ -301,7 +301,7 @@ impl ProgramTask {
             .last_key_value()
             .map(|(_, pending)| pending.line.trim());
         let request = request.map_or_else(String::new, |line| format!(" when it was asked {line}"));
-        self.misconduct
+        self.violation
             .tell(format!("{} ended{request}: {end}", self.name));
     }
 }

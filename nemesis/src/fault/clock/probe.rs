@@ -9,7 +9,7 @@ use crate::{
     fault::Skew,
     network::Switch,
     probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult},
-    process::{Fittings, Lifecycle, NodeCommand, Processes, State},
+    process::{Lifecycle, NodeCommand, Processes, SpawnOptions, State},
     sandbox::Sandbox,
 };
 
@@ -37,7 +37,7 @@ fn an_hour_ahead(_: &Sandbox, switch: &Switch, budget: &ProbeBudget) -> ProbeRes
         log: format!("/proc/self/fd/{}", log.as_raw_fd()).into(),
     };
     let commands = BTreeMap::from([(N1, command)]);
-    let fittings = Fittings {
+    let fittings = SpawnOptions {
         prepare: None,
         clocks: Some(Arc::clone(&clocks)),
     };

@@ -1,7 +1,7 @@
 //! The bridge that joins all cables in the hub.
 
 use crate::{
-    network::{Namespace, NetworkError, cables::plug, endpoint::failed, netlink},
+    network::{Namespace, NetworkError, endpoint::failed, netlink, veth::plug},
     node::{Endpoint, Node},
 };
 

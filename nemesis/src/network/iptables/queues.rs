@@ -17,7 +17,7 @@ use std::{
 };
 
 use crate::{
-    network::cables::{INTERFACE, endpoint_index},
+    network::veth::{INTERFACE, endpoint_index},
     node::Endpoint,
     shaping::{PacketEffect, Shaping},
 };

@@ -16,7 +16,7 @@ use std::{collections::BTreeSet, fmt::Write as _, net::Ipv4Addr};
 
 use super::queues::{CORRUPTED, Egress, HELD, QUEUED};
 use crate::{
-    network::{CLIENT_ADDRESS, address, cables::INTERFACE},
+    network::{CLIENT_ADDRESS, address, veth::INTERFACE},
     node::{Edge, Endpoint},
     shaping::{PacketEffect, Shaping, WHOLE},
 };

@@ -5,8 +5,8 @@ use std::io;
 use super::{Ports, SwitchOptions, port::Port};
 use crate::{
     network::{
-        CLIENT_ADDRESS, Namespace, NetworkError, TcpBackoff, address, cables::Cables,
-        endpoint::failed,
+        CLIENT_ADDRESS, Namespace, NetworkError, TcpBackoff, address, endpoint::failed,
+        veth::VethPairs,
     },
     node::{Endpoint, Node},
     sys,
@@ -22,7 +22,7 @@ pub(super) struct SwitchParts {
     pub(super) mtu: u16,
     pub(super) backoff: TcpBackoff,
     /// Where packet sockets are used.
-    pub(super) cables: Option<Cables>,
+    pub(super) cables: Option<VethPairs>,
 }
 
 pub(super) fn parts(nodes: u16, options: &SwitchOptions) -> Result<SwitchParts, NetworkError> {
@@ -108,7 +108,7 @@ fn over_packet_sockets(
     backoff: TcpBackoff,
     why: &str,
 ) -> Result<SwitchParts, NetworkError> {
-    let cables = Cables::lay(nodes, mtu, false, backoff)?;
+    let cables = VethPairs::lay(nodes, mtu, false, backoff)?;
     let open = move || {
         let nodes = Node::first(nodes).map(Endpoint::Node);
         let ends = std::iter::once(Endpoint::Clients).chain(nodes);

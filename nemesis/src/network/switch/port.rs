@@ -12,9 +12,9 @@ use rustix::io::{Errno, read, readv, write, writev};
 use crate::{
     network::{
         NetworkError, TcpBackoff,
-        cables::{INTERFACE, mac, plug},
         endpoint::{QUEUE_PACKETS, failed, prepare},
         netlink,
+        veth::{INTERFACE, mac, plug},
     },
     node::Endpoint,
     sys,

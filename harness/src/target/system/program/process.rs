@@ -25,9 +25,9 @@ const LAST_WORDS_MAX: usize = 2_000;
 pub(super) struct Process {
     child: Child,
     pub(super) hears: pipe::Sender,
-    pub(super) said: PipeLines,
+    pub(super) stdout: PipeLines,
     /// Its stderr, collected by a thread that ends with it.
-    words: Arc<Mutex<Vec<u8>>>,
+    stderr_tail: Arc<Mutex<Vec<u8>>>,
 }
 
 impl Process {
@@ -60,8 +60,8 @@ impl Process {
             })?;
         Ok(Process {
             hears: pipe::Sender::from_owned_fd(OwnedFd::from(stdin))?,
-            said: PipeLines::new(pipe::Receiver::from_owned_fd(OwnedFd::from(stdout))?),
-            words: kept,
+            stdout: PipeLines::new(pipe::Receiver::from_owned_fd(OwnedFd::from(stdout))?),
+            stderr_tail: kept,
             child,
         })
     }
@@ -78,7 +78,7 @@ impl Process {
             || "it closed its output".to_owned(),
             |status| status.to_string(),
         );
-        let words = self.words.lock();
+        let words = self.stderr_tail.lock();
         let words = String::from_utf8_lossy(&words);
         match telling(words.lines()).filter(|line| !line.trim().is_empty()) {
             Some(line) => format!("{status}; its last words: {}", line.trim()),

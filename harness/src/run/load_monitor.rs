@@ -21,17 +21,17 @@ const EVERY: Duration = Duration::from_millis(50);
 const LOOKS_PER_ACCOUNT: u32 = 20;
 
 /// Looks, over and over, until told to stop.
-pub(super) struct Pulse {
+pub(super) struct LoadMonitor {
     stop: CancellationToken,
     looks: JoinHandle<Burden>,
 }
 
-impl Pulse {
+impl LoadMonitor {
     /// Begins to look; among the tasks that ask the cluster, since it is about these.
     pub(super) fn start(clock: Clock) -> Self {
         let stop = CancellationToken::new();
         let looks = tokio::spawn(look(clock, stop.clone()));
-        Pulse { stop, looks }
+        LoadMonitor { stop, looks }
     }
 
     /// What was seen all the while.
@@ -147,12 +147,12 @@ mod tests {
     #[tokio::test]
     async fn a_harness_that_does_not_get_to_run_knows_it() {
         let clock = Clock::start();
-        let pulse = Pulse::start(clock);
+        let load_monitor = LoadMonitor::start(clock);
         sleep(EVERY / 2).await;
         // Nobody else gets to run on this thread.
         std::thread::sleep(Duration::from_millis(400));
         sleep(EVERY).await;
-        let burden = pulse.stop().await.unwrap();
+        let burden = load_monitor.stop().await.unwrap();
         let why = burden.too_much(Time(0), clock.now()).unwrap();
         assert!(why.contains("did not get to run"), "{why}");
     }

@@ -16,10 +16,10 @@ use std::collections::BTreeSet;
 
 /// More runs than these are told by their number.
 const RUNS_MAX: usize = 500;
-const OWN_STYLE: &str = include_str!("shelf.css");
+const OWN_STYLE: &str = include_str!("run_list.css");
 
-/// A run on the shelf.
-pub(crate) struct Shelved {
+/// A run in the list.
+pub(crate) struct ListedRun {
     /// Its folder, from the results folder on.
     pub(crate) id: String,
     /// What it came to, where it came to something.
@@ -32,7 +32,7 @@ pub(crate) struct Shelved {
     pub(crate) plan: String,
 }
 
-impl Shelved {
+impl ListedRun {
     /// The folder's own name, which begins with the time.
     pub(crate) fn name(&self) -> &str {
         self.id.rsplit('/').next().unwrap_or_default()
@@ -85,7 +85,7 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    fn takes(&self, run: &Shelved) -> bool {
+    fn takes(&self, run: &ListedRun) -> bool {
         let is = |asked: &str, found: &str| asked.is_empty() || asked == found;
         let has = |text: &str| text.to_lowercase().contains(&self.text.to_lowercase());
         let is_told = || {
@@ -123,8 +123,8 @@ fn paged(title: &str, body: &Markup) -> String {
 }
 
 /// Every run that the filter takes.
-pub(crate) fn shelf_page(runs: &[Shelved], campaigns: &[String], filter: &Filter) -> String {
-    let taken: Vec<&Shelved> = runs.iter().filter(|run| filter.takes(run)).collect();
+pub(crate) fn run_list_page(runs: &[ListedRun], campaigns: &[String], filter: &Filter) -> String {
+    let taken: Vec<&ListedRun> = runs.iter().filter(|run| filter.takes(run)).collect();
     let violated = taken
         .iter()
         .filter(|run| run.validity() == Validity::Invalid)
@@ -166,7 +166,7 @@ pub(crate) fn shelf_page(runs: &[Shelved], campaigns: &[String], filter: &Filter
 }
 
 /// One choice of what there is for each column.
-fn filters(runs: &[Shelved], filter: &Filter) -> Markup {
+fn filters(runs: &[ListedRun], filter: &Filter) -> Markup {
     let verdicts = || runs.iter().filter_map(|run| run.verdict.as_ref());
     let of = |part: fn(&Verdict) -> &str| -> BTreeSet<&str> { verdicts().map(part).collect() };
     let defects = verdicts().flat_map(|verdict| verdict.defects.iter().map(String::as_str));
@@ -174,7 +174,7 @@ fn filters(runs: &[Shelved], filter: &Filter) -> Markup {
         (
             "verdict",
             &filter.verdict,
-            runs.iter().map(Shelved::word).collect(),
+            runs.iter().map(ListedRun::word).collect(),
         ),
         ("target", &filter.target, of(|verdict| &verdict.target)),
         (
@@ -203,7 +203,7 @@ fn filters(runs: &[Shelved], filter: &Filter) -> Markup {
     }
 }
 
-fn list(runs: &[&Shelved]) -> Markup {
+fn list(runs: &[&ListedRun]) -> Markup {
     let heads = [
         "",
         "run",
@@ -237,7 +237,7 @@ fn list(runs: &[&Shelved]) -> Markup {
 }
 
 /// Its name, with a link to its page where it has one, or to its plan.
-fn title(run: &Shelved) -> Markup {
+fn title(run: &ListedRun) -> Markup {
     let file = match run.has_report {
         true => "report.html",
         false => "plan.toml",
@@ -263,9 +263,9 @@ fn encoded(path: &str) -> String {
 mod tests {
     use super::*;
 
-    fn run(seed: u64, fact: &str) -> Shelved {
+    fn run(seed: u64, fact: &str) -> ListedRun {
         let verdict = crate::report::sample::Sample::small().verdict;
-        Shelved {
+        ListedRun {
             id: format!("runs/2026-{seed}"),
             verdict: Some(Verdict { seed, ..verdict }),
             facts: vec![("version".into(), fact.into())],
@@ -280,7 +280,7 @@ mod tests {
         let taken = |filter: Filter| -> Vec<&str> {
             runs.iter()
                 .filter(|run| filter.takes(run))
-                .map(Shelved::name)
+                .map(ListedRun::name)
                 .collect()
         };
         let all = Filter::default;
@@ -306,7 +306,7 @@ mod tests {
     fn names_of_folders_are_text_and_no_markup() {
         let mut odd = run(1, "");
         odd.id = "runs/<b>%\"x".into();
-        let page = shelf_page(&[odd], &[], &Filter::default());
+        let page = run_list_page(&[odd], &[], &Filter::default());
         assert!(
             page.contains("/results/runs/%3Cb%3E%25%22x/report.html"),
             "{page}"

@@ -8,16 +8,16 @@ use ordeal_nemesis::clock::{Clocks, VdsoClocks};
 use std::sync::Arc;
 
 /// Reads one node's clock.
-pub(super) struct Reader {
+pub(super) struct ClockReader {
     node: Node,
     clocks: Arc<VdsoClocks>,
     lines: Recorder<ClockReading>,
 }
 
-impl Reader {
+impl ClockReader {
     /// Of that node.
     pub(super) fn new(node: Node, clocks: Arc<VdsoClocks>, lines: Recorder<ClockReading>) -> Self {
-        Reader {
+        ClockReader {
             node,
             clocks,
             lines,

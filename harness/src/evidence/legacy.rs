@@ -8,7 +8,7 @@ use crate::plan::Plan;
 use crate::store::{HistoryError, HistoryFile, RunFolder};
 use crate::verdict::Verdict;
 use ordeal_checker::history::{Event, Time};
-use ordeal_nemesis::injector::{FaultEvent, FaultRecord, Step};
+use ordeal_nemesis::injector::{FaultEvent, FaultPhase, FaultRecord};
 use ordeal_nemesis::{Effect, PlannedFault};
 use std::path::Path;
 
@@ -83,12 +83,12 @@ fn records(planned: &[PlannedFault], events: &[FaultEvent]) -> Vec<FaultRecord> 
         let own = events.iter().filter(|event| event.fault == planned.id);
         let own: Vec<&FaultEvent> = own.collect();
         let last = *own.last()?;
-        let at = |steps: &[Step]| {
+        let at = |steps: &[FaultPhase]| {
             let mut own = own.iter().filter(|event| steps.contains(&event.what));
             own.next().map(|event| event.time_ns)
         };
-        let begun = at(&[Step::Injecting]).or(at(&[Step::Installed]));
-        let end = at(&[Step::Healing]).unwrap_or(last.time_ns);
+        let begun = at(&[FaultPhase::Injecting]).or(at(&[FaultPhase::Installed]));
+        let end = at(&[FaultPhase::Healing]).unwrap_or(last.time_ns);
         let words = || last.message.clone();
         Some(FaultRecord {
             planned: planned.clone(),
@@ -96,11 +96,11 @@ fn records(planned: &[PlannedFault], events: &[FaultEvent]) -> Vec<FaultRecord> 
             window_ns: begun.map(|from| (from, end.max(from))),
             effect: match (&last.proof, last.what) {
                 (Some(proof), _) => Effect::Installed(proof.clone()),
-                (None, Step::Skipped) => Effect::Skipped(words()),
-                (None, Step::NoEffect) => Effect::NoEffect(words()),
+                (None, FaultPhase::Skipped) => Effect::Skipped(words()),
+                (None, FaultPhase::NoEffect) => Effect::NoEffect(words()),
                 (None, _) => Effect::Indeterminate(words()),
             },
-            healed: last.what != Step::Indeterminate || begun.is_none(),
+            healed: last.what != FaultPhase::Indeterminate || begun.is_none(),
             met_by: Vec::new(),
         })
     };
@@ -113,7 +113,7 @@ mod tests {
     use ordeal_nemesis::proof::Dropped;
     use ordeal_nemesis::{FaultClass, Node, Proof};
 
-    fn event(fault: u32, time_ns: u64, what: Step, is_proven: bool) -> FaultEvent {
+    fn event(fault: u32, time_ns: u64, what: FaultPhase, is_proven: bool) -> FaultEvent {
         FaultEvent {
             time_ns,
             fault,
@@ -135,13 +135,13 @@ mod tests {
             fault: "isolate n2".parse().unwrap(),
         };
         let events = [
-            event(1, 10, Step::Injecting, false),
-            event(2, 11, Step::Skipped, false),
-            event(1, 12, Step::Installed, true),
-            event(1, 20, Step::Healing, false),
-            event(1, 21, Step::Healed, true),
-            event(3, 30, Step::Injecting, false),
-            event(3, 40, Step::Indeterminate, false),
+            event(1, 10, FaultPhase::Injecting, false),
+            event(2, 11, FaultPhase::Skipped, false),
+            event(1, 12, FaultPhase::Installed, true),
+            event(1, 20, FaultPhase::Healing, false),
+            event(1, 21, FaultPhase::Healed, true),
+            event(3, 30, FaultPhase::Injecting, false),
+            event(3, 40, FaultPhase::Indeterminate, false),
         ];
         let told = records(&[1, 2, 3, 4].map(planned), &events);
         assert_eq!(told.len(), 3, "nothing is known of the fourth");

@@ -1,6 +1,6 @@
 //! Two runs side by side: what differs in their plans, and what each came to.
 
-use super::{Shelved, encoded, paged, title};
+use super::{ListedRun, encoded, paged, title};
 use crate::report::table::{Row, table};
 use crate::verdict::Verdict;
 use maud::{Markup, html};
@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use toml::Value;
 
 /// The page.
-pub(crate) fn comparison(one: &Shelved, other: &Shelved) -> String {
+pub(crate) fn comparison(one: &ListedRun, other: &ListedRun) -> String {
     let both = [one, other];
     let told = both.map(|run| run.verdict.as_ref().map(answers).unwrap_or_default());
     let facts = both.map(|run| run.facts.iter().cloned().collect());
@@ -44,7 +44,7 @@ pub(crate) fn comparison(one: &Shelved, other: &Shelved) -> String {
 type ComparedValues = BTreeMap<String, String>;
 
 /// One row a name, those that differ marked; or only those.
-fn rows(runs: [&Shelved; 2], told: &[ComparedValues; 2], only_differing: bool) -> Markup {
+fn rows(runs: [&ListedRun; 2], told: &[ComparedValues; 2], only_differing: bool) -> Markup {
     let names: BTreeSet<&String> = told.iter().flat_map(BTreeMap::keys).collect();
     let values = names
         .into_iter()

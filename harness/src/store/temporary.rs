@@ -10,13 +10,13 @@ use std::path::{Path, PathBuf};
 const NAME: &str = "ordeal-check-";
 
 /// A folder among the machine's temporary ones, with all that is in it.
-pub(crate) struct Passing {
+pub(crate) struct TemporaryFolder {
     path: PathBuf,
     /// Held by this process and all that it forks: who finds it free finds it abandoned.
     _held: Option<File>,
 }
 
-impl Passing {
+impl TemporaryFolder {
     /// Makes one.
     ///
     /// # Errors
@@ -27,7 +27,7 @@ impl Passing {
             &format!("{NAME}{}", std::process::id()),
         )?;
         let held = hold(&path).map_err(fails("open the folder", &path))?;
-        Ok(Passing { path, _held: held })
+        Ok(TemporaryFolder { path, _held: held })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -35,7 +35,7 @@ impl Passing {
     }
 }
 
-impl Drop for Passing {
+impl Drop for TemporaryFolder {
     fn drop(&mut self) {
         // It may be gone already; and what cannot be removed now is found by `ordeal clean`.
         let _ = fs::remove_dir_all(&self.path);

@@ -28,7 +28,7 @@ use crate::{
 /// The namespaces of one network, joined to a hub. Dropping it takes the clients' interface away;
 /// all others go with their namespaces.
 #[derive(Debug)]
-pub(super) struct Cables {
+pub(super) struct VethPairs {
     pub(super) hub: Namespace,
     pub(super) clients: Namespace,
     pub(super) nodes: Vec<Namespace>,
@@ -54,7 +54,7 @@ pub(super) fn mac(of: Endpoint) -> Mac {
     [0x02, 0, 10, 77, high, low]
 }
 
-impl Cables {
+impl VethPairs {
     /// Makes the namespaces and lays a cable to each. With `arp`, endpoints ask for each other's
     /// hardware addresses; without, whatever they send is for the hub.
     pub(super) fn lay(
@@ -100,7 +100,7 @@ impl Cables {
     }
 }
 
-impl Cables {
+impl VethPairs {
     /// Waits until packets pass every cable, once the hub has raised its ends: the kernel notices
     /// that both ends are up a little later, and drops what comes before.
     pub(super) fn await_carrier(&self) -> Result<(), NetworkError> {
@@ -136,7 +136,7 @@ fn await_operation(interface: &str) -> io::Result<()> {
     netlink::set_queue_length(interface, QUEUE_PACKETS)
 }
 
-impl Drop for Cables {
+impl Drop for VethPairs {
     fn drop(&mut self) {
         // Where it is gone already there is nothing to do.
         let removing = self
