@@ -394,6 +394,23 @@ mod tests {
     }
 
     #[test]
+    fn every_command_line_of_the_manual_is_one() {
+        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let pages = root.join("docs").read_dir().unwrap();
+        for page in pages
+            .map(|entry| entry.unwrap().path())
+            .filter(|path| path.is_file())
+        {
+            let text = std::fs::read_to_string(page).unwrap();
+            for line in text.lines().filter(|line| line.starts_with("$ ordeal ")) {
+                let command = line[2..].split(['#', '>', '|']).next().unwrap();
+                let parsed = Cli::try_parse_from(command.split_whitespace());
+                parsed.unwrap_or_else(|error| panic!("{line}: {error}"));
+            }
+        }
+    }
+
+    #[test]
     fn a_negative_time_is_refused_in_words() {
         let error = Cli::try_parse_from(["ordeal", "run", "--time", "-5s"]).unwrap_err();
         assert!(

@@ -66,3 +66,8 @@ pub use grudge::Grudge;
 pub use node::{Edge, Endpoint, Node};
 pub use proof::{Effect, Proof};
 pub use schedule::{PlannedFault, Schedule};
+
+/// The example of the README is compiled.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

@@ -21,6 +21,8 @@ mod mode;
 mod process;
 #[path = "cluster/read.rs"]
 mod read;
+#[path = "cluster/readme.rs"]
+mod readme;
 #[path = "cluster/refusal.rs"]
 mod refusal;
 #[path = "cluster/routing.rs"]

@@ -23,6 +23,7 @@ mod order;
 mod other_tools;
 mod own_client;
 mod own_target;
+mod pasted;
 mod power;
 mod process;
 mod record;
