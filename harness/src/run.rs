@@ -15,7 +15,6 @@
 mod administration;
 mod audit;
 mod backoff;
-mod cache;
 mod clock_reader;
 mod coverage;
 mod error;
@@ -26,10 +25,10 @@ mod injection;
 mod inspection;
 mod interrupt;
 mod judge;
-mod left;
 mod live;
 mod load_monitor;
 mod observer;
+mod page_cache;
 mod recorder;
 mod recording;
 mod recovery;
@@ -37,6 +36,7 @@ mod rig;
 mod scenario;
 mod steps;
 mod trial;
+mod unhealed;
 mod watch;
 mod worker;
 

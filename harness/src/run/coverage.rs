@@ -6,8 +6,8 @@ mod rate;
 mod request;
 mod service;
 
-use super::left::not_healed;
 use super::steps;
+use super::unhealed::not_healed;
 use crate::evidence::Evidence;
 use crate::verdict::AxisVerdict;
 use activity::Activity;

@@ -12,8 +12,8 @@ mod consistency;
 mod durability;
 mod progress;
 
-use super::cache;
 use super::coverage::Coverage;
+use super::page_cache;
 use crate::evidence::Evidence;
 use crate::store::HistoryError;
 use crate::verdict::{AxisVerdict, FORMAT, OperationCounts, Timing, Verdict};
@@ -152,7 +152,7 @@ pub(crate) fn judge(
 /// An axis that rests on what the workload promises: its own checks, and beside a violation what
 /// may have brought it about.
 fn promised(mut found: Vec<Finding>, evidence: &Evidence) -> AxisVerdict {
-    found.extend(cache::finding(&found, &evidence.course.faults));
+    found.extend(page_cache::finding(&found, &evidence.course.faults));
     AxisVerdict::of(
         found,
         (Validity::Unknown, "this workload has no check for it"),

@@ -10,7 +10,7 @@ use super::majority::{ClusterShape, Window, proven, windows};
 use super::request::Request;
 use crate::evidence::Evidence;
 use crate::plan::Plan;
-use crate::run::left::named;
+use crate::run::unhealed::named;
 use ordeal_checker::history::Time;
 use ordeal_checker::verdict::{Finding, Validity};
 use ordeal_nemesis::injector::FaultRecord;

@@ -1,7 +1,7 @@
 //! Did the cluster serve again within the bound after healing, and did every node live that was to?
 
 use crate::evidence::{Evidence, NodeDeath};
-use crate::run::cache;
+use crate::run::page_cache;
 use crate::run::recovery::{self, Diagnosis, ProbedKind, Recovery, RecoveryJudge};
 use crate::run::steps;
 use crate::verdict::AxisVerdict;
@@ -66,7 +66,7 @@ fn axis(evidence: &Evidence, recovery: &Recovery) -> AxisVerdict {
     findings.extend(deaths(&unexcused(evidence)));
     let expectations = steps::expectations(evidence);
     findings.extend(expectations.map(|found| in_time(found, evidence, at.main, at.stopped)));
-    findings.extend(cache::finding(&findings, &course.faults));
+    findings.extend(page_cache::finding(&findings, &course.faults));
     AxisVerdict::of(findings, (Validity::Unknown, ""))
 }
 

@@ -3,8 +3,8 @@
 use super::Trial;
 use crate::run::error::RunError;
 use crate::run::injection::{Injection, InjectionContext};
-use crate::run::left::left;
 use crate::run::recovery::backoff_ms;
+use crate::run::unhealed::left;
 use crate::run::worker::{FinishedWorker, Session, WorkerPace, work};
 use crate::target::ClientError;
 use ordeal_checker::history::{Process, Time};
