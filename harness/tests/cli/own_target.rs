@@ -2,9 +2,9 @@
 //! description or a client.
 
 use crate::trace::processes_of;
-use crate::{Results, ordeal, room_for, stderr, stdout};
+use crate::{ordeal, room_for, stderr, stdout};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use tempfile::TempDir;
 

@@ -2,6 +2,7 @@
 
 use crate::{Results, room_for, stdout};
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 /// Commands of a manual with what they print: lines that stand there must be in it, in that order;
