@@ -225,14 +225,25 @@ impl fmt::Display for Proof {
                 before,
                 during,
                 after,
-            } => admin::changed(f, before, during, after.as_ref()),
+            } => {
+                write!(f, "{before}, then {during}")?;
+                after.iter().try_for_each(|it| write!(f, ", then {it}"))
+            }
             Self::AskedAlone {
                 node,
                 order,
                 dropped,
                 after,
-            } => admin::asked_alone(f, *node, order, dropped, after.as_ref()),
-            Self::Led { before, after } => admin::led(f, *before, *after),
+            } => {
+                write!(f, "{node} took `{order}` alone, {dropped}")?;
+                after
+                    .iter()
+                    .try_for_each(|it| write!(f, ", afterwards {it}"))
+            }
+            Self::Led { before, after } => {
+                let ((before, old), (after, new)) = (before, after);
+                write!(f, "{before} led term {old}, {after} led term {new}")
+            }
             Self::Logs { nodes } => each(f, nodes),
         }
     }

@@ -31,6 +31,7 @@ use crate::{
     lever::{Levers, Observer},
     node::{Edge, Node},
     proof::{Effect, Proof},
+    text::spaced,
 };
 
 /// Between two looks at something that the injector can only ask for.
@@ -223,6 +224,11 @@ impl<'a> Injection<'a> {
         self.emit(FaultPhase::Injecting, None, self.with_triggers(what));
     }
 
+    /// The same of a fault that hits no edges.
+    pub(crate) fn injecting_at(&mut self, nodes: &BTreeSet<Node>, what: &str) {
+        self.injecting(nodes.iter().copied().collect(), Vec::new(), what);
+    }
+
     /// Takes down a trigger: told with what came of it.
     pub(crate) fn record_trigger(&mut self, what: &str) {
         let since = self.window_ns.map_or(0, |(from, _)| from);
@@ -240,8 +246,7 @@ impl<'a> Injection<'a> {
     fn with_triggers(&self, message: &str) -> String {
         let mut all = String::new();
         if !self.role_holders.is_empty() {
-            let role_holders: Vec<String> = self.role_holders.iter().map(Node::to_string).collect();
-            all = format!("{}: ", role_holders.join(" "));
+            all = format!("{}: ", spaced(&self.role_holders));
         }
         all.push_str(message);
         if !self.triggers.is_empty() {

@@ -4,8 +4,7 @@ use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use super::Dropped;
-use crate::node::Node;
+use crate::{node::Node, text::spaced};
 
 /// A configuration that a leader has committed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,14 +32,8 @@ pub struct LogKept {
 
 impl fmt::Display for Members {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<String> = self.voters.iter().map(ToString::to_string).collect();
-        let Self {
-            leader,
-            term,
-            index,
-            ..
-        } = self;
-        let names = names.join(" ");
+        let (names, leader, term, index) =
+            (spaced(&self.voters), self.leader, self.term, self.index);
         write!(f, "{names} vote ({leader} in term {term}, entry {index})")
     }
 }
@@ -63,40 +56,4 @@ impl fmt::Display for LogKept {
             moved(first)
         )
     }
-}
-
-pub(crate) fn changed(
-    f: &mut fmt::Formatter<'_>,
-    before: &Members,
-    during: &Members,
-    after: Option<&Members>,
-) -> fmt::Result {
-    write!(f, "{before}, then {during}")?;
-    match after {
-        Some(after) => write!(f, ", then {after}"),
-        None => Ok(()),
-    }
-}
-
-pub(crate) fn asked_alone(
-    f: &mut fmt::Formatter<'_>,
-    node: Node,
-    order: &str,
-    dropped: &Dropped,
-    after: Option<&Members>,
-) -> fmt::Result {
-    write!(f, "{node} took `{order}` alone, {dropped}")?;
-    match after {
-        Some(after) => write!(f, ", afterwards {after}"),
-        None => Ok(()),
-    }
-}
-
-pub(crate) fn led(
-    f: &mut fmt::Formatter<'_>,
-    before: (Node, u64),
-    after: (Node, u64),
-) -> fmt::Result {
-    let ((before, old), (after, new)) = (before, after);
-    write!(f, "{before} led term {old}, {after} led term {new}")
 }

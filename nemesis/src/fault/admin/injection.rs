@@ -150,6 +150,11 @@ impl Injection<'_> {
         }
         let heir = heir.filter(|_| !has_begun);
         let effect = new_term_effect(before, after, heir, reply);
+        self.hold(effect)
+    }
+
+    /// The end of an order, once its time is over.
+    fn hold(mut self, effect: Effect) -> FaultRecord {
         if let Effect::Installed(proof) = &effect {
             self.installed(proof);
         }
@@ -166,7 +171,7 @@ impl Injection<'_> {
         term: u64,
         heir: Option<Node>,
     ) -> Option<(Node, u64)> {
-        let others = Node::first(self.injector.nodes + self.injector.spares);
+        let others = Node::first(self.node_count());
         let others = others.filter(|node| Some(*node) != heir);
         let all: Vec<Node> = heir.into_iter().chain(others).collect();
         loop {
@@ -211,7 +216,7 @@ impl Injection<'_> {
         };
         let messages: Vec<String> = orders.iter().map(ToString::to_string).collect();
         let what = format!("{} on {}", messages.join(" and "), spaced(nodes));
-        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        self.injecting_at(nodes, &what);
         self.mark_in_force();
         let (mut kept, mut trouble) = (Vec::new(), Vec::new());
         for node in nodes {
@@ -222,12 +227,7 @@ impl Injection<'_> {
         }
         let moved = |log: &LogKept| log.first.0 != log.first.1 || log.snapshot.0 != log.snapshot.1;
         let effect = log_effect(kept, moved, &trouble);
-        if let Effect::Installed(proof) = &effect {
-            self.installed(proof);
-        }
-        self.await_heal_time();
-        self.healing();
-        self.finish(effect, true)
+        self.hold(effect)
     }
 }
 

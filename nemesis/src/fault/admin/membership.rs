@@ -151,7 +151,7 @@ impl Injection<'_> {
             let why = format!("{leader} leads, and of it the order would ask nothing");
             return Err(NotOrdered::Skipped(why));
         };
-        let count = self.injector.nodes + self.injector.spares;
+        let count = self.node_count();
         let grudge = Grudge::isolate(leader, count);
         let what = format!("cut {leader} off, and tell it to {order}");
         self.injecting(nodes(grudge.edges()), grudge.edges().collect(), &what);

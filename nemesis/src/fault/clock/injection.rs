@@ -29,7 +29,7 @@ impl Injection<'_> {
             return self.skip("the clocks of these processes cannot be changed");
         };
         let what = format!("clock {skew} of {}", spaced(nodes));
-        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        self.injecting_at(nodes, &what);
         let (mut seen, mut trouble, mut reports) = (Vec::new(), Vec::new(), ReportsByNode::new());
         for node in nodes {
             let before_ns = (self.injector.clock)();

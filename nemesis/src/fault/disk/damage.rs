@@ -34,7 +34,7 @@ impl Injection<'_> {
             return self.skip(NO_DISK);
         };
         let what = format!("{damage} on the disk of {}", spaced(nodes));
-        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        self.injecting_at(nodes, &what);
         let had_leader = self.injector.observer.leader().is_some();
         let (killed, errors) = each(nodes, |node| processes.kill(node));
         if killed.is_empty() {

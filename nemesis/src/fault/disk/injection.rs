@@ -28,7 +28,7 @@ impl Injection<'_> {
             return self.skip(NO_DISK);
         };
         let what = format!("{ailment} on the disk of {}", spaced(nodes));
-        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        self.injecting_at(nodes, &what);
         let mut installed = Vec::new();
         let mut trouble = Vec::new();
         for node in nodes {

@@ -40,11 +40,8 @@ impl Injection<'_> {
             return self.skip("there is no disk of ours under the nodes' data");
         };
         let what = format!("take the power from {}", spaced(nodes));
-        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
-        let cut = match network.cut(&isolation(
-            nodes,
-            self.injector.nodes + self.injector.spares,
-        )) {
+        self.injecting_at(nodes, &what);
+        let cut = match network.cut(&isolation(nodes, self.node_count())) {
             Ok(cut) => cut,
             Err(error) => {
                 let heal = |id| network.heal(CutId(id)).map(drop);
@@ -95,19 +92,12 @@ impl Injection<'_> {
         let mut lost = Vec::new();
         for killed in killed {
             let node = killed.node;
-            match disks.lose_power(node, keep, self.seed_of(node)) {
-                Ok(of_disk) => lost.push(PowerLost {
-                    killed,
-                    lost: of_disk,
-                }),
-                Err(error) => {
-                    trouble.push(error.to_string());
-                    lost.push(PowerLost {
-                        killed,
-                        lost: crate::proof::Lost::default(),
-                    });
-                }
-            }
+            let of_disk = disks.lose_power(node, keep, self.seed_of(node));
+            trouble.extend(of_disk.as_ref().err().map(ToString::to_string));
+            lost.push(PowerLost {
+                killed,
+                lost: of_disk.unwrap_or_default(),
+            });
             if let Err(error) = network.renew(node) {
                 trouble.push(error.to_string());
             }

@@ -63,7 +63,7 @@ impl Injection<'_> {
             return self.skip(NO_PROCESSES);
         };
         let what = format!("kill {} as often as it comes up", spaced(nodes));
-        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        self.injecting_at(nodes, &what);
         let (killed, errors) = each(nodes, |node| processes.kill(node));
         if killed.is_empty() {
             return self.nothing_done(&errors);

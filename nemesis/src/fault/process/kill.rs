@@ -28,7 +28,7 @@ impl Injection<'_> {
             return self.skip("there are no processes that can be killed here");
         };
         let what = format!("kill {}", spaced(nodes));
-        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        self.injecting_at(nodes, &what);
         let (mut killed, errors) = each(nodes, |node| processes.kill(node));
         if killed.is_empty() {
             return self.nothing_done(&errors);

@@ -75,7 +75,7 @@ impl Injection<'_> {
             return self.skip(NO_PROCESSES);
         };
         let what = format!("kill {}, and once more while it starts", spaced(nodes));
-        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        self.injecting_at(nodes, &what);
         let (mut killed, mut errors) = each(nodes, |node| processes.kill(node));
         if killed.is_empty() {
             return self.nothing_done(&errors);

@@ -68,7 +68,7 @@ impl Injection<'_> {
             return self.skip("there are no processes whose memory can be limited here");
         };
         let what = format!("no more than {} MiB more for {}", room >> 20, spaced(nodes));
-        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        self.injecting_at(nodes, &what);
         let (mut limited, errors) = each(nodes, |node| processes.limit_memory(node, room));
         if limited.is_empty() {
             return self.nothing_done(&errors);

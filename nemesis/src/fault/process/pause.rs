@@ -28,7 +28,7 @@ impl Injection<'_> {
             return self.skip("there are no processes that can be paused here");
         };
         let what = format!("pause {}", spaced(nodes));
-        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        self.injecting_at(nodes, &what);
         let (paused, trouble) = each(nodes, |node| processes.pause(node));
         self.mark_in_force();
         let proof = (!paused.is_empty()).then_some(Proof::Paused { processes: paused });

@@ -61,7 +61,7 @@ impl Injection<'_> {
             return self.skip("there are no processes that can be slowed down here");
         };
         let what = format!("let {} run {percent} % of the time", spaced(nodes));
-        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        self.injecting_at(nodes, &what);
         let (slowed, errors) = each(nodes, |node| processes.slow(node, percent).map(|_| node));
         if slowed.is_empty() {
             return self.nothing_done(&errors);

@@ -34,7 +34,7 @@ impl Injection<'_> {
             return self.skip(NO_PROCESSES);
         };
         let what = format!("stop {}", spaced(nodes));
-        self.injecting(nodes.iter().copied().collect(), Vec::new(), &what);
+        self.injecting_at(nodes, &what);
         let (mut stopped, errors) =
             each_in_parallel(nodes, |node| processes.terminate(node, ORDER_WITHIN));
         if stopped.is_empty() {
