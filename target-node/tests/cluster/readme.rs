@@ -5,7 +5,7 @@ use std::process::Command;
 /// Ends the nodes with the shell, and the shell with the first request that is refused.
 const PRELUDE: &str = r#"set -e
 trap 'kill $(jobs -p); wait' EXIT
-curl() { command curl --noproxy '*' --max-time 20 --fail-with-body "$@"; }
+curl() { command curl --noproxy '*' --max-time 20 --fail "$@"; }
 "#;
 
 #[test]
