@@ -8,7 +8,7 @@
 
 mod burden;
 mod course;
-mod earlier;
+mod legacy;
 mod lines;
 
 pub(crate) use burden::{Account, Burden};
@@ -43,7 +43,7 @@ pub(crate) struct Evidence {
 
 /// A run's folder, read back.
 #[derive(Debug)]
-pub(crate) struct Opened {
+pub(crate) struct StoredRun {
     /// Where it is.
     pub(crate) folder: RunFolder,
     /// What is in it.
@@ -130,7 +130,7 @@ impl Evidence {
     ///
     /// # Errors
     /// If it is none, if the run has not ended, or if a file is not what a run leaves.
-    pub(crate) fn open(path: &Path) -> Result<Opened, OpenError> {
+    pub(crate) fn open(path: &Path) -> Result<StoredRun, OpenError> {
         let path = run_in(path).ok_or_else(|| OpenError::NoRun(path.to_owned()))?;
         if !is_finished(&path) {
             return Err(OpenError::Unfinished(path));
@@ -143,7 +143,7 @@ impl Evidence {
         let is_whole = course.is_some();
         let course = match (course, &verdict) {
             (Some(course), _) => course.known(&path)?,
-            (None, Some(verdict)) => earlier::course(&plan, &faults, verdict, &path)?,
+            (None, Some(verdict)) => legacy::course(&plan, &faults, verdict, &path)?,
             (None, None) => return Err(OpenError::Unfinished(path)),
         };
         let evidence = Evidence {
@@ -154,7 +154,7 @@ impl Evidence {
             plan,
             course,
         };
-        Ok(Opened {
+        Ok(StoredRun {
             folder,
             evidence,
             verdict,
@@ -163,18 +163,21 @@ impl Evidence {
     }
 }
 
-/// The whole file as one value; none where there is no such file.
+/// The text of a file; none where there is no such file.
+fn text(path: &Path) -> Result<Option<String>, OpenError> {
+    match fs::read_to_string(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(|source| OpenError::Unread {
+            path: path.to_owned(),
+            source,
+        }),
+    }
+}
+
+/// The whole file as one value, if it is there.
 fn json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Option<T>, OpenError> {
-    let text = match fs::read(path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(source) => {
-            let path = path.to_owned();
-            return Err(OpenError::Unread { path, source });
-        }
-    };
-    let read = serde_json::from_slice(&text).map(Some);
-    read.map_err(|error| OpenError::Malformed {
+    let read = text(path)?.map(|text| serde_json::from_str(&text));
+    read.transpose().map_err(|error| OpenError::Malformed {
         path: path.to_owned(),
         why: error.to_string(),
     })

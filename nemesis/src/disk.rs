@@ -36,7 +36,7 @@ use std::{
     os::unix::fs::{PermissionsExt, symlink},
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
@@ -56,12 +56,13 @@ use self::{
     disk_state::DiskState,
     mount::Mount,
     page_store::PageStore,
-    volume::{InodeKind, Maker, Volume},
+    volume::{Creator, InodeKind, Volume},
 };
 use crate::{
     node::Node,
     proof::{Damaged, Lost},
     sandbox::Sandbox,
+    sync::lock,
 };
 
 /// One installed ailment. Never reused within a deployment.
@@ -286,11 +287,11 @@ impl Disk {
             move |source| DiskError::Call { path, call, source }
         };
         let top = fs::metadata(&path).map_err(call("stat"))?.permissions();
-        let maker = Maker {
+        let maker = Creator {
             mode: u16::try_from(top.mode() & 0o7777).expect("twelve bits"),
             uid: nix::unistd::geteuid().as_raw(),
             gid: nix::unistd::getegid().as_raw(),
-            ..Maker::default()
+            ..Creator::default()
         };
         let store = PageStore::within(&path).map_err(call("make a file for pages in it"))?;
         let volume = Volume::new(directories, maker, store);
@@ -366,11 +367,6 @@ fn copy_out(volume: &Volume, number: u64, path: &Path) -> io::Result<()> {
             Ok(())
         }
     }
-}
-
-/// No holder of these locks leaves anything half done, so a panic elsewhere does not spoil them.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// What to do where `/dev/fuse` cannot be opened.

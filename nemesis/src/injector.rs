@@ -1,6 +1,5 @@
 //! The injector: runs a schedule with the levers, and says of every fault what became of it.
 
-mod dispatch;
 mod targeting;
 mod unhealed;
 
@@ -12,9 +11,9 @@ use std::{
 
 /// As the first release calls them.
 #[doc(no_inline)]
-pub use self::FaultPhase as Step;
+pub use self::{FaultPhase as Step, Timeouts as Patience};
 pub use crate::fault::injection::{
-    FaultEvent, FaultPhase, FaultRecord, Injector, Patience, Stop, trusted_caches,
+    FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts, trusted_caches,
 };
 use crate::{
     fault::injection::{Injection, NodeReservations},

@@ -51,6 +51,7 @@ pub mod sandbox;
 pub mod scenario;
 pub mod schedule;
 pub mod shaping;
+mod sync;
 mod sys;
 mod text;
 
@@ -65,3 +66,8 @@ pub use grudge::Grudge;
 pub use node::{Edge, Endpoint, Node};
 pub use proof::{Effect, Proof};
 pub use schedule::{PlannedFault, Schedule};
+
+/// The example of the README is compiled.
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

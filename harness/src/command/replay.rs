@@ -6,10 +6,10 @@ mod shrink;
 pub(crate) use shrink::shrink;
 
 use crate::args::{ReplayArgs, RerunArgs};
-use crate::campaign::{self, Ground, Pace, Rate, Replays, RunPool};
+use crate::campaign::{self, Pace, Rate, Replays, RunPool, Signature};
 use crate::console::{end, print, say};
-use crate::evidence::{Evidence, OpenError, Opened};
-use crate::run::JudgeError;
+use crate::evidence::StoredRun;
+use crate::run::{EvidenceError, open_judged};
 use crate::store::HistoryError;
 use crate::verdict::{Exit, Verdict};
 use std::fs::File;
@@ -20,9 +20,7 @@ use std::path::Path;
 #[derive(Debug, thiserror::Error)]
 enum Failure {
     #[error(transparent)]
-    Open(#[from] OpenError),
-    #[error(transparent)]
-    Judge(#[from] JudgeError),
+    Evidence(#[from] EvidenceError),
     #[error(transparent)]
     History(#[from] HistoryError),
     #[error("nothing is wrong with {0}: there is nothing to come back")]
@@ -37,7 +35,8 @@ impl Failure {
     fn tell(&self) -> Exit {
         say(format_args!("ordeal: {self}"));
         match self {
-            Failure::Open(_) | Failure::Valid(_) => Exit::Usage,
+            Failure::Evidence(error) => error.exit(),
+            Failure::Valid(_) => Exit::Usage,
             Failure::Run(failure) => failure.exit(),
             _ => Exit::Harness,
         }
@@ -45,15 +44,14 @@ impl Failure {
 }
 
 /// The run, its verdict, and what is wrong with it.
-fn sought(run: &Path) -> Result<(Opened, Verdict, Ground), Failure> {
-    let mut opened = Evidence::open(run)?;
+fn sought(run: &Path) -> Result<(StoredRun, Verdict, Signature), Failure> {
+    let (mut opened, verdict) = open_judged(run)?;
     if let Some(system) = &mut opened.evidence.plan.system {
         system.find_beside(opened.folder.path());
     }
-    let verdict = opened.judged()?.into_owned();
-    match Ground::of(&verdict, &opened.evidence)? {
+    match Signature::of(&verdict, &opened.evidence)? {
         None => Err(Failure::Valid(opened.folder.name())),
-        Some(ground) => Ok((opened, verdict, ground)),
+        Some(signature) => Ok((opened, verdict, signature)),
     }
 }
 
@@ -61,8 +59,8 @@ fn sought(run: &Path) -> Result<(Opened, Verdict, Ground), Failure> {
 fn replays<'a>(
     args: &RerunArgs,
     kind: &str,
-    run: &Opened,
-    ground: Ground,
+    run: &StoredRun,
+    signature: Signature,
     pool: &'a RunPool,
 ) -> Result<(Replays<'a>, File), Failure> {
     let folder = args.results.join(kind).join(run.folder.name());
@@ -70,7 +68,7 @@ fn replays<'a>(
     let replays = Replays {
         pool,
         folder,
-        ground,
+        signature,
         pace: Pace::new(args.jobs),
     };
     Ok((replays, held))
@@ -82,10 +80,10 @@ pub(crate) fn replay(args: &ReplayArgs) -> Exit {
 }
 
 fn replayed(args: &ReplayArgs) -> Result<Exit, Failure> {
-    let (opened, _, ground) = sought(&args.rerun.run)?;
+    let (opened, _, signature) = sought(&args.rerun.run)?;
     let pool = RunPool::new(None);
-    let what = format!("{}: {}", ground.axis, ground.kind.replace('_', " "));
-    let (replays, _held) = replays(&args.rerun, "replays", &opened, ground, &pool)?;
+    let what = format!("{}: {}", signature.axis, signature.kind.replace('_', " "));
+    let (replays, _held) = replays(&args.rerun, "replays", &opened, signature, &pool)?;
     let plan = opened.evidence.plan.to_toml();
     let tell = |rate: Rate| {
         say(format_args!(

@@ -11,9 +11,10 @@ use crate::clock::Clock;
 use crate::evidence::FaultLine;
 use crate::plan::Plan;
 use crate::target::Times;
-use ordeal_nemesis::injector::{FaultEvent, FaultRecord, Injector, Patience, Step, Stop};
+use ordeal_nemesis::injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -25,30 +26,27 @@ pub(super) struct ActiveFaults(Arc<Mutex<BTreeMap<u32, String>>>);
 impl ActiveFaults {
     /// In the order of their injection.
     pub(super) fn in_words(&self) -> Vec<String> {
-        self.lock().values().cloned().collect()
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<u32, String>> {
-        self.0
-            .lock()
-            .expect("nobody panics with the faults in hand")
+        self.0.lock().values().cloned().collect()
     }
 
     fn follow(&self, event: &FaultEvent, fault: &str) {
         match event.what {
-            Step::Injecting | Step::Installed | Step::Healing => {
-                self.lock().insert(event.fault, fault.to_owned());
+            FaultPhase::Injecting | FaultPhase::Installed | FaultPhase::Healing => {
+                self.0.lock().insert(event.fault, fault.to_owned());
             }
-            Step::Healed | Step::Skipped | Step::NoEffect | Step::Indeterminate => {
-                self.lock().remove(&event.fault);
+            FaultPhase::Healed
+            | FaultPhase::Skipped
+            | FaultPhase::NoEffect
+            | FaultPhase::Indeterminate => {
+                self.0.lock().remove(&event.fault);
             }
         }
     }
 }
 
 /// A cluster may need a while to find a leader, and a node to come back.
-fn patience(times: Times) -> Patience {
-    Patience {
+fn patience(times: Times) -> Timeouts {
+    Timeouts {
         leader: times.elect,
         serving: times.serve,
         refusal: Duration::from_secs(2),
@@ -77,24 +75,6 @@ pub(super) struct InjectionContext {
     pub(super) times: Times,
 }
 
-impl InjectionContext {
-    /// What runs the plan's scenario, if it has one.
-    fn scenario_runner(&self, plan: &Plan, fault_states: &FaultStates) -> Option<ScenarioRunner> {
-        let scenario = plan.scenario.as_ref()?;
-        let live = self.live.clone();
-        Some(ScenarioRunner {
-            script: scenario.script.clone(),
-            cluster: self.cluster.clone(),
-            counters: self.counters.clone(),
-            gate: self.gate.clone(),
-            lines: self.lines.clone(),
-            fault_states: fault_states.clone(),
-            longest_ms: plan.time.as_millis(),
-            announce: Arc::new(move |event| live.announce_step(event)),
-        })
-    }
-}
-
 impl Injection {
     /// Begins to run the plan's schedule, counted from now.
     pub(super) fn start(
@@ -106,7 +86,8 @@ impl Injection {
         let (schedule, seed, stop) = (plan.schedule.clone(), plan.seed, Stop::new());
         let (asked, done) = (stop.clone(), oneshot::channel());
         let (fault_states, ended) = (FaultStates::default(), CancellationToken::new());
-        let (scenario, is_over) = (context.scenario_runner(plan, &fault_states), ended.clone());
+        let (scenario, is_over) = (plan.scenario.clone(), ended.clone());
+        let longest_ms = plan.time.as_millis();
         let inject = move || {
             let in_words: BTreeMap<u32, String> = schedule
                 .faults
@@ -119,7 +100,7 @@ impl Injection {
                 let fault = fault.map_or("", String::as_str);
                 context.active.follow(&event, fault);
                 context.live.announce(&event, fault);
-                if event.what == Step::Installed {
+                if event.what == FaultPhase::Installed {
                     fault_states.installed(event.fault);
                 }
                 context.lines.record(FaultLine::Fault(event));
@@ -136,7 +117,14 @@ impl Injection {
                 patience: patience(context.times),
             };
             let records = match &scenario {
-                Some(scenario) => scenario.play(&injector, || is_over.cancel()),
+                Some(scenario) => {
+                    let runner = ScenarioRunner {
+                        context: &context,
+                        fault_states: &fault_states,
+                        longest_ms,
+                    };
+                    runner.play(&scenario.script, &injector, || is_over.cancel())
+                }
                 None => injector.run(&schedule),
             };
             // Nobody listens any more only where the run has failed already.

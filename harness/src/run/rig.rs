@@ -5,8 +5,8 @@ use super::administration::Administration;
 use super::backoff;
 use super::error::RunError;
 use super::guard::of_no_room;
-use super::left::InForce;
 use super::live::Live;
+use super::unhealed::InForce;
 use crate::plan::Plan;
 use crate::target::{NodeSpec, Target};
 use ordeal_checker::history::Time;
@@ -15,15 +15,18 @@ use ordeal_nemesis::clock::{Clocks, VdsoClocks};
 use ordeal_nemesis::disk::{DiskBackend, Disks, FuseDisks, SeccompDisks};
 use ordeal_nemesis::lever::{Admin, Levers};
 use ordeal_nemesis::network::Network;
-use ordeal_nemesis::process::{Death, Fittings, Lifecycle, NodeCommand, Prepare, Processes, State};
+use ordeal_nemesis::process::{
+    Death, Lifecycle, NodeCommand, Prepare, Processes, SpawnOptions, State,
+};
 use ordeal_workloads::seed;
+use parking_lot::Mutex;
 use rand::Rng;
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// How long a node may take to stop in order before it is killed.
@@ -78,11 +81,9 @@ impl Rig {
             if let Some(live) = told.get() {
                 live.tell_death(&death);
             }
-            died.lock()
-                .expect("nobody panics with the deaths in hand")
-                .push((clock.now(), death));
+            died.lock().push((clock.now(), death));
         };
-        let fittings = Fittings {
+        let fittings = SpawnOptions {
             prepare: backoff::prepared(plan, &network, prepare),
             clocks: clocks.clone(),
         };
@@ -184,10 +185,7 @@ impl Rig {
 
     /// The deaths so far.
     pub(super) fn deaths(&self) -> Vec<(Time, Death)> {
-        self.deaths
-            .lock()
-            .expect("nobody panics with the deaths in hand")
-            .clone()
+        self.deaths.lock().clone()
     }
 
     /// What the levers say is in force now.

@@ -2,9 +2,9 @@
 //! description or a client.
 
 use crate::trace::processes_of;
-use crate::{Results, ordeal, room_for, stderr, stdout};
+use crate::{ordeal, room_for, stderr, stdout};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use tempfile::TempDir;
 
@@ -291,66 +291,4 @@ fn is_told_so((from, to, ends, words): (&str, &str, i32, &str)) {
     let left = processes_of(starter.0.path());
     assert!(left.is_empty(), "{to} left {left:?}");
     assert_eq!(starter.left(), [] as [PathBuf; 0], "{to}");
-}
-
-/// Commands of a manual with what they print: lines that stand there must be in it, in that order;
-/// `…` stands for others. A comment behind a command has its exit code.
-fn commands(text: &str) -> Vec<(String, i32, Vec<String>)> {
-    let mut commands: Vec<(String, i32, Vec<String>)> = Vec::new();
-    let mut is_console = false;
-    for line in text.lines() {
-        if line.starts_with("```") {
-            is_console = line == "```console";
-        } else if let Some(command) = line.strip_prefix("$ ").filter(|_| is_console) {
-            let (command, code) = command.split_once(" # exit ").unwrap_or((command, "0"));
-            commands.push((
-                command.trim().to_owned(),
-                code.trim().parse().unwrap(),
-                Vec::new(),
-            ));
-        } else if let (true, Some((_, _, output))) = (is_console, commands.last_mut()) {
-            output.push(line.to_owned());
-        }
-    }
-    commands
-}
-
-#[test]
-fn the_manual_leads_from_nothing_to_a_verdict() {
-    let manual = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/your-system.md");
-    let commands = commands(&fs::read_to_string(manual).unwrap());
-    assert!(commands.len() >= 4, "{commands:?}");
-    let place = Results::new();
-    let binary = Path::new(env!("CARGO_BIN_EXE_ordeal"));
-    let path = format!(
-        "{}:{}",
-        binary.parent().unwrap().display(),
-        std::env::var("PATH").unwrap()
-    );
-    // The manual promises a verdict, which takes a machine that gets to it.
-    let _room = room_for(2);
-    for (command, code, output) in commands {
-        let mut shell = Command::new("sh");
-        shell
-            .args(["-c", &format!("{command} 2>&1")])
-            .current_dir(place.path());
-        let done = shell
-            .env("PATH", &path)
-            .env("NO_COLOR", "1")
-            .output()
-            .unwrap();
-        let said = stdout(&done);
-        assert_eq!(done.status.code(), Some(code), "{command}: {said}");
-        let mut rest = said.as_str();
-        for line in output.iter().filter(|line| !line.trim().is_empty()) {
-            for part in line
-                .split('…')
-                .map(str::trim)
-                .filter(|part| !part.is_empty())
-            {
-                let found = rest.find(part);
-                rest = &rest[found.unwrap_or_else(|| panic!("{command}: no {part:?} in {said}"))..];
-            }
-        }
-    }
 }

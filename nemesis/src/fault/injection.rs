@@ -22,7 +22,7 @@ pub use self::{
     stop::Stop,
 };
 pub(crate) use self::{
-    outcome::{each, lingers, messages, proven},
+    outcome::{each, each_in_parallel, lingers, messages, proven},
     reservation::{NodeReservations, ReservationGuard, ReservedNode},
     serving::{LATE_EXIT, STARTS_MAX},
 };
@@ -31,6 +31,7 @@ use crate::{
     lever::{Levers, Observer},
     node::{Edge, Node},
     proof::{Effect, Proof},
+    text::spaced,
 };
 
 /// Between two looks at something that the injector can only ask for.
@@ -38,7 +39,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How long the injector waits for what it does not control.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Patience {
+pub struct Timeouts {
     /// For a leader to be known when a fault wants one.
     pub leader: Duration,
     /// For a restarted process to serve, and for a node that another fault has reserved.
@@ -49,7 +50,7 @@ pub struct Patience {
     pub members: Duration,
 }
 
-impl Default for Patience {
+impl Default for Timeouts {
     fn default() -> Self {
         Self {
             leader: Duration::from_secs(1),
@@ -79,7 +80,7 @@ pub struct Injector<'a> {
     /// The plan's seed: what decides by chance about packets.
     pub seed: u64,
     /// How long to wait.
-    pub patience: Patience,
+    pub patience: Timeouts,
 }
 
 pub(crate) struct Injection<'a> {
@@ -93,6 +94,8 @@ pub(crate) struct Injection<'a> {
     heal_at: Instant,
     /// Who `leader` and the like meant, where what is done names only edges.
     pub(crate) role_holders: Vec<Node>,
+    /// Who said that they lead when its time came, where that had to be asked.
+    pub(crate) leaders: Vec<Node>,
     trigger_schedule: TriggerSchedule,
     /// The triggers so far, each with its time.
     triggers: Vec<String>,
@@ -116,6 +119,7 @@ impl<'a> Injection<'a> {
             due: start + Duration::from_millis(planned.at_ms),
             heal_at: start + Duration::from_millis(planned.heal_ms()),
             role_holders: Vec::new(),
+            leaders: Vec::new(),
             trigger_schedule: TriggerSchedule::of(Duration::from_millis(planned.for_ms)),
             triggers: Vec::new(),
             nodes: Vec::new(),
@@ -220,6 +224,11 @@ impl<'a> Injection<'a> {
         self.emit(FaultPhase::Injecting, None, self.with_triggers(what));
     }
 
+    /// The same of a fault that hits no edges.
+    pub(crate) fn injecting_at(&mut self, nodes: &BTreeSet<Node>, what: &str) {
+        self.injecting(nodes.iter().copied().collect(), Vec::new(), what);
+    }
+
     /// Takes down a trigger: told with what came of it.
     pub(crate) fn record_trigger(&mut self, what: &str) {
         let since = self.window_ns.map_or(0, |(from, _)| from);
@@ -237,8 +246,7 @@ impl<'a> Injection<'a> {
     fn with_triggers(&self, message: &str) -> String {
         let mut all = String::new();
         if !self.role_holders.is_empty() {
-            let role_holders: Vec<String> = self.role_holders.iter().map(Node::to_string).collect();
-            all = format!("{}: ", role_holders.join(" "));
+            all = format!("{}: ", spaced(&self.role_holders));
         }
         all.push_str(message);
         if !self.triggers.is_empty() {

@@ -24,7 +24,7 @@ use std::{
     io,
     os::fd::OwnedFd,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     thread::JoinHandle,
@@ -42,12 +42,13 @@ use crate::{
     grudge::Grudge,
     network::{
         CutId, NODES_MAX, Namespace, Network, NetworkError, PacketSeed, ShapingId, TcpBackoff,
-        cables::Cables, endpoint::failed, orphan,
+        endpoint::failed, orphan, veth::VethPairs,
     },
     node::{Edge, Endpoint, Node},
     proof::{Dropped, Shaped},
     sandbox::Sandbox,
     shaping::Shaping,
+    sync::lock,
 };
 
 /// How to build a switch.
@@ -114,7 +115,7 @@ pub struct Switch {
     rouse: Arc<OwnedFd>,
     thread: Option<JoinHandle<()>>,
     /// Last, so that they are there as long as the switch.
-    cables: Option<Cables>,
+    cables: Option<VethPairs>,
 }
 
 #[derive(Debug, Default)]
@@ -336,9 +337,4 @@ impl Drop for Switch {
             let _ = thread.join();
         }
     }
-}
-
-/// No holder of these locks leaves anything half done, so a panic elsewhere does not spoil them.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

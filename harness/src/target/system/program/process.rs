@@ -5,11 +5,12 @@ use super::Log;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use ordeal_nemesis::process::telling;
+use parking_lot::Mutex;
 use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
@@ -24,9 +25,9 @@ const LAST_WORDS_MAX: usize = 2_000;
 pub(super) struct Process {
     child: Child,
     pub(super) hears: pipe::Sender,
-    pub(super) said: PipeLines,
+    pub(super) stdout: PipeLines,
     /// Its stderr, collected by a thread that ends with it.
-    words: Arc<Mutex<Vec<u8>>>,
+    stderr_tail: Arc<Mutex<Vec<u8>>>,
 }
 
 impl Process {
@@ -49,7 +50,7 @@ impl Process {
             .spawn(move || {
                 let mut part = [0; 4096];
                 while let Ok(count @ 1..) = io::Read::read(&mut stderr, &mut part) {
-                    let mut kept = collected.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut kept = collected.lock();
                     kept.extend_from_slice(&part[..count]);
                     let surplus = kept.len().saturating_sub(LAST_WORDS_MAX);
                     kept.drain(..surplus);
@@ -59,8 +60,8 @@ impl Process {
             })?;
         Ok(Process {
             hears: pipe::Sender::from_owned_fd(OwnedFd::from(stdin))?,
-            said: PipeLines::new(pipe::Receiver::from_owned_fd(OwnedFd::from(stdout))?),
-            words: kept,
+            stdout: PipeLines::new(pipe::Receiver::from_owned_fd(OwnedFd::from(stdout))?),
+            stderr_tail: kept,
             child,
         })
     }
@@ -77,7 +78,7 @@ impl Process {
             || "it closed its output".to_owned(),
             |status| status.to_string(),
         );
-        let words = self.words.lock().unwrap_or_else(PoisonError::into_inner);
+        let words = self.stderr_tail.lock();
         let words = String::from_utf8_lossy(&words);
         match telling(words.lines()).filter(|line| !line.trim().is_empty()) {
             Some(line) => format!("{status}; its last words: {}", line.trim()),

@@ -6,20 +6,20 @@ mod comparison;
 pub(crate) use comparison::comparison;
 
 use super::figure::{count, thousands};
-use super::html::STYLE;
+use super::html::document;
 use super::table::{Row, figure, table};
-use crate::printable;
 use crate::verdict::{Exit, Verdict};
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{Markup, PreEscaped, html};
+use ordeal_checker::verdict::Validity;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 
 /// More runs than these are told by their number.
 const RUNS_MAX: usize = 500;
-const OWN_STYLE: &str = include_str!("shelf.css");
+const OWN_STYLE: &str = include_str!("run_list.css");
 
-/// A run on the shelf.
-pub(crate) struct Shelved {
+/// A run in the list.
+pub(crate) struct ListedRun {
     /// Its folder, from the results folder on.
     pub(crate) id: String,
     /// What it came to, where it came to something.
@@ -32,7 +32,7 @@ pub(crate) struct Shelved {
     pub(crate) plan: String,
 }
 
-impl Shelved {
+impl ListedRun {
     /// The folder's own name, which begins with the time.
     pub(crate) fn name(&self) -> &str {
         self.id.rsplit('/').next().unwrap_or_default()
@@ -53,12 +53,8 @@ impl Shelved {
         }
     }
 
-    fn mood(&self) -> &'static str {
-        match self.exit() {
-            Some(Exit::Valid) => "valid",
-            Some(Exit::Violated | Exit::NoProgress) => "invalid",
-            _ => "unknown",
-        }
+    fn validity(&self) -> Validity {
+        self.exit().map_or(Validity::Unknown, Exit::validity)
     }
 
     /// What is wrong, or else what was seen.
@@ -89,7 +85,7 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    fn takes(&self, run: &Shelved) -> bool {
+    fn takes(&self, run: &ListedRun) -> bool {
         let is = |asked: &str, found: &str| asked.is_empty() || asked == found;
         let has = |text: &str| text.to_lowercase().contains(&self.text.to_lowercase());
         let is_told = || {
@@ -123,26 +119,16 @@ impl Filter {
 
 /// A page of ours with that title.
 fn paged(title: &str, body: &Markup) -> String {
-    let page = html! {
-        (DOCTYPE)
-        html lang="en" {
-            head {
-                meta charset="utf-8";
-                meta name="viewport" content="width=device-width, initial-scale=1";
-                meta name="color-scheme" content="light dark";
-                title { (title) " · ordeal" }
-                style { (PreEscaped(STYLE)) (PreEscaped(OWN_STYLE)) }
-            }
-            body { (body) }
-        }
-    };
-    printable::block(&page.0).into_owned()
+    document(title, &html! { style { (PreEscaped(OWN_STYLE)) } }, body)
 }
 
 /// Every run that the filter takes.
-pub(crate) fn shelf_page(runs: &[Shelved], campaigns: &[String], filter: &Filter) -> String {
-    let taken: Vec<&Shelved> = runs.iter().filter(|run| filter.takes(run)).collect();
-    let violated = taken.iter().filter(|run| run.mood() == "invalid").count();
+pub(crate) fn run_list_page(runs: &[ListedRun], campaigns: &[String], filter: &Filter) -> String {
+    let taken: Vec<&ListedRun> = runs.iter().filter(|run| filter.takes(run)).collect();
+    let violated = taken
+        .iter()
+        .filter(|run| run.validity() == Validity::Invalid)
+        .count();
     let told = match (taken.len(), runs.len()) {
         (_, 0) => "No runs yet: ordeal run makes one.".to_owned(),
         (some, all) if some == all => format!("{}, {violated} violated", count(all as u64, "run")),
@@ -180,7 +166,7 @@ pub(crate) fn shelf_page(runs: &[Shelved], campaigns: &[String], filter: &Filter
 }
 
 /// One choice of what there is for each column.
-fn filters(runs: &[Shelved], filter: &Filter) -> Markup {
+fn filters(runs: &[ListedRun], filter: &Filter) -> Markup {
     let verdicts = || runs.iter().filter_map(|run| run.verdict.as_ref());
     let of = |part: fn(&Verdict) -> &str| -> BTreeSet<&str> { verdicts().map(part).collect() };
     let defects = verdicts().flat_map(|verdict| verdict.defects.iter().map(String::as_str));
@@ -188,7 +174,7 @@ fn filters(runs: &[Shelved], filter: &Filter) -> Markup {
         (
             "verdict",
             &filter.verdict,
-            runs.iter().map(Shelved::word).collect(),
+            runs.iter().map(ListedRun::word).collect(),
         ),
         ("target", &filter.target, of(|verdict| &verdict.target)),
         (
@@ -217,7 +203,7 @@ fn filters(runs: &[Shelved], filter: &Filter) -> Markup {
     }
 }
 
-fn list(runs: &[&Shelved]) -> Markup {
+fn list(runs: &[&ListedRun]) -> Markup {
     let heads = [
         "",
         "run",
@@ -237,7 +223,7 @@ fn list(runs: &[&Shelved]) -> Markup {
         Row::from(vec![
             html! { input type="checkbox" name="run" value=(run.id) aria-label=(compare); },
             html! { (title(run)) br; a.note href={ "/archive/" (encoded(&run.id)) } { "archive" } },
-            html! { span.answer.(run.mood()) { (run.word()) } },
+            html! { span.answer.(run.validity()) { (run.word()) } },
             html! { (told(|verdict| verdict.target.clone()))
             @for defect in defects { br; code { (defect) } } },
             html! { (told(|verdict| verdict.workload.clone())) },
@@ -251,7 +237,7 @@ fn list(runs: &[&Shelved]) -> Markup {
 }
 
 /// Its name, with a link to its page where it has one, or to its plan.
-fn title(run: &Shelved) -> Markup {
+fn title(run: &ListedRun) -> Markup {
     let file = match run.has_report {
         true => "report.html",
         false => "plan.toml",
@@ -277,9 +263,9 @@ fn encoded(path: &str) -> String {
 mod tests {
     use super::*;
 
-    fn run(seed: u64, fact: &str) -> Shelved {
+    fn run(seed: u64, fact: &str) -> ListedRun {
         let verdict = crate::report::sample::Sample::small().verdict;
-        Shelved {
+        ListedRun {
             id: format!("runs/2026-{seed}"),
             verdict: Some(Verdict { seed, ..verdict }),
             facts: vec![("version".into(), fact.into())],
@@ -294,7 +280,7 @@ mod tests {
         let taken = |filter: Filter| -> Vec<&str> {
             runs.iter()
                 .filter(|run| filter.takes(run))
-                .map(Shelved::name)
+                .map(ListedRun::name)
                 .collect()
         };
         let all = Filter::default;
@@ -320,7 +306,7 @@ mod tests {
     fn names_of_folders_are_text_and_no_markup() {
         let mut odd = run(1, "");
         odd.id = "runs/<b>%\"x".into();
-        let page = shelf_page(&[odd], &[], &Filter::default());
+        let page = run_list_page(&[odd], &[], &Filter::default());
         assert!(
             page.contains("/results/runs/%3Cb%3E%25%22x/report.html"),
             "{page}"
