@@ -3,13 +3,13 @@
 
 use crate::card::{Card, Finds, Manual, Share};
 use crate::check::Check;
-use crate::durability::lists::ListDurability;
+use crate::durability::lists::LIST_DURABILITY;
 use crate::load::{Load, Requests};
 use crate::model_check::ModelCheck;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
-use crate::steps::{self, TransactionReads, TransactionRequests, last_reads, line};
+use crate::steps::{self, last_reads, line};
 use crate::window::{FREE, Windows};
 use crate::worker::{PROBER, unique};
 use ordeal_checker::judge::ModelName;
@@ -57,11 +57,11 @@ struct AppendLoad(Windows);
 
 impl Load for AppendLoad {
     fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
-        Box::new(TransactionRequests::new("append", self.0, seed, worker))
+        steps::requests("append", self.0, seed, worker)
     }
 
     fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
-        Some(Box::new(TransactionReads::new(self.0, seed, worker)))
+        Some(steps::reads(self.0, seed, worker))
     }
 
     fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
@@ -106,7 +106,7 @@ impl Load for AppendLoad {
     fn checks(&self) -> Vec<Box<dyn Check>> {
         vec![
             Box::new(ModelCheck::of(ModelName::ListAppend)),
-            Box::new(ListDurability),
+            Box::new(LIST_DURABILITY),
         ]
     }
 }

@@ -15,7 +15,6 @@ use crate::seed;
 use ordeal_checker::history::Event;
 use ordeal_checker::judge::ModelName;
 use rand::RngExt;
-use rand::rngs::ChaCha8Rng;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -60,7 +59,7 @@ pub(crate) const CARD: Card = Card {
         fault: "The money has left one account, and never came to the other.",
         wrong: || moved_and_read(100),
     },
-    begin: |_| Box::new(Bank),
+    begin: |_| Box::new(BankLoad),
 };
 
 /// 5 are moved from the first account to the second, and that one holds this then.
@@ -91,15 +90,24 @@ const TOTAL: &str = "800";
 /// The most that is moved at once.
 const AMOUNT_MAX: i64 = 5;
 
-struct Bank;
+struct BankLoad;
 
-impl Load for Bank {
+impl Load for BankLoad {
+    /// Two transfers to one look at all accounts.
     fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
-        Box::new(Transfers(seed::derive(seed, "bank", u64::from(worker))))
+        let mut rng = seed::derive(seed, "bank", u64::from(worker));
+        Box::new(move || {
+            if rng.random_ratio(1, 3) {
+                return balances();
+            }
+            let from = rng.random_range(0..ACCOUNTS);
+            let to = (from + rng.random_range(1..ACCOUNTS)) % ACCOUNTS;
+            transfer(from, to, rng.random_range(1..=AMOUNT_MAX))
+        })
     }
 
     fn reads(&self, _: u64, _: u32) -> Option<Box<dyn Requests>> {
-        Some(Box::new(Balances))
+        Some(Box::new(balances))
     }
 
     fn last_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
@@ -195,29 +203,6 @@ fn moved(event: &Event) -> Vec<(String, i64)> {
     };
     let amount = of("amount").and_then(Value::as_i64).unwrap_or(0);
     vec![(name(from), amount.saturating_neg()), (name(to), amount)]
-}
-
-/// Two transfers to one look at all accounts.
-struct Transfers(ChaCha8Rng);
-
-impl Requests for Transfers {
-    fn next_request(&mut self) -> Request {
-        let rng = &mut self.0;
-        if rng.random_ratio(1, 3) {
-            return balances();
-        }
-        let from = rng.random_range(0..ACCOUNTS);
-        let to = (from + rng.random_range(1..ACCOUNTS)) % ACCOUNTS;
-        transfer(from, to, rng.random_range(1..=AMOUNT_MAX))
-    }
-}
-
-struct Balances;
-
-impl Requests for Balances {
-    fn next_request(&mut self) -> Request {
-        balances()
-    }
 }
 
 #[cfg(test)]

@@ -1,24 +1,22 @@
 //! Whoever watches a register sees every change of it, once and in one order.
 
 use crate::card::{Card, Finds, Manual, Share};
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable};
-use crate::durability::lists::ListDurability;
+use crate::check::{Axis, Check, Property};
+use crate::durability::lists::LIST_DURABILITY;
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
-use crate::pairing::{Operation, Pairing};
+use crate::pairing::{Operation, OperationJudge, paired};
 use crate::register::WRITE;
 use crate::request::Request;
-use crate::reworded::Reworded;
+use crate::reworded::reworded;
 use crate::samples::Line;
-use crate::seed;
-use crate::window::{FREE, Window, Windows};
-use crate::worker::{PROBER, WORKERS_MAX, unique};
+use crate::window::{FREE, Windows};
+use crate::worker::{PROBER, WORKERS_MAX, unique, unique_values};
 use ordeal_checker::history::{Event, Time};
 use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 use rand::RngExt;
-use rand::rngs::ChaCha8Rng;
 use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,33 +77,33 @@ struct WatchLoad(Windows);
 /// So often a key is written at the most.
 const WRITES_MAX: u32 = 1_000;
 
-impl WatchLoad {
-    /// How many workers write: others than those who were counted do, too.
-    fn writers(&self) -> u32 {
-        (2 * self.0.workers).clamp(1, WORKERS_MAX)
-    }
-
-    fn stream(&self, rng: ChaCha8Rng, writer: Option<u32>) -> Box<dyn Requests> {
-        Box::new(WatchRequests {
-            window: self.0.begin(),
-            rng,
-            writer,
-            written: 0,
-            writes: BTreeMap::new(),
-            writes_max: WRITES_MAX / self.writers(),
-        })
-    }
-}
-
 impl Load for WatchLoad {
     fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
-        let writer = Some(worker).filter(|worker| *worker < self.writers());
-        self.stream(seed::derive(seed, "watch", u64::from(worker)), writer)
+        let mut window = self.0.begin(seed, "watch", worker);
+        // Others than those who were counted write, too.
+        let writers = (2 * self.0.workers).clamp(1, WORKERS_MAX);
+        if worker >= writers {
+            return Box::new(move || watch(window.advance().any_key()));
+        }
+        let (mut values, mut writes_by_key) = (unique_values(worker), BTreeMap::<Key, u32>::new());
+        Box::new(move || {
+            let key = window.advance().key();
+            if window.rng.random_ratio(1, 3) {
+                return watch(key);
+            }
+            writes_by_key.retain(|key, _| key.0 >= window.first);
+            let writes = writes_by_key.entry(key).or_default();
+            *writes += 1;
+            if *writes == WRITES_MAX / writers {
+                window.leave();
+            }
+            Request::of("write", key, values())
+        })
     }
 
     fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
-        let rng = seed::derive(seed, "watch only", u64::from(worker));
-        Some(self.stream(rng, None))
+        let mut window = self.0.begin(seed, "watch only", worker);
+        Some(Box::new(move || watch(window.advance().any_key())))
     }
 
     fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
@@ -148,49 +146,13 @@ impl Load for WatchLoad {
     }
 
     fn checks(&self) -> Vec<Box<dyn Check>> {
-        let lost = Reworded {
-            inner: Box::new(ListDurability) as Box<dyn Check>,
-            reword: as_list,
-        };
-        vec![Box::new(ChangeOrder), Box::new(lost)]
+        let lost = reworded(Box::new(LIST_DURABILITY), as_list);
+        vec![Box::new(CHANGE_ORDER), lost]
     }
 }
 
 fn watch(key: Key) -> Request {
     Request::of("watch", key, Value::Null)
-}
-
-/// One worker's writes and looks at what has changed; only those of a worker that does not write.
-struct WatchRequests {
-    window: Window,
-    rng: ChaCha8Rng,
-    writer: Option<u32>,
-    written: u64,
-    /// How often it has written each of the keys in use, …
-    writes: BTreeMap<Key, u32>,
-    /// … and may at the most.
-    writes_max: u32,
-}
-
-impl Requests for WatchRequests {
-    fn next_request(&mut self) -> Request {
-        let first = self.window.next();
-        let Some(worker) = self.writer else {
-            return watch(self.window.any_key(first, &mut self.rng));
-        };
-        let key = self.window.key(first, &mut self.rng);
-        if self.rng.random_ratio(1, 3) {
-            return watch(key);
-        }
-        self.writes.retain(|key, _| key.0 >= first);
-        let writes = self.writes.entry(key).or_default();
-        *writes += 1;
-        if *writes == self.writes_max {
-            self.window.leave();
-        }
-        self.written += 1;
-        Request::of("write", key, unique(worker, self.written))
-    }
 }
 
 /// All that a register has held is a list to which each write appends.
@@ -208,21 +170,10 @@ fn as_list(event: &Event) -> Cow<'_, Event> {
 }
 
 /// Do all see the changes in one order, which is that of the writes?
-struct ChangeOrder;
-
-impl Check for ChangeOrder {
-    fn axis(&self) -> Axis {
-        Axis::Consistency
-    }
-
-    fn begin(&self) -> Box<dyn Judge> {
-        Box::new(WatchJudge::default())
-    }
-}
+const CHANGE_ORDER: Property = Property(Axis::Consistency, paired::<WatchJudge>);
 
 #[derive(Default)]
 struct WatchJudge {
-    pairing: Pairing,
     /// By register.
     registers: BTreeMap<String, WatchedRegister>,
     watches: usize,
@@ -249,43 +200,7 @@ struct WatchedWrite {
     has_failed: bool,
 }
 
-impl Judge for WatchJudge {
-    fn see(&mut self, _: usize, event: &Event) -> Result<(), Unjudgeable> {
-        let over = self.pairing.see(event.clone());
-        over.iter().for_each(|operation| self.record(operation));
-        Ok(())
-    }
-
-    fn finish(mut self: Box<Self>, _: &Effort) -> Judgement {
-        let pending = std::mem::take(&mut self.pairing).into_pending();
-        pending.for_each(|operation| self.record(&operation));
-        let mut anomalies = self.anomalies;
-        for (key, register) in &self.registers {
-            anomalies.extend(register.anomalies(key));
-        }
-        let (validity, summary) = match (anomalies.len(), self.watches) {
-            (0, 0) => (Validity::Unknown, "nobody watched".to_owned()),
-            (0, count) => (
-                Validity::Valid,
-                format!("{count} watches saw the changes in one order"),
-            ),
-            (count, _) => (
-                Validity::Invalid,
-                format!("{count} times changes came out of order, or were none"),
-            ),
-        };
-        let finding = Finding {
-            check: "watches".into(),
-            validity,
-            summary,
-            anomalies,
-            statistics: BTreeMap::from([("watches".to_owned(), json!(self.watches))]),
-        };
-        finding.into()
-    }
-}
-
-impl WatchJudge {
+impl OperationJudge for WatchJudge {
     fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
         let key = invocation
@@ -332,6 +247,31 @@ impl WatchJudge {
         } else if changes.len() > common {
             (register.longest, register.longest_event) = (changes.clone(), invocation.index);
             register.seen.resize(changes.len(), seen_at);
+        }
+    }
+
+    fn finding(self) -> Finding {
+        let mut anomalies = self.anomalies;
+        for (key, register) in &self.registers {
+            anomalies.extend(register.anomalies(key));
+        }
+        let (validity, summary) = match (anomalies.len(), self.watches) {
+            (0, 0) => (Validity::Unknown, "nobody watched".to_owned()),
+            (0, count) => (
+                Validity::Valid,
+                format!("{count} watches saw the changes in one order"),
+            ),
+            (count, _) => (
+                Validity::Invalid,
+                format!("{count} times changes came out of order, or were none"),
+            ),
+        };
+        Finding {
+            check: "watches".into(),
+            validity,
+            summary,
+            anomalies,
+            statistics: BTreeMap::from([("watches".to_owned(), json!(self.watches))]),
         }
     }
 }
@@ -411,6 +351,7 @@ impl WatchedRegister {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::check::Effort;
     use crate::samples::history;
 
     fn kinds(one: &[i64], other: &[i64]) -> Vec<String> {
@@ -421,7 +362,7 @@ mod tests {
             (2, watch(Key(1)), Some(json!(one)), ""),
             (3, watch(Key(1)), Some(json!(other)), "final"),
         ]);
-        let judged = ChangeOrder.judge(&history, &Effort::default()).unwrap();
+        let judged = CHANGE_ORDER.judge(&history, &Effort::default()).unwrap();
         let anomalies = judged.finding.anomalies.into_iter();
         anomalies.map(|anomaly| anomaly.kind.to_string()).collect()
     }
@@ -457,7 +398,7 @@ mod tests {
             (1, write, Some(Value::Null), ""),
             (3, watch(Key(1)), Some(json!([5])), "final"),
         ]);
-        let judged = ChangeOrder.judge(&history, &Effort::default()).unwrap();
+        let judged = CHANGE_ORDER.judge(&history, &Effort::default()).unwrap();
         assert_eq!(judged.finding.anomalies[0].kind, "invented_change");
     }
 

@@ -40,6 +40,19 @@ pub trait Check: Send + Sync {
     }
 }
 
+/// A check without parameters: its axis, and what makes its judge.
+pub(crate) struct Property(pub(crate) Axis, pub(crate) fn() -> Box<dyn Judge>);
+
+impl Check for Property {
+    fn axis(&self) -> Axis {
+        self.0
+    }
+
+    fn begin(&self) -> Box<dyn Judge> {
+        (self.1)()
+    }
+}
+
 /// A check that is shown a history event by event, and keeps no more of it than it needs.
 pub trait Judge: Send {
     /// Takes note of an event, in the order of the file, where it stands on that line.

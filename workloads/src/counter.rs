@@ -9,13 +9,12 @@ use crate::model_check::ModelCheck;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::Request;
+use crate::reworded::reworded;
 use crate::samples::Line;
-use crate::seed;
-use crate::window::{FREE, Window, Windows};
+use crate::window::{FREE, Windows};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_checker::judge::ModelName;
 use rand::RngExt;
-use rand::rngs::ChaCha8Rng;
 use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -44,7 +43,7 @@ pub(crate) const CARD: Card = Card {
         fault: "An addition is lost.",
         wrong: || added_and_read(5),
     },
-    begin: |windows| Box::new(Counter(windows)),
+    begin: |windows| Box::new(CounterLoad(windows)),
 };
 
 /// 5 and 2 are added, and that is read.
@@ -57,23 +56,24 @@ fn added_and_read(sum: i64) -> Vec<Line<'static>> {
 /// The most that is added at once: so much that a sum tells which additions are in it.
 const DELTA_MAX: i64 = 1_000_000;
 
-struct Counter(Windows);
+struct CounterLoad(Windows);
 
-impl Load for Counter {
+impl Load for CounterLoad {
+    /// Two additions to one read.
     fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
-        Box::new(Additions {
-            window: self.0.begin(),
-            rng: seed::derive(seed, "counter", u64::from(worker)),
-            is_reader: false,
+        let mut window = self.0.begin(seed, "counter", worker);
+        Box::new(move || {
+            let key = window.advance().key();
+            match window.rng.random_ratio(1, 3) {
+                true => read(key),
+                false => Request::of("add", key, window.rng.random_range(1..=DELTA_MAX)),
+            }
         })
     }
 
     fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
-        Some(Box::new(Additions {
-            window: self.0.begin(),
-            rng: seed::derive(seed, "counter reads", u64::from(worker)),
-            is_reader: true,
-        }))
+        let mut window = self.0.begin(seed, "counter reads", worker);
+        Some(Box::new(move || read(window.advance().any_key())))
     }
 
     fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
@@ -113,10 +113,7 @@ impl Load for Counter {
     }
 
     fn checks(&self) -> Vec<Box<dyn Check>> {
-        let linearizable = ModelCheck {
-            reword: in_order,
-            ..ModelCheck::of(ModelName::Counter)
-        };
+        let linearizable = Box::new(ModelCheck::of(ModelName::Counter));
         let sums = SumDurability {
             noun: "counter",
             first: 0,
@@ -126,7 +123,7 @@ impl Load for Counter {
             },
             reads: |event, seen| vec![(key_of(event), seen.as_i64().unwrap_or(0))],
         };
-        vec![Box::new(linearizable), Box::new(sums)]
+        vec![reworded(linearizable, in_order), Box::new(sums)]
     }
 }
 
@@ -151,25 +148,4 @@ fn in_order(event: &Event) -> Cow<'_, Event> {
         value,
         ..event.clone()
     })
-}
-
-/// Two additions to one read, or reads alone.
-struct Additions {
-    window: Window,
-    rng: ChaCha8Rng,
-    is_reader: bool,
-}
-
-impl Requests for Additions {
-    fn next_request(&mut self) -> Request {
-        let first = self.window.next();
-        if self.is_reader {
-            return read(self.window.any_key(first, &mut self.rng));
-        }
-        let key = self.window.key(first, &mut self.rng);
-        match self.rng.random_ratio(1, 3) {
-            true => read(key),
-            false => Request::of("add", key, self.rng.random_range(1..=DELTA_MAX)),
-        }
-    }
 }

@@ -7,6 +7,7 @@ pub(crate) mod sums;
 pub(crate) mod transactions;
 
 use crate::pairing::Operation;
+use ordeal_checker::anomaly::lost_write::{Add, AddOutcome};
 use ordeal_checker::history::{Process, Time};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -71,6 +72,26 @@ impl Acknowledgers {
         let acknowledger = Arc::new(acknowledger);
         self.0.insert(acknowledger.clone());
         acknowledger
+    }
+}
+
+/// The attempt of that operation to add an element to a set or a list.
+pub(crate) fn attempt(element: i64, operation: &Operation, known: &mut Acknowledgers) -> Add {
+    let outcome = match operation.success() {
+        Some(completion) => AddOutcome::Acknowledged {
+            at: completion.time,
+            node: known.intern(completion.node.as_deref(), None).node.clone(),
+            term: completion.term,
+        },
+        None if operation.has_failed() => AddOutcome::Failed,
+        None => AddOutcome::Unknown,
+    };
+    Add {
+        element,
+        process: operation.invocation.process,
+        invoked: operation.invocation.time,
+        outcome,
+        event: operation.invocation.index,
     }
 }
 

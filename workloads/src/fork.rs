@@ -2,7 +2,7 @@
 
 use crate::card::{Card, Finds, Manual, Share};
 use crate::check::{Axis, Check};
-use crate::durability::transactions::TxnRegisterDurability;
+use crate::durability::transactions::TXN_REGISTER_DURABILITY;
 use crate::load::{Load, Requests};
 use crate::model_check::ModelCheck;
 use crate::observable_write::{self, ObservableWrite};
@@ -54,7 +54,7 @@ pub(crate) const CARD: Card = Card {
             ]
         },
     },
-    begin: |windows| Box::new(Fork(windows)),
+    begin: |windows| Box::new(LongForkLoad(windows)),
 };
 
 /// So many registers, of as many workers, are read together.
@@ -62,16 +62,19 @@ const GROUP: u64 = 4;
 /// The registers of one round: more than there are workers.
 const ROUND: u64 = 1_000;
 
-struct Fork(Windows);
+struct LongForkLoad(Windows);
 
-impl Load for Fork {
+impl Load for LongForkLoad {
     fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
         Box::new(Rounds::new(self, "long-fork", seed, worker))
     }
 
     fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
-        let rounds = Rounds::new(self, "long-fork reads", seed, worker);
-        Some(Box::new(Groups(rounds)))
+        let mut rounds = Rounds::new(self, "long-fork reads", seed, worker);
+        Some(Box::new(move || {
+            rounds.done += 1;
+            rounds.group()
+        }))
     }
 
     fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
@@ -108,7 +111,7 @@ impl Load for Fork {
     fn checks(&self) -> Vec<Box<dyn Check>> {
         vec![
             Box::new(ModelCheck::of(ModelName::LongFork)),
-            Box::new(TxnRegisterDurability),
+            Box::new(TXN_REGISTER_DURABILITY),
         ]
     }
 }
@@ -131,7 +134,7 @@ struct Rounds {
 const LENGTH: u64 = 3;
 
 impl Rounds {
-    fn new(fork: &Fork, name: &str, seed: u64, worker: u32) -> Self {
+    fn new(fork: &LongForkLoad, name: &str, seed: u64, worker: u32) -> Self {
         Rounds {
             rng: seed::derive(seed, name, u64::from(worker)),
             // Others than those who were counted write, too.
@@ -162,15 +165,5 @@ impl Requests for Rounds {
         };
         self.done += 1;
         request
-    }
-}
-
-/// Only the reads.
-struct Groups(Rounds);
-
-impl Requests for Groups {
-    fn next_request(&mut self) -> Request {
-        self.0.done += 1;
-        self.0.group()
     }
 }

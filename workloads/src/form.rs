@@ -16,7 +16,7 @@ pub(crate) struct RequestForm {
     /// What answers that, in Markdown.
     pub(crate) answer: &'static str,
     /// What a result has to be, where not any will do.
-    pub(crate) wants: Option<Wanted>,
+    pub(crate) wants: Option<ResultRule>,
     /// Whether a result may be text that looks like a number.
     pub(crate) is_any_text: bool,
     /// Whether a node that serves may say no all the same: because of what is there.
@@ -27,13 +27,13 @@ pub(crate) struct RequestForm {
 
 /// What a result has to be.
 #[derive(Clone, Copy)]
-pub(crate) struct Wanted {
+pub(crate) struct ResultRule {
     pub(crate) is_met: fn(&Request, &Value) -> bool,
     /// The same in words.
     pub(crate) words: &'static str,
 }
 
-impl PartialEq for Wanted {
+impl PartialEq for ResultRule {
     fn eq(&self, other: &Self) -> bool {
         self.words == other.words
     }
@@ -73,7 +73,7 @@ impl RequestForm {
         words: &'static str,
     ) -> Self {
         RequestForm {
-            wants: Some(Wanted { is_met, words }),
+            wants: Some(ResultRule { is_met, words }),
             ..self
         }
     }

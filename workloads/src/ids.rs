@@ -1,16 +1,16 @@
 //! Ids that are given once: whoever forgets what it gave gives it again.
 
 use crate::card::{Card, Finds, Manual, Share};
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable};
+use crate::check::{Axis, Check, Judge};
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
 use crate::model_check::ModelCheck;
 use crate::observable_write::ObservableWrite;
 use crate::operation::Key;
-use crate::pairing::Pairing;
+use crate::pairing::{Operation, OperationJudge, paired};
 use crate::request::Request;
 use crate::samples::Line;
-use ordeal_checker::history::{Event, Time};
+use ordeal_checker::history::Time;
 use ordeal_checker::judge::ModelName;
 use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 use serde_json::{Value, json};
@@ -109,25 +109,21 @@ impl Check for IdDurability {
     }
 
     fn begin(&self) -> Box<dyn Judge> {
-        Box::new(IdDurabilityJudge::default())
+        paired::<IdDurabilityJudge>()
     }
 }
 
 #[derive(Default)]
 struct IdDurabilityJudge {
-    pairing: Pairing,
     /// By id, when the first who got it knew, and the index of its invocation.
     first: BTreeMap<String, (Time, u64)>,
     forgotten: Vec<Anomaly>,
 }
 
-impl Judge for IdDurabilityJudge {
-    fn see(&mut self, _: usize, event: &Event) -> Result<(), Unjudgeable> {
-        let Some(operation) = self.pairing.see(event.clone()) else {
-            return Ok(());
-        };
+impl OperationJudge for IdDurabilityJudge {
+    fn record(&mut self, operation: &Operation) {
         let (invocation, Some(completion)) = (&operation.invocation, operation.success()) else {
-            return Ok(());
+            return;
         };
         let id = completion.value.to_string();
         let own = (completion.time, invocation.index);
@@ -144,10 +140,9 @@ impl Judge for IdDurabilityJudge {
                 lines: Vec::new(),
             });
         }
-        Ok(())
     }
 
-    fn finish(self: Box<Self>, _: &Effort) -> Judgement {
+    fn finding(self) -> Finding {
         let (forgotten, all) = (self.forgotten.len(), self.first.len());
         let (validity, summary) = match (forgotten, all) {
             (0, 0) => (Validity::Unknown, "no id was given".to_owned()),
@@ -157,14 +152,13 @@ impl Judge for IdDurabilityJudge {
                 format!("{forgotten} ids were forgotten, and given again"),
             ),
         };
-        let finding = Finding {
+        Finding {
             check: "forgotten_ids".into(),
             validity,
             summary,
             anomalies: self.forgotten,
             statistics: BTreeMap::from([("given".to_owned(), json!(all))]),
-        };
-        finding.into()
+        }
     }
 }
 

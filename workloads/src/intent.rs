@@ -36,7 +36,7 @@ impl Intent {
     }
 
     /// The operation, given what this worker has seen.
-    pub fn with(self, seen: &Seen) -> Op {
+    pub fn with(self, seen: &LastValues) -> Op {
         match self {
             Intent::Op(op) => op,
             Intent::CasSeen { key, new } => Op::Cas {
@@ -63,14 +63,23 @@ pub trait Generator: Send {
     fn next_intent(&mut self) -> Intent;
 }
 
+impl<F: FnMut() -> Intent + Send> Generator for std::iter::RepeatWith<F> {
+    fn next_intent(&mut self) -> Intent {
+        self.next().expect("it repeats for ever")
+    }
+}
+
 /// What one worker saw last in each register.
 #[derive(Clone, Debug, Default)]
-pub struct Seen(BTreeMap<Key, Option<i64>>);
+pub struct LastValues(BTreeMap<Key, Option<i64>>);
+
+/// The earlier name of [`LastValues`].
+pub use LastValues as Seen;
 
 /// Keys are used one after another, so that only the latest matter.
 const KEYS_MAX: usize = 64;
 
-impl Seen {
+impl LastValues {
     /// What the key held when this worker last looked; `None` also where it never looked.
     pub fn last(&self, key: Key) -> Option<i64> {
         self.0.get(&key).copied().flatten()
@@ -99,7 +108,7 @@ mod tests {
     #[test]
     fn a_cas_expects_what_was_seen_last() {
         let key = Key(1);
-        let mut seen = Seen::default();
+        let mut seen = LastValues::default();
         let cas = || Intent::CasSeen { key, new: 9 };
         assert_eq!(
             cas().with(&seen),
@@ -131,7 +140,7 @@ mod tests {
 
     #[test]
     fn old_keys_are_forgotten() {
-        let mut seen = Seen::default();
+        let mut seen = LastValues::default();
         for k in 0..1_000 {
             seen.learn(
                 &Op::Write {

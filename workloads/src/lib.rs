@@ -64,15 +64,15 @@ mod samples;
 pub mod seed;
 mod steps;
 pub mod text;
-mod typed_operation;
 mod typed_workload;
+mod validation;
 mod window;
 mod worker;
 
 pub use bank::{ACCOUNTS, FIRST_BALANCE};
 pub use catalogue::WorkloadName;
 pub use check::{Axis, Check, Watch};
-pub use intent::{Generator, Intent, Seen};
+pub use intent::{Generator, Intent, LastValues, Seen};
 pub use load::{Load, Requests};
 pub use mix::Mix;
 pub use observable_write::ObservableWrite;

@@ -3,7 +3,7 @@
 //! [`Workload`](crate::Workload) is the same for registers and a set alone.
 
 use crate::check::{Check, Watch};
-use crate::intent::{Generator, Seen};
+use crate::intent::{Generator, LastValues};
 use crate::observable_write::ObservableWrite;
 use crate::operation::{Key, Kind, Ret};
 use crate::request::Request;
@@ -95,23 +95,26 @@ pub trait Requests: Send {
     }
 }
 
+/// A stream that does not depend on the answers.
+impl<F: FnMut() -> Request + Send> Requests for F {
+    fn next_request(&mut self) -> Request {
+        self()
+    }
+}
+
 /// A stream of intents, with what its worker has seen.
 pub(crate) struct Intents {
     generator: Box<dyn Generator>,
-    seen: Seen,
+    seen: LastValues,
     longest: u32,
 }
 
 impl Intents {
-    pub(crate) fn of(generator: Box<dyn Generator>) -> Box<dyn Requests> {
-        Self::in_texts(generator, 0)
-    }
-
-    /// The same, with numbers that may be stored as texts of so many letters.
-    pub(crate) fn in_texts(generator: Box<dyn Generator>, longest: u32) -> Box<dyn Requests> {
+    /// Numbers may be stored as texts of so many letters.
+    pub(crate) fn of(generator: Box<dyn Generator>, longest: u32) -> Box<dyn Requests> {
         Box::new(Intents {
             generator,
-            seen: Seen::default(),
+            seen: LastValues::default(),
             longest,
         })
     }

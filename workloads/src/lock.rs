@@ -12,7 +12,7 @@
 mod durability;
 
 use crate::card::{Card, Finds, Manual, Share};
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable};
+use crate::check::{Axis, Check, Effort, Judge, Judgement, Property, Unjudgeable};
 use crate::durability::were;
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
@@ -21,14 +21,12 @@ use crate::observable_write::{self, ObservableWrite};
 use crate::operation::{Foreign, Key};
 use crate::pairing::Pending;
 use crate::request::Request;
-use crate::seed;
 use crate::window::{FREE, Window, Windows};
 use crate::worker::{PROBER, unique};
-use durability::LockDurability;
+use durability::LOCK_DURABILITY;
 use ordeal_checker::history::{Event, EventKind, Outcome, Process};
 use ordeal_checker::judge::ModelName;
 use ordeal_checker::verdict::{Anomaly, Validity};
-use rand::rngs::ChaCha8Rng;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -104,8 +102,7 @@ struct LockLoad(Windows);
 impl Load for LockLoad {
     fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
         Box::new(LockRequests {
-            window: self.0.begin(),
-            rng: seed::derive(seed, "lock", u64::from(worker)),
+            window: self.0.begin(seed, "lock", worker),
             worker,
             taken: 0,
             held: None,
@@ -180,27 +177,19 @@ impl Load for LockLoad {
     }
 
     fn checks(&self) -> Vec<Box<dyn Check>> {
-        vec![Box::new(MutualExclusion), Box::new(LockDurability)]
+        vec![Box::new(MUTUAL_EXCLUSION), Box::new(LOCK_DURABILITY)]
     }
 }
 
 /// Is there one holder at a time?
-struct MutualExclusion;
-
-impl Check for MutualExclusion {
-    fn axis(&self) -> Axis {
-        Axis::Consistency
-    }
-
-    fn begin(&self) -> Box<dyn Judge> {
-        Box::new(MutualExclusionJudge {
-            judge: ModelCheck::of(ModelName::FencedLock).begin(),
-            pending: Pending::default(),
-            holders: BTreeSet::new(),
-            denied: Vec::new(),
-        })
-    }
-}
+const MUTUAL_EXCLUSION: Property = Property(Axis::Consistency, || {
+    Box::new(MutualExclusionJudge {
+        judge: ModelCheck::of(ModelName::FencedLock).begin(),
+        pending: Pending::default(),
+        holders: BTreeSet::new(),
+        denied: Vec::new(),
+    })
+});
 
 /// A worker may release a lock as another process than it took it, where it did something else in
 /// between and heard nothing of that. So each holder counts as a process of its own.
@@ -288,7 +277,6 @@ const RELEASES_MAX: u32 = 100;
 /// failed.
 struct LockRequests {
     window: Window,
-    rng: ChaCha8Rng,
     worker: u32,
     taken: u64,
     held: Option<(Key, Value)>,
@@ -302,12 +290,12 @@ struct LockRequests {
 
 impl Requests for LockRequests {
     fn next_request(&mut self) -> Request {
-        let first = self.window.next();
+        self.window.advance();
         if let Some((key, holder)) = &self.held {
             return Request::of("release", *key, holder.clone());
         }
         self.taken += 1;
-        let key = self.window.key(first, &mut self.rng);
+        let key = self.window.key();
         Request::of("acquire", key, unique(self.worker, self.taken))
     }
 

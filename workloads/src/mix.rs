@@ -13,13 +13,13 @@ pub(crate) type Shares = BTreeMap<WorkloadName, u32>;
 
 /// Several workloads at once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "Written", into = "Written")]
-pub struct Mix(Written);
+#[serde(try_from = "MixFile", into = "MixFile")]
+pub struct Mix(MixFile);
 
 /// A mix as it stands in a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Written {
+struct MixFile {
     /// How many keys each workload has in use at a time.
     #[serde(skip_serializing_if = "Option::is_none")]
     keys: Option<u64>,
@@ -88,10 +88,10 @@ fn within(name: &'static str, value: u64, bounds: &RangeInclusive<u64>) -> Resul
     }
 }
 
-impl TryFrom<Written> for Mix {
+impl TryFrom<MixFile> for Mix {
     type Error = BadMix;
 
-    fn try_from(written: Written) -> Result<Self, BadMix> {
+    fn try_from(written: MixFile) -> Result<Self, BadMix> {
         if written.shares.is_empty() == written.phases.is_empty() {
             return Err(BadMix::Shares);
         }
@@ -135,7 +135,7 @@ impl TryFrom<Written> for Mix {
     }
 }
 
-impl From<Mix> for Written {
+impl From<Mix> for MixFile {
     fn from(mix: Mix) -> Self {
         mix.0
     }
@@ -143,9 +143,9 @@ impl From<Mix> for Written {
 
 impl Mix {
     pub(crate) fn usual(shares: Shares) -> Self {
-        Mix(Written {
+        Mix(MixFile {
             shares,
-            ..Written::default()
+            ..MixFile::default()
         })
     }
 

@@ -1,11 +1,10 @@
-//! Checks that the checker has: a model, and the axis on which its verdict belongs.
+//! Consistency by a model of the checker.
 
 use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::history::Event;
 use ordeal_checker::judge::{self, ModelName, Question};
 use ordeal_checker::verdict::Validity;
-use std::borrow::Cow;
 
 /// A workload judged by a model of the checker.
 #[derive(Clone, Copy)]
@@ -14,27 +13,18 @@ pub(crate) struct ModelCheck {
     pub(crate) model: ModelName,
     /// What all of its objects hold at first, where that has to be said.
     pub(crate) initial: &'static str,
-    /// Where its answer belongs.
-    pub(crate) axis: Axis,
-    /// An event in the model's own words.
-    pub(crate) reword: fn(&Event) -> Cow<'_, Event>,
 }
 
 impl ModelCheck {
-    /// All that the model has to say, on consistency, of events as they are.
+    /// With the first values that the model has itself.
     pub(crate) const fn of(model: ModelName) -> Self {
-        ModelCheck {
-            model,
-            initial: "",
-            axis: Axis::Consistency,
-            reword: |event| Cow::Borrowed(event),
-        }
+        ModelCheck { model, initial: "" }
     }
 }
 
 impl Check for ModelCheck {
     fn axis(&self) -> Axis {
-        self.axis
+        Axis::Consistency
     }
 
     fn begin(&self) -> Box<dyn Judge> {
@@ -80,7 +70,7 @@ impl ModelJudge {
 impl Judge for ModelJudge {
     fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
         self.events = self.events.saturating_add(1);
-        Ok(self.judge.see(line, &(self.check.reword)(event))?)
+        Ok(self.judge.see(line, event)?)
     }
 
     fn finish(self: Box<Self>, effort: &Effort) -> Judgement {

@@ -1,7 +1,9 @@
 //! Invocations and completions, put together as they come.
 
+use crate::check::{Effort, Judge, Judgement, Unjudgeable};
 use crate::operation::Foreign;
 use ordeal_checker::history::{Event, EventKind, Process};
+use ordeal_checker::verdict::Finding;
 use std::collections::BTreeMap;
 
 /// What is kept of each process's pending invocation: here, and nowhere else in this crate, a
@@ -98,6 +100,42 @@ impl Operation {
     /// True for what ends a run: it was asked once the cluster had recovered.
     pub fn is_final(&self) -> bool {
         self.invocation.phase.as_deref() == Some("final")
+    }
+}
+
+/// A judge of whole operations.
+pub(crate) trait OperationJudge: Send + 'static {
+    /// Takes note of an operation that is over, or never will be.
+    fn record(&mut self, operation: &Operation);
+
+    fn finding(self) -> Finding;
+}
+
+/// Shows a judge each operation when it completes, and the pending ones at the end.
+#[derive(Default)]
+pub(crate) struct Paired<J> {
+    pub(crate) pairing: Pairing,
+    pub(crate) judge: J,
+}
+
+/// Such a judge that has seen nothing yet.
+pub(crate) fn paired<J: OperationJudge + Default>() -> Box<dyn Judge> {
+    Box::new(Paired::<J>::default())
+}
+
+impl<J: OperationJudge> Judge for Paired<J> {
+    fn see(&mut self, _: usize, event: &Event) -> Result<(), Unjudgeable> {
+        if let Some(operation) = self.pairing.see(event.clone()) {
+            self.judge.record(&operation);
+        }
+        Ok(())
+    }
+
+    fn finish(mut self: Box<Self>, _: &Effort) -> Judgement {
+        for operation in self.pairing.into_pending() {
+            self.judge.record(&operation);
+        }
+        self.judge.finding().into()
     }
 }
 

@@ -13,12 +13,11 @@ use crate::samples::Line;
 use crate::seed;
 use crate::text::LARGE;
 use crate::window::{LONGEST, Windows};
-use crate::worker::{PROBER, unique};
+use crate::worker::{PROBER, unique, unique_values};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_checker::judge::ModelName;
 use ordeal_checker::verdict::{Finding, Validity};
 use rand::RngExt;
-use rand::rngs::ChaCha8Rng;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,7 +63,7 @@ pub(crate) const CARD: Card = Card {
         fault: "An element is lost.",
         wrong: || put_and_taken(json!([])),
     },
-    begin: |windows| Box::new(Queue(windows)),
+    begin: |windows| Box::new(QueueLoad(windows)),
 };
 
 /// Two elements go in, one comes out, and that is left.
@@ -79,15 +78,19 @@ fn put_and_taken(left: Value) -> Vec<Line<'static>> {
     ]
 }
 
-struct Queue(Windows);
+struct QueueLoad(Windows);
 
-impl Load for Queue {
+impl Load for QueueLoad {
+    /// As many elements are taken as are put in, and a few more.
     fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
-        Box::new(QueueRequests {
-            rng: seed::derive(seed, "queue", u64::from(worker)),
-            worker,
-            put: 0,
-            longest: self.0.longest,
+        let mut rng = seed::derive(seed, "queue", u64::from(worker));
+        let (mut values, longest) = (unique_values(worker), self.0.longest);
+        Box::new(move || match rng.random_ratio(6, 11) {
+            true => Request::whole("dequeue", Value::Null),
+            false => Request {
+                longest,
+                ..Request::whole("enqueue", values())
+            },
         })
     }
 
@@ -190,27 +193,6 @@ fn elements(held: &mut Value) -> Option<&mut Vec<Value>> {
         *held = json!([]);
     }
     held.as_array_mut()
-}
-
-/// As many elements are taken as are put in, and a few more.
-struct QueueRequests {
-    rng: ChaCha8Rng,
-    worker: u32,
-    put: u64,
-    longest: u32,
-}
-
-impl Requests for QueueRequests {
-    fn next_request(&mut self) -> Request {
-        if self.rng.random_ratio(6, 11) {
-            return Request::whole("dequeue", Value::Null);
-        }
-        self.put += 1;
-        Request {
-            longest: self.longest,
-            ..Request::whole("enqueue", unique(self.worker, self.put))
-        }
-    }
 }
 
 /// What is lost is a matter of durability; what nobody had put in, of consistency.

@@ -17,7 +17,7 @@ mod watch;
 
 use crate::card::{Card, Finds, Manual, Share};
 use crate::check::{Check, Watch};
-use crate::durability::registers::RegisterDurability;
+use crate::durability::registers::REGISTER_DURABILITY;
 use crate::form::RequestForm;
 use crate::intent::{Generator, Intent};
 use crate::load::{Intents, Load, Requests};
@@ -25,15 +25,14 @@ use crate::observable_write::{self, ObservableWrite};
 use crate::operation::{Key, Op};
 use crate::request::Request;
 use crate::samples::Line;
-use crate::seed;
 use crate::text::LARGE;
 use crate::typed_workload::{Name, Workload};
-use crate::window::{FREE, LONGEST, PROBED, Window, Windows};
-use crate::worker::{PROBER, unique};
+use crate::window::{FREE, LONGEST, PROBED, Windows};
+use crate::worker::{PROBER, unique, unique_values};
 use rand::RngExt;
-use rand::rngs::ChaCha8Rng;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::iter::repeat_with;
 
 pub(crate) const CARD: Card = Card {
     name: "register",
@@ -84,13 +83,11 @@ struct RegisterLoad(Windows);
 
 impl Load for RegisterLoad {
     fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
-        let intents = RegisterIntents::new(self.0, seed, worker);
-        Intents::in_texts(Box::new(intents), self.0.longest)
+        Intents::of(intents(self.0, seed, worker), self.0.longest)
     }
 
     fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
-        let intents = RegisterReadIntents::new(self.0, seed, worker);
-        Some(Intents::of(Box::new(intents)))
+        Some(Intents::of(read_intents(self.0, seed, worker), 0))
     }
 
     fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
@@ -169,8 +166,8 @@ fn probe(count: u64) -> [Op; 2] {
 
 fn checks() -> Vec<Box<dyn Check>> {
     vec![
-        Box::new(linearizable::Linearizable),
-        Box::new(RegisterDurability),
+        Box::new(linearizable::LINEARIZABLE),
+        Box::new(REGISTER_DURABILITY),
     ]
 }
 
@@ -212,15 +209,11 @@ impl Workload for Register {
     }
 
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
-        Box::new(RegisterIntents::new(self.windows(), seed, worker))
+        intents(self.windows(), seed, worker)
     }
 
     fn reader(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
-        Some(Box::new(RegisterReadIntents::new(
-            self.windows(),
-            seed,
-            worker,
-        )))
+        Some(read_intents(self.windows(), seed, worker))
     }
 
     /// Every key that was used, so that the end of each history is looked at too.
@@ -242,69 +235,30 @@ impl Workload for Register {
 }
 
 /// Four reads to three writes and three compare-and-sets.
-struct RegisterIntents {
-    window: Window,
-    worker: u32,
-    rng: ChaCha8Rng,
-    written: u64,
-}
-
-impl Generator for RegisterIntents {
-    fn next_intent(&mut self) -> Intent {
-        let first = self.window.next();
-        let key = self.window.key(first, &mut self.rng);
-        match self.rng.random_range(0..10) {
+fn intents(windows: Windows, seed: u64, worker: u32) -> Box<dyn Generator> {
+    let mut window = windows.begin(seed, "register", worker);
+    let mut values = unique_values(worker);
+    Box::new(repeat_with(move || {
+        let key = window.advance().key();
+        match window.rng.random_range(0..10) {
             0..4 => Intent::Op(Op::Read { key }),
             4..7 => Intent::Op(Op::Write {
                 key,
-                value: self.next_value(),
+                value: values(),
             }),
-            _ => Intent::CasSeen {
-                key,
-                new: self.next_value(),
-            },
+            _ => Intent::CasSeen { key, new: values() },
         }
-    }
+    }))
 }
 
 /// Reads of the keys that the others are at; of four, one is of a key that they left long ago,
 /// which must still hold what it held then.
-struct RegisterReadIntents {
-    window: Window,
-    rng: ChaCha8Rng,
-}
-
-impl RegisterReadIntents {
-    fn new(windows: Windows, seed: u64, worker: u32) -> Self {
-        RegisterReadIntents {
-            window: windows.begin(),
-            rng: seed::derive(seed, "register reads", u64::from(worker)),
-        }
-    }
-}
-
-impl Generator for RegisterReadIntents {
-    fn next_intent(&mut self) -> Intent {
-        let first = self.window.next();
-        let key = self.window.any_key(first, &mut self.rng);
+fn read_intents(windows: Windows, seed: u64, worker: u32) -> Box<dyn Generator> {
+    let mut window = windows.begin(seed, "register reads", worker);
+    Box::new(repeat_with(move || {
+        let key = window.advance().any_key();
         Intent::Op(Op::Read { key })
-    }
-}
-
-impl RegisterIntents {
-    fn new(windows: Windows, seed: u64, worker: u32) -> Self {
-        RegisterIntents {
-            window: windows.begin(),
-            worker,
-            rng: seed::derive(seed, "register", u64::from(worker)),
-            written: 0,
-        }
-    }
-
-    fn next_value(&mut self) -> i64 {
-        self.written += 1;
-        unique(self.worker, self.written)
-    }
+    }))
 }
 
 #[cfg(test)]

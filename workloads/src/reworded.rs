@@ -4,10 +4,18 @@ use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable};
 use ordeal_checker::history::Event;
 use std::borrow::Cow;
 
-/// A check, or its judge, that is told of each event in its own words.
-pub(crate) struct Reworded<S> {
-    pub(crate) inner: S,
-    pub(crate) reword: fn(&Event) -> Cow<'_, Event>,
+/// That check, told of each event in its own words.
+pub(crate) fn reworded(
+    inner: Box<dyn Check>,
+    reword: fn(&Event) -> Cow<'_, Event>,
+) -> Box<dyn Check> {
+    Box::new(Reworded { inner, reword })
+}
+
+/// A check, or its judge.
+struct Reworded<S> {
+    inner: S,
+    reword: fn(&Event) -> Cow<'_, Event>,
 }
 
 impl Check for Reworded<Box<dyn Check>> {

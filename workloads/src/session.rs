@@ -3,18 +3,12 @@
 use crate::card::{Card, Finds, Manual, Share};
 use crate::check::Check;
 use crate::form::RequestForm;
-use crate::load::{Load, Requests};
-use crate::observable_write::{self, ObservableWrite};
-use crate::operation::Key;
-use crate::request::Request;
-use crate::reworded::Reworded;
-use crate::set::{self, READ_SET, Set, added, whole};
+use crate::reworded::reworded;
+use crate::set::{READ_SET, Set, SetLoad, added, whole};
 use crate::typed_workload::Workload;
-use crate::worker::{PROBER, unique};
 use ordeal_checker::history::Event;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 
 pub(crate) const CARD: Card = Card {
     name: "session",
@@ -49,62 +43,18 @@ pub(crate) const CARD: Card = Card {
             ]
         },
     },
-    begin: |_| Box::new(SessionLoad),
+    begin: |_| {
+        Box::new(SetLoad {
+            add: "add-once",
+            examples: &[16],
+            checks,
+        })
+    },
 };
 
-struct SessionLoad;
-
-impl Load for SessionLoad {
-    fn requests(&self, _: u64, worker: u32) -> Box<dyn Requests> {
-        Box::new(SessionRequests { worker, added: 0 })
-    }
-
-    fn last_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
-        vec![whole()]
-    }
-
-    fn probes(&self, count: u64) -> [Request; 2] {
-        [once(unique(PROBER, count)), whole()]
-    }
-
-    fn examples(&self) -> Vec<(Request, Value)> {
-        vec![(once(16), Value::Null), (whole(), json!([16]))]
-    }
-
-    fn observable_writes(&self, count: u64) -> Vec<ObservableWrite> {
-        let element = observable_write::value(count);
-        let is_in = move |_: &[Value], set: &Value| observable_write::has(set, element);
-        vec![ObservableWrite::new([], once(element), whole(), is_in)]
-    }
-
-    fn serve(&self, held: &mut Value, request: &Request) -> Option<Value> {
-        set::serve(held, request)
-    }
-
-    fn checks(&self) -> Vec<Box<dyn Check>> {
-        let checks = Set.checks().into_iter();
-        let checks = checks.map(|inner| {
-            let reword = as_set;
-            Box::new(Reworded { inner, reword }) as Box<dyn Check>
-        });
-        checks.collect()
-    }
-}
-
-fn once(element: i64) -> Request {
-    Request::whole("add-once", element)
-}
-
-struct SessionRequests {
-    worker: u32,
-    added: u64,
-}
-
-impl Requests for SessionRequests {
-    fn next_request(&mut self) -> Request {
-        self.added += 1;
-        once(unique(self.worker, self.added))
-    }
+fn checks() -> Vec<Box<dyn Check>> {
+    let checks = Set.checks().into_iter();
+    checks.map(|check| reworded(check, as_set)).collect()
 }
 
 /// For the checks of a set it does not matter how elements came in.

@@ -11,15 +11,16 @@ use crate::card::{Card, Finds, Manual, Share};
 use crate::check::Check;
 use crate::form::RequestForm;
 use crate::intent::{Generator, Intent};
-use crate::load::{Intents, Load, Requests};
+use crate::load::{Load, Requests};
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::{Key, Op};
 use crate::request::Request;
 use crate::samples::Line;
 use crate::typed_workload::{Name, Workload};
-use crate::worker::{PROBER, unique};
+use crate::worker::{PROBER, unique, unique_values};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::iter::repeat_with;
 
 pub(crate) const CARD: Card = Card {
     name: "set",
@@ -43,7 +44,13 @@ pub(crate) const CARD: Card = Card {
         fault: "The element is lost.",
         wrong: || vec![added("add"), (2, whole(), Some(json!([])), "final")],
     },
-    begin: |_| Box::new(SetLoad),
+    begin: |_| {
+        Box::new(SetLoad {
+            add: "add",
+            examples: &[6, 7],
+            checks: || Set.checks(),
+        })
+    },
 };
 
 pub(crate) const READ_SET: RequestForm = RequestForm {
@@ -60,11 +67,18 @@ pub(crate) fn whole() -> Request {
     Request::whole("read-set", Value::Null)
 }
 
-struct SetLoad;
+/// A set whose elements go in by requests of that name.
+pub(crate) struct SetLoad {
+    pub(crate) add: &'static str,
+    /// The elements of its examples.
+    pub(crate) examples: &'static [i64],
+    pub(crate) checks: fn() -> Vec<Box<dyn Check>>,
+}
 
 impl Load for SetLoad {
-    fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
-        Intents::of(Set.generator(seed, worker))
+    fn requests(&self, _: u64, worker: u32) -> Box<dyn Requests> {
+        let (add, mut values) = (self.add, unique_values(worker));
+        Box::new(move || Request::whole(add, values()))
     }
 
     fn last_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
@@ -72,44 +86,37 @@ impl Load for SetLoad {
     }
 
     fn probes(&self, count: u64) -> [Request; 2] {
-        [Request::whole("add", unique(PROBER, count)), whole()]
+        [Request::whole(self.add, unique(PROBER, count)), whole()]
     }
 
     fn examples(&self) -> Vec<(Request, Value)> {
-        vec![
-            (Request::whole("add", 6), Value::Null),
-            (Request::whole("add", 7), Value::Null),
-            (whole(), json!([6, 7])),
-        ]
+        let add = |element: &i64| (Request::whole(self.add, *element), Value::Null);
+        let read = (whole(), json!(self.examples));
+        self.examples.iter().map(add).chain([read]).collect()
     }
 
     fn serve(&self, held: &mut Value, request: &Request) -> Option<Value> {
-        serve(held, request)
+        if held.is_null() {
+            *held = json!([]);
+        }
+        match request.f {
+            "read-set" => Some(held.clone()),
+            _ => {
+                held.as_array_mut()?.push(request.value.clone());
+                Some(Value::Null)
+            }
+        }
     }
 
     fn observable_writes(&self, count: u64) -> Vec<ObservableWrite> {
         let element = observable_write::value(count);
         let is_in = move |_: &[Value], set: &Value| observable_write::has(set, element);
-        let add = Request::whole("add", element);
+        let add = Request::whole(self.add, element);
         vec![ObservableWrite::new([], add, whole(), is_in)]
     }
 
     fn checks(&self) -> Vec<Box<dyn Check>> {
-        Set.checks()
-    }
-}
-
-/// Elements go in, by whatever name, and all of them are read.
-pub(crate) fn serve(held: &mut Value, request: &Request) -> Option<Value> {
-    if held.is_null() {
-        *held = json!([]);
-    }
-    match request.f {
-        "read-set" => Some(held.clone()),
-        _ => {
-            held.as_array_mut()?.push(request.value.clone());
-            Some(Value::Null)
-        }
+        (self.checks)()
     }
 }
 
@@ -123,7 +130,10 @@ impl Workload for Set {
     }
 
     fn generator(&self, _seed: u64, worker: u32) -> Box<dyn Generator> {
-        Box::new(SetIntents { worker, added: 0 })
+        let mut values = unique_values(worker);
+        Box::new(repeat_with(move || {
+            Intent::Op(Op::Add { element: values() })
+        }))
     }
 
     fn final_reads(&self, _used: &BTreeSet<Key>) -> Vec<Op> {
@@ -141,24 +151,9 @@ impl Workload for Set {
 
     fn checks(&self) -> Vec<Box<dyn Check>> {
         vec![
-            Box::new(elements::SetConsistency),
-            Box::new(elements::SetDurability),
+            Box::new(elements::SET_CONSISTENCY),
+            Box::new(elements::SET_DURABILITY),
         ]
-    }
-}
-
-/// Element after element; no choice to make, so no generator of random numbers.
-struct SetIntents {
-    worker: u32,
-    added: u64,
-}
-
-impl Generator for SetIntents {
-    fn next_intent(&mut self) -> Intent {
-        self.added += 1;
-        Intent::Op(Op::Add {
-            element: unique(self.worker, self.added),
-        })
     }
 }
 

@@ -5,11 +5,9 @@ use crate::load::Requests;
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
 use crate::samples::Line;
-use crate::seed;
-use crate::window::{Window, Windows};
-use crate::worker::unique;
+use crate::window::Windows;
+use crate::worker::unique_values;
 use rand::RngExt;
-use rand::rngs::ChaCha8Rng;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -18,75 +16,33 @@ const STEPS_MAX: usize = 4;
 /// So many objects are read at once in the end.
 const READ_AT_ONCE: usize = 10;
 
-/// One worker's transactions.
-pub(crate) struct TransactionRequests {
-    /// The step that changes an object: `append` or `w`.
+/// One worker's transactions; `write` is the step that changes an object: `append` or `w`.
+pub(crate) fn requests(
     write: &'static str,
-    window: Window,
-    rng: ChaCha8Rng,
+    windows: Windows,
+    seed: u64,
     worker: u32,
-    written: u64,
-}
-
-impl TransactionRequests {
-    pub(crate) fn new(write: &'static str, windows: Windows, seed: u64, worker: u32) -> Self {
-        TransactionRequests {
-            write,
-            window: windows.begin(),
-            rng: seed::derive(seed, write, u64::from(worker)),
-            worker,
-            written: 0,
-        }
-    }
-
-    /// A few different keys of those in use.
-    fn keys(&mut self, first: u64) -> BTreeSet<Key> {
-        let count = self.rng.random_range(1..=STEPS_MAX);
-        let keys = (0..count).map(|_| self.window.key(first, &mut self.rng));
-        keys.collect()
-    }
-}
-
-impl Requests for TransactionRequests {
-    fn next_request(&mut self) -> Request {
-        let first = self.window.next();
-        let mut steps: Vec<Value> = Vec::new();
-        for key in self.keys(first) {
-            steps.push(match self.rng.random_ratio(1, 2) {
-                true => read(key),
-                false => {
-                    self.written += 1;
-                    json!([self.write, key, unique(self.worker, self.written)])
-                }
-            });
-        }
-        transaction(steps)
-    }
+) -> Box<dyn Requests> {
+    let (mut window, mut values) = (windows.begin(seed, write, worker), unique_values(worker));
+    Box::new(move || {
+        let count = window.advance().rng.random_range(1..=STEPS_MAX);
+        let keys: BTreeSet<Key> = (0..count).map(|_| window.key()).collect();
+        let step = |key| match window.rng.random_ratio(1, 2) {
+            true => read(key),
+            false => json!([write, key, values()]),
+        };
+        transaction(keys.into_iter().map(step))
+    })
 }
 
 /// Transactions that only read, also what was left long ago.
-pub(crate) struct TransactionReads {
-    window: Window,
-    rng: ChaCha8Rng,
-}
-
-impl TransactionReads {
-    pub(crate) fn new(windows: Windows, seed: u64, worker: u32) -> Self {
-        TransactionReads {
-            window: windows.begin(),
-            rng: seed::derive(seed, "transactions that read", u64::from(worker)),
-        }
-    }
-}
-
-impl Requests for TransactionReads {
-    fn next_request(&mut self) -> Request {
-        let first = self.window.next();
-        let count = self.rng.random_range(1..STEPS_MAX);
-        let keys = (0..count).map(|_| self.window.any_key(first, &mut self.rng));
-        let keys: BTreeSet<Key> = keys.collect();
+pub(crate) fn reads(windows: Windows, seed: u64, worker: u32) -> Box<dyn Requests> {
+    let mut window = windows.begin(seed, "transactions that read", worker);
+    Box::new(move || {
+        let count = window.advance().rng.random_range(1..STEPS_MAX);
+        let keys: BTreeSet<Key> = (0..count).map(|_| window.any_key()).collect();
         transaction(keys.into_iter().map(read))
-    }
+    })
 }
 
 /// What transactions do to the objects that a system holds: all of their steps at once.

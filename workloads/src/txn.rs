@@ -3,14 +3,14 @@
 
 use crate::card::{Card, Finds, Manual, Share};
 use crate::check::Check;
-use crate::durability::transactions::TxnRegisterDurability;
+use crate::durability::transactions::TXN_REGISTER_DURABILITY;
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
 use crate::model_check::ModelCheck;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
-use crate::steps::{self, TransactionReads, TransactionRequests, last_reads, line};
+use crate::steps::{self, last_reads, line};
 use crate::window::{FREE, Windows};
 use crate::worker::{PROBER, unique};
 use ordeal_checker::judge::ModelName;
@@ -56,11 +56,11 @@ struct TxnLoad(Windows);
 
 impl Load for TxnLoad {
     fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
-        Box::new(TransactionRequests::new("w", self.0, seed, worker))
+        steps::requests("w", self.0, seed, worker)
     }
 
     fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
-        Some(Box::new(TransactionReads::new(self.0, seed, worker)))
+        Some(steps::reads(self.0, seed, worker))
     }
 
     fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
@@ -102,7 +102,7 @@ impl Load for TxnLoad {
                 initial: "nil",
                 ..ModelCheck::of(ModelName::RwRegister)
             }),
-            Box::new(TxnRegisterDurability),
+            Box::new(TXN_REGISTER_DURABILITY),
         ]
     }
 }

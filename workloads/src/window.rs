@@ -5,6 +5,7 @@
 //! history that is short enough to be searched, and long enough to be interesting.
 
 use crate::operation::Key;
+use crate::seed;
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
 
@@ -56,34 +57,32 @@ impl Windows {
         Windows { first, ..self }
     }
 
-    /// Of a worker that has made no request yet.
-    pub(crate) fn begin(self) -> Window {
+    /// Of a worker that has made no request yet, with its generator for the choice of that name.
+    pub(crate) fn begin(self, seed: u64, name: &str, worker: u32) -> Window {
         Window {
             windows: self,
             done: 0,
+            first: self.first,
+            rng: seed::derive(seed, name, u64::from(worker)),
         }
     }
 }
 
 /// Where one worker is.
-#[derive(Clone, Debug)]
 pub(crate) struct Window {
     windows: Windows,
     done: u64,
+    /// The first key that its latest request may be about.
+    pub(crate) first: u64,
+    pub(crate) rng: ChaCha8Rng,
 }
 
 impl Window {
-    /// Counts a request, and gives the first key that it may be about.
-    pub(crate) fn next(&mut self) -> u64 {
-        let Windows {
-            first,
-            keys,
-            length,
-            ..
-        } = self.windows;
-        let first = first + self.done / length * keys;
+    /// Counts a request.
+    pub(crate) fn advance(&mut self) -> &mut Self {
+        self.first = self.windows.first + self.done / self.windows.length * self.windows.keys;
         self.done += 1;
-        first
+        self
     }
 
     /// Goes on to the next keys with the next request.
@@ -91,21 +90,21 @@ impl Window {
         self.done = self.done.next_multiple_of(self.windows.length);
     }
 
-    /// One of the keys in use from that one on: the smallest of several draws, where some are hot.
-    pub(crate) fn key(&self, first: u64, rng: &mut ChaCha8Rng) -> Key {
+    /// One of the keys in use: the smallest of several draws, where some are hot.
+    pub(crate) fn key(&mut self) -> Key {
         let Windows { keys, skew, .. } = self.windows;
-        let handful = (first - self.windows.first) / keys;
+        let handful = (self.first - self.windows.first) / keys;
         let skew = skew.map_or(handful % SKEWS, u64::from);
-        let drawn = (0..=skew).map(|_| rng.random_range(0..keys)).min();
-        Key(first + drawn.unwrap_or(0))
+        let drawn = (0..=skew).map(|_| self.rng.random_range(0..keys)).min();
+        Key(self.first + drawn.unwrap_or(0))
     }
 
     /// The same, or in one case of four a key that everybody left long ago.
-    pub(crate) fn any_key(&self, first: u64, rng: &mut ChaCha8Rng) -> Key {
-        let left = self.windows.first..first;
-        match rng.random_ratio(1, 4) && !left.is_empty() {
-            true => Key(rng.random_range(left)),
-            false => self.key(first, rng),
+    pub(crate) fn any_key(&mut self) -> Key {
+        let left = self.windows.first..self.first;
+        match self.rng.random_ratio(1, 4) && !left.is_empty() {
+            true => Key(self.rng.random_range(left)),
+            false => self.key(),
         }
     }
 }
@@ -113,19 +112,17 @@ impl Window {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::seed;
 
     #[test]
     fn of_some_handfuls_one_key_is_hot() {
-        let mut window = Windows::for_workers(10).begin();
-        let mut rng = seed::derive(1, "keys", 0);
+        let mut window = Windows::for_workers(10).begin(1, "keys", 0);
         let mut shares = || {
+            (0..40).for_each(|_| _ = window.advance());
             let mut used = [0; 5];
             for _ in 0..1_000 {
-                let key = window.key(window.clone().next(), &mut rng);
+                let key = window.key();
                 used[usize::try_from(key.0 % 5).unwrap()] += 1;
             }
-            (0..40).for_each(|_| _ = window.next());
             used
         };
         let (even, hot, hotter) = (shares(), shares(), shares());

@@ -11,3 +11,12 @@ pub(crate) fn unique(worker: u32, count: u64) -> i64 {
     let value = count * 1_000 + u64::from(worker);
     i64::try_from(value).expect("no worker does 2^53 operations")
 }
+
+/// Gives the [`unique`] values of that worker, one after another.
+pub(crate) fn unique_values(worker: u32) -> impl FnMut() -> i64 {
+    let mut count = 0;
+    move || {
+        count += 1;
+        unique(worker, count)
+    }
+}

@@ -1,56 +1,32 @@
 //! Lists that transactions append to: an element that was acknowledged, and is not in a final read
 //! of its list, is lost.
 
-use super::{Acknowledger, Acknowledgers, were};
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable};
+use super::{Acknowledgers, attempt, were};
+use crate::check::{Axis, Property};
 use crate::operation::Key;
-use crate::pairing::{Operation, Pairing};
+use crate::pairing::{Operation, OperationJudge, paired};
 use crate::request::steps_in;
 use crate::window::FREE;
 use ordeal_checker::anomaly::lost_write::{self, Add, AddOutcome, SetRead};
-use ordeal_checker::history::{Event, Process, Time};
+use ordeal_checker::history::{Process, Time};
 use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Looks for acknowledged elements that the final reads have lost.
-pub(crate) struct ListDurability;
-
-impl Check for ListDurability {
-    fn axis(&self) -> Axis {
-        Axis::Durability
-    }
-
-    fn begin(&self) -> Box<dyn Judge> {
-        Box::new(ListDurabilityJudge::default())
-    }
-}
+pub(crate) const LIST_DURABILITY: Property =
+    Property(Axis::Durability, paired::<ListDurabilityJudge>);
 
 /// What was appended to one list, and what its final reads have: of a long run, in few bytes.
 #[derive(Default)]
 struct List {
-    appends: Vec<Append>,
-    reads: Vec<FinalRead>,
-}
-
-/// An element, and what became of the attempt to append it.
-struct Append {
-    element: i64,
-    process: Process,
-    invoked: Time,
-    event: u64,
-    outcome: AppendOutcome,
-}
-
-enum AppendOutcome {
-    Acknowledged(Time, Arc<Acknowledger>),
-    Unknown,
-    Failed,
+    appends: Vec<Add>,
+    reads: Vec<ListRead>,
 }
 
 /// A read that ends a run. What several have seen alike is there once.
-struct FinalRead {
+struct ListRead {
     node: Option<Arc<str>>,
     process: Process,
     invoked: Time,
@@ -61,49 +37,19 @@ struct FinalRead {
 
 #[derive(Default)]
 struct ListDurabilityJudge {
-    pairing: Pairing,
     acknowledgers: Acknowledgers,
     lists: BTreeMap<Key, List>,
 }
 
-impl Judge for ListDurabilityJudge {
-    fn see(&mut self, _: usize, event: &Event) -> Result<(), Unjudgeable> {
-        let over = self.pairing.see(event.clone());
-        over.iter().for_each(|operation| self.record(operation));
-        Ok(())
-    }
-
-    fn finish(mut self: Box<Self>, _: &Effort) -> Judgement {
-        let pending = std::mem::take(&mut self.pairing).into_pending();
-        pending.for_each(|operation| self.record(&operation));
-        finding(&self.lists).into()
-    }
-}
-
-impl ListDurabilityJudge {
+impl OperationJudge for ListDurabilityJudge {
     fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
         for (name, key, value) in steps_in(&invocation.value) {
             let Some(element) = value.as_i64().filter(|_| name == "append") else {
                 continue;
             };
-            let outcome = match operation.success() {
-                Some(completion) => {
-                    let node = completion.node.as_deref();
-                    let by = self.acknowledgers.intern(node, completion.term);
-                    AppendOutcome::Acknowledged(completion.time, by)
-                }
-                None if operation.has_failed() => AppendOutcome::Failed,
-                None => AppendOutcome::Unknown,
-            };
-            let list = self.lists.entry(key).or_default();
-            list.appends.push(Append {
-                element,
-                process: invocation.process,
-                invoked: invocation.time,
-                event: invocation.index,
-                outcome,
-            });
+            let append = attempt(element, operation, &mut self.acknowledgers);
+            self.lists.entry(key).or_default().appends.push(append);
         }
         let Some(completion) = operation.success().filter(|_| operation.is_final()) else {
             return;
@@ -124,7 +70,7 @@ impl ListDurabilityJudge {
                 Some(same) => same.clone(),
                 None => elements.collect(),
             };
-            list.reads.push(FinalRead {
+            list.reads.push(ListRead {
                 node: invocation.node.as_deref().map(Arc::from),
                 process: invocation.process,
                 invoked: invocation.time,
@@ -134,39 +80,71 @@ impl ListDurabilityJudge {
             });
         }
     }
-}
 
-impl List {
-    fn lost(&self) -> impl Iterator<Item = Anomaly> {
-        let adds: Vec<Add> = self.appends.iter().map(Add::from).collect();
-        let reads: Vec<SetRead> = self.reads.iter().map(SetRead::from).collect();
-        let anomalies = lost_write::check(&adds, &reads).anomalies.into_iter();
-        anomalies.filter(|one| one.kind == "lost_write")
-    }
-}
-
-impl From<&Append> for Add {
-    fn from(append: &Append) -> Self {
-        Add {
-            element: append.element,
-            process: append.process,
-            invoked: append.invoked,
-            outcome: match &append.outcome {
-                AppendOutcome::Acknowledged(at, by) => AddOutcome::Acknowledged {
-                    at: *at,
-                    node: by.node.clone(),
-                    term: by.term,
-                },
-                AppendOutcome::Unknown => AddOutcome::Unknown,
-                AppendOutcome::Failed => AddOutcome::Failed,
-            },
-            event: append.event,
+    fn finding(self) -> Finding {
+        let mut lost: Vec<Anomaly> = Vec::new();
+        let (mut acknowledged, mut read, mut unread) = (0_usize, 0_usize, 0);
+        for (key, list) in &self.lists {
+            let is_acknowledged =
+                |append: &&Add| matches!(append.outcome, AddOutcome::Acknowledged { .. });
+            let added = list.appends.iter().filter(is_acknowledged).count();
+            if !list.reads.is_empty() {
+                acknowledged += added;
+                read += 1;
+            } else if added > 0 && key.0 < FREE {
+                unread += 1;
+            }
+            lost.extend(list.lost().map(|one| Anomaly {
+                key: Some(key.to_string()),
+                ..one
+            }));
+        }
+        let (validity, summary) = match (lost.len(), acknowledged) {
+            (0, 0) => (
+                Validity::Unknown,
+                "no list was appended to and then read at the end".to_owned(),
+            ),
+            (0, _) if unread > 0 => (
+                Validity::Unknown,
+                format!(
+                    "{} appended to and not read at the end; the others lost no element",
+                    were(unread, "list")
+                ),
+            ),
+            (0, _) => (
+                Validity::Valid,
+                format!("none of {acknowledged} acknowledged elements of {read} lists is lost"),
+            ),
+            (count, _) => (
+                Validity::Invalid,
+                format!("{count} of {acknowledged} acknowledged elements are lost"),
+            ),
+        };
+        Finding {
+            check: "lost_writes".into(),
+            validity,
+            summary,
+            anomalies: lost,
+            statistics: BTreeMap::from([
+                ("acknowledged".to_owned(), json!(acknowledged)),
+                ("lists_read".to_owned(), json!(read)),
+            ]),
         }
     }
 }
 
-impl From<&FinalRead> for SetRead {
-    fn from(read: &FinalRead) -> Self {
+impl List {
+    fn lost(&self) -> impl Iterator<Item = Anomaly> {
+        let reads: Vec<SetRead> = self.reads.iter().map(SetRead::from).collect();
+        let anomalies = lost_write::check(&self.appends, &reads)
+            .anomalies
+            .into_iter();
+        anomalies.filter(|one| one.kind == "lost_write")
+    }
+}
+
+impl From<&ListRead> for SetRead {
+    fn from(read: &ListRead) -> Self {
         SetRead {
             node: read.node.clone(),
             process: read.process,
@@ -179,60 +157,11 @@ impl From<&FinalRead> for SetRead {
     }
 }
 
-fn finding(lists: &BTreeMap<Key, List>) -> Finding {
-    let mut lost: Vec<Anomaly> = Vec::new();
-    let (mut acknowledged, mut read, mut unread) = (0_usize, 0_usize, 0);
-    for (key, list) in lists {
-        let is_acknowledged =
-            |append: &&Append| matches!(append.outcome, AppendOutcome::Acknowledged(..));
-        let added = list.appends.iter().filter(is_acknowledged).count();
-        if !list.reads.is_empty() {
-            acknowledged += added;
-            read += 1;
-        } else if added > 0 && key.0 < FREE {
-            unread += 1;
-        }
-        lost.extend(list.lost().map(|one| Anomaly {
-            key: Some(key.to_string()),
-            ..one
-        }));
-    }
-    let (validity, summary) = match (lost.len(), acknowledged) {
-        (0, 0) => (
-            Validity::Unknown,
-            "no list was appended to and then read at the end".to_owned(),
-        ),
-        (0, _) if unread > 0 => (
-            Validity::Unknown,
-            format!(
-                "{} appended to and not read at the end; the others lost no element",
-                were(unread, "list")
-            ),
-        ),
-        (0, _) => (
-            Validity::Valid,
-            format!("none of {acknowledged} acknowledged elements of {read} lists is lost"),
-        ),
-        (count, _) => (
-            Validity::Invalid,
-            format!("{count} of {acknowledged} acknowledged elements are lost"),
-        ),
-    };
-    Finding {
-        check: "lost_writes".into(),
-        validity,
-        summary,
-        anomalies: lost,
-        statistics: BTreeMap::from([
-            ("acknowledged".to_owned(), json!(acknowledged)),
-            ("lists_read".to_owned(), json!(read)),
-        ]),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::check::Check;
+    use crate::check::Effort;
     use crate::request::{read, transaction};
     use crate::samples::history;
 
@@ -244,7 +173,7 @@ mod tests {
             (2, append(6), second, ""),
             (3, transaction([read(Key(1))]), Some(last), "final"),
         ]);
-        ListDurability
+        LIST_DURABILITY
             .judge(&history, &Effort::default())
             .unwrap()
             .finding

@@ -18,11 +18,11 @@
 mod writes;
 
 use super::{Acknowledger, Acknowledgers, counted, were};
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable};
-use crate::operation::Key;
-use crate::typed_operation::{TypedOperation, TypedPairing};
+use crate::check::{Axis, Property};
+use crate::operation::{Key, Op, Ret};
+use crate::pairing::{Operation, OperationJudge, paired};
+use crate::validation::validated;
 use crate::window::{FREE, PROBED};
-use ordeal_checker::history::Event;
 use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 use serde_json::json;
 use std::cmp::Reverse;
@@ -31,52 +31,40 @@ use std::sync::Arc;
 use writes::{FinalRead, LostWrite, OvertakenWrites, RegisterWrites};
 
 /// Looks for acknowledged writes that the final reads have lost.
-pub(crate) struct RegisterDurability;
-
-impl Check for RegisterDurability {
-    fn axis(&self) -> Axis {
-        Axis::Durability
-    }
-
-    fn begin(&self) -> Box<dyn Judge> {
-        Box::new(RegisterDurabilityJudge::default())
-    }
-}
+pub(crate) const REGISTER_DURABILITY: Property = Property(Axis::Durability, || {
+    validated(|_| true, paired::<RegisterDurabilityJudge>())
+});
 
 /// The writes and final reads of every register, as far as the history was seen.
 #[derive(Default)]
 pub(crate) struct RegisterDurabilityJudge {
-    pairing: TypedPairing,
     acknowledgers: Acknowledgers,
     registers: BTreeMap<Key, RegisterWrites>,
 }
 
 impl RegisterDurabilityJudge {
-    /// Takes note of an operation that is over, or never will be.
-    pub(crate) fn record(&mut self, operation: &TypedOperation) {
-        if let Some(key) = operation.op.key() {
+    /// Takes note of what an operation did to one register; `ret` counts where it succeeded.
+    pub(crate) fn record_as(&mut self, op: &Op, ret: Option<&Ret>, operation: &Operation) {
+        if let Some(key) = op.key() {
             let register = self.registers.entry(key).or_default();
-            register.record(operation, &mut self.acknowledgers);
+            register.record(op, ret, operation, &mut self.acknowledgers);
         }
     }
 }
 
-impl Judge for RegisterDurabilityJudge {
-    fn see(&mut self, _: usize, event: &Event) -> Result<(), Unjudgeable> {
-        if let Some(operation) = self.pairing.see(event)? {
-            self.record(&operation);
-        }
-        Ok(())
+impl OperationJudge for RegisterDurabilityJudge {
+    fn record(&mut self, operation: &Operation) {
+        let op = Op::from_event(&operation.invocation).expect("it was validated");
+        let ret = operation.success().map(|event| Ret::from_event(&op, event));
+        self.record_as(&op, ret.and_then(Result::ok).as_ref(), operation);
     }
 
-    fn finish(mut self: Box<Self>, _: &Effort) -> Judgement {
-        let pending = std::mem::take(&mut self.pairing).into_pending();
-        pending.for_each(|operation| self.record(&operation));
+    fn finding(mut self) -> Finding {
         for register in self.registers.values_mut() {
             let reads = &mut register.final_reads;
             reads.sort_by_key(|read| (read.invoked, read.index));
         }
-        finding(&self.registers).into()
+        finding(&self.registers)
     }
 }
 
@@ -254,11 +242,12 @@ fn name(read: &FinalRead) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operation::{Op, Ret};
-    use crate::typed_operation::Completion;
-    use crate::typed_operation::tests::events;
+    use crate::check::Check;
+    use crate::check::Effort;
+    use crate::operation::Op;
+
+    use crate::validation::tests::events;
     use ordeal_checker::history::EventKind::{Info, Invoke, Ok};
-    use ordeal_checker::history::{Outcome, Process, Time};
 
     const KEY: Key = Key(1);
 
@@ -283,7 +272,7 @@ mod tests {
         for event in events.iter_mut().rev().take(2) {
             event.phase = Some("final".into());
         }
-        let judgement = RegisterDurability.judge(&events, &Effort::default());
+        let judgement = REGISTER_DURABILITY.judge(&events, &Effort::default());
         judgement.unwrap().finding
     }
 
@@ -352,7 +341,7 @@ mod tests {
         for event in events.iter_mut().rev().take(2) {
             event.phase = Some("final".into());
         }
-        let judgement = RegisterDurability.judge(&events, &Effort::default());
+        let judgement = REGISTER_DURABILITY.judge(&events, &Effort::default());
         judgement.unwrap().finding
     }
 
@@ -397,7 +386,7 @@ mod tests {
             for event in events.iter_mut().rev().take(2) {
                 event.phase = Some("final".into());
             }
-            let judged = RegisterDurability.judge(&events, &Effort::default());
+            let judged = REGISTER_DURABILITY.judge(&events, &Effort::default());
             assert_eq!(judged.unwrap().finding.validity, validity, "{expect:?}");
         }
     }
@@ -412,27 +401,28 @@ mod tests {
         );
     }
 
+    /// One that succeeded at that node; a read is a final one, which comes after the writes.
+    fn operation(op: &Op, node: &str, result: Option<i64>) -> Operation {
+        let at = if op.is_read() { 5 } else { 1 };
+        let mut events = events(&[
+            (1, Invoke, at, op, json!(null)),
+            (1, Ok, at + 1, op, json!(result)),
+        ]);
+        events[0].node = Some(node.into());
+        events[0].phase = op.is_read().then(|| "final".into());
+        Operation {
+            invocation: events.remove(0),
+            completion: events.pop(),
+        }
+    }
+
     #[test]
     fn who_has_what_another_node_has_lost_is_told() {
-        let mut register = RegisterWrites::default();
-        let mut acknowledgers = Acknowledgers::default();
+        let mut judge = RegisterDurabilityJudge::default();
         for (node, value) in [("n1", 20), ("n2", 10), ("n3", 20)] {
-            let read = TypedOperation {
-                op: Op::Read { key: KEY },
-                process: Process(1),
-                invoked: Time(5),
-                index: 5,
-                node: Some(node.into()),
-                is_final: true,
-                completion: Some(Completion {
-                    at: Time(6),
-                    node: None,
-                    term: None,
-                    outcome: Outcome::Ok(Ret::Value(Some(value))),
-                }),
-            };
-            register.record(&read, &mut acknowledgers);
+            judge.record(&operation(&Op::Read { key: KEY }, node, Some(value)));
         }
+        let register = &judge.registers[&KEY];
         assert_eq!(register.elsewhere(20), "; n1 and n3 have it");
         assert_eq!(register.elsewhere(30), "");
     }
@@ -440,30 +430,10 @@ mod tests {
     #[test]
     fn a_register_that_nobody_read_at_the_end_may_have_lost_its_writes() {
         let mut judge = RegisterDurabilityJudge::default();
-        let operation = |key, op: fn(Key) -> Op, ret, at| TypedOperation {
-            op: op(key),
-            process: Process(1),
-            invoked: Time(at),
-            index: at,
-            node: None,
-            is_final: matches!(ret, Ret::Value(_)),
-            completion: Some(Completion {
-                at: Time(at + 1),
-                node: None,
-                term: None,
-                outcome: Outcome::Ok(ret),
-            }),
-        };
-        let write = |key| Op::Write { key, value: 7 };
         for key in [KEY, Key(2), PROBED] {
-            judge.record(&operation(key, write, Ret::Written, 1));
+            judge.record(&operation(&Op::Write { key, value: 7 }, "n1", None));
         }
-        judge.record(&operation(
-            KEY,
-            |key| Op::Read { key },
-            Ret::Value(Some(7)),
-            5,
-        ));
+        judge.record(&operation(&Op::Read { key: KEY }, "n1", Some(7)));
         let finding = finding(&judge.registers);
         assert_eq!(finding.validity, Validity::Unknown);
         assert!(

@@ -13,8 +13,8 @@ mod row;
 mod unknown;
 
 use super::{Acknowledgement, Acknowledgers, were};
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable};
-use crate::pairing::{Operation, Pairing};
+use crate::check::{Axis, Check, Judge};
+use crate::pairing::{Operation, OperationJudge, Paired, Pairing};
 use crate::window::FREE;
 use explain::TRIES_IN_ALL;
 use ordeal_checker::history::{Event, Time};
@@ -42,16 +42,17 @@ impl Check for SumDurability {
     }
 
     fn begin(&self) -> Box<dyn Judge> {
-        Box::new(SumDurabilityJudge {
+        let judge = SumDurabilityJudge {
             check: *self,
-            pairing: Pairing::default(),
             acknowledgers: Acknowledgers::default(),
             indices: BTreeMap::new(),
             sums: Vec::new(),
             changes: Vec::new(),
             unknown: UnknownTotals::default(),
             final_reads: Vec::new(),
-        })
+        };
+        let pairing = Pairing::default();
+        Box::new(Paired { pairing, judge })
     }
 }
 
@@ -76,7 +77,7 @@ struct Change {
 }
 
 /// A final read of some sums.
-struct FinalRead {
+struct SumRead {
     seen: Vec<(SumIndex, i64)>,
     node: Option<String>,
     at: Time,
@@ -86,45 +87,15 @@ struct FinalRead {
 
 struct SumDurabilityJudge {
     check: SumDurability,
-    pairing: Pairing,
     acknowledgers: Acknowledgers,
     indices: BTreeMap<String, SumIndex>,
     sums: Vec<Sum>,
     changes: Vec<Change>,
     unknown: UnknownTotals,
-    final_reads: Vec<FinalRead>,
+    final_reads: Vec<SumRead>,
 }
 
-impl Judge for SumDurabilityJudge {
-    fn see(&mut self, _: usize, event: &Event) -> Result<(), Unjudgeable> {
-        let over = self.pairing.see(event.clone());
-        over.iter().for_each(|operation| self.record(operation));
-        Ok(())
-    }
-
-    fn finish(mut self: Box<Self>, _: &Effort) -> Judgement {
-        let pending = std::mem::take(&mut self.pairing).into_pending();
-        pending.for_each(|operation| self.record(&operation));
-        self.finding().into()
-    }
-}
-
-impl SumDurabilityJudge {
-    fn index(&mut self, (name, value): (String, i64)) -> (SumIndex, i64) {
-        if let Some(known) = self.indices.get(&name) {
-            return (*known, value);
-        }
-        let index = self.sums.len();
-        self.indices.insert(name.clone(), index);
-        self.sums.push(Sum {
-            name,
-            acknowledged: self.check.first,
-            unknown: UnknownChanges::default(),
-            changes: Vec::new(),
-        });
-        (index, value)
-    }
-
+impl OperationJudge for SumDurabilityJudge {
     fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
         let added = (self.check.adds)(invocation).into_iter();
@@ -150,34 +121,19 @@ impl SumDurabilityJudge {
         if let Some(completion) = operation.success().filter(|_| operation.is_final()) {
             let seen = (self.check.reads)(invocation, &completion.value).into_iter();
             let seen: Vec<(SumIndex, i64)> = seen.map(|one| self.index(one)).collect();
-            self.final_reads
-                .extend((!seen.is_empty()).then(|| FinalRead {
-                    seen,
-                    node: invocation.node.clone(),
-                    at: invocation.time,
-                    returned: completion.time,
-                    event: invocation.index,
-                }));
+            self.final_reads.extend((!seen.is_empty()).then(|| SumRead {
+                seen,
+                node: invocation.node.clone(),
+                at: invocation.time,
+                returned: completion.time,
+                event: invocation.index,
+            }));
         }
     }
 
-    /// How many were changed, and no final read has them; but for what shows that a node serves.
-    fn unread(&self) -> usize {
-        let reads = self.final_reads.iter().flat_map(|read| &read.seen);
-        let read: BTreeSet<SumIndex> = reads.map(|(sum, _)| *sum).collect();
-        let is_probe = |name: &str| {
-            let key = name.strip_prefix('k').and_then(|key| key.parse().ok());
-            key.is_some_and(|key: u64| key >= FREE)
-        };
-        let is_unread = |(index, sum): &(SumIndex, &Sum)| {
-            !sum.changes.is_empty() && !read.contains(index) && !is_probe(&sum.name)
-        };
-        self.sums.iter().enumerate().filter(is_unread).count()
-    }
-
-    fn finding(&self) -> Finding {
+    fn finding(self) -> Finding {
         // Nodes that tell the same are told of at once.
-        let mut alike: BTreeMap<&[(SumIndex, i64)], Vec<&FinalRead>> = BTreeMap::new();
+        let mut alike: BTreeMap<&[(SumIndex, i64)], Vec<&SumRead>> = BTreeMap::new();
         for read in &self.final_reads {
             alike.entry(&read.seen).or_default().push(read);
         }
@@ -229,9 +185,41 @@ impl SumDurabilityJudge {
     }
 }
 
+impl SumDurabilityJudge {
+    fn index(&mut self, (name, value): (String, i64)) -> (SumIndex, i64) {
+        if let Some(known) = self.indices.get(&name) {
+            return (*known, value);
+        }
+        let index = self.sums.len();
+        self.indices.insert(name.clone(), index);
+        self.sums.push(Sum {
+            name,
+            acknowledged: self.check.first,
+            unknown: UnknownChanges::default(),
+            changes: Vec::new(),
+        });
+        (index, value)
+    }
+
+    /// How many were changed, and no final read has them; but for what shows that a node serves.
+    fn unread(&self) -> usize {
+        let reads = self.final_reads.iter().flat_map(|read| &read.seen);
+        let read: BTreeSet<SumIndex> = reads.map(|(sum, _)| *sum).collect();
+        let is_probe = |name: &str| {
+            let key = name.strip_prefix('k').and_then(|key| key.parse().ok());
+            key.is_some_and(|key: u64| key >= FREE)
+        };
+        let is_unread = |(index, sum): &(SumIndex, &Sum)| {
+            !sum.changes.is_empty() && !read.contains(index) && !is_probe(&sum.name)
+        };
+        self.sums.iter().enumerate().filter(is_unread).count()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::check::Effort;
     use crate::request::Request;
     use crate::samples::history;
     use crate::{Key, WorkloadName};

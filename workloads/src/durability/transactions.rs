@@ -1,48 +1,23 @@
 //! Registers that transactions write: the same question as of registers that are written alone.
 
 use super::registers::RegisterDurabilityJudge;
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable};
+use crate::check::{Axis, Property};
 use crate::operation::{Op, Ret};
-use crate::pairing::{Operation, Pairing};
+use crate::pairing::{Operation, OperationJudge, paired};
 use crate::request::steps_in;
-use crate::typed_operation::{Completion, TypedOperation};
-use ordeal_checker::history::{Event, Outcome, Reason};
-use std::sync::Arc;
+
+use ordeal_checker::verdict::Finding;
 
 /// Looks for acknowledged writes of transactions that the final reads have lost.
-pub(crate) struct TxnRegisterDurability;
-
-impl Check for TxnRegisterDurability {
-    fn axis(&self) -> Axis {
-        Axis::Durability
-    }
-
-    fn begin(&self) -> Box<dyn Judge> {
-        Box::new(TxnRegisterDurabilityJudge::default())
-    }
-}
+pub(crate) const TXN_REGISTER_DURABILITY: Property =
+    Property(Axis::Durability, paired::<TxnRegisterDurabilityJudge>);
 
 #[derive(Default)]
 struct TxnRegisterDurabilityJudge {
-    pairing: Pairing,
     registers: RegisterDurabilityJudge,
 }
 
-impl Judge for TxnRegisterDurabilityJudge {
-    fn see(&mut self, _: usize, event: &Event) -> Result<(), Unjudgeable> {
-        let over = self.pairing.see(event.clone());
-        over.iter().for_each(|operation| self.record(operation));
-        Ok(())
-    }
-
-    fn finish(mut self: Box<Self>, effort: &Effort) -> Judgement {
-        let pending = std::mem::take(&mut self.pairing).into_pending();
-        pending.for_each(|operation| self.record(&operation));
-        Box::new(self.registers).finish(effort)
-    }
-}
-
-impl TxnRegisterDurabilityJudge {
+impl OperationJudge for TxnRegisterDurabilityJudge {
     /// Each step as an operation of its own, at the time of all.
     fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
@@ -54,29 +29,12 @@ impl TxnRegisterDurabilityJudge {
                 ("r", seen) => (Op::Read { key }, Ret::Value(seen)),
                 _ => continue,
             };
-            self.registers.record(&TypedOperation {
-                op,
-                process: invocation.process,
-                invoked: invocation.time,
-                index: invocation.index,
-                node: invocation.node.as_deref().map(Arc::from),
-                is_final: operation.is_final(),
-                completion: operation.completion.as_ref().map(|event| Completion {
-                    at: event.time,
-                    node: event.node.as_deref().map(Arc::from),
-                    term: event.term,
-                    outcome: outcome(operation, ret),
-                }),
-            });
+            self.registers.record_as(&op, Some(&ret), operation);
         }
     }
-}
 
-fn outcome(operation: &Operation, ret: Ret) -> Outcome<Ret> {
-    match (operation.success(), operation.has_failed()) {
-        (Some(_), _) => Outcome::Ok(ret),
-        (None, true) => Outcome::Fail(Reason::default()),
-        (None, false) => Outcome::Info(Reason::default()),
+    fn finding(self) -> Finding {
+        self.registers.finding()
     }
 }
 
@@ -84,6 +42,8 @@ fn outcome(operation: &Operation, ret: Ret) -> Outcome<Ret> {
 mod tests {
     use super::*;
     use crate::Key;
+    use crate::check::Check;
+    use crate::check::Effort;
     use crate::request::{read, transaction};
     use crate::samples::history;
     use ordeal_checker::verdict::Validity;
@@ -104,7 +64,7 @@ mod tests {
                 "final",
             ),
         ]);
-        let judged = TxnRegisterDurability.judge(&history, &Effort::default());
+        let judged = TXN_REGISTER_DURABILITY.judge(&history, &Effort::default());
         judged.unwrap().finding.validity
     }
 

@@ -1,7 +1,7 @@
 //! Does every holder keep its lock until it releases it, and not longer?
 
 use super::is_refused;
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable};
+use crate::check::{Axis, Effort, Judge, Judgement, Property, Unjudgeable};
 use crate::durability::{Acknowledgement, Acknowledgers, were};
 use crate::pairing::{Operation, Pairing};
 use crate::window::FREE;
@@ -11,17 +11,11 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Asks who had a lock at the end, and who had released it.
-pub(super) struct LockDurability;
-
-impl Check for LockDurability {
-    fn axis(&self) -> Axis {
-        Axis::Durability
-    }
-
-    fn begin(&self) -> Box<dyn Judge> {
-        Box::new(LockDurabilityJudge::default())
-    }
-}
+pub(super) const LOCK_DURABILITY: Property =
+    Property(
+        Axis::Durability,
+        || Box::new(LockDurabilityJudge::default()),
+    );
 
 const LOST_RELEASE: &str = "lost_release";
 
@@ -224,6 +218,7 @@ impl LockDurabilityJudge {
 mod tests {
     use super::*;
     use crate::Key;
+    use crate::check::Check;
     use crate::request::Request;
     use crate::samples::history;
 
@@ -236,7 +231,7 @@ mod tests {
         // Whoever is refused has no answer here, which comes to the same.
         lines.push((8, ask("acquire", 2001), second, "final"));
         lines.push((9, ask("release", 1001), release, "final"));
-        let judged = LockDurability.judge(&history(&lines), &Effort::default());
+        let judged = LOCK_DURABILITY.judge(&history(&lines), &Effort::default());
         judged.unwrap().finding
     }
 
@@ -264,7 +259,7 @@ mod tests {
                 (1, ask("release", 1001), Some(Value::Null), ""),
                 (8, ask("release", 1001), Some(again), "final"),
             ]);
-            let judged = LockDurability.judge(&history, &Effort::default()).unwrap();
+            let judged = LOCK_DURABILITY.judge(&history, &Effort::default()).unwrap();
             let anomalies = judged.finding.anomalies;
             assert_eq!(anomalies.first().map(|one| one.kind.as_str()), lost);
             let is_told = judged.finding.summary == "1 of 1 releases were lost";

@@ -1,29 +1,20 @@
 //! Is there one order of all operations that respects time and that each register could have?
 
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable};
+use crate::check::{Axis, Check, Effort, Judge, Judgement, Property, Unjudgeable};
+use crate::model_check::ModelCheck;
 use crate::operation::{Foreign, Key, Op, Ret};
-use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{Event, EventKind};
-use ordeal_checker::judge::{self, Subject};
+use ordeal_checker::judge::ModelName;
 use ordeal_checker::model::{Keyed, RegisterOp, RegisterRet};
 
 /// Linearizability, register by register.
-pub(crate) struct Linearizable;
-
-impl Check for Linearizable {
-    fn axis(&self) -> Axis {
-        Axis::Consistency
-    }
-
-    fn begin(&self) -> Box<dyn Judge> {
-        Box::new(LinearizabilityJudge {
-            judge: judge::Judge::with_keys(Subject::Register, |key| Some(format!("k{key}"))),
-        })
-    }
-}
+pub(crate) const LINEARIZABLE: Property = Property(Axis::Consistency, || {
+    let judge = ModelCheck::of(ModelName::Register).begin();
+    Box::new(LinearizabilityJudge { judge })
+});
 
 struct LinearizabilityJudge {
-    judge: judge::Judge,
+    judge: Box<dyn Judge>,
 }
 
 impl Judge for LinearizabilityJudge {
@@ -32,19 +23,11 @@ impl Judge for LinearizabilityJudge {
             let op = register_op(&Op::from_event(event)?);
             op.ok_or_else(|| Foreign::new(event, "is no operation of this workload"))?;
         }
-        Ok(self.judge.see(line, event)?)
+        self.judge.see(line, event)
     }
 
     fn finish(self: Box<Self>, effort: &Effort) -> Judgement {
-        let judged = self.judge.finish(&Budget {
-            states_max: effort.states_max,
-            bytes_max: effort.bytes_max,
-            wall_max: effort.wall_max,
-        });
-        Judgement {
-            finding: judged.finding,
-            explanation: judged.explanation,
-        }
+        self.judge.finish(effort)
     }
 }
 
@@ -75,7 +58,7 @@ pub(super) fn register_ret(ret: &Ret) -> Option<RegisterRet> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::typed_operation::tests::events;
+    use crate::validation::tests::events;
     use ordeal_checker::history::EventKind::{Invoke, Ok};
     use ordeal_checker::verdict::Validity;
     use serde_json::json;
@@ -92,7 +75,7 @@ mod tests {
             (2, Invoke, 5, &Op::Read { key }, none.clone()),
             (2, Ok, 6, &Op::Read { key }, read),
         ]);
-        Linearizable.judge(&history, &Effort::default()).unwrap()
+        LINEARIZABLE.judge(&history, &Effort::default()).unwrap()
     }
 
     #[test]
@@ -135,7 +118,7 @@ mod tests {
                 bytes_max,
                 ..Effort::default()
             };
-            let finding = Linearizable.judge(&events(&asked), &effort);
+            let finding = LINEARIZABLE.judge(&events(&asked), &effort);
             finding.unwrap().finding.validity
         };
         assert_eq!(validity(1 << 20), Validity::Invalid);

@@ -5,11 +5,10 @@
 
 use super::linearizable::{register_op, register_ret};
 use crate::check::{Unjudgeable, Watch};
-use crate::operation::{Foreign, Key, Op};
+use crate::operation::{Foreign, Key, Op, Ret};
 use crate::pairing::Pending;
-use crate::typed_operation;
 use ordeal_checker::budget::Budget;
-use ordeal_checker::history::{Event, EventKind, Outcome, Time};
+use ordeal_checker::history::{Event, EventKind, Outcome, Reason, Time};
 use ordeal_checker::linearizability::{Linearizability, Monitor};
 use ordeal_checker::model::{CasRegister, PerKey};
 use std::collections::BTreeMap;
@@ -56,10 +55,12 @@ impl LinearizabilityWatch {
             return Ok(());
         }
         let op = self.pending.complete(event)?;
-        let outcome = match typed_operation::outcome(&op, event)? {
-            Outcome::Ok(ret) => Outcome::Ok(register_ret(&ret).ok_or_else(foreign)?),
-            Outcome::Fail(why) => Outcome::Fail(why),
-            Outcome::Info(why) => Outcome::Info(why),
+        let outcome = match event.kind {
+            EventKind::Ok => {
+                Outcome::Ok(register_ret(&Ret::from_event(&op, event)?).ok_or_else(foreign)?)
+            }
+            EventKind::Fail => Outcome::Fail(Reason::default()),
+            EventKind::Info | EventKind::Invoke => Outcome::Info(Reason::default()),
         };
         self.monitor
             .complete(event.process, event.time, outcome)
@@ -100,7 +101,7 @@ fn in_words(violation: &Linearizability) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::typed_operation::tests::events;
+    use crate::validation::tests::events;
     use ordeal_checker::history::EventKind::{Invoke, Ok};
     use serde_json::json;
 

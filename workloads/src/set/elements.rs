@@ -1,32 +1,21 @@
 //! The two questions about a set: is anything lost, and is anything in it that cannot be?
 
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable};
-use crate::operation::{Foreign, Op, Ret};
-use crate::typed_operation::{TypedOperation, TypedPairing};
-use ordeal_checker::anomaly::lost_write::{self, Add, AddOutcome, SetRead};
-use ordeal_checker::history::{Event, Outcome};
+use crate::check::{Axis, Judge, Property};
+use crate::durability::{Acknowledgers, attempt};
+use crate::operation::Op;
+use crate::pairing::{Operation, OperationJudge, Paired, Pairing};
+use crate::validation::validated;
+use ordeal_checker::anomaly::lost_write::{self, Add, SetRead};
 use ordeal_checker::verdict::{Finding, Validity};
+use serde::Deserialize;
 
 /// Is every acknowledged element in the final reads?
-pub(crate) struct SetDurability;
+pub(crate) const SET_DURABILITY: Property = Property(Axis::Durability, || judge(losses));
 
 /// Do the nodes agree, and is every element one that somebody added, once?
-pub(crate) struct SetConsistency;
+pub(crate) const SET_CONSISTENCY: Property = Property(Axis::Consistency, || judge(contents));
 
 const LOST: &str = "lost_write";
-
-impl Check for SetDurability {
-    fn axis(&self) -> Axis {
-        Axis::Durability
-    }
-
-    fn begin(&self) -> Box<dyn Judge> {
-        Box::new(SetJudge {
-            history: SetHistory::default(),
-            select: losses,
-        })
-    }
-}
 
 fn losses(mut finding: Finding) -> Finding {
     let others = finding.anomalies.len();
@@ -40,19 +29,6 @@ fn losses(mut finding: Finding) -> Finding {
         finding.summary = format!("none of {of} acknowledged elements is lost everywhere");
     }
     finding
-}
-
-impl Check for SetConsistency {
-    fn axis(&self) -> Axis {
-        Axis::Consistency
-    }
-
-    fn begin(&self) -> Box<dyn Judge> {
-        Box::new(SetJudge {
-            history: SetHistory::default(),
-            select: contents,
-        })
-    }
 }
 
 fn contents(mut finding: Finding) -> Finding {
@@ -74,102 +50,58 @@ fn contents(mut finding: Finding) -> Finding {
     finding
 }
 
-/// A history as it comes, and the part of the verdict that is asked for.
+/// The attempts and the reads of a history, and the part of the verdict that is asked for.
 struct SetJudge {
-    history: SetHistory,
+    adds: Vec<Add>,
+    reads: Vec<SetRead>,
+    acknowledgers: Acknowledgers,
     select: fn(Finding) -> Finding,
 }
 
-impl Judge for SetJudge {
-    fn see(&mut self, _: usize, event: &Event) -> Result<(), Unjudgeable> {
-        self.history.see(event)
-    }
-
-    fn finish(self: Box<Self>, _: &Effort) -> Judgement {
-        (self.select)(self.history.finding()).into()
-    }
+fn judge(select: fn(Finding) -> Finding) -> Box<dyn Judge> {
+    let judge = SetJudge {
+        adds: Vec::new(),
+        reads: Vec::new(),
+        acknowledgers: Acknowledgers::default(),
+        select,
+    };
+    let pairing = Pairing::default();
+    let admits = |f: &str| matches!(f, "add" | "read-set");
+    validated(admits, Box::new(Paired { pairing, judge }))
 }
 
-/// The attempts and the reads of a history, as far as it was seen.
-#[derive(Default)]
-struct SetHistory {
-    pairing: TypedPairing,
-    adds: Vec<Add>,
-    reads: Vec<SetRead>,
-}
-
-impl SetHistory {
-    fn see(&mut self, event: &Event) -> Result<(), Unjudgeable> {
-        if !matches!(event.f.as_str(), "add" | "read-set") {
-            return Err(Foreign::new(event, "is no operation of this workload").into());
+impl OperationJudge for SetJudge {
+    fn record(&mut self, operation: &Operation) {
+        let invocation = &operation.invocation;
+        if let Ok(Op::Add { element }) = Op::from_event(invocation) {
+            let add = attempt(element, operation, &mut self.acknowledgers);
+            return self.adds.push(add);
         }
-        if let Some(operation) = self.pairing.see(event)? {
-            self.record(operation);
-        }
-        Ok(())
-    }
-
-    fn record(&mut self, operation: TypedOperation) {
-        match operation.op {
-            Op::Add { element } => self.adds.push(add(element, &operation)),
-            Op::ReadSet => self.reads.push(read(operation)),
-            // Refused when it was asked.
-            Op::Read { .. } | Op::Write { .. } | Op::Cas { .. } => {}
-        }
+        let success = operation.success();
+        self.reads.push(SetRead {
+            node: invocation.node.as_deref().map(Into::into),
+            process: invocation.process,
+            invoked: invocation.time,
+            returned: operation.completion.as_ref().map(|event| event.time),
+            elements: success.and_then(|event| Vec::deserialize(&event.value).ok()),
+            is_final: operation.is_final(),
+            event: invocation.index,
+        });
     }
 
     fn finding(mut self) -> Finding {
-        let pending = std::mem::take(&mut self.pairing).into_pending();
-        pending.for_each(|operation| self.record(operation));
         self.adds.sort_by_key(|add| (add.invoked, add.event));
         self.reads.sort_by_key(|read| (read.invoked, read.event));
-        lost_write::check(&self.adds, &self.reads)
-    }
-}
-
-fn add(element: i64, operation: &TypedOperation) -> Add {
-    let outcome = match &operation.completion {
-        Some(completion) if completion.outcome.ok().is_some() => AddOutcome::Acknowledged {
-            at: completion.at,
-            node: completion.node.clone(),
-            term: completion.term,
-        },
-        _ if operation.has_failed() => AddOutcome::Failed,
-        _ => AddOutcome::Unknown,
-    };
-    Add {
-        element,
-        process: operation.process,
-        invoked: operation.invoked,
-        outcome,
-        event: operation.index,
-    }
-}
-
-fn read(operation: TypedOperation) -> SetRead {
-    let returned = operation
-        .completion
-        .as_ref()
-        .map(|completion| completion.at);
-    let elements = match operation.completion.map(|completion| completion.outcome) {
-        Some(Outcome::Ok(Ret::Elements(elements))) => Some(elements),
-        _ => None,
-    };
-    SetRead {
-        node: operation.node,
-        process: operation.process,
-        invoked: operation.invoked,
-        returned,
-        elements,
-        is_final: operation.is_final,
-        event: operation.index,
+        (self.select)(lost_write::check(&self.adds, &self.reads))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::typed_operation::tests::events;
+    use crate::check::Check;
+    use crate::check::Effort;
+    use crate::validation::tests::events;
     use ordeal_checker::history::EventKind::{Invoke, Ok};
     use serde_json::{Value, json};
 
@@ -192,8 +124,8 @@ mod tests {
         }
         let effort = Effort::default();
         (
-            SetDurability.judge(&history, &effort).unwrap().finding,
-            SetConsistency.judge(&history, &effort).unwrap().finding,
+            SET_DURABILITY.judge(&history, &effort).unwrap().finding,
+            SET_CONSISTENCY.judge(&history, &effort).unwrap().finding,
         )
     }
 

@@ -2,7 +2,7 @@
 
 use crate::durability::{Acknowledgement, Acknowledger, Acknowledgers};
 use crate::operation::{Op, Ret};
-use crate::typed_operation::TypedOperation;
+use crate::pairing::Operation;
 use ordeal_checker::history::{Process, Time};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -93,34 +93,38 @@ pub(super) struct LostWrite<'a> {
 }
 
 impl RegisterWrites {
-    pub(super) fn record(&mut self, operation: &TypedOperation, known: &mut Acknowledgers) {
-        let completion = operation.completion.as_ref();
-        let completion = completion.filter(|_| operation.result().is_some());
-        let value = match (&operation.op, operation.result()) {
-            (Op::Read { .. }, Some(Ret::Value(value))) => {
-                let (seen, completion) = (*value, completion.expect("it has a result"));
-                let returned = completion.at;
-                self.saw(seen, returned);
-                self.final_reads
-                    .extend(operation.is_final.then(|| FinalRead {
-                        node: operation.node.clone(),
-                        invoked: operation.invoked,
-                        returned,
-                        index: operation.index,
+    pub(super) fn record(
+        &mut self,
+        op: &Op,
+        ret: Option<&Ret>,
+        operation: &Operation,
+        known: &mut Acknowledgers,
+    ) {
+        let (invocation, completion) = (&operation.invocation, operation.success());
+        let value = match (op, completion.zip(ret)) {
+            (Op::Read { .. }, Some((completion, &Ret::Value(seen)))) => {
+                self.saw(seen, completion.time);
+                if operation.is_final() {
+                    self.final_reads.push(FinalRead {
+                        node: known.intern(invocation.node.as_deref(), None).node.clone(),
+                        invoked: invocation.time,
+                        returned: completion.time,
+                        index: invocation.index,
                         seen,
-                    }));
+                    });
+                }
                 return;
             }
-            (_, Some(Ret::Swapped(false))) => return,
+            (_, Some((_, Ret::Swapped(false)))) => return,
             _ if operation.has_failed() => return,
             (Op::Write { value, .. } | Op::Cas { new: value, .. }, _) => *value,
             _ => return,
         };
         let returned = completion.map(|completion| {
-            let by = known.intern(operation.node.as_deref(), completion.term);
-            (completion.at, by)
+            let by = known.intern(invocation.node.as_deref(), completion.term);
+            (completion.time, by)
         });
-        let follows = match operation.op {
+        let follows = match *op {
             Op::Cas { expect, .. } => Some(expect),
             _ => None,
         };
@@ -129,9 +133,9 @@ impl RegisterWrites {
         }
         self.acknowledged += usize::from(returned.is_some());
         let write = RegisterWrite {
-            process: operation.process,
-            invoked: operation.invoked,
-            index: operation.index,
+            process: invocation.process,
+            invoked: invocation.time,
+            index: invocation.index,
             returned,
             follows,
         };

@@ -9,7 +9,7 @@
 //! was added again and again, any of them may be. Where more than a few are missing it is perhaps a
 //! [row](super::row).
 
-use super::{Change, FinalRead, SumDurabilityJudge, SumIndex};
+use super::{Change, SumDurabilityJudge, SumIndex, SumRead};
 use ordeal_checker::verdict::Anomaly;
 use std::collections::BTreeSet;
 
@@ -45,7 +45,7 @@ struct Explanations {
 
 impl SumDurabilityJudge {
     /// What is wrong with final reads that have all seen the same; nothing if nothing is.
-    pub(super) fn anomalies(&self, reads: &[&FinalRead], left: &mut u32) -> Vec<Anomaly> {
+    pub(super) fn anomalies(&self, reads: &[&SumRead], left: &mut u32) -> Vec<Anomaly> {
         let seen = &reads[0].seen;
         // By how much more is there than was acknowledged.
         let over = seen.iter().map(|(place, value)| {
@@ -103,8 +103,8 @@ impl SumDurabilityJudge {
     }
 
     /// `the final read of n1 at 6.0 s has 14 in k1, where what was acknowledged makes 17`
-    fn in_words(&self, reads: &[&FinalRead], wrong: &[SumIndex]) -> String {
-        let FinalRead { seen, node, at, .. } = reads[0];
+    fn in_words(&self, reads: &[&SumRead], wrong: &[SumIndex]) -> String {
+        let SumRead { seen, node, at, .. } = reads[0];
         let node = node.as_deref().unwrap_or("a node");
         let others = match reads.len() - 1 {
             0 => String::new(),

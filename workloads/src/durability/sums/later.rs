@@ -5,19 +5,19 @@
 //!   final reads: a 100, b 100 └ both happened ┘    a 95, b 105 └ the second did not ┘
 //! ```
 
-use super::{FinalRead, SumDurabilityJudge, SumIndex};
+use super::{SumDurabilityJudge, SumIndex, SumRead};
 use ordeal_checker::verdict::Anomaly;
 use std::collections::BTreeMap;
 
 impl SumDurabilityJudge {
     /// Of reads that are each possible, those that are not after the one before them.
     pub(super) fn contradictions(&self) -> Vec<Anomaly> {
-        let mut reads: Vec<&FinalRead> = self.final_reads.iter().collect();
+        let mut reads: Vec<&SumRead> = self.final_reads.iter().collect();
         reads.sort_by_key(|read| (read.at, read.event));
         // What was acknowledged meanwhile is in the one, and perhaps not in the other.
         let changed = self.changes.iter().map(|change| change.acknowledgement.at);
         let changed = changed.max();
-        let mut last: BTreeMap<Vec<SumIndex>, &FinalRead> = BTreeMap::new();
+        let mut last: BTreeMap<Vec<SumIndex>, &SumRead> = BTreeMap::new();
         let mut found = Vec::new();
         for read in reads {
             let sums = read.seen.iter().map(|(sum, _)| *sum).collect();
@@ -31,7 +31,7 @@ impl SumDurabilityJudge {
     }
 
     /// Whether changes of unknown outcome explain all that came between two reads.
-    fn is_possible_after(&self, before: &FinalRead, read: &FinalRead) -> bool {
+    fn is_possible_after(&self, before: &SumRead, read: &SumRead) -> bool {
         let pairs = before.seen.iter().zip(&read.seen);
         let more = pairs.map(|((sum, held), (_, holds))| (*sum, holds.saturating_sub(*held)));
         let more: Vec<(SumIndex, i64)> = more.collect();
@@ -39,13 +39,13 @@ impl SumDurabilityJudge {
         each.all(|(sum, more)| self.sums[*sum].unknown.has(*more)) && self.unknown.has(&more)
     }
 
-    fn contradiction(&self, before: &FinalRead, read: &FinalRead) -> Anomaly {
+    fn contradiction(&self, before: &SumRead, read: &SumRead) -> Anomaly {
         let pairs = before.seen.iter().zip(&read.seen);
         let changed = pairs.filter(|((_, held), (_, holds))| held != holds);
         let words = changed.map(|((sum, held), (_, holds))| {
             format!("{holds} in {}, and {held} before", self.sums[*sum].name)
         });
-        let node = |read: &FinalRead| read.node.clone().unwrap_or("a node".to_owned());
+        let node = |read: &SumRead| read.node.clone().unwrap_or("a node".to_owned());
         Anomaly {
             kind: "wrong_sum".into(),
             key: None,

@@ -1,0 +1,105 @@
+//! Refuses events that are no history of [`Op`] and [`Ret`], before a judge sees them.
+
+use crate::check::{Effort, Judge, Judgement, Unjudgeable};
+use crate::operation::{Foreign, Op, Ret};
+use crate::pairing::Pending;
+use ordeal_checker::history::{Event, EventKind, Processes};
+
+/// That judge, shown only well-formed operations whose names `admits` takes.
+pub(crate) fn validated(admits: fn(&str) -> bool, judge: Box<dyn Judge>) -> Box<dyn Judge> {
+    Box::new(Validated {
+        admits,
+        judge,
+        pending: Pending::default(),
+        processes: Processes::default(),
+    })
+}
+
+struct Validated {
+    admits: fn(&str) -> bool,
+    judge: Box<dyn Judge>,
+    pending: Pending<Op>,
+    processes: Processes,
+}
+
+impl Judge for Validated {
+    fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
+        if !(self.admits)(&event.f) {
+            return Err(Foreign::new(event, "is no operation of this workload").into());
+        }
+        let (index, process, time) = (event.index, event.process, event.time);
+        let malformed = |source| Unjudgeable::Malformed { index, source };
+        if event.kind == EventKind::Invoke {
+            self.pending.invoke(process, Op::from_event(event)?);
+            self.processes.invoke(process, time, 0).map_err(malformed)?;
+        } else {
+            let op = self.pending.complete(event)?;
+            let is_info = event.kind == EventKind::Info;
+            let state = self.processes.complete(process, time, is_info);
+            state.map_err(malformed)?;
+            if event.kind == EventKind::Ok {
+                Ret::from_event(&op, event)?;
+            }
+        }
+        self.judge.see(line, event)
+    }
+
+    fn finish(self: Box<Self>, effort: &Effort) -> Judgement {
+        self.judge.finish(effort)
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use ordeal_checker::history::{Process, Time};
+
+    use serde_json::json;
+
+    /// Events as a table: process, kind, time, operation, value of the completion.
+    pub(crate) fn events(lines: &[(u64, EventKind, u64, &Op, serde_json::Value)]) -> Vec<Event> {
+        let line = |(index, (process, kind, time, op, value)): (usize, &(_, _, _, &Op, _))| {
+            let invoke = *kind == EventKind::Invoke;
+            Event {
+                index: index as u64,
+                process: Process(*process),
+                kind: *kind,
+                f: op.f().into(),
+                key: op.key().map(|key| json!(key)),
+                value: if invoke {
+                    op.argument()
+                } else {
+                    Clone::clone(value)
+                },
+                time: Time(*time * 1_000_000_000),
+                node: Some("n1".into()),
+                term: Some(3),
+                log_index: None,
+                error: None,
+                phase: None,
+            }
+        };
+        lines.iter().enumerate().map(line).collect()
+    }
+
+    fn refused(lines: &[(u64, EventKind, u64, &Op, serde_json::Value)]) -> String {
+        let mut judge = crate::Check::begin(&crate::durability::registers::REGISTER_DURABILITY);
+        let events = events(lines);
+        let refused = events.iter().find_map(|event| judge.see(1, event).err());
+        refused.expect("one of them cannot be").to_string()
+    }
+
+    #[test]
+    fn what_no_client_can_have_seen_is_refused() {
+        use EventKind::{Invoke, Ok};
+        let (op, none) = (Op::ReadSet, serde_json::Value::Null);
+        assert_eq!(
+            refused(&[(1, Ok, 1, &op, json!([]))]),
+            "event 0: \"read-set\" completes what was never invoked"
+        );
+        assert_eq!(
+            refused(&[(1, Invoke, 1, &op, none.clone()), (1, Invoke, 2, &op, none)]),
+            "event 1: process p1 invoked at 2.000000 s while its last operation was still open"
+        );
+    }
+}
