@@ -124,3 +124,9 @@ pub struct Finding {
     #[serde(default)]
     pub statistics: BTreeMap<String, Value>,
 }
+
+/// `1 key`, `2 keys`.
+pub(crate) fn counted(count: usize, noun: &str) -> String {
+    let plural = if count == 1 { "" } else { "s" };
+    format!("{count} {noun}{plural}")
+}

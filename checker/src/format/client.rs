@@ -34,7 +34,7 @@ const SOMEBODY: &str = "somebody";
 
 /// The clients of a file, so far.
 #[derive(Default)]
-pub(super) struct Clients {
+pub(super) struct ClientNumbers {
     retired: Retired,
     named: BTreeMap<String, NamedClient>,
     /// By number, from [`Process::NAMED`] on.
@@ -49,7 +49,7 @@ struct NamedClient {
     is_waiting: bool,
 }
 
-impl Clients {
+impl ClientNumbers {
     /// The process that did it; nothing where that is no client. `is_whole` where an answer says
     /// all that was asked: then nobody need have asked before.
     pub(super) fn process(

@@ -2,7 +2,7 @@
 
 mod fields;
 
-use super::client::Clients;
+use super::client::ClientNumbers;
 use super::refusal::{wrong_kind, wrong_time};
 use super::steps::is_steps;
 use super::{FormatError, Line};
@@ -31,7 +31,7 @@ pub(crate) struct Stamp {
 pub(super) struct Reader {
     pub(super) fields: Fields,
     index: u64,
-    clients: Clients,
+    clients: ClientNumbers,
     /// Whether events say when they were, once there is one.
     is_timed: Option<bool>,
     /// Some do, and some do not.

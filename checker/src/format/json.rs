@@ -44,11 +44,6 @@ impl<R: BufRead> JsonlEvents<R> {
         }
     }
 
-    /// True where it turned out to be Jepsen's.
-    pub(super) fn is_jepsen(&self) -> bool {
-        self.is_jepsen
-    }
-
     /// The next line's event: nothing where no client did it.
     fn event(&mut self) -> Result<Option<(usize, Option<Event>)>, FormatError> {
         let Some(line) = self.lines.next()? else {

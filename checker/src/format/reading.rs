@@ -22,14 +22,9 @@ use crate::history::Process;
 /// # Ok::<(), std::io::Error>(())
 /// ```
 pub struct Reading {
-    events: EventReader,
+    format: Format,
+    events: Box<dyn EventStream>,
     torn: Option<FormatError>,
-}
-
-enum EventReader {
-    Known(Format, Box<dyn EventStream>),
-    /// One JSON event a line, ours as far as can be told.
-    Lines(Box<json::JsonlEvents<Box<dyn BufRead>>>),
 }
 
 impl Reading {
@@ -56,21 +51,24 @@ impl Reading {
             Some(_) => format,
             None => guess(input.fill_buf()?),
         };
-        let events = match (guess, format) {
-            (None, _) => return Ok(None),
-            // Jepsen's may begin like ours.
-            (Some(Format::Jsonl), None) => {
-                let input: Box<dyn BufRead> = Box::new(input);
-                EventReader::Lines(Box::new(json::JsonlEvents::guessed(input, EVENT_MAX)))
-            }
-            (Some(format), _) => EventReader::Known(format, source(input, format, EVENT_MAX)),
+        let Some(guess) = guess else {
+            return Ok(None);
         };
-        Ok(Some(Reading { events, torn: None }))
+        let events = match (guess, format) {
+            // Jepsen's may begin like ours.
+            (Format::Jsonl, None) => Box::new(json::JsonlEvents::guessed(input, EVENT_MAX)),
+            _ => source(input, guess, EVENT_MAX),
+        };
+        Ok(Some(Reading {
+            format: guess,
+            events,
+            torn: None,
+        }))
     }
 
     /// What the last event said of its place.
     pub(crate) fn stamp(&self) -> Stamp {
-        self.source().stamp()
+        self.events.stamp()
     }
 
     /// The name of a client that has one in the file, and in events a number.
@@ -82,29 +80,19 @@ impl Reading {
 
     /// The names of the clients that have one, from [`Process::NAMED`] on.
     pub(crate) fn names(&self) -> &[String] {
-        self.source().reader().map_or(&[], |reader| reader.names())
+        self.events.reader().map_or(&[], |reader| reader.names())
     }
 
     /// Takes a last line as it stands, where nothing tells whether it is whole.
     pub(crate) fn take_unended(&mut self) {
-        if let EventReader::Known(_, events) = &mut self.events {
-            events.take_unended();
-        }
-    }
-
-    fn source(&self) -> &dyn EventStream {
-        match &self.events {
-            EventReader::Known(_, events) => &**events,
-            EventReader::Lines(events) => &**events,
-        }
+        self.events.take_unended();
     }
 
     /// How it is read: where that was guessed, as far as it has been read.
     pub fn format(&self) -> Format {
-        match &self.events {
-            EventReader::Known(format, _) => *format,
-            EventReader::Lines(events) if events.is_jepsen() => Format::Json,
-            EventReader::Lines(_) => Format::Jsonl,
+        match self.format {
+            Format::Jsonl if self.events.reader().is_some() => Format::Json,
+            format => format,
         }
     }
 
@@ -123,11 +111,7 @@ impl Iterator for Reading {
     type Item = Line;
 
     fn next(&mut self) -> Option<Line> {
-        let next = match &mut self.events {
-            EventReader::Known(_, events) => events.next(),
-            EventReader::Lines(events) => events.next(),
-        };
-        match next? {
+        match self.events.next()? {
             Err(error) if error.is_torn => {
                 self.torn = Some(error);
                 None

@@ -4,14 +4,12 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::Judged;
 use super::initial::Initial;
 use super::object_record::{KeyOperations, ObjectRecord, Ops};
-use super::packed::{OrderBy, PackedOperations, delay};
+use super::packed::{FileModel, OrderBy, PackedOperations, delay};
 use super::source::{SourceSpan, locate};
 use crate::budget::Budget;
 use crate::history::Operation;
@@ -41,12 +39,7 @@ struct KeyCase<'o, M: Model> {
     by: OrderBy,
 }
 
-impl<M> KeyCase<'_, M>
-where
-    M: Model,
-    M::Op: Serialize + DeserializeOwned,
-    M::Ret: Serialize + DeserializeOwned,
-{
+impl<M: FileModel> KeyCase<'_, M> {
     /// The operations, where that is what the object holds at first.
     fn operations(&self, initial: &Initial, by: OrderBy) -> Ops<M> {
         let before = self.object.before(initial, self.key);
@@ -151,18 +144,13 @@ where
 /// The verdict on all keys, in that order and, where that orders more than is known, a looser one;
 /// `flaws` are what no object answers. With it, which first values would explain all violations, in
 /// words.
-pub(super) fn judge<M>(
+pub(super) fn judge<M: FileModel>(
     object: &ObjectRecord<M>,
     keys: &[KeyOperations<M>],
     flaws: Vec<Anomaly>,
     (by, loose): (OrderBy, Option<OrderBy>),
     budget: &Budget,
-) -> (Judged, Option<String>)
-where
-    M: Model + Send,
-    M::Op: Serialize + DeserializeOwned + Send,
-    M::Ret: Serialize + DeserializeOwned + Send,
-{
+) -> (Judged, Option<String>) {
     let case = |at: usize| KeyCase {
         object,
         key: &keys[at].0,

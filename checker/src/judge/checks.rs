@@ -1,8 +1,11 @@
-//! Histories that are judged without a search, by one of the checks in [`crate::anomaly`].
+//! Histories that are judged without a search, each by a check for one kind of anomaly.
 
+mod bank;
+mod found;
 mod long_fork;
 mod together;
 mod total_queue;
+mod unique_ids;
 
 use std::collections::BTreeMap;
 
@@ -11,17 +14,18 @@ use serde_json::Value;
 use super::clients::{Clients, SetBack};
 use super::initial::Initial;
 use super::lines::InvocationLines;
-use super::reading::{ANOTHER_KEY, InputError, event_error, integer};
+use super::reading::{ANOTHER_KEY, InputError, event_error};
 use super::source::SourceFile;
 use super::{EventSink, Judged, Unjudgeable};
-use crate::anomaly::bank::{Accounts, Bank};
-use crate::anomaly::unique_ids::UniqueIds;
 use crate::budget::Budget;
 use crate::history::{Event, EventKind, Process, Time};
 use crate::verdict::Finding;
 use together::together;
 
-pub(super) use long_fork::LongForkCheck;
+pub(super) use bank::Bank;
+pub(super) use long_fork::LongFork;
+pub(super) use total_queue::TotalQueue;
+pub(super) use unique_ids::UniqueIds;
 
 /// What a process asked and got, and which events of the file those are, counted from one.
 pub(super) struct CompletedOperation<'e> {
@@ -168,10 +172,10 @@ impl EventSink for CheckSink {
         self.clients.set_back()
     }
 
-    fn strangers(&self) -> Vec<String> {
+    fn unused_keys(&self) -> Vec<String> {
         let known = self.checks.keys().map(String::as_str);
-        let strangers = self.initial.strangers(known).into_iter();
-        strangers
+        let unused_keys = self.initial.unused_keys(known).into_iter();
+        unused_keys
             .filter(|_| !self.is_whole)
             .map(str::to_owned)
             .collect()
@@ -216,96 +220,48 @@ fn unknown(f: &str, known: &str) -> InputError {
     format!("expected {known}, found {f}")
 }
 
-/// What is on each account, by its name; in a list by its place, from 0 on.
-fn balances(value: &Value) -> Option<BTreeMap<String, &Value>> {
-    Some(match value {
-        Value::Object(accounts) => {
-            let accounts = accounts.iter();
-            accounts.map(|(name, one)| (name.clone(), one)).collect()
-        }
-        Value::Array(accounts) => {
-            let accounts = accounts.iter().enumerate();
-            accounts.map(|(at, one)| (at.to_string(), one)).collect()
-        }
-        _ => return None,
-    })
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::{Format, events};
+    use crate::judge::{Judge, ModelName, Question};
+    use crate::verdict::Validity;
 
-impl Check for Bank {
-    fn invoke(&mut self, f: &str, _: &Value, _: Time) -> Result<(), InputError> {
-        match f {
-            "transfer" | "read" => Ok(()),
-            other => Err(unknown(other, "transfer or read")),
-        }
+    /// One client does those, and then the last with a right value or with a wrong one.
+    fn assert_finds(model: ModelName, before: &[&str], [right, wrong]: [&str; 2], kind: &str) {
+        let [right, wrong] = [right, wrong].map(|last| {
+            let all = before.iter().chain([&last]);
+            let file: String = all
+                .map(|op| format!("0 :invoke {op}\n0 :ok {op}\n"))
+                .collect();
+            let mut judge = Judge::asked(model, &Question::default()).unwrap();
+            for line in events(std::io::Cursor::new(file), Format::Console) {
+                let (line, event) = line.unwrap();
+                judge.see(line, &event).unwrap();
+            }
+            judge.finish(&Budget::default()).finding
+        });
+        assert_eq!(right.validity, Validity::Valid, "{model}");
+        assert_eq!(wrong.validity, Validity::Invalid, "{model}");
+        assert_eq!(wrong.anomalies[0].kind, kind);
     }
 
-    fn complete(&mut self, operation: &CompletedOperation<'_>) -> Result<(), InputError> {
-        if operation.f != "read" || operation.kind != EventKind::Ok {
-            return Ok(());
-        }
-        let balances = balances(operation.completed_value).ok_or_else(|| {
-            format!(
-                "expected balances by account ({{1 10, 2 10}} or [10 10]), found {}",
-                operation.completed_value
-            )
-        })?;
-        if let Some((name, _)) = balances.iter().find(|(_, balance)| balance.is_null()) {
-            self.read_nothing(operation.process, operation.began, name);
-            return Ok(());
-        }
-        let accounts = balances.into_iter();
-        let accounts = accounts.map(|(name, balance)| Ok((name, integer(balance)?)));
-        let accounts = accounts.collect::<Result<Accounts, InputError>>()?;
-        self.read(operation.process, operation.began, &accounts);
-        Ok(())
-    }
-
-    /// The total, or the balances.
-    fn begin_with(&mut self, value: &Value) -> Result<(), InputError> {
-        let wrong = || {
-            format!(
-                "begins with its total (100), or with its balances ({{1 50, 2 50}}), not {value}"
-            )
-        };
-        let total = match balances(value) {
-            Some(balances) => balances.values().map(|one| one.as_i64()).sum(),
-            None => value.as_i64(),
-        };
-        self.expect_total(total.ok_or_else(wrong)?);
-        Ok(())
-    }
-
-    fn finding(self: Box<Self>) -> Finding {
-        Bank::finding(*self)
-    }
-}
-
-impl Check for UniqueIds {
-    fn invoke(&mut self, f: &str, _: &Value, _: Time) -> Result<(), InputError> {
-        match f {
-            "generate" => Ok(()),
-            other => Err(unknown(other, "generate")),
-        }
-    }
-
-    fn complete(&mut self, operation: &CompletedOperation<'_>) -> Result<(), InputError> {
-        if operation.kind == EventKind::Ok {
-            self.given(
-                operation.process,
-                operation.began,
-                &operation.completed_value.to_string(),
-            );
-        }
-        Ok(())
-    }
-
-    fn begin_with(&mut self, value: &Value) -> Result<(), InputError> {
-        let is_none = value.as_array().is_some_and(Vec::is_empty);
-        let wrong = "gives ids, of which there are none at first: leave --initial out, or say nil";
-        is_none.then_some(()).ok_or_else(|| wrong.to_owned())
-    }
-
-    fn finding(self: Box<Self>) -> Finding {
-        UniqueIds::finding(*self)
+    #[test]
+    fn each_check_finds_its_anomaly() {
+        let reads = [":read {1 5, 2 15}", ":read {1 5, 2 10}"];
+        assert_finds(
+            ModelName::Bank,
+            &[":read {1 10, 2 10}"],
+            reads,
+            "wrong-total",
+        );
+        let before = [":txn [[:r 1 1] [:r 2 nil]]"];
+        let reads = [":txn [[:r 1 1] [:r 2 1]]", ":txn [[:r 1 nil] [:r 2 1]]"];
+        assert_finds(ModelName::LongFork, &before, reads, "long-fork");
+        let before = [":enqueue 1", ":enqueue 2", ":enqueue 3", ":enqueue 4"];
+        let drains = [":drain [4 3 2 1]", ":drain [4 3 2]"];
+        assert_finds(ModelName::TotalQueue, &before, drains, "lost-element");
+        let ids = [":generate 2", ":generate 1"];
+        assert_finds(ModelName::UniqueIds, &[":generate 1"], ids, "duplicate-id");
     }
 }

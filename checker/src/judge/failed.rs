@@ -5,10 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-
-use super::packed::{Invocation, OrderBy, PackedOperations};
+use super::packed::{FileModel, Invocation, OrderBy, PackedOperations};
 use super::source::{SourcePosition, SourceSpan};
 use crate::budget::Budget;
 use crate::history::{Operation, OperationId, Process, Time};
@@ -51,11 +48,7 @@ impl<M: Model> Default for FailedOperations<M> {
     }
 }
 
-impl<M: Model> FailedOperations<M>
-where
-    M::Op: Serialize + DeserializeOwned,
-    M::Ret: Serialize + DeserializeOwned,
-{
+impl<M: FileModel> FailedOperations<M> {
     /// Takes note of one that failed then and there.
     pub(super) fn note(
         &mut self,
@@ -129,11 +122,7 @@ where
     }
 }
 
-impl<M: Model> KeyFailures<M>
-where
-    M::Op: Serialize + DeserializeOwned,
-    M::Ret: Serialize + DeserializeOwned,
-{
+impl<M: FileModel> KeyFailures<M> {
     /// Those of these failures that are in an order of them and of what has none without them.
     fn needed_of(
         &self,

@@ -205,7 +205,7 @@ impl Initial {
     }
 
     /// The keys that are named, and are none of these.
-    pub(super) fn strangers<'k>(&self, known: impl Iterator<Item = &'k str>) -> Vec<&str> {
+    pub(super) fn unused_keys<'k>(&self, known: impl Iterator<Item = &'k str>) -> Vec<&str> {
         let InitialSpec::ByKey(map) = &self.0 else {
             return Vec::new();
         };
@@ -253,7 +253,7 @@ impl fmt::Display for Initial {
     }
 }
 
-fn integer(value: &Value) -> Result<i64, InputError> {
+pub(super) fn integer(value: &Value) -> Result<i64, InputError> {
     let integer = value.as_i64();
     integer.ok_or_else(|| format!("begins with an integer or nil, not {value}"))
 }
@@ -275,125 +275,8 @@ fn held(kind: Kind, value: &Value) -> Result<Elements, InputError> {
 }
 
 /// Each of these, one after the other.
-fn integers(value: &Value) -> Result<Vec<i64>, InputError> {
+pub(super) fn integers(value: &Value) -> Result<Vec<i64>, InputError> {
     let list = value.as_array();
     let list = list.ok_or_else(|| format!("begins with a list ([1 2]), not {value}"))?;
     list.iter().map(integer).collect()
-}
-
-/// Operations that leave an object as it is at first, with their results.
-pub(super) type SetupFn<O, R> = fn(&Value) -> Result<Vec<(O, R)>, InputError>;
-
-pub(super) mod setup {
-    //! What was done to objects of each kind, before all that was recorded.
-
-    use serde_json::Value;
-
-    use super::{InputError, integer, integers};
-    use crate::history::Process;
-    use crate::model::{
-        AppendOp, AppendRet, CounterOp, CounterRet, LockOp, LockRet, RegisterOp, RegisterRet,
-        RegistersOp, SemaphoreOp, SequenceOp, SequenceRet, SetOp, SetRet, VersionedOp,
-        VersionedRet,
-    };
-
-    type SetupResult<O, R> = Result<Vec<(O, R)>, InputError>;
-
-    pub(in crate::judge) fn register(value: &Value) -> SetupResult<RegisterOp, RegisterRet> {
-        Ok(vec![(
-            RegisterOp::Write(integer(value)?),
-            RegisterRet::Written,
-        )])
-    }
-
-    /// `[version value]`, or a value that was written once: version 1.
-    pub(in crate::judge) fn versioned(value: &Value) -> SetupResult<VersionedOp, VersionedRet> {
-        let (version, value) = match value.as_array().map(Vec::as_slice) {
-            Some([version, Value::Null]) => (integer(version)?, None),
-            Some([version, value]) => (integer(version)?, Some(integer(value)?)),
-            _ => (1, Some(integer(value)?)),
-        };
-        let ret = VersionedRet::Seen {
-            version: Some(version),
-            value,
-        };
-        Ok(vec![(VersionedOp::Write(value.unwrap_or_default()), ret)])
-    }
-
-    pub(in crate::judge) fn string(value: &Value) -> SetupResult<AppendOp, AppendRet> {
-        let text = match value {
-            Value::String(text) => text.clone(),
-            Value::Number(number) => number.to_string(),
-            other => return Err(format!("begins with a string, not {other}")),
-        };
-        Ok(vec![(AppendOp::Put(text), AppendRet::Done)])
-    }
-
-    pub(in crate::judge) fn set(value: &Value) -> SetupResult<SetOp, SetRet> {
-        let elements = integers(value)?.into_iter();
-        Ok(elements
-            .map(|one| (SetOp::Add(one), SetRet::Done))
-            .collect())
-    }
-
-    pub(in crate::judge) fn sequence(value: &Value) -> SetupResult<SequenceOp, SequenceRet> {
-        let values = integers(value)?.into_iter();
-        let put = values.map(|one| (SequenceOp::Put(one), SequenceRet::Done));
-        Ok(put.collect())
-    }
-
-    pub(in crate::judge) fn counter(value: &Value) -> SetupResult<CounterOp, CounterRet> {
-        Ok(vec![(CounterOp::Add(integer(value)?), CounterRet::Added)])
-    }
-
-    pub(in crate::judge) fn mutex(value: &Value) -> SetupResult<LockOp, LockRet> {
-        let holder = holder(value, "the client that holds it (3, \"alice\")")?;
-        Ok(vec![(LockOp::Acquire(holder), LockRet::Done(None))])
-    }
-
-    /// Whoever holds it.
-    pub(in crate::judge) fn semaphore(value: &Value) -> SetupResult<SemaphoreOp, ()> {
-        match value {
-            Value::Bool(false) => Ok(Vec::new()),
-            Value::Bool(true) | Value::Number(_) | Value::String(_) => {
-                Ok(vec![(SemaphoreOp::Acquire, ())])
-            }
-            other => Err(format!(
-                "begins as free (nil) or as held (true, or who holds it), not as {other}"
-            )),
-        }
-    }
-
-    pub(in crate::judge) fn fenced(value: &Value) -> SetupResult<LockOp, LockRet> {
-        let words = "[client token] of who holds it";
-        let pair = match value.as_array().map(Vec::as_slice) {
-            Some([client, token]) => (holder(client, words)?, token.as_i64()),
-            _ => (0, None),
-        };
-        let (client, Some(token)) = pair else {
-            return Err(format!("begins with {words}, or nil, not {value}"));
-        };
-        Ok(vec![(LockOp::Acquire(client), LockRet::Done(Some(token)))])
-    }
-
-    fn holder(value: &Value, words: &str) -> Result<u64, InputError> {
-        // A name has its number once all clients are known.
-        let client = value.as_u64().or(value.as_str().map(|_| Process::NAMED));
-        client.ok_or_else(|| format!("begins with {words}, or nil, not {value}"))
-    }
-
-    /// By name.
-    pub(in crate::judge) fn registers(
-        value: &Value,
-    ) -> SetupResult<Vec<RegistersOp>, Vec<Option<i64>>> {
-        let wrong = || {
-            format!("begin with a map from their numbers to integers ({{1 0, 2 0}}), not {value}")
-        };
-        let map = value.as_object().ok_or_else(wrong)?;
-        let write = |(name, value): (&String, &Value)| {
-            Some(RegistersOp::Write(name.parse().ok()?, value.as_i64()?))
-        };
-        let writes: Option<Vec<_>> = map.iter().map(write).collect();
-        Ok(vec![(writes.ok_or_else(wrong)?, Vec::new())])
-    }
 }

@@ -1,16 +1,20 @@
-//! Which first value would explain a violation, if one would: what was seen before anybody can have
-//! changed it.
+//! For each model, the operations that give an object its first value, and which first value may
+//! explain a violation: what was seen before anybody can have changed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::initial::{SetupFn, setup};
-use crate::history::{Operation, Time};
+use super::initial::{integer, integers};
+use super::reading::InputError;
+use crate::history::{Operation, Process, Time};
 use crate::model::{
     AppendOp, AppendRet, CounterOp, CounterRet, LockOp, LockRet, RegisterOp, RegisterRet,
     RegistersOp, SemaphoreOp, SequenceOp, SequenceRet, SetOp, SetRet, VersionedOp, VersionedRet,
 };
+
+/// Operations that leave an object as it is at first, with their results.
+type SetupFn<O, R> = fn(&Value) -> Result<Vec<(O, R)>, InputError>;
 
 /// How objects of one kind begin.
 pub(super) struct InitialRules<O, R> {
@@ -26,7 +30,12 @@ pub(super) struct InitialRules<O, R> {
 const TRIED_MAX: usize = 12;
 
 pub(super) const REGISTER: InitialRules<RegisterOp, RegisterRet> = InitialRules {
-    setup: setup::register,
+    setup: |value| {
+        Ok(vec![(
+            RegisterOp::Write(integer(value)?),
+            RegisterRet::Written,
+        )])
+    },
     is_whole: false,
     candidates: |all| {
         let is_change = |op: &RegisterOp| !matches!(op, RegisterOp::Read);
@@ -42,9 +51,21 @@ pub(super) const REGISTER: InitialRules<RegisterOp, RegisterRet> = InitialRules 
     },
 };
 
-/// `[version value]`, as it was read, or as the first change found it.
+/// `[version value]`, as it was read, or as the first change found it. A value alone was
+/// written once: version 1.
 pub(super) const VERSIONED: InitialRules<VersionedOp, VersionedRet> = InitialRules {
-    setup: setup::versioned,
+    setup: |value| {
+        let (version, value) = match value.as_array().map(Vec::as_slice) {
+            Some([version, Value::Null]) => (integer(version)?, None),
+            Some([version, value]) => (integer(version)?, Some(integer(value)?)),
+            _ => (1, Some(integer(value)?)),
+        };
+        let ret = VersionedRet::Seen {
+            version: Some(version),
+            value,
+        };
+        Ok(vec![(VersionedOp::Write(value.unwrap_or_default()), ret)])
+    },
     is_whole: false,
     candidates: |all| {
         let is_change = |op: &VersionedOp| *op != VersionedOp::Read;
@@ -69,7 +90,14 @@ pub(super) const VERSIONED: InitialRules<VersionedOp, VersionedRet> = InitialRul
 };
 
 pub(super) const STRING: InitialRules<AppendOp, AppendRet> = InitialRules {
-    setup: setup::string,
+    setup: |value| {
+        let text = match value {
+            Value::String(text) => text.clone(),
+            Value::Number(number) => number.to_string(),
+            other => return Err(format!("begins with a string, not {other}")),
+        };
+        Ok(vec![(AppendOp::Put(text), AppendRet::Done)])
+    },
     is_whole: false,
     candidates: |all| {
         let texts = all.iter().filter_map(|one| match one.outcome().ok()? {
@@ -88,7 +116,12 @@ pub(super) const STRING: InitialRules<AppendOp, AppendRet> = InitialRules {
 };
 
 pub(super) const SET: InitialRules<SetOp, SetRet> = InitialRules {
-    setup: setup::set,
+    setup: |value| {
+        let elements = integers(value)?.into_iter();
+        Ok(elements
+            .map(|one| (SetOp::Add(one), SetRet::Done))
+            .collect())
+    },
     is_whole: false,
     candidates: |all| {
         let known = |one: &Operation<SetOp, SetRet>| match (one.op(), one.outcome().ok()) {
@@ -104,19 +137,23 @@ pub(super) const SET: InitialRules<SetOp, SetRet> = InitialRules {
 };
 
 pub(super) const QUEUE: InitialRules<SequenceOp, SequenceRet> = InitialRules {
-    setup: setup::sequence,
+    setup: |value| {
+        let values = integers(value)?.into_iter();
+        let put = values.map(|one| (SequenceOp::Put(one), SequenceRet::Done));
+        Ok(put.collect())
+    },
     is_whole: false,
     candidates: |all| taken(all, false),
 };
 
 pub(super) const STACK: InitialRules<SequenceOp, SequenceRet> = InitialRules {
-    setup: setup::sequence,
+    setup: QUEUE.setup,
     is_whole: false,
     candidates: |all| taken(all, true),
 };
 
 pub(super) const COUNTER: InitialRules<CounterOp, CounterRet> = InitialRules {
-    setup: setup::counter,
+    setup: |value| Ok(vec![(CounterOp::Add(integer(value)?), CounterRet::Added)]),
     is_whole: false,
     candidates: |all| {
         let sum = |asked: Time| {
@@ -135,7 +172,15 @@ pub(super) const COUNTER: InitialRules<CounterOp, CounterRet> = InitialRules {
 };
 
 pub(super) const SEMAPHORE: InitialRules<SemaphoreOp, ()> = InitialRules {
-    setup: setup::semaphore,
+    setup: |value| match value {
+        Value::Bool(false) => Ok(Vec::new()),
+        Value::Bool(true) | Value::Number(_) | Value::String(_) => {
+            Ok(vec![(SemaphoreOp::Acquire, ())])
+        }
+        other => Err(format!(
+            "begins as free (nil) or as held (true, or who holds it), not as {other}"
+        )),
+    },
     is_whole: false,
     candidates: |all| {
         let is_released = early(all, |_| true).any(|(op, ())| *op == SemaphoreOp::Release);
@@ -147,7 +192,10 @@ pub(super) const SEMAPHORE: InitialRules<SemaphoreOp, ()> = InitialRules {
 };
 
 pub(super) const MUTEX: InitialRules<LockOp, LockRet> = InitialRules {
-    setup: setup::mutex,
+    setup: |value| {
+        let holder = holder(value, "the client that holds it (3, \"alice\")")?;
+        Ok(vec![(LockOp::Acquire(holder), LockRet::Done(None))])
+    },
     is_whole: false,
     candidates: |all| {
         let released = early(all, |_| true).filter_map(|(op, _)| match op {
@@ -159,7 +207,17 @@ pub(super) const MUTEX: InitialRules<LockOp, LockRet> = InitialRules {
 };
 
 pub(super) const FENCED: InitialRules<LockOp, LockRet> = InitialRules {
-    setup: setup::fenced,
+    setup: |value| {
+        let words = "[client token] of who holds it";
+        let pair = match value.as_array().map(Vec::as_slice) {
+            Some([client, token]) => (holder(client, words)?, token.as_i64()),
+            _ => (0, None),
+        };
+        let (client, Some(token)) = pair else {
+            return Err(format!("begins with {words}, or nil, not {value}"));
+        };
+        Ok(vec![(LockOp::Acquire(client), LockRet::Done(Some(token)))])
+    },
     is_whole: false,
     candidates: |all| {
         let tokens = all.iter().filter_map(|one| match one.outcome().ok()? {
@@ -172,7 +230,17 @@ pub(super) const FENCED: InitialRules<LockOp, LockRet> = InitialRules {
 };
 
 pub(super) const REGISTERS: InitialRules<Vec<RegistersOp>, Vec<Option<i64>>> = InitialRules {
-    setup: setup::registers,
+    setup: |value| {
+        let wrong = || {
+            format!("begin with a map from their numbers to integers ({{1 0, 2 0}}), not {value}")
+        };
+        let map = value.as_object().ok_or_else(wrong)?;
+        let write = |(name, value): (&String, &Value)| {
+            Some(RegistersOp::Write(name.parse().ok()?, value.as_i64()?))
+        };
+        let writes: Option<Vec<_>> = map.iter().map(write).collect();
+        Ok(vec![(writes.ok_or_else(wrong)?, Vec::new())])
+    },
     is_whole: true,
     candidates: |all| {
         let mut written = BTreeSet::new();
@@ -241,4 +309,10 @@ fn distinct<V: Into<Value>>(values: impl Iterator<Item = V>) -> Vec<Value> {
         }
     }
     all
+}
+
+fn holder(value: &Value, words: &str) -> Result<u64, InputError> {
+    // A name has its number once all clients are known.
+    let client = value.as_u64().or(value.as_str().map(|_| Process::NAMED));
+    client.ok_or_else(|| format!("begins with {words}, or nil, not {value}"))
 }

@@ -2,168 +2,57 @@
 
 use std::fmt;
 
-/// A model by its name: what a file can be judged as.
-///
-/// A [`Subject`](super::Subject) is one of these, too: `Subject::Set.into()`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ModelName {
-    /// Registers with compare-and-set, one or one per key.
-    Register,
-    /// Strings with append, one per key.
-    Kv,
-    /// A set, read as a whole.
-    Set,
-    /// A first-in first-out queue.
-    Queue,
-    /// A last-in first-out stack.
-    Stack,
-    /// A counter.
-    Counter,
-    /// A lock that anybody may release.
-    Mutex,
-    /// A lock that gives a larger token to each holder.
-    FencedLock,
-    /// Transactions on registers, searched for an order as one object: any values will do.
-    Registers,
-    /// Transactions that append to lists and read them.
-    ListAppend,
-    /// Transactions that write registers and read them.
-    RwRegister,
-    /// Registers that count their changes, and say so.
-    VersionedRegister,
-    /// A lock that its holder can take again.
-    ReentrantLock,
-    /// Accounts, between which money is moved.
-    Bank,
-    /// Transactions on registers that are written once, read in groups.
-    LongFork,
-    /// A queue in whatever order, which is drained.
-    TotalQueue,
-    /// Ids, no two of which are equal.
-    UniqueIds,
-    /// A lock that only its holder may release.
-    OwnerAwareMutex,
-    /// Accounts that may be in debt, between which money is moved.
-    OverdraftBank,
+/// Makes [`ModelName`] of rows: variant, name, and what it is by which names of operations.
+macro_rules! models {
+    ($($variant:ident $name:literal $summary:literal)*) => {
+        /// A model by its name: what a file can be judged as.
+        ///
+        /// A [`Subject`](super::Subject) is one of these, too: `Subject::Set.into()`.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[non_exhaustive]
+        pub enum ModelName {
+            $(#[doc = $summary] $variant,)*
+        }
+
+        impl ModelName {
+            /// All, with the names that a command line takes.
+            pub const ALL: &'static [(&'static str, ModelName)] = &[$(($name, Self::$variant)),*];
+
+            /// What is judged, and by which names of operations it is known, in one line.
+            pub fn summary(self) -> &'static str {
+                [$($summary),*][self as usize]
+            }
+        }
+    };
 }
 
-/// Each with its name, and what it is by which names of operations.
-const MODELS: [(ModelName, &str, &str); 19] = [
-    (
-        ModelName::Register,
-        "register",
-        "registers with compare-and-set: read, write, cas",
-    ),
-    (ModelName::Kv, "kv", "strings under keys: get, put, append"),
-    (
-        ModelName::Set,
-        "set",
-        "sets: add, remove, contains, and read of the whole",
-    ),
-    (
-        ModelName::Queue,
-        "queue",
-        "a first-in first-out queue: enqueue, dequeue",
-    ),
-    (
-        ModelName::Stack,
-        "stack",
-        "a last-in first-out stack: push, pop",
-    ),
-    (ModelName::Counter, "counter", "a counter: add, read"),
-    (
-        ModelName::Mutex,
-        "mutex",
-        "a lock that whoever releases it frees: acquire, release",
-    ),
-    (
-        ModelName::FencedLock,
-        "fenced-lock",
-        "a lock with tokens: acquire, which returns one, and release",
-    ),
-    (
-        ModelName::Registers,
-        "registers",
-        "few transactions on registers of any values: txn of w and r",
-    ),
-    (
-        ModelName::ListAppend,
-        "list-append",
-        "transactions on lists: txn of append and r",
-    ),
-    (
-        ModelName::RwRegister,
-        "rw-register",
-        "transactions on registers: txn of w and r",
-    ),
-    (
-        ModelName::VersionedRegister,
-        "versioned-register",
-        "registers that tell [version value]: read, write, cas",
-    ),
-    (
-        ModelName::ReentrantLock,
-        "reentrant-lock",
-        "a lock that its holder can take again: acquire, release",
-    ),
-    (
-        ModelName::Bank,
-        "bank",
-        "accounts whose total stays: transfer, and read of all",
-    ),
-    (
-        ModelName::LongFork,
-        "long-fork",
-        "writes that all see in one order: txn of one w, or of many r",
-    ),
-    (
-        ModelName::TotalQueue,
-        "total-queue",
-        "a queue in any order: enqueue, dequeue, and drain in the end",
-    ),
-    (
-        ModelName::UniqueIds,
-        "unique-ids",
-        "ids that are given once: generate",
-    ),
-    (
-        ModelName::OwnerAwareMutex,
-        "owner-aware-mutex",
-        "a lock that only its holder may release: acquire, release",
-    ),
-    (
-        ModelName::OverdraftBank,
-        "overdraft-bank",
-        "accounts that may be in debt, whose total stays: transfer, and read of all",
-    ),
-];
+models! {
+    Register "register" "registers with compare-and-set: read, write, cas"
+    Kv "kv" "strings under keys: get, put, append"
+    Set "set" "sets: add, remove, contains, and read of the whole"
+    Queue "queue" "a first-in first-out queue: enqueue, dequeue"
+    Stack "stack" "a last-in first-out stack: push, pop"
+    Counter "counter" "a counter: add, read"
+    Mutex "mutex" "a lock that whoever releases it frees: acquire, release"
+    FencedLock "fenced-lock" "a lock with tokens: acquire, which returns one, and release"
+    Registers "registers" "few transactions on registers of any values: txn of w and r"
+    ListAppend "list-append" "transactions on lists: txn of append and r"
+    RwRegister "rw-register" "transactions on registers: txn of w and r"
+    VersionedRegister "versioned-register" "registers that tell [version value]: read, write, cas"
+    ReentrantLock "reentrant-lock" "a lock that its holder can take again: acquire, release"
+    Bank "bank" "accounts whose total stays: transfer, and read of all"
+    LongFork "long-fork" "writes that all see in one order: txn of one w, or of many r"
+    TotalQueue "total-queue" "a queue in any order: enqueue, dequeue, and drain in the end"
+    UniqueIds "unique-ids" "ids that are given once: generate"
+    OwnerAwareMutex "owner-aware-mutex" "a lock that only its holder may release: acquire, release"
+    OverdraftBank "overdraft-bank"
+        "accounts that may be in debt, whose total stays: transfer, and read of all"
+}
 
 impl ModelName {
-    /// All, with the names that a command line takes.
-    pub const ALL: &'static [(&'static str, ModelName)] = &{
-        let mut all = [("", ModelName::Register); MODELS.len()];
-        let mut at = 0;
-        while at < all.len() {
-            let (model, name, _) = MODELS[at];
-            assert!(
-                model as usize == at,
-                "the table is in the order of the enum"
-            );
-            all[at] = (name, model);
-            at += 1;
-        }
-        all
-    };
-
-    /// What is judged, and by which names of operations it is known, in one line.
-    pub fn summary(self) -> &'static str {
-        MODELS[self as usize].2
-    }
-
     /// All names, for a sentence.
     pub(super) fn names() -> String {
-        MODELS.map(|(_, name, _)| name).join(", ")
+        Vec::from_iter(Self::ALL.iter().map(|(name, _)| *name)).join(", ")
     }
 
     /// True where dependencies are followed, and no order is searched for.
@@ -201,6 +90,6 @@ impl ModelName {
 
 impl fmt::Display for ModelName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(MODELS[*self as usize].1)
+        f.pad(Self::ALL[*self as usize].0)
     }
 }

@@ -5,8 +5,6 @@ mod order;
 use std::hash::BuildHasher;
 
 use rustc_hash::FxBuildHasher;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 use super::clients::SetBack;
 use super::clock::EventOrder;
@@ -14,7 +12,7 @@ use super::initial::Initial;
 use super::initial_rules::InitialRules;
 use super::level::Level;
 use super::object_record::{JudgeSettings, ObjectRecord};
-use super::packed::{Completion, Invocation, PackedOperations};
+use super::packed::{Completion, FileModel, Invocation, PackedOperations};
 use super::reading::{ANOTHER_KEY, InputError, event_error, key_of, same};
 use super::source::{SourcePosition, SourceSpan};
 use super::{EventSink, Judged, Unjudgeable};
@@ -25,7 +23,7 @@ use crate::model::{Keyed, Model, describe_op};
 use crate::verdict::Anomaly;
 
 /// How an invocation is read, and how a completion.
-pub(super) type ReadOp<O> = fn(&Event) -> Result<Keyed<String, O>, InputError>;
+pub(super) type ReadOp<O> = fn(&Event) -> Result<O, InputError>;
 pub(super) type ReadRet<O, R> = fn(&Keyed<String, O>, &Event) -> Result<R, InputError>;
 
 /// How one kind of object is written in files.
@@ -36,6 +34,9 @@ pub(super) struct EventDecoder<O, R> {
     pub(super) flaw: fn(&Event) -> Option<String>,
     /// True for an answer that does not tell the result: nobody knows what it was.
     pub(super) lacks_result: fn(&Event) -> bool,
+    /// The number of a process says whose lock it is, in all its lives: one that is too large to be
+    /// a process's own has to be that of a later life.
+    pub(super) has_owners: bool,
 }
 
 /// What a process asked, and by which name.
@@ -58,7 +59,6 @@ pub(super) struct ObjectSink<M: Model> {
     keys: OperationsByKey<M>,
     /// What each process waits for.
     open: IndirectMap<Process, PendingInvocation<M>>,
-    process_numbers: ProcessNumbers,
     order: EventOrder,
     /// What no object answers.
     flaws: Vec<Anomaly>,
@@ -66,90 +66,40 @@ pub(super) struct ObjectSink<M: Model> {
     is_sequential: bool,
 }
 
-/// What the number of a process says.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum ProcessNumbers {
-    /// Nothing but its name.
-    Any,
-    /// Whose lock it is, in all its lives: a number that is too large to be a process's own has to
-    /// be that of a later life.
-    ByClient,
-}
-
-impl<M: Model> ObjectSink<M> {
+impl JudgeSettings {
     /// One in all, or one under each key, as the model is and its keys are told.
-    pub(super) fn new(
-        settings: JudgeSettings,
+    pub(super) fn sink<M: FileModel>(
+        self,
         model: M,
         initial_rules: InitialRules<M::Op, M::Ret>,
         decoder: EventDecoder<M::Op, M::Ret>,
-    ) -> Self {
-        ObjectSink {
-            is_sequential: settings.level == Some(Level::Sequential),
-            record: ObjectRecord::new(settings, model, initial_rules),
+    ) -> Box<dyn EventSink> {
+        Box::new(ObjectSink {
+            is_sequential: self.level == Some(Level::Sequential),
+            record: ObjectRecord::new(self, model, initial_rules),
             decoder,
             keys: IndirectMap::new(),
             open: IndirectMap::new(),
-            process_numbers: ProcessNumbers::Any,
             order: EventOrder::Times,
             flaws: Vec::new(),
-        }
-    }
-
-    /// The same, where no object answers what that finds fault with.
-    pub(super) fn without(mut self, flaw: fn(&Event) -> Option<String>) -> Self {
-        self.decoder.flaw = flaw;
-        self
-    }
-
-    /// The same, where such an answer does not tell the result.
-    pub(super) fn unknown_where(mut self, lacks_result: fn(&Event) -> bool) -> Self {
-        self.decoder.lacks_result = lacks_result;
-        self
-    }
-
-    /// The same, where processes are counted so.
-    pub(super) fn of(self, process_numbers: ProcessNumbers) -> Self {
-        ObjectSink {
-            process_numbers,
-            ..self
-        }
-    }
-
-    /// Nothing, or why this process is none that has a life before.
-    fn stranger(&self, process: Process) -> Option<String> {
-        let is_known = self.record.clients.is_own_number(process);
-        let is_stranger = self.process_numbers == ProcessNumbers::ByClient && !is_known;
-        is_stranger.then(|| {
-            format!(
-                "its process has the number {}, and the clients of a lock are told apart by \
-                 numbers below {}",
-                process.0,
-                Process::LIFE
-            )
         })
     }
 }
 
-impl<M> EventSink for ObjectSink<M>
-where
-    M: Model + Send,
-    M::Op: Serialize + DeserializeOwned + Send,
-    M::Ret: Serialize + DeserializeOwned + Send,
-{
+impl<M: FileModel> EventSink for ObjectSink<M> {
     fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
         let malformed = |source| Unjudgeable::Malformed { line, source };
         let process = event.process;
         if event.kind == EventKind::Invoke {
             let op = (self.decoder.op)(event).map_err(|what| event_error(line, event, &what))?;
-            if let Some(what) = self.stranger(process) {
+            if let Some(what) = self.refuse_number(process) {
                 return Err(event_error(line, event, &what).into());
             }
             let state = self.record.clients.invoke((line, process, event.time), 0);
             state.map_err(malformed)?;
             let invocation = Invocation {
                 process,
-                op,
+                op: Keyed::new(key_of(event), op),
                 invoked: event.time,
                 at: self.record.source.read(line, event),
             };
@@ -216,22 +166,22 @@ where
 
     fn name_clients(&mut self, names: &[String]) -> Vec<String> {
         let mut names = names.to_vec();
-        if self.process_numbers == ProcessNumbers::ByClient {
+        if self.decoder.has_owners {
             self.record.initial.number_clients(&mut names);
             self.record.holders.clone_from(&names);
         }
         names
     }
 
-    fn strangers(&self) -> Vec<String> {
+    fn unused_keys(&self) -> Vec<String> {
         if self.record.initial_rules.is_whole {
             return Vec::new();
         }
-        let strangers = self
+        let unused_keys = self
             .record
             .initial
-            .strangers(self.keys.keys().map(String::as_str));
-        strangers.into_iter().map(str::to_owned).collect()
+            .unused_keys(self.keys.keys().map(String::as_str));
+        unused_keys.into_iter().map(str::to_owned).collect()
     }
 
     /// What is open still stays so.
@@ -248,12 +198,21 @@ where
     }
 }
 
-impl<M> ObjectSink<M>
-where
-    M: Model,
-    M::Op: Serialize + DeserializeOwned,
-    M::Ret: Serialize + DeserializeOwned,
-{
+impl<M: FileModel> ObjectSink<M> {
+    /// Nothing, or why this process is none that has a life before.
+    fn refuse_number(&self, process: Process) -> Option<String> {
+        let is_known = self.record.clients.is_own_number(process);
+        let is_refused = self.decoder.has_owners && !is_known;
+        is_refused.then(|| {
+            format!(
+                "its process has the number {}, and the clients of a lock are told apart by \
+                 numbers below {}",
+                process.0,
+                Process::LIFE
+            )
+        })
+    }
+
     /// The result in an answer, if it has one.
     fn answer(
         &self,
@@ -270,7 +229,7 @@ where
         if !event.value.is_null()
             && let Ok(again) = (self.decoder.op)(event)
         {
-            let same = same(&self.record.model, &invocation.op.op, &again.op);
+            let same = same(&self.record.model, &invocation.op.op, &again);
             same.map_err(|error| self.record.values.restored_text(error))?;
         }
         (self.decoder.ret)(&invocation.op, event).map(Some)

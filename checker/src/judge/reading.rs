@@ -89,27 +89,16 @@ pub(super) fn list_or_nil(value: &Value) -> Result<&[Value], InputError> {
     }
 }
 
-/// An operation on the object of that event, and what is said of it.
-fn keyed<O>(
-    event: &Event,
-    op: impl FnOnce(&Value) -> Result<O, InputError>,
-) -> Result<Keyed<String, O>, InputError> {
-    Ok(Keyed::new(key_of(event), op(&event.value)?))
-}
-
-pub(super) fn register_op(event: &Event) -> Result<Keyed<String, RegisterOp>, InputError> {
-    keyed(event, |value| {
-        Ok(match event.f.as_str() {
-            "read" => RegisterOp::Read,
-            "write" => RegisterOp::write(integer_or_nil(value)?),
-            "cas" => match value.as_array().map(Vec::as_slice) {
-                Some([expect, new]) => {
-                    RegisterOp::cas(integer_or_nil(expect)?, integer_or_nil(new)?)
-                }
-                _ => return Err(format!("expected [expected new], found {value}")),
-            },
-            other => return Err(format!("a register has no {other}")),
-        })
+pub(super) fn register_op(event: &Event) -> Result<RegisterOp, InputError> {
+    let value = &event.value;
+    Ok(match event.f.as_str() {
+        "read" => RegisterOp::Read,
+        "write" => RegisterOp::write(integer_or_nil(value)?),
+        "cas" => match value.as_array().map(Vec::as_slice) {
+            Some([expect, new]) => RegisterOp::cas(integer_or_nil(expect)?, integer_or_nil(new)?),
+            _ => return Err(format!("expected [expected new], found {value}")),
+        },
+        other => return Err(format!("a register has no {other}")),
     })
 }
 
@@ -133,21 +122,20 @@ pub(super) fn register_ret(
     })
 }
 
-pub(super) fn append_op(event: &Event) -> Result<Keyed<String, AppendOp>, InputError> {
-    keyed(event, |value| {
-        let text = || {
-            let text = value.as_str();
-            text.map(str::to_owned)
-                .ok_or_else(|| format!("expected a string, found {value}"))
-        };
-        Ok(match event.f.as_str() {
-            "get" => AppendOp::Get,
-            // As which it is read.
-            "put" if value.is_null() => AppendOp::Put(String::new()),
-            "put" => AppendOp::Put(text()?),
-            "append" => AppendOp::Append(text()?),
-            other => return Err(format!("a string has no {other}")),
-        })
+pub(super) fn append_op(event: &Event) -> Result<AppendOp, InputError> {
+    let value = &event.value;
+    let text = || {
+        let text = value.as_str();
+        text.map(str::to_owned)
+            .ok_or_else(|| format!("expected a string, found {value}"))
+    };
+    Ok(match event.f.as_str() {
+        "get" => AppendOp::Get,
+        // As which it is read.
+        "put" if value.is_null() => AppendOp::Put(String::new()),
+        "put" => AppendOp::Put(text()?),
+        "append" => AppendOp::Append(text()?),
+        other => return Err(format!("a string has no {other}")),
     })
 }
 
@@ -163,15 +151,14 @@ pub(super) fn append_ret(
     })
 }
 
-pub(super) fn set_op(event: &Event) -> Result<Keyed<String, SetOp>, InputError> {
-    keyed(event, |value| {
-        Ok(match event.f.as_str() {
-            "add" => SetOp::Add(integer(value)?),
-            "remove" => SetOp::Remove(integer(value)?),
-            "contains" => SetOp::Contains(integer(value)?),
-            "read" | "read-set" => SetOp::Read,
-            other => return Err(format!("a set has no {other}")),
-        })
+pub(super) fn set_op(event: &Event) -> Result<SetOp, InputError> {
+    let value = &event.value;
+    Ok(match event.f.as_str() {
+        "add" => SetOp::Add(integer(value)?),
+        "remove" => SetOp::Remove(integer(value)?),
+        "contains" => SetOp::Contains(integer(value)?),
+        "read" | "read-set" => SetOp::Read,
+        other => return Err(format!("a set has no {other}")),
     })
 }
 
@@ -229,14 +216,12 @@ const TWICE_MAX: usize = 3;
 const DRAIN: &str = "a drain is many dequeues in one event, which does not say when each of them \
                      was: record each as a dequeue, or leave the drain and all after it out";
 
-pub(super) fn sequence_op(event: &Event) -> Result<Keyed<String, SequenceOp>, InputError> {
-    keyed(event, |value| {
-        Ok(match event.f.as_str() {
-            "enqueue" | "push" => SequenceOp::Put(integer(value)?),
-            "dequeue" | "pop" => SequenceOp::Take,
-            "drain" => return Err(DRAIN.to_owned()),
-            other => return Err(format!("a queue or stack has no {other}")),
-        })
+pub(super) fn sequence_op(event: &Event) -> Result<SequenceOp, InputError> {
+    Ok(match event.f.as_str() {
+        "enqueue" | "push" => SequenceOp::Put(integer(&event.value)?),
+        "dequeue" | "pop" => SequenceOp::Take,
+        "drain" => return Err(DRAIN.to_owned()),
+        other => return Err(format!("a queue or stack has no {other}")),
     })
 }
 
@@ -250,13 +235,11 @@ pub(super) fn sequence_ret(
     })
 }
 
-pub(super) fn counter_op(event: &Event) -> Result<Keyed<String, CounterOp>, InputError> {
-    keyed(event, |value| {
-        Ok(match event.f.as_str() {
-            "add" => CounterOp::Add(integer(value)?),
-            "read" => CounterOp::Read,
-            other => return Err(format!("a counter has no {other}")),
-        })
+pub(super) fn counter_op(event: &Event) -> Result<CounterOp, InputError> {
+    Ok(match event.f.as_str() {
+        "add" => CounterOp::Add(integer(&event.value)?),
+        "read" => CounterOp::Read,
+        other => return Err(format!("a counter has no {other}")),
     })
 }
 
@@ -271,7 +254,7 @@ pub(super) fn counter_ret(
     })
 }
 
-pub(super) fn registers_op(event: &Event) -> Result<Keyed<String, Vec<RegistersOp>>, InputError> {
+pub(super) fn registers_op(event: &Event) -> Result<Vec<RegistersOp>, InputError> {
     if event.f != "txn" {
         return Err(format!("registers have no {}", event.f));
     }
@@ -283,11 +266,7 @@ pub(super) fn registers_op(event: &Event) -> Result<Keyed<String, Vec<RegistersO
             Step::Append(..) => return Err("registers have no append".to_owned()),
         })
     });
-    // A transaction is on all registers under its key.
-    Ok(Keyed::new(
-        key_of(event),
-        steps.collect::<Result<_, InputError>>()?,
-    ))
+    steps.collect()
 }
 
 /// What each read of the transaction saw.

@@ -7,15 +7,13 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::Judged;
 use super::case::{LONG, SUPPOSED, by_first_values};
 use super::initial::Initial;
 use super::object_record::{KeyOperations, ObjectRecord};
-use super::packed::OrderBy;
+use super::packed::{FileModel, OrderBy};
 use super::source::SourceSpan;
 use crate::budget::Budget;
 use crate::history::{Operation, OperationId, Process};
@@ -41,18 +39,13 @@ struct MergedOperations<M: Model> {
 
 /// The verdict, where `judged` is that on linearizability, and `firsts` says which first values
 /// would make that right.
-pub(super) fn relaxed<M>(
+pub(super) fn relaxed<M: FileModel>(
     object: &ObjectRecord<M>,
     keys: &[KeyOperations<M>],
     mut judged: Judged,
     firsts: Option<&str>,
     budget: &Budget,
-) -> Judged
-where
-    M: Model,
-    M::Op: Serialize + DeserializeOwned,
-    M::Ret: Serialize + DeserializeOwned,
-{
+) -> Judged {
     let finding = &mut judged.finding;
     finding.check = "sequential consistency".to_owned();
     let count = finding.statistics["operations"].clone();
@@ -109,12 +102,7 @@ where
 }
 
 /// Which first value of a single object would put it in order, in words.
-fn first<M>(object: &ObjectRecord<M>, keys: &[KeyOperations<M>]) -> Option<String>
-where
-    M: Model,
-    M::Op: Serialize + DeserializeOwned,
-    M::Ret: Serialize + DeserializeOwned,
-{
+fn first<M: FileModel>(object: &ObjectRecord<M>, keys: &[KeyOperations<M>]) -> Option<String> {
     let [(key, packed)] = keys else {
         return None;
     };
@@ -132,16 +120,11 @@ where
 }
 
 /// Those on these keys, where that is what objects hold at first.
-fn gather<M>(
+fn gather<M: FileModel>(
     object: &ObjectRecord<M>,
     keys: &[KeyOperations<M>],
     initial: &Initial,
-) -> MergedOperations<M>
-where
-    M: Model,
-    M::Op: Serialize + DeserializeOwned,
-    M::Ret: Serialize + DeserializeOwned,
-{
+) -> MergedOperations<M> {
     let (mut all, mut begin) = (Vec::new(), Vec::with_capacity(keys.len()));
     for (number, (key, packed)) in (0..).zip(keys) {
         let before = object.before(initial, key).unwrap_or_default();

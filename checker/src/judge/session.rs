@@ -153,9 +153,9 @@ impl Session {
             let is_still = self.clock.is_still();
             self.judge.sink.order_by(self.clock.order(), is_still);
         }
-        let strangers = self.judge.sink.strangers();
-        if !strangers.is_empty() {
-            let names = strangers.join(", ");
+        let unused_keys = self.judge.sink.unused_keys();
+        if !unused_keys.is_empty() {
+            let names = unused_keys.join(", ");
             notes.push(format!("--initial names what no operation is on: {names}"));
         }
         let names = self.judge.sink.name_clients(names);

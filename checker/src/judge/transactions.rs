@@ -159,10 +159,10 @@ impl EventSink for Transactions {
         names.to_vec()
     }
 
-    fn strangers(&self) -> Vec<String> {
+    fn unused_keys(&self) -> Vec<String> {
         let names: Vec<String> = self.log.names().iter().map(Name::to_string).collect();
-        let strangers = self.initial.strangers(names.iter().map(String::as_str));
-        strangers.into_iter().map(str::to_owned).collect()
+        let unused_keys = self.initial.unused_keys(names.iter().map(String::as_str));
+        unused_keys.into_iter().map(str::to_owned).collect()
     }
 
     fn order_by(&mut self, order: EventOrder, is_still: bool) {

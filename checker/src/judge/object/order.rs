@@ -1,19 +1,15 @@
 //! In which order operations on objects are judged, as far as their file says one.
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-
 use super::ObjectSink;
 use crate::budget::Budget;
 use crate::judge::case::judge;
 use crate::judge::clock::EventOrder;
 use crate::judge::object_record::KeyOperations;
-use crate::judge::packed::OrderBy;
+use crate::judge::packed::{FileModel, OrderBy};
 use crate::judge::{Judged, dispute, sequential};
-use crate::model::Model;
 use crate::verdict::{Anomaly, Validity};
 
-impl<M: Model> ObjectSink<M> {
+impl<M: FileModel> ObjectSink<M> {
     /// What puts events in order; and, where that says more than is known, what says less.
     fn order(&self) -> (OrderBy, Option<OrderBy>) {
         let has_clock = self.order == EventOrder::Times && self.record.clients.set_back().is_none();
@@ -23,14 +19,7 @@ impl<M: Model> ObjectSink<M> {
             (true, false) => (OrderBy::Time, None),
         }
     }
-}
 
-impl<M> ObjectSink<M>
-where
-    M: Model + Send,
-    M::Op: Serialize + DeserializeOwned + Send,
-    M::Ret: Serialize + DeserializeOwned + Send,
-{
     /// The verdict on all keys at the level that was asked for; `flaws` are what no object answers.
     pub(super) fn judged(
         &self,

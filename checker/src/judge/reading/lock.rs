@@ -2,31 +2,25 @@
 
 use serde_json::Value;
 
-use super::{InputError, keyed};
+use super::InputError;
 use crate::history::{Event, Process};
 use crate::model::{Keyed, LockOp, LockRet, SemaphoreOp};
 
-pub(in crate::judge) fn semaphore_op(
-    event: &Event,
-) -> Result<Keyed<String, SemaphoreOp>, InputError> {
-    keyed(event, |_| {
-        Ok(match event.f.as_str() {
-            "acquire" => SemaphoreOp::Acquire,
-            "release" => SemaphoreOp::Release,
-            other => return Err(format!("a lock has no {other}")),
-        })
+pub(in crate::judge) fn semaphore_op(event: &Event) -> Result<SemaphoreOp, InputError> {
+    Ok(match event.f.as_str() {
+        "acquire" => SemaphoreOp::Acquire,
+        "release" => SemaphoreOp::Release,
+        other => return Err(format!("a lock has no {other}")),
     })
 }
 
-/// The client is the same in all its lives, which `ProcessNumbers::ByClient` tells from large
+/// The client is the same in all its lives, which `EventDecoder::has_owners` tells from large
 /// numbers.
-pub(in crate::judge) fn lock_op(event: &Event) -> Result<Keyed<String, LockOp>, InputError> {
-    keyed(event, |_| {
-        Ok(match event.f.as_str() {
-            "acquire" => LockOp::Acquire(event.process.0 % Process::LIFE),
-            "release" => LockOp::Release(event.process.0 % Process::LIFE),
-            other => return Err(format!("a lock has no {other}")),
-        })
+pub(in crate::judge) fn lock_op(event: &Event) -> Result<LockOp, InputError> {
+    Ok(match event.f.as_str() {
+        "acquire" => LockOp::Acquire(event.process.0 % Process::LIFE),
+        "release" => LockOp::Release(event.process.0 % Process::LIFE),
+        other => return Err(format!("a lock has no {other}")),
     })
 }
 

@@ -1,6 +1,6 @@
 //! Registers that tell their versions, as `[version value]`.
 
-use super::{InputError, integer, integer_or_nil, keyed};
+use super::{InputError, integer, integer_or_nil};
 use crate::history::Event;
 use crate::model::{Keyed, VersionedOp, VersionedRet};
 use serde_json::Value;
@@ -14,24 +14,21 @@ fn versioned(value: &Value) -> Result<(Option<i64>, &Value), InputError> {
     }
 }
 
-pub(in crate::judge) fn versioned_op(
-    event: &Event,
-) -> Result<Keyed<String, VersionedOp>, InputError> {
-    keyed(event, |value| {
-        Ok(match event.f.as_str() {
-            "read" => VersionedOp::Read,
-            "write" => VersionedOp::Write(integer(versioned(value)?.1)?),
-            "cas" => match versioned(value)?.1.as_array().map(Vec::as_slice) {
-                Some([expect, new]) => VersionedOp::Cas {
-                    expect: integer_or_nil(expect)?,
-                    new: integer(new)?,
-                },
-                _ => {
-                    return Err(format!("expected [version [expected new]], found {value}"));
-                }
+pub(in crate::judge) fn versioned_op(event: &Event) -> Result<VersionedOp, InputError> {
+    let value = &event.value;
+    Ok(match event.f.as_str() {
+        "read" => VersionedOp::Read,
+        "write" => VersionedOp::Write(integer(versioned(value)?.1)?),
+        "cas" => match versioned(value)?.1.as_array().map(Vec::as_slice) {
+            Some([expect, new]) => VersionedOp::Cas {
+                expect: integer_or_nil(expect)?,
+                new: integer(new)?,
             },
-            other => return Err(format!("a register has no {other}")),
-        })
+            _ => {
+                return Err(format!("expected [version [expected new]], found {value}"));
+            }
+        },
+        other => return Err(format!("a register has no {other}")),
     })
 }
 
