@@ -227,7 +227,7 @@ fn judge_once<'h>(
     effort: &Effort,
     levels: &[Level],
 ) -> (Isolation, ObjectHistories<'h>) {
-    let mut violations = Violations::default();
+    let mut violations = Violations::new(log);
     let mut objects = ObjectHistories::gather(log, effort, &mut violations);
     let mut verdict = Serializability {
         kind: log.kind(),
@@ -334,7 +334,7 @@ impl Serializability {
             self.unwritten += usize::from(held);
         }
         let compared = format!("reads of all {total} {what} were compared, cycles are left open");
-        let Some((left, dependencies)) = peel::peel(objects, effort) else {
+        let Some((left, dependencies)) = peel::peel(objects, reason::Reasons::ANY, effort) else {
             return Some(compared);
         };
         self.dependencies = dependencies;

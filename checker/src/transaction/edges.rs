@@ -11,17 +11,9 @@ use super::object::ObjectHistories;
 use super::reason::Reasons;
 use super::{Kind, list, order, register};
 
-/// All edges, in the same order each time, as far as the effort goes; gives the number of nodes.
+/// The edges that have such a reason, in the same order each time, as far as the effort goes; gives
+/// the number of nodes.
 pub(super) fn visit_edges(
-    objects: &ObjectHistories<'_>,
-    effort: &Effort,
-    visit: &mut dyn FnMut(u32, u32, Reasons),
-) -> usize {
-    visit_edges_of(objects, Reasons::ANY, effort, visit)
-}
-
-/// The same for such reasons only.
-pub(super) fn visit_edges_of(
     objects: &ObjectHistories<'_>,
     allowed: Reasons,
     effort: &Effort,

@@ -69,7 +69,7 @@ impl Graph {
             numbers[*index as usize] = number;
         }
         let mut all = Vec::new();
-        visit_edges(objects, effort, &mut |from, to, why| {
+        visit_edges(objects, Reasons::ANY, effort, &mut |from, to, why| {
             let [from, to] = [from, to].map(|node| numbers[node as usize]);
             if from != NONE && to != NONE {
                 effort.hold(EDGE_BYTES);

@@ -2,20 +2,19 @@
 
 use serde_json::json;
 
-use super::describe::TransactionText;
 use super::effort::Effort;
 use super::level::Level;
 use super::object::ObjectHistories;
 use super::order_search::{OrderAnswer, find_order};
-use super::peel::is_acyclic;
+use super::peel::peel;
 use super::violations::Violations;
 use super::weak_levels::{self, LevelViolation};
 use super::{Kind, Serializability, Violation};
 use crate::verdict::{Finding, Validity};
 
 /// Why nothing is known where the search for an order was given up.
-pub(super) const STATES: &str = "the budget of states is spent: no order was found, nor that there \
-                                 is none";
+pub(super) const STATES: &str =
+    "the budget of states is spent: no order was found, nor that there is none";
 
 /// The verdict on a history of transactions, at each isolation level.
 ///
@@ -117,7 +116,10 @@ fn judge_level(objects: &ObjectHistories<'_>, level: Level, effort: &Effort) -> 
     }
     // The order of lists is known, but for who may have written at the same time.
     let is_plain = objects.log.kind() == Kind::ListAppend && level >= Level::RepeatableRead;
-    if is_plain && is_acyclic(objects, level.reasons(), effort) == Some(true) {
+    if is_plain
+        && let Some((left, _)) = peel(objects, level.reasons(), effort)
+        && !left.contains(&true)
+    {
         return LevelVerdict::Holds;
     }
     let indices = match find_order(objects, level, effort) {
@@ -131,9 +133,8 @@ fn judge_level(objects: &ObjectHistories<'_>, level: Level, effort: &Effort) -> 
         Level::StrictSerializable => "G2-item-realtime",
         _ => "G2-item",
     };
-    let who = TransactionText(objects.log).introduce(&indices);
-    let message = format!(
-        "{who}.\nNo order explains what they read, whichever of two who wrote the same came first"
+    let message = String::from(
+        "No order explains what they read, whichever of two who wrote the same came first",
     );
     LevelVerdict::Violated((kind, indices, message))
 }

@@ -22,7 +22,6 @@
 mod anomalies;
 mod explain_edge;
 
-use super::describe::TransactionText;
 use super::edge_visitor::EdgeVisitor;
 use super::effort::Effort;
 use super::log::{Log, OutcomeKind};
@@ -68,7 +67,7 @@ pub(super) fn compare_reads(
     }
     let list = ListAnomalies {
         object,
-        words: TransactionText(log),
+        log,
         longest: &longest,
     };
     list.report(&odd, happened, violations);

@@ -173,11 +173,9 @@ impl<'h> ObjectHistories<'h> {
                 };
                 if let Err((did, level)) = fits {
                     violations.push_at("internal", level, || {
-                        let (who, name) =
-                            (TransactionText(log).introduce(&[index]), log.name(number));
+                        let name = log.name(number);
                         let seen = TransactionText(log).seen(number, seen);
-                        let message =
-                            format!("{who}.\nT1 {did} {name}, and then read it as {seen}");
+                        let message = format!("T1 {did} {name}, and then read it as {seen}");
                         (vec![index], message)
                     });
                 }

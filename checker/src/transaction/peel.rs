@@ -12,21 +12,26 @@
 //! a right history nothing more is ever needed.
 
 use super::adjacency::{Adjacency, EdgeSource};
-use super::edges::{visit_edges, visit_edges_of};
+use super::edges::visit_edges;
 use super::effort::Effort;
 use super::object::ObjectHistories;
 use super::reason::Reasons;
 
-/// Who is left, by node, and how many edges there are; `None` where the effort was spent before.
-pub(super) fn peel(objects: &ObjectHistories<'_>, effort: &Effort) -> Option<(Vec<bool>, usize)> {
+/// Who is left by edges that have such a reason, by node, and how many of those there are; `None`
+/// where the effort was spent before.
+pub(super) fn peel(
+    objects: &ObjectHistories<'_>,
+    allowed: Reasons,
+    effort: &Effort,
+) -> Option<(Vec<bool>, usize)> {
     let mut edges = 0;
-    let nodes = visit_edges(objects, effort, &mut |_, _, _| edges += 1);
+    let nodes = visit_edges(objects, allowed, effort, &mut |_, _, _| edges += 1);
     let mut left = vec![true; nodes];
     for is_forward in [true, false] {
         let among = RemainingEdges {
             objects,
             left: &left,
-            allowed: Reasons::ANY,
+            allowed,
             is_forward,
             effort,
         };
@@ -40,28 +45,6 @@ pub(super) fn peel(objects: &ObjectHistories<'_>, effort: &Effort) -> Option<(Ve
     effort.look().then_some((left, edges))
 }
 
-/// True where there is no cycle of edges that have such a reason; `None` where the effort was spent
-/// before.
-pub(super) fn is_acyclic(
-    objects: &ObjectHistories<'_>,
-    allowed: Reasons,
-    effort: &Effort,
-) -> Option<bool> {
-    let nodes = visit_edges_of(objects, allowed, effort, &mut |_, _, _| {});
-    let mut left = vec![true; nodes];
-    let all = RemainingEdges {
-        objects,
-        left: &left,
-        allowed,
-        is_forward: true,
-        effort,
-    };
-    let rows = Adjacency::gather(nodes, &all, effort)?;
-    take_out(&rows, &mut left);
-    effort.release(rows.size());
-    effort.look().then_some(!left.contains(&true))
-}
-
 /// The edges between those who are left.
 struct RemainingEdges<'a, 'h> {
     objects: &'a ObjectHistories<'h>,
@@ -73,7 +56,7 @@ struct RemainingEdges<'a, 'h> {
 
 impl EdgeSource for RemainingEdges<'_, '_> {
     fn for_each_edge(&self, visit: &mut impl FnMut(u32, u32)) {
-        visit_edges_of(
+        visit_edges(
             self.objects,
             self.allowed,
             self.effort,
@@ -90,7 +73,7 @@ impl EdgeSource for RemainingEdges<'_, '_> {
 }
 
 /// Takes out whom nobody leads to who is left.
-fn take_out(rows: &Adjacency, left: &mut [bool]) {
+pub(super) fn take_out(rows: &Adjacency, left: &mut [bool]) {
     let mut leading = rows.leading();
     let mut out: Vec<u32> = (0..)
         .zip(&leading)

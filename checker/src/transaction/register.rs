@@ -39,7 +39,6 @@ pub(super) fn compare_reads(
     effort: &Effort,
     violations: &mut Violations,
 ) -> bool {
-    let words = TransactionText(log);
     let name = object.name;
     // By the value that nobody wrote, its first reader; nil is one.
     let mut unwritten: BTreeMap<Option<i64>, u32> = BTreeMap::new();
@@ -54,19 +53,13 @@ pub(super) fn compare_reads(
         let writer = object.writer(write);
         if log.outcome(writer) == OutcomeKind::Fail {
             violations.push("G1a", || {
-                let indices = vec![writer, reader];
-                let who = words.introduce(&indices);
-                let message =
-                    format!("{who}.\nT2 read {value} from {name}, which T1 wrote, and T1 failed");
-                (indices, message)
+                let message = format!("T2 read {value} from {name}, which T1 wrote, and T1 failed");
+                (vec![writer, reader], message)
             });
             if object.is_written_by(reader) {
                 violations.push("dirty-update", || {
-                    let indices = vec![writer, reader];
-                    let who = words.introduce(&indices);
-                    let message =
-                        format!("{who}.\nT2 overwrote the {value} in {name} of T1, which failed");
-                    (indices, message)
+                    let message = format!("T2 overwrote the {value} in {name} of T1, which failed");
+                    (vec![writer, reader], message)
                 });
             }
             continue;
@@ -74,28 +67,23 @@ pub(super) fn compare_reads(
         happened[writer as usize] = true;
         if writer == reader {
             violations.push("internal", || {
-                let who = words.introduce(&[reader]);
-                let message =
-                    format!("{who}.\nT1 read {value} from {name} before it wrote that itself");
+                let message = format!("T1 read {value} from {name} before it wrote that itself");
                 (vec![reader], message)
             });
         } else if !object.is_last(write) {
             violations.push("G1b", || {
-                let indices = vec![writer, reader];
-                let who = words.introduce(&indices);
-                let message =
-                    format!("{who}.\nT2 read the {value} from {name} that T1 itself overwrote");
-                (indices, message)
+                let message = format!("T2 read the {value} from {name} that T1 itself overwrote");
+                (vec![writer, reader], message)
             });
         }
     }
     let declared = object.declared.map(|held| held.iter().next());
     match declared {
-        Some(first) => unexpected(object, words, first, &unwritten, violations),
-        None => garbage(object, words, &unwritten, violations),
+        Some(first) => unexpected(object, first, &unwritten, violations),
+        None => garbage(object, &unwritten, violations),
     }
     object.initial = declared.or(unwritten.keys().next().copied());
-    lost_updates(object, words, violations);
+    lost_updates(object, log, violations);
     let mut again = object.read_again.iter();
     let is_read = unwritten.keys().any(Option::is_some)
         || again.any(|(_, value)| object.write_of(*value).is_none());
@@ -105,16 +93,15 @@ pub(super) fn compare_reads(
 /// Nothing was there at first but what somebody said.
 fn unexpected(
     object: &ObjectHistory<'_>,
-    words: TransactionText<'_>,
     first: Option<i64>,
     unwritten: &BTreeMap<Option<i64>, u32>,
     violations: &mut Violations,
 ) {
     for (seen, reader) in unwritten.iter().filter(|(seen, _)| **seen != first) {
         violations.push("garbage-read", || {
-            let (who, name) = (words.introduce(&[*reader]), object.name);
+            let name = object.name;
             let (seen, first) = (TransactionText::value(*seen), TransactionText::value(first));
-            let message = format!("{who}.\nT1 read {seen} from {name}: it held {first} at first");
+            let message = format!("T1 read {seen} from {name}: it held {first} at first");
             (vec![*reader], message)
         });
     }
@@ -123,7 +110,6 @@ fn unexpected(
 /// At most one value can have been there at first.
 fn garbage(
     object: &ObjectHistory<'_>,
-    words: TransactionText<'_>,
     unwritten: &BTreeMap<Option<i64>, u32>,
     violations: &mut Violations,
 ) {
@@ -133,17 +119,15 @@ fn garbage(
     };
     for (second, other) in values {
         violations.push("garbage-read", || {
-            let indices = vec![*one, *other];
-            let who = words.introduce(&indices);
             let (first, second) = (
                 TransactionText::value(*first),
                 TransactionText::value(*second),
             );
             let message = format!(
-                "{who}.\nT1 read {first} and T2 {second} from {name}: nobody wrote either, and \
+                "T1 read {first} and T2 {second} from {name}: nobody wrote either, and \
                  only one can have been there at first"
             );
-            (indices, message)
+            (vec![*one, *other], message)
         });
     }
 }
@@ -184,19 +168,14 @@ fn origin_of(object: &ObjectHistory<'_>, log: &Log, seen: Option<i64>) -> ValueO
     }
 }
 
-fn lost_updates(
-    object: &ObjectHistory<'_>,
-    words: TransactionText<'_>,
-    violations: &mut Violations,
-) {
+fn lost_updates(object: &ObjectHistory<'_>, log: &Log, violations: &mut Violations) {
     let name = object.name;
-    for (seen, updaters) in updates(object, words.0) {
+    for (seen, updaters) in updates(object, log) {
         for pair in updaters.windows(2) {
             violations.push("lost-update", || {
-                let (who, seen) = (words.introduce(pair), TransactionText::value(seen));
+                let seen = TransactionText::value(seen);
                 let message = format!(
-                    "{who}.\nBoth wrote to {name} when it was {seen}: neither saw what the \
-                     other did"
+                    "Both wrote to {name} when it was {seen}: neither saw what the other did"
                 );
                 (pair.to_vec(), message)
             });

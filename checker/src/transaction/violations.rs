@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 
 use super::Violation;
-use super::describe::title;
+use super::describe::{TransactionText, title};
 use super::level::Level;
+use super::log::Log;
 use crate::history::OperationId;
 
 /// So many are told of each kind: a system that lost a disk gives thousands of one.
 pub(super) const TOLD_MAX: usize = 16;
 
 /// What was found up to now.
-#[derive(Default)]
-pub(super) struct Violations {
+pub(super) struct Violations<'h> {
+    log: &'h Log,
     pub(super) reported: Vec<Violation>,
     /// By violation, the weakest level that it rules out.
     pub(super) ruled_out: Vec<Level>,
@@ -21,8 +22,19 @@ pub(super) struct Violations {
     weakest: Option<Level>,
 }
 
-impl Violations {
-    /// Counts one, and tells it unless enough of its kind are told.
+impl<'h> Violations<'h> {
+    pub(super) fn new(log: &'h Log) -> Self {
+        Violations {
+            log,
+            reported: Vec::new(),
+            ruled_out: Vec::new(),
+            counts: BTreeMap::new(),
+            weakest: None,
+        }
+    }
+
+    /// Counts one, and tells it unless enough of its kind are told. `describe` gives its
+    /// transactions, and what is wrong with them in words that call them T1, T2, ….
     pub(super) fn push(&mut self, kind: &str, describe: impl FnOnce() -> (Vec<u32>, String)) {
         self.push_at(kind, Level::ruled_out_by(kind), describe);
     }
@@ -41,11 +53,12 @@ impl Violations {
             return;
         }
         let (indices, message) = describe();
+        let who = TransactionText(self.log).introduce(&indices);
         let transactions = indices.iter().map(|index| OperationId(*index as usize));
         self.reported.push(Violation {
             kind: kind.into(),
             transactions: transactions.collect(),
-            message: format!("{}.\n{message}.", title(kind)),
+            message: format!("{}.\n{who}.\n{message}.", title(kind)),
         });
         self.ruled_out.push(level);
     }

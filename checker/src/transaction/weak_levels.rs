@@ -28,6 +28,7 @@ use super::effort::{BudgetSpent, Effort};
 use super::level::Level;
 use super::log::{Log, LoggedStep, MicroOp, ObservedValue, OutcomeKind};
 use super::object::ObjectHistories;
+use super::peel::take_out;
 
 /// What rules a level out: the kind of anomaly, its transactions, and a message.
 pub(super) type LevelViolation = (&'static str, Vec<u32>, String);
@@ -126,9 +127,9 @@ impl<'h> WeakLevelCheck<'h> {
     /// A transaction read something at odds with what it did itself.
     fn internal(&self, index: u32, object: u32, seen: ObservedValue) -> LevelViolation {
         let words = TransactionText(self.log);
-        let (who, name) = (words.introduce(&[index]), self.log.name(object));
+        let name = self.log.name(object);
         let seen = words.seen(object, seen);
-        let message = format!("{who}.\nT1 read {name} as {seen}, which is not what it did itself");
+        let message = format!("T1 read {name} as {seen}, which is not what it did itself");
         ("internal", vec![index], message)
     }
 
@@ -141,9 +142,9 @@ impl<'h> WeakLevelCheck<'h> {
         seen: ObservedValue,
     ) -> LevelViolation {
         let words = TransactionText(self.log);
-        let (who, name) = (words.introduce(&[index]), self.log.name(object));
+        let name = self.log.name(object);
         let seen = words.seen(object, seen);
-        let message = format!("{who}.\nT1 read {name} as {seen}, which goes with nothing else");
+        let message = format!("T1 read {name} as {seen}, which goes with nothing else");
         (kind, vec![index], message)
     }
 
@@ -156,7 +157,6 @@ impl<'h> WeakLevelCheck<'h> {
         value: i64,
     ) -> LevelViolation {
         let indices = vec![writer, reader];
-        let who = TransactionText(self.log).introduce(&indices);
         let why = match kind {
             "G1a" => "T1 failed",
             _ => "T1 wrote more there itself",
@@ -164,7 +164,7 @@ impl<'h> WeakLevelCheck<'h> {
         (
             kind,
             indices,
-            format!("{who}.\nT2 read the {value} of T1, and {why}"),
+            format!("T2 read the {value} of T1, and {why}"),
         )
     }
 
@@ -173,26 +173,15 @@ impl<'h> WeakLevelCheck<'h> {
         let nodes = self.log.len();
         let rows =
             Adjacency::gather(nodes, &EdgeList(&self.edges, true), effort).ok_or(BudgetSpent)?;
-        let mut leading = rows.leading();
-        let mut out: Vec<u32> = self.log.indices().collect();
-        out.retain(|index| leading[*index as usize] == 0);
-        let mut count = 0;
-        while let Some(index) = out.pop() {
-            count += 1;
-            for to in rows.row(index) {
-                leading[*to as usize] -= 1;
-                if leading[*to as usize] == 0 {
-                    out.push(*to);
-                }
-            }
-        }
-        if count == nodes {
+        let mut left = vec![true; nodes];
+        take_out(&rows, &mut left);
+        if !left.contains(&true) {
             return Ok(None);
         }
         // Before each of those who are left there is another one.
         let before =
             Adjacency::gather(nodes, &EdgeList(&self.edges, false), effort).ok_or(BudgetSpent)?;
-        let is_left = |index: &u32| leading[*index as usize] > 0;
+        let is_left = |index: &u32| left[*index as usize];
         let mut path: Vec<u32> = self.log.indices().find(is_left).into_iter().collect();
         let mut met: BTreeMap<u32, usize> = BTreeMap::new();
         while let Some(last) = path.last().copied() {
@@ -207,12 +196,11 @@ impl<'h> WeakLevelCheck<'h> {
     }
 
     fn cycle_violation(&self, indices: Vec<u32>) -> LevelViolation {
-        let who = TransactionText(self.log).introduce(&indices);
         let (kind, why) = match self.is_committed() {
             true => ("G1c", "read or overwrote what the one before had written"),
             false => ("G0", "overwrote what the one before had written"),
         };
-        let message = format!("{who}.\nEach of them {why}, and the first what the last had");
+        let message = format!("Each of them {why}, and the first what the last had");
         (kind, indices, message)
     }
 }

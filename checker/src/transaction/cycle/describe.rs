@@ -31,11 +31,11 @@ pub(super) fn anomaly_name(cycle: &Cycle) -> String {
     format!("{kind}{order}")
 }
 
-/// Who is in it, and why each came before the next.
+/// Why each came before the next.
 pub(super) fn describe(objects: &ObjectHistories<'_>, cycle: &Cycle) -> String {
     let indices: Vec<u32> = cycle.iter().map(|(index, _)| *index).collect();
     let words = TransactionText(objects.log);
-    let mut parts = vec![words.introduce(&indices)];
+    let mut parts = Vec::new();
     for (at, (from, why)) in cycle.iter().enumerate() {
         // Of a long one its beginning, and what closes it.
         if at >= TRANSACTIONS_MAX && at + 1 < cycle.len() {

@@ -8,14 +8,14 @@
 
 use super::super::Elements;
 use super::super::describe::TransactionText;
-use super::super::log::OutcomeKind;
+use super::super::log::{Log, OutcomeKind};
 use super::super::object::{ExternalRead, NONE, ObjectHistory};
 use super::super::violations::Violations;
 
 /// Looks for anomalies in the reads of a list, whose longest read is `longest`.
 pub(super) struct ListAnomalies<'a, 'h> {
     pub(super) object: &'a ObjectHistory<'h>,
-    pub(super) words: TransactionText<'a>,
+    pub(super) log: &'a Log,
     pub(super) longest: &'a Elements,
 }
 
@@ -48,17 +48,15 @@ impl<'h> ListAnomalies<'_, 'h> {
         for read in odd.iter().map(|at| &object.reads[*at]) {
             violations.push("incompatible-order", || {
                 let reader = self.reader(self.longest.len().saturating_sub(1));
-                let indices = vec![reader, read.reader];
                 let (longest, seen) = (
                     TransactionText::list(self.longest),
                     TransactionText::list(&self.object.seen(read)),
                 );
-                let who = self.words.introduce(&indices);
                 let message = format!(
-                    "{who}.\nT1 read {name} as {longest} and T2 as {seen}: neither is the \
+                    "T1 read {name} as {longest} and T2 as {seen}: neither is the \
                      beginning of the other"
                 );
-                (indices, message)
+                (vec![reader, read.reader], message)
             });
             let seen = object.seen(read);
             for value in seen.iter() {
@@ -86,7 +84,7 @@ impl<'h> ListAnomalies<'_, 'h> {
     /// How many elements of the longest read were there at first.
     pub(super) fn initial_len(&self) -> usize {
         match self.object.declared {
-            None if self.object.is_preloaded(self.words.0) => self.object.order.len(),
+            None if self.object.is_preloaded(self.log) => self.object.order.len(),
             None => 0,
             Some(declared) => {
                 let pairs = declared.iter().zip(self.longest.iter());
@@ -105,13 +103,11 @@ impl<'h> ListAnomalies<'_, 'h> {
         };
         for read in object.reads.iter().filter(misses) {
             violations.push("garbage-read", || {
-                let who = self.words.introduce(&[read.reader]);
                 let (seen, declared) = (
                     TransactionText::list(&object.seen(read)),
                     TransactionText::list(declared),
                 );
-                let message =
-                    format!("{who}.\nT1 read {name} as {seen}: it held {declared} at first");
+                let message = format!("T1 read {name} as {seen}: it held {declared} at first");
                 (vec![read.reader], message)
             });
         }
@@ -123,17 +119,15 @@ impl<'h> ListAnomalies<'_, 'h> {
         let is_short = |read: &&ExternalRead| read.length != NONE && (read.length as usize) < first;
         for read in object.reads.iter().filter(is_short) {
             violations.push("garbage-read", || {
-                let indices = vec![read.reader, self.reader(first - 1)];
-                let who = self.words.introduce(&indices);
                 let [seen, all] = [read, self.read_at(first - 1)]
                     .map(|read| TransactionText::list(&self.object.seen(read)));
                 let missed = self.longest.iter().nth(read.length as usize);
                 let missed = missed.expect("it is shorter than the longest");
                 let message = format!(
-                    "{who}.\nT1 read {name} as {seen} and T2 as {all}: nobody appended {missed}, \
+                    "T1 read {name} as {seen} and T2 as {all}: nobody appended {missed}, \
                      so that it was there at first or never"
                 );
-                (indices, message)
+                (vec![read.reader, self.reader(first - 1)], message)
             });
         }
     }
@@ -143,13 +137,13 @@ impl<'h> ListAnomalies<'_, 'h> {
         let object = self.object;
         let order = object.order.iter().zip(self.longest.iter());
         for (at, (write, value)) in order.enumerate().skip(self.initial_len()) {
-            let failed =
-                |write: u32| self.words.0.outcome(object.writer(write)) == OutcomeKind::Fail;
+            let failed = |write: u32| self.log.outcome(object.writer(write)) == OutcomeKind::Fail;
             if *write == NONE || failed(*write) {
                 self.aborted_or_garbage_read(value, || self.read_at(at), violations);
             }
         }
-        if let Some(last) = self.longest.len().checked_sub(1) {
+        if object.is_doubled {
+            let last = self.longest.len() - 1;
             self.duplicate(self.longest, self.reader(last), violations);
         }
     }
@@ -167,29 +161,20 @@ impl<'h> ListAnomalies<'_, 'h> {
         let Some(write) = self.object.write_of(value) else {
             violations.push("garbage-read", || {
                 let read = read();
-                let (who, seen) = (
-                    self.words.introduce(&[read.reader]),
-                    TransactionText::list(&self.object.seen(read)),
-                );
-                let message =
-                    format!("{who}.\nT1 read {name} as {seen}, and nobody appended {value}");
+                let seen = TransactionText::list(&self.object.seen(read));
+                let message = format!("T1 read {name} as {seen}, and nobody appended {value}");
                 (vec![read.reader], message)
             });
             return;
         };
         let writer = self.object.writer(write);
-        if self.words.0.outcome(writer) == OutcomeKind::Fail {
+        if self.log.outcome(writer) == OutcomeKind::Fail {
             violations.push("G1a", || {
                 let read = read();
-                let indices = vec![writer, read.reader];
-                let (who, seen) = (
-                    self.words.introduce(&indices),
-                    TransactionText::list(&self.object.seen(read)),
-                );
-                let message = format!(
-                    "{who}.\nT2 read {name} as {seen}, with the {value} of T1, which failed"
-                );
-                (indices, message)
+                let seen = TransactionText::list(&self.object.seen(read));
+                let message =
+                    format!("T2 read {name} as {seen}, with the {value} of T1, which failed");
+                (vec![writer, read.reader], message)
             });
         }
     }
@@ -197,7 +182,7 @@ impl<'h> ListAnomalies<'_, 'h> {
     /// Appends to what a failed transaction had left.
     fn dirty_updates(&self, violations: &mut Violations) {
         let (object, name) = (self.object, self.object.name);
-        let fails = |write: u32| self.words.0.outcome(object.writer(write)) == OutcomeKind::Fail;
+        let fails = |write: u32| self.log.outcome(object.writer(write)) == OutcomeKind::Fail;
         let known = object.order.iter().filter(|write| **write != NONE);
         let known: Vec<u32> = known.copied().collect();
         for pair in known
@@ -205,13 +190,13 @@ impl<'h> ListAnomalies<'_, 'h> {
             .filter(|pair| fails(pair[0]) && !fails(pair[1]))
         {
             violations.push("dirty-update", || {
-                let indices = vec![object.writer(pair[0]), object.writer(pair[1])];
-                let who = self.words.introduce(&indices);
                 let [one, two] = [0, 1].map(|at| object.writes[pair[at] as usize].value);
-                let message = format!(
-                    "{who}.\nT2 appended {two} to {name} after the {one} of T1, which failed"
-                );
-                (indices, message)
+                let message =
+                    format!("T2 appended {two} to {name} after the {one} of T1, which failed");
+                (
+                    vec![object.writer(pair[0]), object.writer(pair[1])],
+                    message,
+                )
             });
         }
     }
@@ -222,10 +207,9 @@ impl<'h> ListAnomalies<'_, 'h> {
         };
         let name = self.object.name;
         violations.push("duplicate-elements", || {
-            let (who, seen) = (self.words.introduce(&[reader]), TransactionText::list(seen));
-            let message = format!(
-                "{who}.\nT1 read {name} as {seen}: {value} is in it twice, and was appended once"
-            );
+            let seen = TransactionText::list(seen);
+            let message =
+                format!("T1 read {name} as {seen}: {value} is in it twice, and was appended once");
             (vec![reader], message)
         });
     }
@@ -241,13 +225,10 @@ impl<'h> ListAnomalies<'_, 'h> {
                 continue;
             }
             violations.push("incompatible-order", || {
-                let indices = vec![pair[0].writer, self.reader(first as usize)];
-                let who = self.words.introduce(&indices);
                 let (one, two) = (pair[0].value, pair[1].value);
-                let message = format!(
-                    "{who}.\nT1 appended {one} to {name} before {two}, T2 read {two} before {one}"
-                );
-                (indices, message)
+                let message =
+                    format!("T1 appended {one} to {name} before {two}, T2 read {two} before {one}");
+                (vec![pair[0].writer, self.reader(first as usize)], message)
             });
         }
     }
@@ -261,9 +242,9 @@ impl<'h> ListAnomalies<'_, 'h> {
             let is_ahead = |read: &&ExternalRead| read.length != NONE && at < read.length;
             if read.filter(is_ahead).is_some() {
                 violations.push("internal", || {
-                    let (who, value) = (self.words.introduce(&[write.writer]), write.value);
+                    let value = write.value;
                     let message =
-                        format!("{who}.\nT1 read {value} in {name} before it appended that itself");
+                        format!("T1 read {value} in {name} before it appended that itself");
                     (vec![write.writer], message)
                 });
             }
@@ -280,18 +261,15 @@ impl<'h> ListAnomalies<'_, 'h> {
                 continue;
             }
             let writer = object.writer(last);
-            if writer == read.reader || self.words.0.outcome(writer) == OutcomeKind::Fail {
+            if writer == read.reader || self.log.outcome(writer) == OutcomeKind::Fail {
                 continue;
             }
             violations.push("G1b", || {
-                let indices = vec![writer, read.reader];
-                let who = self.words.introduce(&indices);
                 let value = |write: u32| object.writes[write as usize].value;
                 let (one, next) = (value(last), value(last + 1));
-                let message = format!(
-                    "{who}.\nT2 saw T1's {one} in {name}, without T1's {next} that follows"
-                );
-                (indices, message)
+                let message =
+                    format!("T2 saw T1's {one} in {name}, without T1's {next} that follows");
+                (vec![writer, read.reader], message)
             });
         }
     }
@@ -306,14 +284,12 @@ impl<'h> ListAnomalies<'_, 'h> {
         for pair in updates.windows(2).filter(|pair| pair[0].0 == pair[1].0) {
             violations.push("lost-update", || {
                 let indices = vec![pair[0].1, pair[1].1];
-                let who = self.words.introduce(&indices);
                 let read = object.read_of(indices[0]).expect("it is among the reads");
                 let seen = object.seen(read);
                 let seen = seen.iter().take(pair[0].0 as usize).collect();
                 let seen = TransactionText::list(&seen);
                 let message = format!(
-                    "{who}.\nBoth appended to {name} when it was {seen}: neither saw what the \
-                     other did"
+                    "Both appended to {name} when it was {seen}: neither saw what the other did"
                 );
                 (indices, message)
             });

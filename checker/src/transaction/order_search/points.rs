@@ -12,7 +12,7 @@
 //! execution being what lies between two ends.
 
 use super::super::adjacency::EdgeSource;
-use super::super::edges::visit_edges_of;
+use super::super::edges::visit_edges;
 use super::super::effort::Effort;
 use super::super::level::Level;
 use super::super::object::ObjectHistories;
@@ -77,7 +77,7 @@ impl RequiredEdges<'_, '_> {
     /// How many points there are.
     pub(super) fn count(&self) -> usize {
         let allowed = self.level.reasons();
-        let nodes = visit_edges_of(self.objects, allowed, self.effort, &mut |_, _, _| {});
+        let nodes = visit_edges(self.objects, allowed, self.effort, &mut |_, _, _| {});
         nodes * self.points.width as usize
     }
 }
@@ -90,7 +90,7 @@ impl EdgeSource for RequiredEdges<'_, '_> {
             false => visit(to, from),
         };
         let allowed = self.level.reasons();
-        visit_edges_of(self.objects, allowed, self.effort, &mut |from, to, why| {
+        visit_edges(self.objects, allowed, self.effort, &mut |from, to, why| {
             if !points.are_two() {
                 visit(from, to);
             } else if from >= points.gates {
