@@ -98,11 +98,12 @@ use crate::model::Model;
 use crate::verdict::Validity;
 pub(crate) use class::mix;
 pub(crate) use finding::{KeyReport, explanation, finding};
-use meter::Meter;
+pub(crate) use meter::Meter;
 pub use monitor::{Monitor, MonitorError};
 use object::{Modelled, Object};
 use portfolio::PortfolioOutcome;
 use problem::Problem;
+pub(crate) use problem::counts;
 
 /// What is known of a history after the search.
 #[derive(Clone, Debug, PartialEq)]
@@ -164,7 +165,7 @@ pub struct Contradiction {
     /// Operations that returned later than this count as still open.
     pub until: Time,
     /// The longest order of `minimal` that explains the results in it, step by step.
-    pub steps: Vec<Step>,
+    pub steps: Vec<OrderStep>,
     /// The first operation that would explain the contradiction, had it been invoked earlier.
     pub late: Option<Telling>,
     /// The end of that order, and what cannot follow; of all operations where `minimal` is empty.
@@ -198,7 +199,7 @@ pub struct Telling {
 
 /// One step of an order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Step {
+pub struct OrderStep {
     /// What was done.
     pub telling: Telling,
     /// False where it is none of the contradiction's, but was taken to have happened just then.
@@ -206,6 +207,9 @@ pub struct Step {
     /// What the object held from then on, where that changed.
     pub state: Option<String>,
 }
+
+/// The earlier name of [`OrderStep`].
+pub use OrderStep as Step;
 
 /// As far as the operations could be explained.
 #[derive(Clone, Debug, PartialEq)]
@@ -264,7 +268,7 @@ pub fn check<M: Model>(
 ) -> Linearizability {
     let mut keys: BTreeMap<M::Key, Vec<_>> = BTreeMap::new();
     for operation in history.operations() {
-        if problem::counts(model, operation) {
+        if counts(model, operation) {
             let key = model.key(operation.op());
             keys.entry(key).or_default().push(operation);
         }

@@ -46,7 +46,8 @@ mod values;
 use std::collections::BTreeMap;
 
 use crate::budget::Budget;
-use crate::history::{History, Operation, OperationId, Outcome};
+use crate::history::{History, Operation, OperationId};
+use crate::linearizability::counts;
 use crate::model::Model;
 use search::SequentialSearch;
 
@@ -95,14 +96,7 @@ pub(crate) fn decide<M: Model>(
     begin: Vec<M::State>,
     budget: &Budget,
 ) -> Decision {
-    let counts = |one: &&ObjectOperation<'_, M>| {
-        let operation = one.operation;
-        match operation.outcome() {
-            Outcome::Ok(_) => true,
-            Outcome::Info(_) => !model.is_read(operation.op(), None),
-            Outcome::Fail(_) => false,
-        }
-    };
-    let operations: Vec<_> = operations.iter().filter(counts).collect();
+    let counted = operations.iter().filter(|one| counts(model, one.operation));
+    let operations: Vec<_> = counted.collect();
     SequentialSearch::new(model, &operations, begin, budget).run()
 }

@@ -30,18 +30,14 @@ pub(crate) struct Classes<'p> {
     pub(crate) is_read: Vec<bool>,
     /// Per class: true once a step of it was impossible somewhere.
     pub(crate) can_fail: Vec<bool>,
-    states: Box<dyn States + 'p>,
+    states: &'p mut dyn States,
     /// Per state, per class: the state after. Empty where it would be too large.
     table: Vec<u32>,
 }
 
 impl<'p> Classes<'p> {
-    pub(crate) fn new(problem: &'p Problem<'p>) -> Self {
-        Classes::from(problem, problem.object.states())
-    }
-
-    /// With states that have their numbers already.
-    pub(crate) fn from(problem: &'p Problem<'p>, states: Box<dyn States + 'p>) -> Self {
+    /// Some of the states may have their numbers already.
+    pub(crate) fn new(problem: &'p Problem<'p>, states: &'p mut dyn States) -> Self {
         let kinds = problem.kinds();
         let mut classes = Classes {
             problem,

@@ -28,23 +28,12 @@ use super::class::Classes;
 use super::frontier::{Frontier, FrontierOutcome, Path, Scope};
 use super::meter::Meter;
 use super::object::States;
-use super::problem::{PackedEvent, Problem};
+use super::problem::{PackedEvent, PartialOutcome, Problem};
 
 /// A piece has at least so many operations, but the last.
 pub(super) const PIECE_MIN: u32 = 32;
 /// With more end states than that, a cut point is none.
 pub(super) const STATES_MAX: usize = 64;
-
-/// How the search ended, piece after piece.
-pub(super) enum PiecewiseOutcome {
-    /// This order explains everything.
-    Order(Vec<u32>),
-    /// A piece is explained from no state that could be true at its beginning; so far an order
-    /// gets.
-    Refuted(Vec<u32>),
-    /// There is no cut, or a piece is too hard.
-    Undecided,
-}
 
 /// Decides piece by piece, each of at least `piece_min` operations and with `slice` configurations
 /// at most.
@@ -53,10 +42,10 @@ pub(super) fn decide(
     piece_min: u32,
     meter: &mut Meter,
     slice: u64,
-) -> PiecewiseOutcome {
+) -> PartialOutcome {
     let cuts = cuts(&problem.events, piece_min, |index| problem.is_open(index));
     if cuts.len() < 3 {
-        return PiecewiseOutcome::Undecided;
+        return PartialOutcome::Undecided;
     }
     let mut states = problem.object.states();
     states.init();
@@ -72,13 +61,13 @@ pub(super) fn decide(
         meter.add(&attempt);
         let is_last = to + 1 == cuts.len();
         match outcome {
-            PieceOutcome::Spent => return PiecewiseOutcome::Undecided,
+            PieceOutcome::Spent => return PartialOutcome::Undecided,
             PieceOutcome::Refuted(path) => {
-                return PiecewiseOutcome::Refuted(chain.order(path, first));
+                return PartialOutcome::Refuted(chain.order(path, first));
             }
             PieceOutcome::Ends(ends) if is_last => {
                 let (_, path) = ends.into_iter().next().expect("it ends somewhere");
-                return PiecewiseOutcome::Order(chain.order(path, first));
+                return PartialOutcome::Order(chain.order(path, first));
             }
             PieceOutcome::Ends(ends) if ends.len() <= STATES_MAX => {
                 let (ends, paths): (Vec<u32>, Vec<Path>) = ends.into_iter().unzip();
@@ -92,10 +81,10 @@ pub(super) fn decide(
             }
         }
         if !meter.tick(chain.bytes + states.bytes()) || meter.is_spent() {
-            return PiecewiseOutcome::Undecided;
+            return PartialOutcome::Undecided;
         }
     }
-    PiecewiseOutcome::Undecided
+    PartialOutcome::Undecided
 }
 
 /// Every state that these operations can end in, begun in any of those that are numbered already:
@@ -134,7 +123,7 @@ fn from(problem: &Problem<'_>, states: &mut dyn States, meter: &mut Meter) -> Pi
         states: starts(states),
         is_relaxed: false,
     };
-    let mut classes = Classes::from(problem, Box::new(states));
+    let mut classes = Classes::new(problem, states);
     match Frontier::new(problem, &mut classes, scope).run(meter) {
         FrontierOutcome::Survived(end_states) => {
             let ends = end_states.states().enumerate();

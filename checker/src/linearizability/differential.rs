@@ -11,15 +11,15 @@ use std::time::Instant;
 
 use super::class::Classes;
 use super::compact_frontier::{CompactFrontier, CompactOutcome};
-use super::cut::{self, PiecewiseOutcome};
+use super::cut;
 use super::frontier::{Frontier, FrontierOutcome, Scope};
 use super::meter::Meter;
 use super::object::Modelled;
 use super::portfolio::{self, PortfolioOutcome};
-use super::problem::{Problem, counts};
+use super::problem::{PartialOutcome, Problem, counts};
 use super::reachable::{impossible, reachable};
 use super::search::{Cuts, DepthFirstSearch, SearchOutcome};
-use super::sum::{self, SumOutcome};
+use super::sum;
 use super::tighten::tightened;
 use super::zone::MonitorOutcome;
 use super::{counter, queue, set, zone};
@@ -108,9 +108,9 @@ where
 
     fn sums(&mut self) {
         match sum::decide(self.problem, &mut meter()) {
-            SumOutcome::Order(order) => self.order("sums", &order),
-            SumOutcome::Refuted(_) => self.says("sums", Some(false)),
-            SumOutcome::Undecided => {}
+            PartialOutcome::Order(order) => self.order("sums", &order),
+            PartialOutcome::Refuted(_) => self.says("sums", Some(false)),
+            PartialOutcome::Undecided => {}
         }
     }
 
@@ -120,7 +120,8 @@ where
             jumps_max: 3,
         };
         for (name, cuts) in [("depth-first", Cuts::default()), ("narrow", narrow)] {
-            let mut classes = Classes::new(self.problem);
+            let table = &mut *self.problem.object.states();
+            let mut classes = Classes::new(self.problem, table);
             match DepthFirstSearch::new(self.problem, &mut classes, cuts).run(&mut meter()) {
                 SearchOutcome::Order(order) => self.order(name, &order),
                 _ if name == "narrow" => {}
@@ -133,7 +134,8 @@ where
     }
 
     fn frontier(&self, scope: impl Fn(u32, &[u32]) -> Option<Scope>) -> Option<FrontierOutcome> {
-        let mut classes = Classes::new(self.problem);
+        let table = &mut *self.problem.object.states();
+        let mut classes = Classes::new(self.problem, table);
         let states = reachable(&mut classes).unwrap_or_default();
         let init = classes.init();
         let scope = scope(init, &states)?;
@@ -181,15 +183,16 @@ where
     fn pieces(&mut self) {
         for piece_min in 1..4 {
             match cut::decide(self.problem, piece_min, &mut meter(), 5_000) {
-                PiecewiseOutcome::Order(order) => self.order("pieces", &order),
-                PiecewiseOutcome::Refuted(_) => self.says("pieces", Some(false)),
-                PiecewiseOutcome::Undecided => {}
+                PartialOutcome::Order(order) => self.order("pieces", &order),
+                PartialOutcome::Refuted(_) => self.says("pieces", Some(false)),
+                PartialOutcome::Undecided => {}
             }
         }
     }
 
     fn impossible(&mut self) {
-        let mut classes = Classes::new(self.problem);
+        let table = &mut *self.problem.object.states();
+        let mut classes = Classes::new(self.problem, table);
         let states = reachable(&mut classes);
         let index = states.and_then(|states| impossible(&mut classes, &states));
         if let Some(index) = index {
@@ -198,13 +201,14 @@ where
     }
 
     /// Twice with the same buffers and what was found to be counted.
-    fn glances(&mut self) {
-        let mut classes = Classes::new(self.problem);
+    fn compact_frontiers(&mut self) {
+        let table = &mut *self.problem.object.states();
+        let mut classes = Classes::new(self.problem, table);
         if reachable(&mut classes).is_none() {
             return;
         }
         let mut compact_frontier = CompactFrontier::default();
-        for name in ["glance", "second glance"] {
+        for name in ["compact frontier", "second compact frontier"] {
             let events = self.problem.events.iter().copied();
             match compact_frontier.run(self.problem, &mut classes, &events, &mut meter()) {
                 CompactOutcome::Order(order) => self.order(name, &order),
@@ -216,7 +220,7 @@ where
 
     fn all(&mut self) {
         self.sums();
-        self.glances();
+        self.compact_frontiers();
         self.searches();
         self.frontiers();
         self.pieces();
@@ -297,11 +301,11 @@ fn judge<M: Model>(
 
 /// Who must have said something of a model: valid and invalid at least so often in 600 histories.
 const EXPECTED: [(&str, &str, [u64; 2]); 17] = [
-    ("registers_with_cas", "glance", [50, 20]),
-    ("registers_with_cas", "second glance", [50, 20]),
+    ("registers_with_cas", "compact frontier", [50, 20]),
+    ("registers_with_cas", "second compact frontier", [50, 20]),
     ("counters", "sums", [50, 20]),
     ("counters", "bounds", [0, 20]),
-    ("locks", "glance", [50, 20]),
+    ("locks", "compact frontier", [50, 20]),
     ("registers_of_distinct_values", "zones", [50, 20]),
     ("queues_of_distinct_values", "queue", [50, 20]),
     ("sets_of_distinct_elements", "set", [50, 20]),

@@ -17,11 +17,11 @@ mod bisection;
 mod budget;
 mod core;
 mod diagram;
-mod drawing;
 mod early;
 mod longest_order;
 mod projection;
 mod recheck;
+mod timeline;
 mod width;
 mod words;
 
@@ -48,7 +48,7 @@ pub(super) fn contradiction(
     deepest: &[u32],
     budget: &ExplanationBudget,
 ) -> Contradiction {
-    if let Some(part) = project(object, budget) {
+    if let Some(part) = project(object, core.unwrap_or_default(), budget) {
         let operations: Vec<_> = part.operations.iter().collect();
         let object = Modelled::new(&part.model, &operations);
         if let Some(told) = narrowed(&object, Some(&part.core), &[], budget) {

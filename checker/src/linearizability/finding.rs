@@ -8,7 +8,7 @@ use super::explain::{ExplanationText, by_time, wrapped};
 use super::{Contradiction, Decision, KeyVerdict, Linearizability, Telling};
 use crate::history::Time;
 use crate::indirect::SortIndirectly;
-use crate::verdict::{Anomaly, Finding, Validity};
+use crate::verdict::{Anomaly, Finding, Validity, counted};
 
 /// Where or when an operation was, in words: `lines 3 to 9`.
 pub(crate) type DescribeInterval<'p> = dyn Fn(&Telling) -> String + 'p;
@@ -151,12 +151,6 @@ fn summary(
         }
     };
     (validity, sentence)
-}
-
-/// `1 key`, `2 keys`.
-fn counted(count: usize, noun: &str) -> String {
-    let plural = if count == 1 { "" } else { "s" };
-    format!("{count} {noun}{plural}")
 }
 
 /// What is known of the first key that the budget did not suffice for.

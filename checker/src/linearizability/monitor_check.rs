@@ -145,7 +145,8 @@ pub(super) fn verified_outcome<M: Model>(
 fn is_linearizable<M: Model>(model: &M, operations: &[&Operation<M::Op, M::Ret>]) -> bool {
     let object = Modelled::new(model, operations);
     let problem = &Problem::new(&object);
-    let mut classes = Classes::new(problem);
+    let table = &mut *problem.object.states();
+    let mut classes = Classes::new(problem, table);
     let states = vec![classes.init()];
     let scope = Scope {
         events: 0..problem.events.len(),

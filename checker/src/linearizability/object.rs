@@ -70,9 +70,6 @@ pub(crate) trait Object: Sync {
     /// Which of these operations are equal.
     fn kinds(&self, indices: Range<u32>) -> ClassNumbers;
 
-    /// How many different `Op`s these are.
-    fn count_distinct_ops(&self, indices: &mut dyn Iterator<Item = u32>) -> usize;
-
     /// The states of the object, none of them numbered yet.
     fn states(&self) -> Box<dyn States + '_>;
 
@@ -81,10 +78,6 @@ pub(crate) trait Object: Sync {
 
     /// What comes of an order that the object allows, and which of `next` it would allow then.
     fn replay(&self, order: &[u32], next: &[u32]) -> Replay;
-
-    /// How many bytes a state takes beyond its own size, if all that can grow it does; nothing
-    /// where more than `copied_max` would have to be copied to find out.
-    fn width(&self, copied_max: u64) -> Option<u64>;
 
     /// Who, what, when.
     fn tell(&self, index: u32) -> Telling;

@@ -24,15 +24,15 @@
 use super::class::Classes;
 use super::compact_frontier::{CompactFrontier, CompactOutcome};
 use super::counter;
-use super::cut::{self, PiecewiseOutcome};
+use super::cut;
 use super::frontier::{Frontier, FrontierOutcome, Path, Scope};
 use super::meter::{Limit, Meter};
-use super::problem::Problem;
+use super::problem::{PartialOutcome, Problem};
 use super::queue;
 use super::reachable::{impossible, reachable};
 use super::search::{Cuts, DepthFirstSearch, SearchOutcome};
 use super::set;
-use super::sum::{self, SumOutcome};
+use super::sum;
 use super::tighten::tightened;
 use super::zone::{self, MonitorOutcome};
 
@@ -69,18 +69,6 @@ pub(crate) fn decide(problem: &Problem<'_>, mut meter: Meter) -> (PortfolioOutco
     (answer, meter)
 }
 
-/// [`decide`] without any search.
-pub(super) fn decide_unsearched(
-    problem: &Problem<'_>,
-    mut meter: Meter,
-) -> (PortfolioOutcome, Meter) {
-    let answer = monitored(problem, &mut meter).unwrap_or_else(|| match tightened(problem) {
-        Err(core) => PortfolioOutcome::refuted_by(core),
-        Ok(_) => PortfolioOutcome::spent(),
-    });
-    (answer, meter)
-}
-
 /// By the order of values in time, where the object has such a monitor.
 fn monitored(problem: &Problem<'_>, meter: &mut Meter) -> Option<PortfolioOutcome> {
     for monitor in [zone::decide, queue::decide, set::decide, counter::decide] {
@@ -95,7 +83,8 @@ fn monitored(problem: &Problem<'_>, meter: &mut Meter) -> Option<PortfolioOutcom
 }
 
 fn searched(problem: &Problem<'_>, meter: &mut Meter) -> PortfolioOutcome {
-    let mut classes = Classes::new(problem);
+    let table = &mut *problem.object.states();
+    let mut classes = Classes::new(problem, table);
     let states = reachable(&mut classes);
     if let Some(index) = states
         .as_ref()
@@ -193,13 +182,7 @@ impl<'p> Portfolio<'_, 'p> {
         let outcome = CompactFrontier::default().run(self.problem, classes, &events, &mut attempt);
         self.spend(&attempt);
         match outcome {
-            CompactOutcome::Order(order) => {
-                assert!(
-                    self.problem.replays(&order),
-                    "a glance only takes possible steps, and open operations that there are"
-                );
-                Some(PortfolioOutcome::Order(order))
-            }
+            CompactOutcome::Order(order) => Some(self.replayed(order)),
             CompactOutcome::Refuted(_) => Some(self.refuted()),
             CompactOutcome::Undecided => None,
         }
@@ -210,20 +193,7 @@ impl<'p> Portfolio<'_, 'p> {
         let mut attempt = self.attempt(2 * u64::from(self.problem.len()));
         let outcome = sum::decide(self.problem, &mut attempt);
         self.spend(&attempt);
-        match outcome {
-            SumOutcome::Order(order) => {
-                assert!(
-                    self.problem.replays(&order),
-                    "sums are made up of adds that were called, and before each read"
-                );
-                Some(PortfolioOutcome::Order(order))
-            }
-            SumOutcome::Refuted(deepest) => {
-                self.deepest = deepest;
-                Some(self.refuted())
-            }
-            SumOutcome::Undecided => None,
-        }
+        self.conclude(outcome)
     }
 
     /// At first or later: a search through a long history meets many hard places, and most short
@@ -236,20 +206,25 @@ impl<'p> Portfolio<'_, 'p> {
         let mut attempt = self.attempt(through);
         let outcome = cut::decide(self.problem, cut::PIECE_MIN, &mut attempt, self.slice);
         self.spend(&attempt);
+        self.conclude(outcome)
+    }
+
+    fn conclude(&mut self, outcome: PartialOutcome) -> Option<PortfolioOutcome> {
         match outcome {
-            PiecewiseOutcome::Order(order) => {
-                assert!(
-                    self.problem.replays(&order),
-                    "the frontier only takes possible steps, and a piece begins where one ended"
-                );
-                Some(PortfolioOutcome::Order(order))
-            }
-            PiecewiseOutcome::Refuted(deepest) => {
+            PartialOutcome::Order(order) => Some(self.replayed(order)),
+            PartialOutcome::Refuted(deepest) => {
                 self.deepest = deepest;
                 Some(self.refuted())
             }
-            PiecewiseOutcome::Undecided => None,
+            PartialOutcome::Undecided => None,
         }
+    }
+
+    #[track_caller]
+    fn replayed(&self, order: Vec<u32>) -> PortfolioOutcome {
+        let fits = self.problem.replays(&order);
+        assert!(fits, "a search only takes possible steps");
+        PortfolioOutcome::Order(order)
     }
 
     fn refuted(&mut self) -> PortfolioOutcome {
@@ -272,13 +247,7 @@ impl<'p> Portfolio<'_, 'p> {
         let is_tired = matches!(outcome, SearchOutcome::Spent { .. }) && !attempt.is_spent();
         self.is_short |= is_tired;
         match outcome {
-            SearchOutcome::Order(order) => {
-                assert!(
-                    self.problem.replays(&order),
-                    "the search only takes possible steps"
-                );
-                Some(PortfolioOutcome::Order(order))
-            }
+            SearchOutcome::Order(order) => Some(self.replayed(order)),
             SearchOutcome::Exhausted { deepest } | SearchOutcome::Spent { deepest } => {
                 if deepest.len() > self.deepest.len() {
                     self.deepest = deepest;

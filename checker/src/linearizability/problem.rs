@@ -17,6 +17,16 @@ use crate::model::{CounterStep, Mark, Model, QueueStep, RegisterStep, SetStep};
 /// Operations that contradict each other.
 pub(super) type ConflictSet = Vec<u32>;
 
+/// The answer of an algorithm that is made for some problems only.
+pub(crate) enum PartialOutcome {
+    /// This order explains everything.
+    Order(Vec<u32>),
+    /// There is none; so far an order gets.
+    Refuted(Vec<u32>),
+    /// The problem is none of those, or the budget ran out.
+    Undecided,
+}
+
 /// The rank of a return that never comes.
 pub(crate) const OPEN: u32 = u32::MAX;
 

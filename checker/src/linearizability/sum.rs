@@ -37,21 +37,11 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use smallvec::SmallVec;
 
 use super::meter::Meter;
-use super::problem::Problem;
+use super::problem::{PartialOutcome, Problem};
 use crate::indirect::SortIndirectly;
 use crate::model::CounterStep;
 use open_bounds::{OpenBounds, open_bounds};
 use subset_sum::{Amount, SubsetSum, UsedAdds};
-
-/// What it says.
-pub(crate) enum SumOutcome {
-    /// This order explains everything.
-    Order(Vec<u32>),
-    /// There is none; so far an order gets.
-    Refuted(Vec<u32>),
-    /// It is no counter, or the budget ran out.
-    Undecided,
-}
 
 /// So many operations of known result may be in flight at once.
 const LIVE_MAX: u32 = 64;
@@ -60,9 +50,9 @@ const LIVE_MAX: u32 = 64;
 const OPEN_MAX: usize = 60_000;
 
 /// Decides a counter.
-pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> SumOutcome {
+pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> PartialOutcome {
     let Some(steps) = steps(problem) else {
-        return SumOutcome::Undecided;
+        return PartialOutcome::Undecided;
     };
     let slots = super::class::slots(problem);
     let is_known = |index: &u32| !problem.is_open(*index);
@@ -70,10 +60,10 @@ pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> SumOutcome {
         .filter(is_known)
         .any(|index| slots[index as usize] >= LIVE_MAX)
     {
-        return SumOutcome::Undecided;
+        return PartialOutcome::Undecided;
     }
     if (0..problem.len()).filter(|index| !is_known(index)).count() > OPEN_MAX {
-        return SumOutcome::Undecided;
+        return PartialOutcome::Undecided;
     }
     CounterFrontier::new(problem, steps, slots).run(meter)
 }
@@ -171,7 +161,7 @@ impl<'p> CounterFrontier<'p> {
         }
     }
 
-    fn run(mut self, meter: &mut Meter) -> SumOutcome {
+    fn run(mut self, meter: &mut Meter) -> PartialOutcome {
         let mut frontier = vec![CounterConfiguration {
             key: CounterKey {
                 done: 0,
@@ -190,15 +180,15 @@ impl<'p> CounterFrontier<'p> {
             }
             let before = frontier[0].node;
             let Some(next) = self.returned(rank, index, frontier, meter) else {
-                return SumOutcome::Undecided;
+                return PartialOutcome::Undecided;
             };
             if next.is_empty() {
-                return SumOutcome::Refuted(self.order(before));
+                return PartialOutcome::Refuted(self.order(before));
             }
             frontier = next;
             self.live.retain(|live| *live != index);
         }
-        SumOutcome::Order(self.order(frontier[0].node))
+        PartialOutcome::Order(self.order(frontier[0].node))
     }
 
     fn bit(&self, index: u32) -> u64 {

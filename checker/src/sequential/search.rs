@@ -9,11 +9,8 @@ use super::values::RemainingValues;
 use super::{Decision, ObjectOperation};
 use crate::budget::Budget;
 use crate::history::{OperationId, Process};
-use crate::linearizability::mix;
+use crate::linearizability::{Meter, mix};
 use crate::model::Model;
-
-/// So many configurations are looked at between two looks at the clock.
-const TICKS: u64 = 1024;
 
 /// What was done, and what there was before it.
 struct AppliedOperation {
@@ -68,8 +65,7 @@ struct ProcessChoice {
 
 pub(super) struct SequentialSearch<'h, M: Model> {
     model: &'h M,
-    budget: &'h Budget,
-    begun: Instant,
+    meter: Meter,
     /// By process, what it did; and how far that is in order.
     processes: Vec<ProcessOperations<'h, M>>,
     reached: Vec<u32>,
@@ -88,7 +84,6 @@ pub(super) struct SequentialSearch<'h, M: Model> {
     configuration: u128,
     /// What led to nothing.
     dead: FxHashSet<u128>,
-    visits: u64,
     bytes: usize,
 }
 
@@ -104,8 +99,7 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
         let known = known.filter(|one| one.operation.outcome().ok().is_some());
         let mut search = SequentialSearch {
             model,
-            budget,
-            begun: Instant::now(),
+            meter: Meter::new(*budget, Instant::now()),
             reached: vec![0; processes.len()],
             processes,
             left: known.count(),
@@ -118,7 +112,6 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
             shared: 0,
             configuration: 0,
             dead: FxHashSet::default(),
-            visits: 0,
             bytes: 0,
         };
         for state in begin {
@@ -154,8 +147,8 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
                     left: self.ready(),
                 });
             }
-            self.visits += 1;
-            if self.is_spent() {
+            let bytes = self.bytes + 2 * self.dead.capacity() * size_of::<u128>();
+            if !self.meter.visit(bytes) {
                 return Decision::Unknown;
             }
             if !self.go_on(&mut choices) {
@@ -201,15 +194,6 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
             }
         }
         false
-    }
-
-    fn is_spent(&self) -> bool {
-        let wall = self.budget.wall_max;
-        let bytes = self.bytes + 2 * self.dead.capacity() * size_of::<u128>();
-        self.visits >= self.budget.states_max
-            || bytes as u64 >= self.budget.bytes_max
-            || self.visits.is_multiple_of(TICKS)
-                && wall.is_some_and(|wall| self.begun.elapsed() >= wall)
     }
 
     /// What that process does next.

@@ -184,8 +184,9 @@ impl Narrowing<'_> {
         let pairs = FactPairs::new(object, universe);
         let recalled = object.recall(&pairs.facts);
         let problem = Problem::new(&*recalled);
+        let states = &mut *recalled.states();
         let mut bisection = Bisection {
-            recheck: Recheck::new(object, universe, &pairs, &problem, self.budget),
+            recheck: Recheck::new(object, universe, &pairs, &problem, self.budget, states),
             budget: self.budget,
             effort: &mut self.effort,
             doubtful: Vec::new(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::drawing::{Row, drawing};
+use super::timeline::{Row, timeline};
 use super::width::wrapped;
 use crate::history::{OperationId, Time};
 use crate::indirect::SortIndirectly;
@@ -62,7 +62,7 @@ pub(super) fn diagram(contradiction: &Contradiction) -> String {
     };
     let rows = &rows[hidden..];
     let legend = legend(contradiction, rows);
-    format!("{hint}{}\n{}", drawing(rows), wrapped(&legend))
+    format!("{hint}{}\n{}", timeline(rows), wrapped(&legend))
 }
 
 /// What only helps the order, with its positions there, by what it does.

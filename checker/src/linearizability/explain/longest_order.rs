@@ -13,7 +13,7 @@ use crate::linearizability::object::{Fact, Object, States};
 use crate::linearizability::problem::Problem;
 use crate::linearizability::reachable::reachable;
 use crate::linearizability::search::{Cuts, DepthFirstSearch, SearchOutcome};
-use crate::linearizability::{Prefix, Step, Telling};
+use crate::linearizability::{OrderStep, Prefix, Telling};
 use crate::verdict::Validity;
 
 /// Configurations for finding the order.
@@ -23,7 +23,7 @@ const LATE_MAX: usize = 4;
 
 /// The longest order of some facts.
 pub(super) struct LongestOrder {
-    pub(super) steps: Vec<Step>,
+    pub(super) steps: Vec<OrderStep>,
     pub(super) prefix: Prefix,
     /// The object at its end.
     pub(super) state: u32,
@@ -43,9 +43,8 @@ impl LongestOrder {
         let recalled = object.recall(&relevant);
         let problem = Problem::new(&*recalled);
         let longest = longest(&problem, budget);
-        let is_searched = longest.is_some();
         let is_helper = |index: &u32| !is_needed(relevant[*index as usize].1);
-        let order = needed_only(&problem, is_helper, longest.unwrap_or_default(), budget);
+        let order = needed_only(&problem, is_helper, longest, budget);
         let by = order.iter().map(|index| relevant[*index as usize]);
         let (steps, state) = steps(object, states, core, by);
         let mut prefix = prefix(&problem, &order);
@@ -54,10 +53,6 @@ impl LongestOrder {
                 *telling = tell_fact(object, core, fact);
             }
         };
-        if !is_searched {
-            // No order was looked for, so that nothing is stuck.
-            prefix.stuck.clear();
-        }
         for stuck in &mut prefix.stuck {
             let fact = core.find(object, stuck.telling.operation);
             stuck.instead = fact.and_then(|(index, _)| states.instead(state, index));
@@ -138,7 +133,7 @@ fn steps(
     states: &mut dyn States,
     core: &Core,
     order: impl Iterator<Item = Fact>,
-) -> (Vec<Step>, u32) {
+) -> (Vec<OrderStep>, u32) {
     let mut state = states.init();
     let mut steps = Vec::new();
     for by in order {
@@ -147,7 +142,7 @@ fn steps(
         let mut facts = core.facts.iter();
         let fact = facts.find(|(index, _)| *index == by.0);
         let fact = *fact.expect("the order is one of these facts");
-        steps.push(Step {
+        steps.push(OrderStep {
             telling: tell_fact(object, core, fact),
             is_needed: is_needed(fact.1),
             state: (next != state).then(|| states.describe(next)),
@@ -158,24 +153,22 @@ fn steps(
 }
 
 /// The longest order that can be had, of few operations: by the compact frontier, or else
-/// depth-first. Nothing where that would take too long.
-fn longest(problem: &Problem<'_>, budget: &ExplanationBudget) -> Option<Vec<u32>> {
-    let cost = budget.open(problem)?;
-    let mut classes = Classes::new(problem);
+/// depth-first.
+fn longest(problem: &Problem<'_>, budget: &ExplanationBudget) -> Vec<u32> {
+    let table = &mut *problem.object.states();
+    let mut classes = Classes::new(problem, table);
     if reachable(&mut classes).is_some() {
         let (mut compact_frontier, events) =
             (CompactFrontier::default(), problem.events.iter().copied());
-        let mut meter = cost.meter(budget, STATES_MAX);
+        let mut meter = budget.meter(STATES_MAX);
         if let Some(order) = compact_frontier.furthest(problem, &mut classes, &events, &mut meter) {
-            return Some(order);
+            return order;
         }
     }
     let search = DepthFirstSearch::new(problem, &mut classes, Cuts::default());
-    let mut meter = cost.meter(budget, STATES_MAX);
-    let outcome = search.run(&mut meter);
-    cost.pay(budget, meter.states());
-    Some(match outcome {
+    let run = |mut meter| (search.run(&mut meter), meter);
+    match budget.search(problem, STATES_MAX, run).0 {
         SearchOutcome::Order(order) => order,
         SearchOutcome::Exhausted { deepest } | SearchOutcome::Spent { deepest } => deepest,
-    })
+    }
 }

@@ -10,11 +10,9 @@
 //! which two elements cannot be explained is wrong, whatever becomes of the thousands beside them,
 //! and is told by those two: with states that fit in a word.
 //!
-//! Which elements those are is guessed, from who missed what was there before ([`mod@suspect`]).
-//! What is guessed wrongly is found to have an order, and not told.
+//! The elements that the refutation names are tried first, alone and in pairs.
 
-mod suspect;
-
+use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
 
 use super::budget::ExplanationBudget;
@@ -22,7 +20,6 @@ use super::recheck::is_contradiction;
 use crate::history::Operation;
 use crate::linearizability::object::{Modelled, Object};
 use crate::model::{Mark, Model, SetStep};
-use suspect::{ElementHistories, suspects};
 
 /// A set of only these elements, at most as many as a word has bits.
 pub(super) struct SetProjection<'a> {
@@ -77,21 +74,15 @@ pub(super) struct ProjectedHistory<'a> {
 /// The part that is wrong, if the object is a set of more than these elements.
 pub(super) fn project<'a>(
     object: &'a dyn Object,
+    core: &[u32],
     budget: &ExplanationBudget,
 ) -> Option<ProjectedHistory<'a>> {
     let steps = (0..object.count()).map(|index| object.as_set(index));
     let steps: Vec<SetStep<'_>> = steps.collect::<Option<_>>()?;
-    let known = ElementHistories::of(object, &steps);
-    if known.len() <= WHOLE_MAX {
-        return None;
-    }
-    let suspects = suspects(object, &steps, &known);
-    let mut parts = suspects.into_iter().map(|suspect| {
-        let part = SetProjection {
-            whole: object,
-            elements: suspect.elements,
-        };
-        part.take(&steps, &suspect.witnesses)
+    let witnesses: BTreeSet<u32> = core.iter().copied().collect();
+    let mut parts = candidates(&steps, core).into_iter().map(|elements| {
+        let whole = object;
+        SetProjection { whole, elements }.take(&steps, &witnesses)
     });
     parts.find(|part| {
         let operations: Vec<_> = part.operations.iter().collect();
@@ -101,17 +92,59 @@ pub(super) fn project<'a>(
 
 /// A set of no more elements than that is told as a whole.
 const WHOLE_MAX: usize = 8;
+/// So many elements of a refutation are tried, and so many choices in all.
+const NAMED_MAX: usize = 6;
+const TRIED_MAX: usize = 64;
+
+/// Elements that may be wrong by themselves, the likeliest first; none of a small set.
+fn candidates(steps: &[SetStep<'_>], core: &[u32]) -> Vec<Vec<i64>> {
+    let element = |step: &SetStep<'_>| match *step {
+        SetStep::Add(one) | SetStep::Remove(one) | SetStep::Contains(one, _) => Some(one),
+        SetStep::Read(_) => None,
+    };
+    let asked: BTreeSet<i64> = steps.iter().filter_map(element).collect();
+    let mut invented = BTreeSet::new();
+    for step in steps {
+        if let SetStep::Read(seen) = step {
+            invented.extend(seen.difference(&asked).copied());
+        }
+    }
+    if asked.len() + invented.len() <= WHOLE_MAX {
+        return Vec::new();
+    }
+    let named = core.iter().filter_map(|at| element(&steps[*at as usize]));
+    let named: Vec<i64> = named.take(NAMED_MAX).collect();
+    let alone = |one: &i64| vec![*one];
+    let mut choices: Vec<_> = invented.iter().chain(&named).map(alone).collect();
+    for (at, one) in named.iter().enumerate() {
+        choices.extend(named[..at].iter().map(|other| vec![*one, *other]));
+    }
+    choices.extend(asked.iter().map(alone));
+    choices.truncate(TRIED_MAX);
+    choices
+}
 
 impl<'a> SetProjection<'a> {
-    fn take(mut self, steps: &[SetStep<'_>], witnesses: &[u32]) -> ProjectedHistory<'a> {
+    fn take(mut self, steps: &[SetStep<'_>], witnesses: &BTreeSet<u32>) -> ProjectedHistory<'a> {
         self.elements.sort_unstable();
         self.elements.dedup();
         let (mut part, mut core) = (Vec::new(), Vec::new());
+        // The last change, if it is an add: its element, and when it returned.
+        let mut added = None;
         for (of, known) in (0..).zip(steps) {
             let Some((step, seen)) = self.step_of(*known) else {
                 continue;
             };
-            if witnesses.contains(&of) {
+            let invoked = self.whole.invoked(of);
+            match step {
+                MaskOp::Add(bit) => added = self.whole.returned(of).map(|at| (bit, at)),
+                MaskOp::Remove(_) => added = None,
+                MaskOp::Contains(_) => {}
+            }
+            // An acknowledged add is a better witness than a read that only repeats it.
+            let repeats =
+                seen == self.all() && added.is_some_and(|(bit, at)| bit == seen && at < invoked);
+            if witnesses.contains(&of) && !repeats {
                 core.push(u32::try_from(part.len()).expect("indices are 32 bits"));
             }
             let asked = ProjectedOp {
@@ -121,7 +154,6 @@ impl<'a> SetProjection<'a> {
             };
             let answer = self.whole.returned(of).map(|at| (at, seen));
             let (id, process) = (self.whole.id(of), self.whole.process(of));
-            let invoked = self.whole.invoked(of);
             part.push(Operation::new(id, process, asked, invoked, answer));
         }
         ProjectedHistory {

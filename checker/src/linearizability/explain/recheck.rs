@@ -17,7 +17,7 @@ use super::budget::ExplanationBudget;
 use crate::history::{Recall, Time};
 use crate::linearizability::class::Classes;
 use crate::linearizability::compact_frontier::{CompactFrontier, CompactOutcome};
-use crate::linearizability::object::{Fact, Object};
+use crate::linearizability::object::{Fact, Object, States};
 use crate::linearizability::portfolio::{self, PortfolioOutcome};
 use crate::linearizability::problem::{PackedEvent, Problem};
 use crate::linearizability::reachable::reachable;
@@ -128,6 +128,8 @@ pub(super) struct Recheck<'p> {
     known: KnownFacts,
     /// Per operation: one number for all that ask the same, with the same result.
     kinds: Vec<u32>,
+    /// Per operation: when it was invoked, and when it returned.
+    times: Vec<(Time, Option<Time>)>,
     /// Per operation: forgotten during this run.
     is_out: Vec<bool>,
     /// What is left of the problem's events by what is known.
@@ -142,8 +144,9 @@ impl<'p> Recheck<'p> {
         pairs: &'p FactPairs,
         problem: &'p Problem<'p>,
         budget: &'p ExplanationBudget,
+        states: &'p mut dyn States,
     ) -> Self {
-        let mut classes = Classes::new(problem);
+        let mut classes = Classes::new(problem, states);
         let known = KnownFacts {
             until: Time(u64::MAX),
             is_forgotten: vec![false; universe.len()],
@@ -152,7 +155,9 @@ impl<'p> Recheck<'p> {
         for (number, class) in pairs.of.iter().zip(&classes.of) {
             kinds[*number] = *class;
         }
+        let times = |index: &u32| (object.invoked(*index), object.returned(*index));
         let mut recheck = Recheck {
+            times: universe.iter().map(times).collect(),
             kinds,
             is_out: vec![false; universe.len()],
             object,
@@ -200,18 +205,13 @@ impl<'p> Recheck<'p> {
 
     /// From now on no more than that is known.
     pub(super) fn keep(&mut self, known: KnownFacts) {
-        let Recheck {
-            object,
-            universe,
-            pairs,
-            ..
-        } = *self;
+        let pairs = self.pairs;
         let chosen = |event: &PackedEvent| {
             let index = event.operation();
             let number = pairs.of[index as usize];
-            let (of, returned) = (universe[number], object.returned(universe[number]));
+            let (invoked, returned) = self.times[number];
             let is_twin = pairs.forgotten[number] == index;
-            if object.invoked(of) > known.until {
+            if invoked > known.until {
                 return None;
             }
             match known.recall(number, returned) {
@@ -324,18 +324,12 @@ pub(super) fn judge(
         ..=SMALL => SMALL_STATES_MAX,
         _ => STATES_MAX,
     };
-    let (answer, spent) = match budget.open(&problem) {
-        Some(search) => {
-            let (answer, spent) = portfolio::decide(&problem, search.meter(budget, states_max));
-            search.pay(budget, spent.states());
-            (answer, spent)
-        }
-        None => portfolio::decide_unsearched(&problem, budget.meter(states_max)),
-    };
+    let decide = |meter| portfolio::decide(&problem, meter);
+    let (answer, states) = budget.search(&problem, states_max, decide);
     let validity = match answer {
         PortfolioOutcome::Refuted { .. } => Validity::Invalid,
         PortfolioOutcome::Order(_) => Validity::Valid,
         PortfolioOutcome::Spent { .. } => Validity::Unknown,
     };
-    (validity, spent.states())
+    (validity, states)
 }

@@ -5,7 +5,7 @@ mod order;
 use super::diagram::diagram;
 use super::width::{brief, wrapped};
 use crate::history::Process;
-use crate::linearizability::{Contradiction, Early, Prefix, Step, Stuck, Telling};
+use crate::linearizability::{Contradiction, Early, OrderStep, Prefix, Stuck, Telling};
 
 /// How many stuck operations a message names; the rest is in the data.
 const NAMED_MAX: usize = 4;
@@ -67,7 +67,7 @@ impl ExplanationText<'_> {
         reasons
     }
 
-    fn why(self, stuck: &Stuck, prefix: &Prefix, steps: &[Step], without: &str) -> String {
+    fn why(self, stuck: &Stuck, prefix: &Prefix, steps: &[OrderStep], without: &str) -> String {
         let (holder, holds) = (format!("{without}{}", self.holder), brief(&prefix.state));
         let is_supposed = |writer: &Telling| {
             let mut helpers = steps.iter().filter(|step| !step.is_needed);

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::{ClassNumbers, Fact, Object, Replay, StateTable, States, number};
 use crate::history::{Operation, OperationId, Outcome, Process, Recall, Time};
@@ -100,11 +100,7 @@ impl<'a, M: Model> Modelled<'a, M> {
 
     pub(super) fn step(&self, state: &M::State, index: u32) -> Option<M::State> {
         let (op, known_result) = self.op_and_result(index);
-        self.step_with(state, op, known_result.flatten())
-    }
-
-    fn step_with(&self, state: &M::State, op: &M::Op, ret: Option<&M::Ret>) -> Option<M::State> {
-        let next = self.model.step(state, op, ret)?;
+        let next = self.model.step(state, op, known_result.flatten())?;
         Some(match &self.recalled {
             Some(_) if self.folding.is_some() => self.folded(next),
             Some(recalled) => self.model.fold(next, &recalled.all),
@@ -184,31 +180,26 @@ impl<M: Model> Object for Modelled<'_, M> {
     }
 
     fn kinds(&self, indices: Range<u32>) -> ClassNumbers {
-        let (mut ops, mut classes) = (FxHashMap::default(), FxHashMap::default());
+        let room = indices.len().min(50);
+        let mut ops = FxHashMap::with_capacity_and_hasher(room, FxBuildHasher);
+        let mut classes = FxHashMap::with_capacity_and_hasher(room, FxBuildHasher);
         let mut kinds = ClassNumbers {
             class: Vec::with_capacity(indices.len()),
             op_number: Vec::with_capacity(indices.len()),
-            is_read: Vec::new(),
+            is_read: Vec::with_capacity(room),
         };
         for index in indices {
             let (op, known_result) = self.op_and_result(index);
-            let next = number(ops.len());
-            kinds.op_number.push(*ops.entry(op).or_insert(next));
-            let next = number(classes.len());
-            let class = *classes.entry((op, known_result)).or_insert(next);
-            if class == next {
-                kinds
-                    .is_read
-                    .push(self.model.is_read(op, known_result.flatten()));
-            }
+            let (class, op_number) = *classes.entry((op, known_result)).or_insert_with(|| {
+                let (class, next) = (number(kinds.is_read.len()), number(ops.len()));
+                let is_read = self.model.is_read(op, known_result.flatten());
+                kinds.is_read.push(is_read);
+                (class, *ops.entry(op).or_insert(next))
+            });
+            kinds.op_number.push(op_number);
             kinds.class.push(class);
         }
         kinds
-    }
-
-    fn count_distinct_ops(&self, indices: &mut dyn Iterator<Item = u32>) -> usize {
-        let ops: FxHashSet<&M::Op> = indices.map(|index| self.operation(index).op()).collect();
-        ops.len()
     }
 
     fn states(&self) -> Box<dyn States + '_> {
@@ -243,24 +234,6 @@ impl<M: Model> Object for Modelled<'_, M> {
             can_follow: can_follow.collect(),
             state: self.model.describe_state(&state),
         }
-    }
-
-    fn width(&self, copied_max: u64) -> Option<u64> {
-        let bytes = |state: &M::State| self.model.state_bytes(state) as u64;
-        let mut state = self.model.init();
-        let (mut width, mut copied) = (bytes(&state), 0);
-        for index in 0..self.count() {
-            let next = self.step(&state, index);
-            let next = next.or_else(|| self.step_with(&state, self.operation(index).op(), None));
-            copied += width;
-            if copied > copied_max {
-                return None;
-            }
-            if let Some(next) = next.filter(|next| bytes(next) >= width) {
-                (width, state) = (bytes(&next), next);
-            }
-        }
-        Some(width)
     }
 
     fn tell(&self, index: u32) -> Telling {

@@ -91,7 +91,11 @@ impl<M: Model> States for StateTable<'_, '_, M> {
 
     fn step(&mut self, state: u32, index: u32) -> Option<u32> {
         let next = self.object.step(&self.states[state as usize], index)?;
-        Some(self.intern(self.object.folded(next)))
+        let next = self.object.folded(next);
+        Some(match next == *self.get(state) {
+            true => state,
+            false => self.intern(next),
+        })
     }
 
     fn step_by(&mut self, state: u32, (index, recall): Fact) -> Option<u32> {
@@ -131,40 +135,5 @@ impl<M: Model> States for StateTable<'_, '_, M> {
         self.object
             .model
             .describe_instead(self.get(state), operation.op(), ret)
-    }
-}
-
-/// So that who has the table can look at its states again afterwards.
-impl<S: States + ?Sized> States for &mut S {
-    fn init(&mut self) -> u32 {
-        (**self).init()
-    }
-
-    fn step(&mut self, state: u32, index: u32) -> Option<u32> {
-        (**self).step(state, index)
-    }
-
-    fn step_by(&mut self, state: u32, fact: Fact) -> Option<u32> {
-        (**self).step_by(state, fact)
-    }
-
-    fn count(&self) -> usize {
-        (**self).count()
-    }
-
-    fn bytes(&self) -> usize {
-        (**self).bytes()
-    }
-
-    fn keep(&mut self, states: &[u32]) {
-        (**self).keep(states);
-    }
-
-    fn describe(&self, state: u32) -> String {
-        (**self).describe(state)
-    }
-
-    fn instead(&self, state: u32, index: u32) -> Option<String> {
-        (**self).instead(state, index)
     }
 }

@@ -10,11 +10,11 @@
 use super::super::diagram::DRAWN_MAX;
 use super::super::width::brief;
 use super::ExplanationText;
-use crate::linearizability::Step;
+use crate::linearizability::OrderStep;
 
 impl ExplanationText<'_> {
     /// Step by step, the last of them.
-    pub(super) fn order(self, steps: &[Step]) -> String {
+    pub(super) fn order(self, steps: &[OrderStep]) -> String {
         let mut rank = first_told(steps);
         let mut text = match rank {
             0 => String::new(),
@@ -29,7 +29,7 @@ impl ExplanationText<'_> {
     }
 
     /// The first of these steps, with all that only repeat it; and how many those are.
-    fn steps(self, rank: usize, steps: &[Step]) -> (String, usize) {
+    fn steps(self, rank: usize, steps: &[OrderStep]) -> (String, usize) {
         let (first, rest) = steps.split_first().expect("asked of a step");
         let again = rest.iter().take_while(|step| repeats(step, first)).count();
         let (again, told) = match again {
@@ -44,7 +44,7 @@ impl ExplanationText<'_> {
     }
 
     /// What is in the order because it is needed.
-    fn needed(self, number: usize, first: &Step, again: &[Step]) -> String {
+    fn needed(self, number: usize, first: &OrderStep, again: &[OrderStep]) -> String {
         let (phrase, state) = (self.phrase(&first.telling), self.state_after(first));
         let mut text = format!("  {number}. {phrase}{state}\n");
         let others = again.iter().map(|step| {
@@ -63,7 +63,7 @@ impl ExplanationText<'_> {
     }
 
     /// What is in the order because it helps.
-    fn helpers(self, number: usize, first: &Step, again: &[Step]) -> String {
+    fn helpers(self, number: usize, first: &OrderStep, again: &[OrderStep]) -> String {
         let phrase = self.phrase(&first.telling);
         let Some(last) = again.last() else {
             let state = self.state_after(first);
@@ -78,7 +78,7 @@ impl ExplanationText<'_> {
         )
     }
 
-    fn state_after(self, step: &Step) -> String {
+    fn state_after(self, step: &OrderStep) -> String {
         match &step.state {
             Some(state) => format!(": {} holds {}", self.holder, brief(state)),
             None => String::new(),
@@ -87,13 +87,13 @@ impl ExplanationText<'_> {
 }
 
 /// Whether a step is told with that one: of what is needed only what changes nothing.
-fn repeats(step: &Step, first: &Step) -> bool {
+fn repeats(step: &OrderStep, first: &OrderStep) -> bool {
     let is_quiet = !step.is_needed || step.state.is_none();
     step.is_needed == first.is_needed && is_quiet && step.telling.what == first.telling.what
 }
 
 /// The first step that is told: the last few, and those that are told with the first of them.
-fn first_told(steps: &[Step]) -> usize {
+fn first_told(steps: &[OrderStep]) -> usize {
     let mut rank = steps.len().saturating_sub(DRAWN_MAX);
     while rank > 0 && !steps[rank].is_needed && repeats(&steps[rank - 1], &steps[rank]) {
         rank -= 1;

@@ -28,24 +28,24 @@ impl Row {
     }
 }
 
-/// The drawing, a line each, none longer than a line may be.
-pub(super) fn drawing(rows: &[Row]) -> String {
+/// The timeline, a line each, none longer than a line may be.
+pub(super) fn timeline(rows: &[Row]) -> String {
     let widest = |width: fn(&Row) -> usize| rows.iter().map(width).max().unwrap_or(0);
     let symbols = widest(|row| row.symbol.chars().count());
     let names = widest(|row| row.name.chars().count());
-    let axis = Axis::of(rows, LINE_MAX.saturating_sub(symbols + names + 4));
-    let mut drawing = String::new();
+    let axis = TimeAxis::of(rows, LINE_MAX.saturating_sub(symbols + names + 4));
+    let mut timeline = String::new();
     for row in rows {
         let (symbol, name) = (&row.symbol, &row.name);
         let line = format!("{symbol:>symbols$}  {name:<names$}  {}", axis.bar(row));
-        drawing.push_str(line.trim_end());
-        drawing.push('\n');
+        timeline.push_str(line.trim_end());
+        timeline.push('\n');
     }
-    drawing
+    timeline
 }
 
 /// Where each moment stands.
-struct Axis {
+struct TimeAxis {
     times: Vec<Time>,
     columns: Vec<usize>,
     /// How far an operation goes that never returned.
@@ -54,9 +54,9 @@ struct Axis {
     width: usize,
 }
 
-impl Axis {
+impl TimeAxis {
     /// Each bar as long as its label needs; evenly spread where that is too wide.
-    fn of(rows: &[Row], width: usize) -> Axis {
+    fn of(rows: &[Row], width: usize) -> TimeAxis {
         let mut times: Vec<Time> = rows
             .iter()
             .flat_map(|row| [Some(row.telling.invoked), row.telling.returned])
@@ -64,7 +64,7 @@ impl Axis {
             .collect();
         times.sort_unstable();
         times.dedup();
-        let roomy = Axis::roomy(rows, times, width);
+        let roomy = TimeAxis::roomy(rows, times, width);
         let is_wide = |row: &Row| {
             let (from, to) = roomy.span(&row.telling);
             let end = to.max(from + label_width(&row.telling) + 3);
@@ -77,7 +77,7 @@ impl Axis {
         // The last column is that of what never returned.
         let last = width.saturating_sub(2);
         let count = roomy.times.len().max(2) - 1;
-        Axis {
+        TimeAxis {
             columns: (0..=count)
                 .map(|at| at * last.min(3 * count) / count)
                 .collect(),
@@ -86,7 +86,7 @@ impl Axis {
         }
     }
 
-    fn roomy(rows: &[Row], times: Vec<Time>, width: usize) -> Axis {
+    fn roomy(rows: &[Row], times: Vec<Time>, width: usize) -> TimeAxis {
         let column_of = |time: Time| times.partition_point(|at| *at < time);
         let mut columns: Vec<usize> = Vec::new();
         for (at, time) in times.iter().enumerate() {
@@ -103,7 +103,7 @@ impl Axis {
         let ends =
             open.map(|row| columns[column_of(row.telling.invoked)] + label_width(&row.telling) + 5);
         let last = columns.last().map_or(0, |last| last + 3);
-        Axis {
+        TimeAxis {
             end: ends.max().unwrap_or(0).clamp(last, last + LABEL_MAX),
             times,
             columns,
