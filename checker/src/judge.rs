@@ -238,7 +238,7 @@ trait EventSink: Send {
     fn set_back(&self) -> Option<SetBack>;
 
     /// Keys that have a first value, and no operation.
-    fn strangers(&self) -> Vec<String> {
+    fn unused_keys(&self) -> Vec<String> {
         Vec::new()
     }
 }
@@ -303,20 +303,21 @@ impl Judge {
     /// # Errors
     /// If it is no operation of that object, or its process cannot do that now.
     pub fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
-        let mut event = self.keys.lifted(self.model, Cow::Borrowed(event));
+        let event = &mut Cow::Borrowed(event);
+        self.keys.lift(self.model, event);
         if self.model.has_steps() {
-            event = steps::renamed(event);
+            steps::rename(event);
         }
         // Other models have objects of their own under each key.
         if self.model.is_transactions() {
-            event = self.keys.with_full_names(event);
+            self.keys.qualify_names(event);
         }
-        let event = self.values.numbered(self.model, event);
-        self.sink.see(line, &event)?;
-        self.keys.follow(&event);
+        self.values.number(self.model, event);
+        self.sink.see(line, event)?;
+        self.keys.follow(event);
         let is_answer = event.kind == EventKind::Ok;
         self.has_happened |= is_answer;
-        self.has_result |= is_answer && !(self.model == ModelName::Set && is_nil_read(&event));
+        self.has_result |= is_answer && !(self.model == ModelName::Set && is_nil_read(event));
         Ok(())
     }
 

@@ -127,6 +127,7 @@ impl<R: BufRead> Forms<R> {
     }
 
     /// The next byte that is neither space, comma nor comment.
+    #[inline(always)]
     fn significant(&mut self) -> Result<Option<u8>, FormatError> {
         let means = |byte: u8| !IS_SPACE[usize::from(byte)] && byte != b';';
         // Most often there is none before it, or one space, or a comma and one.
@@ -140,30 +141,7 @@ impl<R: BufRead> Forms<R> {
             self.pass(spaces);
             return Ok(Some(byte));
         }
-        let mut is_comment = false;
-        loop {
-            let (mut spaces, mut lines) = (0, 0);
-            let ahead = self.ahead()?;
-            let mut next = None;
-            for byte in ahead {
-                match *byte {
-                    b'\n' => (is_comment, lines) = (false, lines + 1),
-                    _ if is_comment => {}
-                    b';' => is_comment = true,
-                    byte if IS_SPACE[usize::from(byte)] => {}
-                    byte => {
-                        next = Some(byte);
-                        break;
-                    }
-                }
-                spaces += 1;
-            }
-            self.line += lines;
-            self.pass(spaces);
-            if next.is_some() || spaces == 0 {
-                return Ok(next);
-            }
-        }
+        self.skip_blanks()
     }
 
     /// The next form, or `None` at the end or before a closing bracket.

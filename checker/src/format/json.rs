@@ -56,7 +56,11 @@ impl<R: BufRead> JsonlEvents<R> {
         if has_too_many_values(line.text, line.max) {
             return Err(too_many(number, line.max));
         }
-        let ours = serde_json::from_slice::<Event>(line.text);
+        // One check of the whole line is cheaper than one of each string in it.
+        let ours = match str::from_utf8(line.text) {
+            Ok(text) => serde_json::from_str::<Event>(text),
+            Err(_) => serde_json::from_slice(line.text),
+        };
         let wrong = match (ours, &mut self.jepsen) {
             (Ok(event), None) => return Ok(Some((number, Some(event)))),
             (Ok(mut event), Some(reader)) if !self.is_jepsen => {

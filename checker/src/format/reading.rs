@@ -111,13 +111,12 @@ impl Iterator for Reading {
     type Item = Line;
 
     fn next(&mut self) -> Option<Line> {
-        match self.events.next()? {
-            Err(error) if error.is_torn => {
-                self.torn = Some(error);
-                None
-            }
-            line => Some(line),
+        let next = self.events.next();
+        if let Some(Err(FormatError { is_torn: true, .. })) = next {
+            self.torn = next?.err();
+            return None;
         }
+        next
     }
 }
 
@@ -135,5 +134,9 @@ fn guess(ahead: &[u8]) -> Option<Format> {
     let mut line = ahead[blank..].iter();
     let end = line.position(|byte| *byte == b'\n').map(|at| blank + at);
     let enough = end.unwrap_or(ahead.len()).max(BEGINNING.min(ahead.len()));
-    Format::guess(&String::from_utf8_lossy(&ahead[..enough]))
+    // The lossy conversion is slow, also where nothing is lost.
+    match str::from_utf8(&ahead[..enough]) {
+        Ok(text) => Format::guess(text),
+        Err(_) => Format::guess(&String::from_utf8_lossy(&ahead[..enough])),
+    }
 }

@@ -49,12 +49,12 @@ fn is_usual(steps: &Value) -> bool {
     })
 }
 
-/// The event of a transaction by its usual names.
-pub(crate) fn renamed(event: Cow<'_, Event>) -> Cow<'_, Event> {
+/// Gives the event of a transaction its usual names.
+pub(crate) fn rename(event: &mut Cow<'_, Event>) {
     if event.f == "txn" && is_usual(&event.value) {
-        return event;
+        return;
     }
-    let mut event = event.into_owned();
+    let event = event.to_mut();
     if ["read", "write"].contains(&event.f.as_str()) {
         "txn".clone_into(&mut event.f);
     }
@@ -68,5 +68,4 @@ pub(crate) fn renamed(event: Cow<'_, Event>) -> Cow<'_, Event> {
             *name = name.replace('\n', "\\n");
         }
     }
-    Cow::Owned(event)
 }

@@ -1,7 +1,7 @@
 //! The only way to a [`History`]: events in, and every malformed sequence refused.
 
 use super::{History, Operation, OperationId, Outcome, Process, Reason, Time};
-use std::collections::BTreeMap;
+use rustc_hash::FxHashMap;
 
 /// Collects invocations and completions into a [`History`].
 ///
@@ -14,7 +14,7 @@ pub struct HistoryBuilder<O, R> {
 
 /// What each process is doing, so that what none can do is refused. [`HistoryBuilder`] has one.
 #[derive(Debug, Default)]
-pub struct Processes(BTreeMap<Process, ProcessState>);
+pub struct Processes(FxHashMap<Process, ProcessState>);
 
 #[derive(Clone, Copy, Debug)]
 enum ProcessState {

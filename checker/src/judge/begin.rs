@@ -2,7 +2,7 @@
 
 use super::EventSink;
 use super::checks::{Bank, CheckSink, LongFork, TotalQueue, UniqueIds};
-use super::initial_rules::{self as rules};
+use super::initial_rules as rules;
 use super::level::{Level, NoSuchLevel};
 use super::model_name::ModelName;
 use super::object::{EventDecoder, ReadOp, ReadRet};

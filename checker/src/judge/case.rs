@@ -94,26 +94,16 @@ impl<M: FileModel> KeyCase<'_, M> {
     }
 
     /// Names what was recorded as failed, and would explain what was seen.
-    fn culprits(&self, all: Ops<M>, contradiction: &Contradiction, told: &mut KeyReport) {
-        let is_in = |one: &Operation<_, _>| {
+    fn culprits(&self, all: &Ops<M>, contradiction: &Contradiction, told: &mut KeyReport) {
+        let is_in = |one: &&Operation<_, _>| {
             let mut minimal = contradiction.minimal.iter();
             minimal.any(|telling| telling.operation == one.id())
         };
-        let operations = || self.operations(&self.object.initial, self.by).into_iter();
-
-        let is_short = all.len() <= LONG;
-        let needed: Ops<M> = all.into_iter().filter(is_in).collect();
-        let Some(end) = needed.iter().filter_map(Operation::returned).max() else {
-            return;
-        };
+        let needed: Ops<M> = all.iter().filter(is_in).cloned().collect();
+        let history = if all.len() <= LONG { &all[..] } else { &[] };
         let timing = (self.by, delay(self.before()));
         let (failed, model) = (&self.object.failed, &self.object.model);
-        let mut culprits = failed.culprits(model, self.key, needed, timing, &SUPPOSED);
-        if culprits.is_empty() && is_short {
-            let begun = || operations().filter(|one| one.invoked() <= end).collect();
-            culprits.extend(failed.culprit(model, self.key, &begun, timing, &SUPPOSED));
-        }
-        for culprit in culprits {
+        for culprit in failed.culprits(model, self.key, &needed, history, timing, &SUPPOSED) {
             let span = self.object.source.span(&culprit.span);
             told.add(&format!(
                 "{}'s {} ({span}) was recorded as failed, and would explain it had it happened.",
@@ -177,7 +167,7 @@ pub(super) fn judge<M: FileModel>(
                 let mut firsts = firsts.lock().expect("nobody panics with it in hand");
                 firsts.insert(case.key.to_owned(), object.restored(first));
             }
-            case.culprits(operations, contradiction, &mut told);
+            case.culprits(&operations, contradiction, &mut told);
             told
         },
     );

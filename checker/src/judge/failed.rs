@@ -3,8 +3,6 @@
 //! A client that takes a timeout for a failure records a write that did not happen, and a later
 //! read of its value. Who looks for the cause wants to know of that write.
 
-use std::collections::BTreeMap;
-
 use super::packed::{FileModel, Invocation, OrderBy, PackedOperations};
 use super::source::{SourcePosition, SourceSpan};
 use crate::budget::Budget;
@@ -17,7 +15,7 @@ use crate::model::{Model, describe_op};
 const KEPT_MAX: usize = 100_000;
 /// So many are told.
 const TOLD_MAX: usize = 2;
-/// So many are tried one by one.
+/// So many are tried on a whole history, the last to begin.
 const TRIED_MAX: usize = 16;
 
 /// Failed operations that would have changed something, by key.
@@ -28,8 +26,7 @@ pub(super) struct FailedOperations<M: Model> {
 
 struct KeyFailures<M: Model> {
     operations: PackedOperations<M::Op, M::Ret>,
-    /// By where it began: when and where it failed.
-    ends: BTreeMap<u64, (Time, SourcePosition)>,
+    spans: Vec<SourceSpan>,
 }
 
 /// One that would explain it: who, what, and where that stands.
@@ -65,19 +62,21 @@ impl<M: FileModel> FailedOperations<M> {
             .slot(key.to_owned())
             .get_or_insert_with(|| KeyFailures {
                 operations: PackedOperations::default(),
-                ends: BTreeMap::new(),
+                spans: Vec::new(),
             });
         key.operations.push(invocation, None);
-        key.ends.insert(invocation.at.event, end);
+        key.spans.push(invocation.span(end));
     }
 
-    /// Those that explain what contradicts each other without them; events of the latter are
-    /// `delay` later than they stand in the file.
+    /// Those that explain a contradiction, or else the one that explains all of `history` up to it:
+    /// what a failure builds on, as a compare-and-set does on a write, may be no part of the
+    /// contradiction. Events of both are `delay` later than they stand in the file.
     pub(super) fn culprits(
         &self,
         model: &M,
         key: &str,
-        contradiction: Vec<Operation<M::Op, M::Ret>>,
+        contradiction: &[Operation<M::Op, M::Ret>],
+        history: &[Operation<M::Op, M::Ret>],
         (by, delay): (OrderBy, u64),
         budget: &Budget,
     ) -> Vec<Culprit> {
@@ -87,38 +86,21 @@ impl<M: FileModel> FailedOperations<M> {
         let end = contradiction.iter().filter_map(Operation::returned).max();
         let mut failures = failed.operations.delayed(by, delay);
         failures.retain(|one| Some(one.invoked()) <= end);
-        failed.needed_of(failures, model, contradiction, budget)
-    }
-
-    /// The one that explains all of a history that ends so: what it builds on, as a compare-and-set
-    /// does on a write, may be no part of a contradiction. The last to begin are tried.
-    pub(super) fn culprit(
-        &self,
-        model: &M,
-        key: &str,
-        history: &dyn Fn() -> Vec<Operation<M::Op, M::Ret>>,
-        (by, delay): (OrderBy, u64),
-        budget: &Budget,
-    ) -> Option<Culprit> {
-        let failed = self.keys.get(key)?;
-        let whole = history();
-        let end = whole.iter().map(Operation::invoked).max()?;
-        let suspects = || {
-            let mut failures = failed.operations.delayed(by, delay);
-            failures.retain(|one| one.invoked() <= end);
-            failures.sort_indirectly(|one| std::cmp::Reverse(one.invoked()));
-            failures.truncate(TRIED_MAX);
-            failures
-        };
-        // None of them has to happen: what all of them together do not explain, none does alone.
-        let mut needed = failed.needed_of(suspects(), model, whole, budget);
-        if needed.len() < 2 {
-            return needed.pop();
+        let needed = failed.needed_of(&failures, model, contradiction, budget);
+        if !needed.is_empty() {
+            return needed;
         }
-        suspects().into_iter().find_map(|one| {
-            let culprits = failed.needed_of(vec![one], model, history(), budget);
-            culprits.into_iter().next()
-        })
+        let history = &history[..history.partition_point(|one| Some(one.invoked()) <= end)];
+        failures.retain(|one| Some(one.invoked()) <= history.last().map(Operation::invoked));
+        failures.sort_indirectly(|one| std::cmp::Reverse(one.invoked()));
+        failures.truncate(TRIED_MAX);
+        // None of them has to happen: what all of them together do not explain, none does alone.
+        let needed = failed.needed_of(&failures, model, history, budget);
+        if needed.len() < 2 {
+            return needed;
+        }
+        let alone = |one| failed.needed_of(one, model, history, budget).pop();
+        Vec::from_iter(failures.chunks(1).find_map(alone))
     }
 }
 
@@ -126,37 +108,30 @@ impl<M: FileModel> KeyFailures<M> {
     /// Those of these failures that are in an order of them and of what has none without them.
     fn needed_of(
         &self,
-        failures: Vec<Operation<M::Op, M::Ret>>,
+        failures: &[Operation<M::Op, M::Ret>],
         model: &M,
-        contradiction: Vec<Operation<M::Op, M::Ret>>,
+        contradiction: &[Operation<M::Op, M::Ret>],
         budget: &Budget,
     ) -> Vec<Culprit> {
         if failures.is_empty() {
             return Vec::new();
         }
-        let spans = self.operations.spans(OrderBy::Position, 0);
-        let mut all: Vec<_> = contradiction.into_iter().map(|one| (one, None)).collect();
-        all.extend(failures.into_iter().map(|one| {
-            let place = spans.binary_search_by_key(&(one.id().0 as u64), |span| span.begin.event);
-            (one, place.ok().map(|place| spans[place]))
-        }));
+        // The id of a failure is its place in the file.
+        let mut all: Vec<_> = contradiction.iter().map(|one| (one, None)).collect();
+        all.extend(failures.iter().map(|one| (one, Some(one.id().0 as u64))));
         all.sort_indirectly(|(one, _)| one.invoked());
-        let (mut operations, spans): (Vec<_>, Vec<_>) = all.into_iter().unzip();
+        let mut operations: Vec<_> = all.iter().map(|(one, _)| (*one).clone()).collect();
         for (rank, operation) in operations.iter_mut().enumerate() {
             operation.renumber(OperationId(rank));
         }
         let order = order_of(model, &operations, budget).unwrap_or_default();
         let culprits = order.into_iter().filter_map(|id| {
-            let span: SourceSpan = spans[id.0]?;
-            let end = self.ends.get(&span.begin.event).copied();
+            let began = all[id.0].1?;
+            let span = *self.spans.iter().find(|span| span.begin.event == began)?;
             Some(Culprit {
                 process: operations[id.0].process(),
                 what: describe_op(model, operations[id.0].op()),
-                span: SourceSpan {
-                    end: end.map(|(_, at)| at),
-                    completed: end.map(|(time, _)| time),
-                    ..span
-                },
+                span,
             })
         });
         culprits.take(TOLD_MAX).collect()

@@ -94,10 +94,10 @@ fn judge_lines(path: &Path, question: &Question, mut lines: Reading) -> Result<A
             source,
         },
     };
-    for stamped in ahead.events {
+    for stamped in &std::mem::take(&mut ahead.events) {
         session.see(stamped).map_err(unjudged)?;
     }
-    while let Some(stamped) = next(&mut lines).map_err(unread)? {
+    while let Some(stamped) = &next(&mut lines).map_err(unread)? {
         session.see(stamped).map_err(unjudged)?;
     }
     let finished = session.finish(&question.budget, lines.names());
@@ -169,6 +169,7 @@ fn hinted(mut error: FormatError, guessed: Option<ModelName>) -> FormatError {
     error
 }
 
+#[inline(always)] // an event is 200 bytes, which each return would copy
 fn next(lines: &mut Reading) -> Result<Option<StampedEvent>, FormatError> {
     let Some(line) = lines.next() else {
         return Ok(None);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use rustc_hash::FxHashSet;
 use serde_json::Value;
 
 use super::keys::{KeyDetection, under_key};
@@ -45,7 +46,8 @@ pub(super) fn alike(model: ModelName) -> &'static [ModelName] {
 
 /// What these events are of, if it can be told from the names of their operations.
 pub(super) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<ModelName> {
-    let (mut names, mut reads, mut keys) = (BTreeSet::new(), Vec::new(), KeyDetection::default());
+    let mut names = FxHashSet::default();
+    let (mut reads, mut keys) = (Vec::new(), KeyDetection::default());
     let (mut steps, mut acquired, mut has_versions) = (BTreeSet::new(), Vec::new(), false);
     for event in events {
         let is_under_key = are_under_key(&event.value);

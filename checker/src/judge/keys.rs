@@ -103,18 +103,17 @@ impl ObjectKeys {
         }
     }
 
-    /// The event with its key beside its value.
-    pub(super) fn lifted<'e>(&self, model: ModelName, event: Cow<'e, Event>) -> Cow<'e, Event> {
-        if !self.has_key_in_value(model, &event) {
-            return event;
+    /// Puts the key of an event beside its value.
+    pub(super) fn lift(&self, model: ModelName, event: &mut Cow<'_, Event>) {
+        if !self.has_key_in_value(model, event) {
+            return;
         }
-        let mut event = event.into_owned();
+        let event = event.to_mut();
         if let Value::Array(pair) = event.value.take() {
             let mut pair = pair.into_iter();
             event.key = pair.next();
             event.value = pair.next().unwrap_or_default();
         }
-        Cow::Owned(event)
     }
 
     fn has_key_in_value(&self, model: ModelName, event: &Event) -> bool {
@@ -149,19 +148,18 @@ impl ObjectKeys {
 
     /// A transaction under a key is on objects of that key: `x` under `1` is `1/x`, and no other
     /// key has it.
-    pub(super) fn with_full_names<'e>(&self, event: Cow<'e, Event>) -> Cow<'e, Event> {
+    pub(super) fn qualify_names(&self, event: &mut Cow<'_, Event>) {
         let asked = || self.asked.get(&event.process);
         let Some(key) = event.key.as_ref().or_else(asked).map(name_of) else {
-            return event;
+            return;
         };
         let key = key.replace('\\', r"\\").replace('/', r"\/");
-        let mut event = event.into_owned();
+        let event = event.to_mut();
         for step in event.value.as_array_mut().into_iter().flatten() {
             if let Some(name) = step.get_mut(1) {
                 *name = Value::from(format!("{key}/{}", name_of(name)));
             }
         }
-        Cow::Owned(event)
     }
 
     /// Takes note of an event that was lifted, and is part of the history.

@@ -14,7 +14,7 @@ use super::level::Level;
 use super::object_record::{JudgeSettings, ObjectRecord};
 use super::packed::{Completion, FileModel, Invocation, PackedOperations};
 use super::reading::{ANOTHER_KEY, InputError, event_error, key_of, same};
-use super::source::{SourcePosition, SourceSpan};
+use super::source::SourcePosition;
 use super::{EventSink, Judged, Unjudgeable};
 use crate::budget::Budget;
 use crate::history::{Event, EventKind, Process};
@@ -273,12 +273,7 @@ impl<M: FileModel> ObjectSink<M> {
         let Some(what) = (self.decoder.flaw)(event) else {
             return;
         };
-        let span = self.record.source.span(&SourceSpan {
-            begin: invocation.at,
-            end: Some(at),
-            invoked: invocation.invoked,
-            completed: Some(event.time),
-        });
+        let span = self.record.source.span(&invocation.span((event.time, at)));
         let op = describe_op(&self.record.model, &invocation.op.op);
         self.flaws.push(Anomaly {
             kind: "duplicate-element".to_owned(),

@@ -37,6 +37,18 @@ pub(super) struct Invocation<O> {
     pub(super) at: SourcePosition,
 }
 
+impl<O> Invocation<O> {
+    /// Of the operation, which ended then and there.
+    pub(super) fn span(&self, (completed, end): (Time, SourcePosition)) -> SourceSpan {
+        SourceSpan {
+            begin: self.at,
+            end: Some(end),
+            invoked: self.invoked,
+            completed: Some(completed),
+        }
+    }
+}
+
 /// A completion with its result: when, and where that stands in the file.
 pub(super) struct Completion<R> {
     pub(super) completed: Time,
@@ -133,7 +145,8 @@ impl<O: Serialize, R: Serialize> PackedOperations<O, R> {
             at: invocation.at,
         };
         self.count += 1;
-        let bytes = postcard::to_stdvec(&record).expect("numbers, texts and lists can be written");
+        let bytes = postcard::to_extend(&record, Vec::with_capacity(64));
+        let bytes = bytes.expect("numbers, texts and lists can be written");
         if self.bytes.capacity() - self.bytes.len() < bytes.len() {
             // By an eighth: doubling would leave half of all memory unused.
             self.bytes

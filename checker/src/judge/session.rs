@@ -21,6 +21,7 @@ const UNASKED: &str = "no event says when a transaction began: those of differen
                        order in time";
 
 /// An event, the line that it ends on, and what it says of its place.
+#[derive(Clone)]
 pub(super) struct StampedEvent {
     pub(super) line: usize,
     pub(super) event: Event,
@@ -63,8 +64,8 @@ impl Session {
         }
     }
 
-    pub(super) fn see(&mut self, stamped: StampedEvent) -> Result<(), Unjudgeable> {
-        self.follow(&stamped)?;
+    pub(super) fn see(&mut self, stamped: &StampedEvent) -> Result<(), Unjudgeable> {
+        self.follow(stamped)?;
         self.clock.see(stamped.line, &stamped.event, stamped.stamp);
         self.place += 1;
         if self.is_unasked {
@@ -83,7 +84,7 @@ impl Session {
         let is_next = |(one, _): &(StampedEvent, _)| one.event.process == process;
         while let Some(at) = self.early.iter().position(is_next) {
             let ((one, _), left) = (self.early.remove(at), self.early.len());
-            self.judge_in_turn(at, one)?;
+            self.judge_in_turn(at, &one)?;
             if self.early.len() > left {
                 break;
             }
@@ -92,10 +93,10 @@ impl Session {
     }
 
     /// Shows an event to the judge, or else puts it there among those that have to wait.
-    fn judge_in_turn(&mut self, at: usize, stamped: StampedEvent) -> Result<(), Unjudgeable> {
+    fn judge_in_turn(&mut self, at: usize, stamped: &StampedEvent) -> Result<(), Unjudgeable> {
         match self.judge.see(stamped.line, &stamped.event) {
             Err(refusal) if stamped.stamp.is_timed && is_early(&refusal) => {
-                self.early.insert(at, (stamped, refusal));
+                self.early.insert(at, (stamped.clone(), refusal));
                 Ok(())
             }
             seen => seen,
@@ -111,8 +112,8 @@ impl Session {
     }
 
     /// A transaction that began whenever it did.
-    fn answer_alone(&mut self, stamped: StampedEvent) -> Result<(), Unjudgeable> {
-        let mut event = stamped.event;
+    fn answer_alone(&mut self, stamped: &StampedEvent) -> Result<(), Unjudgeable> {
+        let mut event = stamped.event.clone();
         event.time = Time(0);
         let kind = std::mem::replace(&mut event.kind, EventKind::Invoke);
         self.judge.see(stamped.line, &event)?;

@@ -60,43 +60,36 @@ fn is_written_list(step: &Value) -> bool {
 }
 
 impl Values {
-    /// The event, whose key stands beside its value, with a number for each value that is none.
-    pub(super) fn numbered<'e>(&self, model: ModelName, event: Cow<'e, Event>) -> Cow<'e, Event> {
+    /// Gives an event, whose key stands beside its value, a number for each value that is none.
+    pub(super) fn number(&self, model: ModelName, event: &mut Cow<'_, Event>) {
         if model.has_steps() {
-            return self.steps_numbered(model, event);
+            return self.number_steps(model, event);
         }
         if model == ModelName::VersionedRegister {
-            return self.versioned_numbered(event);
+            return self.number_versioned(event);
         }
-        let is_each = match model.has_values() {
-            true => has_many(model, &event),
-            false => None,
-        };
-        match is_each {
-            Some(is_each) if !is_known(&event.value, is_each) => {
-                let mut event = event.into_owned();
-                self.replace(&mut event.value, is_each);
-                Cow::Owned(event)
-            }
-            _ => event,
+        if model.has_values()
+            && let Some(is_each) = has_many(model, event)
+            && !is_known(&event.value, is_each)
+        {
+            self.replace(&mut event.to_mut().value, is_each);
         }
     }
 
     /// `[version value]`, and of a cas `[version [expected new]]`, which an answer may repeat.
-    fn versioned_numbered<'e>(&self, event: Cow<'e, Event>) -> Cow<'e, Event> {
+    fn number_versioned(&self, event: &mut Cow<'_, Event>) {
         let is_each = event.f == "cas";
         let is_number = |value: &Value| is_known(value, is_each) || is_each && value.is_boolean();
         if event.value.get(1).is_none_or(is_number) {
-            return event;
+            return;
         }
-        let mut event = event.into_owned();
+        let event = event.to_mut();
         if let Some(value) = event.value.get_mut(1) {
             self.replace(value, is_each);
         }
-        Cow::Owned(event)
     }
 
-    fn steps_numbered<'e>(&self, model: ModelName, event: Cow<'e, Event>) -> Cow<'e, Event> {
+    fn number_steps(&self, model: ModelName, event: &mut Cow<'_, Event>) {
         let steps = event.value.as_array().map_or(&[][..], Vec::as_slice);
         if model != ModelName::ListAppend && steps.iter().any(is_written_list) {
             let mut table = self.0.write().unwrap_or_else(PoisonError::into_inner);
@@ -107,16 +100,15 @@ impl Values {
             value.is_none_or(|value| is_known(value, self.is_each(model, step)))
         };
         if steps.iter().all(is_number) {
-            return event;
+            return;
         }
-        let mut event = event.into_owned();
+        let event = event.to_mut();
         for step in event.value.as_array_mut().into_iter().flatten() {
             let is_each = self.is_each(model, step);
             if let Some(value) = step.get_mut(2) {
                 self.replace(value, is_each);
             }
         }
-        Cow::Owned(event)
     }
 
     /// True where a step of a transaction read a list, each element of which is a value. What is

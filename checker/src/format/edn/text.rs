@@ -1,14 +1,43 @@
-//! Strings and characters.
+//! Strings, characters and comments.
 
 use std::io::BufRead;
 
 use serde_json::Value;
 
 use super::Forms;
-use super::word::ENDS_WORD;
+use super::word::{ENDS_WORD, IS_SPACE};
 use crate::format::FormatError;
 
 impl<R: BufRead> Forms<R> {
+    /// Past all spaces, commas and comments; gives the byte after them.
+    #[inline(never)]
+    pub(super) fn skip_blanks(&mut self) -> Result<Option<u8>, FormatError> {
+        let mut is_comment = false;
+        loop {
+            let (mut spaces, mut lines) = (0, 0);
+            let ahead = self.ahead()?;
+            let mut next = None;
+            for byte in ahead {
+                match *byte {
+                    b'\n' => (is_comment, lines) = (false, lines + 1),
+                    _ if is_comment => {}
+                    b';' => is_comment = true,
+                    byte if IS_SPACE[usize::from(byte)] => {}
+                    byte => {
+                        next = Some(byte);
+                        break;
+                    }
+                }
+                spaces += 1;
+            }
+            self.line += lines;
+            self.pass(spaces);
+            if next.is_some() || spaces == 0 {
+                return Ok(next);
+            }
+        }
+    }
+
     /// `\a`, `\(`, `\newline`: as the word after the backslash.
     pub(super) fn character(&mut self) -> Result<Value, FormatError> {
         self.bump();
