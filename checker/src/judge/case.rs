@@ -4,14 +4,12 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::Judged;
 use super::initial::Initial;
 use super::object_record::{KeyOperations, ObjectRecord, Ops};
-use super::packed::{OrderBy, PackedOperations, delay};
+use super::packed::{FileModel, OrderBy, PackedOperations, delay};
 use super::source::{SourceSpan, locate};
 use crate::budget::Budget;
 use crate::history::Operation;
@@ -41,12 +39,7 @@ struct KeyCase<'o, M: Model> {
     by: OrderBy,
 }
 
-impl<M> KeyCase<'_, M>
-where
-    M: Model,
-    M::Op: Serialize + DeserializeOwned,
-    M::Ret: Serialize + DeserializeOwned,
-{
+impl<M: FileModel> KeyCase<'_, M> {
     /// The operations, where that is what the object holds at first.
     fn operations(&self, initial: &Initial, by: OrderBy) -> Ops<M> {
         let before = self.object.before(initial, self.key);
@@ -101,26 +94,16 @@ where
     }
 
     /// Names what was recorded as failed, and would explain what was seen.
-    fn culprits(&self, all: Ops<M>, contradiction: &Contradiction, told: &mut KeyReport) {
-        let is_in = |one: &Operation<_, _>| {
+    fn culprits(&self, all: &Ops<M>, contradiction: &Contradiction, told: &mut KeyReport) {
+        let is_in = |one: &&Operation<_, _>| {
             let mut minimal = contradiction.minimal.iter();
             minimal.any(|telling| telling.operation == one.id())
         };
-        let operations = || self.operations(&self.object.initial, self.by).into_iter();
-
-        let is_short = all.len() <= LONG;
-        let needed: Ops<M> = all.into_iter().filter(is_in).collect();
-        let Some(end) = needed.iter().filter_map(Operation::returned).max() else {
-            return;
-        };
+        let needed: Ops<M> = all.iter().filter(is_in).cloned().collect();
+        let history = if all.len() <= LONG { &all[..] } else { &[] };
         let timing = (self.by, delay(self.before()));
         let (failed, model) = (&self.object.failed, &self.object.model);
-        let mut culprits = failed.culprits(model, self.key, needed, timing, &SUPPOSED);
-        if culprits.is_empty() && is_short {
-            let begun = || operations().filter(|one| one.invoked() <= end).collect();
-            culprits.extend(failed.culprit(model, self.key, &begun, timing, &SUPPOSED));
-        }
-        for culprit in culprits {
+        for culprit in failed.culprits(model, self.key, &needed, history, timing, &SUPPOSED) {
             let span = self.object.source.span(&culprit.span);
             told.add(&format!(
                 "{}'s {} ({span}) was recorded as failed, and would explain it had it happened.",
@@ -151,18 +134,13 @@ where
 /// The verdict on all keys, in that order and, where that orders more than is known, a looser one;
 /// `flaws` are what no object answers. With it, which first values would explain all violations, in
 /// words.
-pub(super) fn judge<M>(
+pub(super) fn judge<M: FileModel>(
     object: &ObjectRecord<M>,
     keys: &[KeyOperations<M>],
     flaws: Vec<Anomaly>,
     (by, loose): (OrderBy, Option<OrderBy>),
     budget: &Budget,
-) -> (Judged, Option<String>)
-where
-    M: Model + Send,
-    M::Op: Serialize + DeserializeOwned + Send,
-    M::Ret: Serialize + DeserializeOwned + Send,
-{
+) -> (Judged, Option<String>) {
     let case = |at: usize| KeyCase {
         object,
         key: &keys[at].0,
@@ -189,7 +167,7 @@ where
                 let mut firsts = firsts.lock().expect("nobody panics with it in hand");
                 firsts.insert(case.key.to_owned(), object.restored(first));
             }
-            case.culprits(operations, contradiction, &mut told);
+            case.culprits(&operations, contradiction, &mut told);
             told
         },
     );

@@ -19,6 +19,15 @@ use serde::{Deserialize, Serialize};
 use super::source::{SourcePosition, SourceSpan};
 use crate::history::{Operation, OperationId, Process, Time};
 use crate::indirect::SortIndirectly;
+use crate::model::Model;
+
+/// An operation or a result that can be packed.
+pub(super) trait Packable: Clone + Serialize + DeserializeOwned + Send {}
+impl<T: Clone + Serialize + DeserializeOwned + Send> Packable for T {}
+
+/// A model of such operations and results: one that files are judged by.
+pub(super) trait FileModel: Model<Op: Packable, Ret: Packable> + Send + 'static {}
+impl<M: Model<Op: Packable, Ret: Packable> + Send + 'static> FileModel for M {}
 
 /// An invocation: who asked what, when, and where that stands in the file.
 pub(super) struct Invocation<O> {
@@ -26,6 +35,18 @@ pub(super) struct Invocation<O> {
     pub(super) op: O,
     pub(super) invoked: Time,
     pub(super) at: SourcePosition,
+}
+
+impl<O> Invocation<O> {
+    /// Of the operation, which ended then and there.
+    pub(super) fn span(&self, (completed, end): (Time, SourcePosition)) -> SourceSpan {
+        SourceSpan {
+            begin: self.at,
+            end: Some(end),
+            invoked: self.invoked,
+            completed: Some(completed),
+        }
+    }
 }
 
 /// A completion with its result: when, and where that stands in the file.
@@ -124,7 +145,8 @@ impl<O: Serialize, R: Serialize> PackedOperations<O, R> {
             at: invocation.at,
         };
         self.count += 1;
-        let bytes = postcard::to_stdvec(&record).expect("numbers, texts and lists can be written");
+        let bytes = postcard::to_extend(&record, Vec::with_capacity(64));
+        let bytes = bytes.expect("numbers, texts and lists can be written");
         if self.bytes.capacity() - self.bytes.len() < bytes.len() {
             // By an eighth: doubling would leave half of all memory unused.
             self.bytes
