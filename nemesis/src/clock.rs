@@ -29,14 +29,14 @@ use std::{
     collections::BTreeMap,
     io,
     process::Command,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex},
     thread,
     time::{Duration, Instant},
 };
 
 use self::patch::PatchedProcess;
 pub use self::{skew::Skew, time_report::ClockReport};
-use crate::{node::Node, process_tree::ProcessTree};
+use crate::{node::Node, process_tree::ProcessTree, sync::lock};
 
 /// How long a program that was executed just now may lack the clock: that takes a fraction of a
 /// millisecond, unless the machine is busy.
@@ -254,7 +254,7 @@ impl NodeClock {
 
     /// Gives a process that has just been spawned this node's clock, and lets it run.
     pub(crate) fn adopt(&self, pid: u32, tree: &ProcessTree) -> Result<(), ClockError> {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         *state = ClockState {
             parameters: state.parameters,
             ..ClockState::default()
@@ -276,10 +276,10 @@ impl NodeClock {
             SkewParameters::of(skew, now_ns())
         });
         let began = Instant::now();
-        self.lock().parameters = parameters;
+        lock(&self.state).parameters = parameters;
         // Until a pass finds nobody without it: one that was not reached yet may have had a child.
         loop {
-            let mut state = self.lock();
+            let mut state = lock(&self.state);
             match self.sweep(&mut state)? {
                 SweepOutcome::Done => return self.reading(&state),
                 SweepOutcome::Changed => {}
@@ -347,11 +347,11 @@ impl NodeClock {
     }
 
     fn read(&self) -> Result<Option<Reading>, ClockError> {
-        self.reading(&self.lock())
+        self.reading(&lock(&self.state))
     }
 
     fn is_wrong(&self) -> bool {
-        self.lock().parameters != SkewParameters::default()
+        lock(&self.state).parameters != SkewParameters::default()
     }
 
     fn reading(&self, state: &ClockState) -> Result<Option<Reading>, ClockError> {
@@ -380,11 +380,6 @@ impl NodeClock {
             verb,
             source,
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ClockState> {
-        // Whatever a panic leaves undone, the next pass does.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -56,7 +56,7 @@ use self::{
     disk_state::DiskState,
     mount::Mount,
     page_store::PageStore,
-    volume::{Creator, InodeKind, Volume},
+    volume::{Attributes, InodeKind, Volume},
 };
 use crate::{
     node::Node,
@@ -212,16 +212,10 @@ impl Disks for FuseDisks {
     fn install(&self, node: Node, ailment: Ailment) -> Result<AilmentId, DiskError> {
         let disk = self.disk(node)?;
         let id = AilmentId(self.next.fetch_add(1, Relaxed));
-        let files: Vec<u64> = {
-            let mut state = disk.state();
-            state.install(id, ailment);
-            state.volume.inodes.keys().copied().collect()
-        };
-        if matches!(ailment, Ailment::ReadError | Ailment::ReadFlip)
-            && let Some(mount) = &*lock(&disk.mount)
-        {
+        disk.state().install(id, ailment);
+        if matches!(ailment, Ailment::ReadError | Ailment::ReadFlip) {
             // What the kernel has cached would be read without asking us.
-            mount.forget_pages(&files).inspect_err(|_| {
+            disk.forget_pages().inspect_err(|_| {
                 disk.state().remove(id);
             })?;
         }
@@ -235,16 +229,9 @@ impl Disks for FuseDisks {
 
     fn heal(&self, id: AilmentId) -> Result<u64, DiskError> {
         let disk = self.of(id)?;
-        let (met, files) = {
-            let mut state = disk.state();
-            let files: Vec<u64> = state.volume.inodes.keys().copied().collect();
-            (state.remove(id), files)
-        };
+        let met = disk.state().remove(id);
         // What was told wrongly is not to be read again.
-        let forgotten = match &*lock(&disk.mount) {
-            Some(mount) => mount.forget_pages(&files),
-            None => Ok(()),
-        };
+        let forgotten = disk.forget_pages();
         disk.delayed_replies.flush();
         forgotten?;
         met.ok_or(DiskError::NoSuchAilment(id))
@@ -287,14 +274,14 @@ impl Disk {
             move |source| DiskError::Call { path, call, source }
         };
         let top = fs::metadata(&path).map_err(call("stat"))?.permissions();
-        let maker = Creator {
+        let root = Attributes {
             mode: u16::try_from(top.mode() & 0o7777).expect("twelve bits"),
             uid: nix::unistd::geteuid().as_raw(),
             gid: nix::unistd::getegid().as_raw(),
-            ..Creator::default()
+            ..Attributes::default()
         };
         let store = PageStore::within(&path).map_err(call("make a file for pages in it"))?;
-        let volume = Volume::new(directories, maker, store);
+        let volume = Volume::new(directories, root, store);
         let disk = Self {
             state: Arc::new(Mutex::new(DiskState::new(volume))),
             delayed_replies: Arc::new(
@@ -310,6 +297,13 @@ impl Disk {
 
     fn state(&self) -> MutexGuard<'_, DiskState> {
         lock(&self.state)
+    }
+
+    /// Has the kernel drop what it has cached of every file.
+    fn forget_pages(&self) -> Result<(), DiskError> {
+        let files: Vec<u64> = self.state().volume.inodes.keys().copied().collect();
+        let mount = lock(&self.mount);
+        mount.iter().try_for_each(|it| it.forget_pages(&files))
     }
 
     fn switch_on(&self) -> Result<(), DiskError> {

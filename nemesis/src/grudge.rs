@@ -101,7 +101,7 @@ impl FromIterator<Edge> for Grudge {
     }
 }
 
-fn product<E>(from: &BTreeSet<E>, to: &BTreeSet<E>) -> impl Iterator<Item = Edge>
+pub(crate) fn product<E>(from: &BTreeSet<E>, to: &BTreeSet<E>) -> impl Iterator<Item = Edge>
 where
     E: Copy + Into<Endpoint>,
 {

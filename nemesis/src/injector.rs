@@ -5,7 +5,7 @@ mod unhealed;
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
-    thread::{self, ScopedJoinHandle},
+    thread,
     time::{Duration, Instant},
 };
 
@@ -13,10 +13,11 @@ use std::{
 #[doc(no_inline)]
 pub use self::{FaultPhase as Step, Timeouts as Patience};
 pub use crate::fault::injection::{
-    FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts, trusted_caches,
+    FaultEvent, FaultPhase, FaultRecord, Injector, Timeouts, trusted_caches,
 };
+pub use crate::sync::Stop;
 use crate::{
-    fault::injection::{Injection, NodeReservations},
+    fault::injection::{Abort, Injection, NodeReservations},
     schedule::{PlannedFault, Schedule},
 };
 
@@ -37,30 +38,27 @@ impl Injector<'_> {
             for planned in &schedule.faults {
                 let due = start + Duration::from_millis(planned.at_ms);
                 let stopped = self.stop.wait_until(due);
-                let injection = Injection::new(self, planned, start).beside(&reservations);
-                running.push(if stopped {
-                    StartedFault::Skipped(Box::new(
-                        injection.skip("the run was stopped before its time"),
-                    ))
-                } else {
-                    let name = format!("fault {}", planned.id);
-                    match thread::Builder::new()
-                        .name(name)
-                        .spawn_scoped(scope, || injection.run())
-                    {
-                        Ok(thread) => StartedFault::Running(planned, thread),
-                        Err(error) => {
-                            let why = format!("no thread to inject it with: {error}");
-                            let injection = Injection::new(self, planned, start);
-                            StartedFault::Skipped(Box::new(injection.fail(&why)))
-                        }
-                    }
-                });
+                let injection = || Injection::new(self, planned, start);
+                if stopped {
+                    let abort = Abort::skipped("the run was stopped before its time");
+                    running.push(Err(injection().abort(abort)));
+                    continue;
+                }
+                let mut beside = injection();
+                beside.reservations = Some(&reservations);
+                let thread = thread::Builder::new().name(format!("fault {}", planned.id));
+                let thread = thread.spawn_scoped(scope, || beside.run());
+                running.push(thread.map_err(|error| {
+                    let why = format!("no thread to inject it with: {error}");
+                    injection().abort(Abort::failed(why))
+                }));
             }
-            running
-                .into_iter()
-                .map(|started| self.end(started, start))
-                .collect()
+            let running = running.into_iter().zip(&schedule.faults);
+            let ended = running.map(|(thread, planned)| match thread {
+                Ok(thread) => thread.join().unwrap_or_else(|_| self.panicked(planned)),
+                Err(record) => record,
+            });
+            ended.collect()
         });
         self.heal_left(&mut records);
         records
@@ -83,27 +81,12 @@ impl Injector<'_> {
         let ended = catch_unwind(AssertUnwindSafe(|| {
             Injection::new(&one, planned, start).run()
         }));
-        ended.unwrap_or_else(|_| FaultRecord {
-            healed: false,
-            ..Injection::new(&one, planned, start).fail("its thread panicked")
-        })
+        ended.unwrap_or_else(|_| self.panicked(planned))
     }
 
-    fn end(&self, started: StartedFault<'_, '_>, start: Instant) -> FaultRecord {
-        match started {
-            StartedFault::Skipped(record) => *record,
-            StartedFault::Running(planned, thread) => thread.join().unwrap_or_else(|_| {
-                let injection = Injection::new(self, planned, start);
-                FaultRecord {
-                    healed: false,
-                    ..injection.fail("its thread panicked")
-                }
-            }),
-        }
+    fn panicked(&self, planned: &PlannedFault) -> FaultRecord {
+        let mut abort = Abort::failed("its thread panicked".to_owned());
+        abort.healed = false;
+        Injection::new(self, planned, Instant::now()).abort(abort)
     }
-}
-
-enum StartedFault<'scope, 'plan> {
-    Skipped(Box<FaultRecord>),
-    Running(&'plan PlannedFault, ScopedJoinHandle<'scope, FaultRecord>),
 }

@@ -24,7 +24,7 @@ pub use backoff::{OldConnection, TcpBackoff};
 pub use endpoint::{backoff_through, bound_backoff};
 pub use iptables::{Iptables, IptablesOptions, Variant};
 pub use namespace::Namespace;
-pub(crate) use resend::last_attempt;
+pub(crate) use resend::{last_attempt, sockets};
 pub use switch::{Ports, Switch, SwitchOptions, Traffic};
 
 /// As the first release calls them.
@@ -288,4 +288,23 @@ pub enum NetworkError {
 pub fn address(node: Node) -> Ipv4Addr {
     let [high, low] = node.0.to_be_bytes();
     Ipv4Addr::new(10, 77, high, low)
+}
+
+fn address_of(end: Endpoint) -> Ipv4Addr {
+    end.node().map_or(CLIENT_ADDRESS, address)
+}
+
+/// The clients, then n1, n2, …
+fn endpoints(nodes: u16) -> impl Iterator<Item = Endpoint> {
+    std::iter::once(Endpoint::Clients).chain(Node::first(nodes).map(Endpoint::Node))
+}
+
+/// Refuses edges that end at a node which a network of `count` has not.
+fn check_nodes(edges: impl IntoIterator<Item = Edge>, count: u16) -> Result<(), NetworkError> {
+    let ends = edges.into_iter().flat_map(|edge| [edge.from, edge.to]);
+    let mut nodes = ends.filter_map(Endpoint::node);
+    match nodes.find(|node| !(1..=count).contains(&node.0)) {
+        Some(node) => Err(NetworkError::NoSuchNode(node)),
+        None => Ok(()),
+    }
 }

@@ -317,15 +317,14 @@ impl<'a> ScheduleBuilder<'a> {
             }
             _ => drawn.min(end_ms - at_ms),
         };
+        let over_ms = at_ms.saturating_add(for_ms);
         if matches!(fault, Fault::Member(_)) {
-            let until_ms = at_ms.saturating_add(for_ms);
-            self.members_until_ms = until_ms.saturating_add(REST_OF_MEMBERS_MS);
+            self.members_until_ms = over_ms.saturating_add(REST_OF_MEMBERS_MS);
         }
         if matches!(fault, Fault::Clock(_)) {
             // Heals take a moment, and nobody else is to set that clock meanwhile.
-            self.clocks_until_ms = at_ms.saturating_add(for_ms).saturating_add(REST_MS);
+            self.clocks_until_ms = over_ms.saturating_add(REST_MS);
         }
-        let over_ms = at_ms.saturating_add(for_ms);
         let level_ms = over_ms.saturating_add(atlas::CATCH_UP_MS);
         if !atlas::is_beside(&fault) {
             self.uneven_until_ms = self.uneven_until_ms.max(level_ms);
@@ -336,8 +335,7 @@ impl<'a> ScheduleBuilder<'a> {
         let hit = missing(&fault, self.spec.nodes);
         if !hit.is_empty() {
             let rest_ms = rest_ms(&fault);
-            self.busy
-                .push((at_ms.saturating_add(for_ms).saturating_add(rest_ms), hit));
+            self.busy.push((over_ms.saturating_add(rest_ms), hit));
         }
         let id = u32::try_from(self.faults.len() + 1).expect("a plan has few faults");
         self.faults.push(PlannedFault {

@@ -7,7 +7,7 @@ pub(crate) use self::{
     budget::{ProbeBudget, ProbeError, in_time},
     sockets::ProbeSockets,
 };
-use crate::{network::Switch, node::Node, sandbox::Sandbox};
+use crate::{network::Switch, node::Node, process::NodeCommand, sandbox::Sandbox};
 
 /// Whom it is tried on.
 pub(crate) const N1: Node = Node(1);
@@ -22,4 +22,20 @@ pub(crate) struct Probe {
     /// How they are tried, in a few words.
     pub(crate) description: &'static str,
     pub(crate) attempt: fn(&Sandbox, &Switch, &ProbeBudget) -> ProbeResult,
+}
+
+/// A program for a probe to run, whose output goes nowhere.
+pub(crate) fn command(program: &str, args: &[impl AsRef<std::ffi::OsStr>]) -> NodeCommand {
+    NodeCommand {
+        program: program.into(),
+        args: args.iter().map(Into::into).collect(),
+        env: Vec::new(),
+        cwd: "/".into(),
+        log: "/dev/null".into(),
+    }
+}
+
+/// The end of a probe that saw something other than it should.
+pub(crate) fn cannot<T>(why: impl Into<String>) -> Result<T, ProbeError> {
+    Err(ProbeError::Failed(why.into()))
 }

@@ -294,9 +294,7 @@ impl Processes {
         let on_death: Arc<dyn Fn(Death) + Send + Sync> = Arc::new(on_death);
         let supervisors = commands.into_iter().map(|(node, command)| {
             let namespace = network.namespace(node).clone();
-            let mut supervisor = Supervisor::new(node, command, namespace, Arc::clone(&on_death));
-            supervisor.prepare.clone_from(&fittings.prepare);
-            supervisor.clock = fittings.clocks.as_ref().and_then(|clocks| clocks.of(node));
+            let supervisor = Supervisor::new(node, command, namespace, on_death.clone(), fittings);
             (node, Arc::new(supervisor))
         });
         Self {

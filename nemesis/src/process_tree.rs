@@ -101,23 +101,18 @@ impl ProcessTree {
         Ok(scan)
     }
 
-    /// Sends to those of `scan` that are as `wanted`; to the root and its group at once, of which
+    /// Sends to the processes of `scan` that need it; to the root and its group at once, of which
     /// the kernel misses nobody who is being born.
     ///
     /// # Errors
     ///
     /// When the root may not be sent to. One that has ended is past it.
-    pub(crate) fn signal(
-        &self,
-        scan: &ProcessScan,
-        signal: Signal,
-        wanted: impl Fn(char) -> bool,
-    ) -> io::Result<()> {
+    pub(crate) fn signal(&self, scan: &ProcessScan, signal: Signal) -> io::Result<()> {
         // A shell that goes on before its children do would take them for stopped.
         if signal != Signal::CONT {
             self.signal_group(signal)?;
         }
-        self.signal_others(scan, signal, wanted);
+        self.signal_others(scan, signal);
         if signal == Signal::CONT {
             self.signal_group(signal)?;
         }
@@ -142,15 +137,15 @@ impl ProcessTree {
         Ok(())
     }
 
-    /// Sends to each of `scan` that is as `wanted`, except to the root.
-    pub(crate) fn signal_others(
-        &self,
-        scan: &ProcessScan,
-        signal: Signal,
-        wanted: impl Fn(char) -> bool,
-    ) {
+    /// Sends to each of `scan` but the root: SIGSTOP only to who runs, SIGCONT to who is stopped.
+    pub(crate) fn signal_others(&self, scan: &ProcessScan, signal: Signal) {
+        let wanted = |state: &char| match signal {
+            Signal::STOP => *state != 'T',
+            Signal::CONT => *state == 'T',
+            _ => true,
+        };
         for (pid, threads) in &scan.processes {
-            let other = *pid != raw(self.root) && threads.values().copied().any(&wanted);
+            let other = *pid != raw(self.root) && threads.values().any(wanted);
             if let Some(pid) = Pid::from_raw(*pid).filter(|_| other) {
                 // One that has ended meanwhile is past it.
                 let _ = kill_process(pid, signal);
@@ -238,10 +233,7 @@ impl ProcessScan {
 
 /// Waits until one of these processes has ended; returns whether one has.
 fn await_exit_of_any(pidfds: &[OwnedFd], within: Option<Duration>) -> bool {
-    let within = within.map(|within| Timespec {
-        tv_sec: i64::try_from(within.as_secs()).unwrap_or(i64::MAX),
-        tv_nsec: within.subsec_nanos().into(),
-    });
+    let within = within.and_then(|within| Timespec::try_from(within).ok());
     let mut fds: Vec<_> = pidfds
         .iter()
         .map(|fd| PollFd::new(fd, PollFlags::IN))

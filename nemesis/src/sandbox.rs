@@ -28,9 +28,12 @@ use std::{fs, io};
 
 use nix::{
     sys::signal::{SigSet, SigmaskHow, Signal, pthread_sigmask},
-    unistd::{Pid, getpid, pipe2},
+    unistd::{ForkResult, pipe2},
 };
-use rustix::process::{PidfdFlags, pidfd_open};
+use rustix::{
+    event::{PollFd, PollFlags, Timespec, poll},
+    process::{Pid, PidfdFlags, getpid, pidfd_open},
+};
 
 use crate::sys;
 
@@ -93,18 +96,15 @@ const FORWARDED: [Signal; 4] = [
 pub fn kill_init(init: u32) -> io::Result<()> {
     let pid = i32::try_from(init).map_err(io::Error::other)?;
     let no_such = || io::Error::from_raw_os_error(libc::ESRCH);
-    let pid = rustix::process::Pid::from_raw(pid).ok_or_else(no_such)?;
+    let pid = Pid::from_raw(pid).ok_or_else(no_such)?;
     let pidfd = pidfd_open(pid, PidfdFlags::empty())?;
     rustix::process::pidfd_send_signal(&pidfd, rustix::process::Signal::KILL)?;
-    let mut ended = [rustix::event::PollFd::new(
-        &pidfd,
-        rustix::event::PollFlags::IN,
-    )];
-    let patience = rustix::event::Timespec {
+    let mut ended = [PollFd::new(&pidfd, PollFlags::IN)];
+    let patience = Timespec {
         tv_sec: 10,
         tv_nsec: 0,
     };
-    match rustix::event::poll(&mut ended, Some(&patience))? {
+    match poll(&mut ended, Some(&patience))? {
         0 => Err(io::Error::from(io::ErrorKind::TimedOut)),
         _ => Ok(()),
     }
@@ -138,7 +138,7 @@ pub fn enter_until(last: impl FnOnce()) -> Result<Sandbox, SandboxError> {
     if threads != 1 {
         return Err(SandboxError::Threads(threads));
     }
-    let outer = pidfd_open(rustix_pid(getpid()), PidfdFlags::empty())
+    let outer = pidfd_open(getpid(), PidfdFlags::empty())
         .map_err(|source| SandboxError::call("pidfd_open", source))?;
     let watched = watched_signals();
     let inherited = watched
@@ -163,11 +163,11 @@ fn enter_blocked(
     let (failure, report) =
         pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(|source| SandboxError::call("pipe", source))?;
     match sys::fork_single_threaded().map_err(|e| SandboxError::call("fork", e))? {
-        sys::Fork::Parent(init) => {
+        ForkResult::Parent { child: init } => {
             drop(report);
             Err(outer::attend(init, watched, failure, last))
         }
-        sys::Fork::Child => {
+        ForkResult::Child => {
             drop(failure);
             init::run(outer, watched, report);
             Ok(Sandbox { rootless })
@@ -179,8 +179,4 @@ fn watched_signals() -> SigSet {
     let mut set: SigSet = FORWARDED.into_iter().collect();
     set.add(Signal::SIGCHLD);
     set
-}
-
-fn rustix_pid(pid: Pid) -> rustix::process::Pid {
-    rustix::process::Pid::from_raw(pid.as_raw()).expect("a process id is positive")
 }

@@ -121,16 +121,12 @@ pub enum ScheduleError {
 impl Schedule {
     /// The classes that occur.
     pub fn classes(&self) -> BTreeSet<FaultClass> {
-        self.faults
-            .iter()
-            .map(|planned| planned.fault.class())
-            .collect()
+        self.each().map(Fault::class).collect()
     }
 
     /// What ails disks.
     pub fn ailments(&self) -> BTreeSet<Ailment> {
-        let faults = self.faults.iter().map(|planned| &planned.fault);
-        let ailments = faults.filter_map(|fault| match fault {
+        let ailments = self.each().filter_map(|fault| match fault {
             Fault::Disk(fault) => Some(fault.ailment),
             _ => None,
         });
@@ -139,37 +135,35 @@ impl Schedule {
 
     /// The effects on packets that occur.
     pub fn effects(&self) -> BTreeSet<PacketEffect> {
-        let shapings = self
-            .faults
-            .iter()
-            .filter_map(|planned| match &planned.fault {
-                Fault::Packets(packets) => Some(&packets.shaping),
-                _ => None,
-            });
+        let shapings = self.each().filter_map(|fault| match fault {
+            Fault::Packets(packets) => Some(&packets.shaping),
+            _ => None,
+        });
         shapings.flat_map(Shaping::effects).collect()
     }
 
     /// How many nodes must run besides the `count` of the cluster, to join it when a fault says so.
     pub fn spares(&self, count: u16) -> u16 {
-        let highest = self
-            .faults
-            .iter()
-            .filter_map(|planned| match &planned.fault {
-                Fault::Member(fault) => fault.joining().last().copied(),
-                _ => None,
-            });
+        let highest = self.each().filter_map(|fault| match fault {
+            Fault::Member(fault) => fault.joining().last().copied(),
+            _ => None,
+        });
         let highest = highest.map(|node| node.0).max();
         highest.unwrap_or(count).saturating_sub(count)
     }
 
     /// The kinds of orders that a target must take.
     pub fn orders(&self) -> BTreeSet<OrderKind> {
-        let kinds = self.faults.iter().flat_map(|planned| match &planned.fault {
+        let kinds = self.each().flat_map(|fault| match fault {
             Fault::Member(_) => &[OrderKind::Membership][..],
             Fault::Admin(fault) => fault.kinds(),
             _ => &[],
         });
         kinds.copied().collect()
+    }
+
+    fn each(&self) -> impl Iterator<Item = &Fault> {
+        self.faults.iter().map(|planned| &planned.fault)
     }
 
     /// Whether this can be run on `count` nodes in a main phase of `time_ms`.
@@ -203,7 +197,7 @@ impl Schedule {
                     time_ms,
                 });
             }
-            validate_targets(planned, count)?;
+            validate_targets(id, &planned.fault, count)?;
         }
         self.validate_overlaps(count)
     }
@@ -270,8 +264,7 @@ pub(crate) fn missing(fault: &Fault, count: u16) -> BTreeSet<Node> {
     }
 }
 
-fn validate_targets(planned: &PlannedFault, count: u16) -> Result<(), ScheduleError> {
-    let (id, fault) = (planned.id, &planned.fault);
+pub(crate) fn validate_targets(id: u32, fault: &Fault, count: u16) -> Result<(), ScheduleError> {
     let mut named = fault.named().into_iter();
     if let Some(node) = named.find(|node| node.0 > count) {
         return Err(ScheduleError::NoSuchNode { id, node, count });

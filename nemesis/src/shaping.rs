@@ -242,13 +242,14 @@ fn span(us: u32) -> String {
 /// Microseconds of `10us`, `50ms` or `2s`.
 fn read_span(text: &str) -> Option<u32> {
     let units = [("us", 1), ("ms", 1000), ("s", 1_000_000)];
-    let (digits, factor) = units
-        .into_iter()
-        .find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, factor)))?;
-    digits_only(digits)?
-        .parse::<u32>()
-        .ok()?
-        .checked_mul(factor)
+    quantity(text, units)?.try_into().ok()
+}
+
+/// Digits and one of these units, times that unit's factor.
+fn quantity(text: &str, units: [(&str, u64); 3]) -> Option<u64> {
+    let split = |(unit, factor)| Some((text.strip_suffix(unit)?, factor));
+    let (digits, factor) = units.into_iter().find_map(split)?;
+    factor.checked_mul(digits_only(digits)?.parse().ok()?)
 }
 
 /// `u32::from_str` would take a sign too.
@@ -300,17 +301,8 @@ impl FromStr for Rate {
 
     fn from_str(text: &str) -> Result<Self, ShapingTextError> {
         let units = [("mbit", 1_000_000), ("kbit", 1000), ("bit", 1)];
-        let read = || {
-            let (digits, factor) = units
-                .into_iter()
-                .find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, factor)))?;
-            let rate = digits_only(digits)?
-                .parse::<u64>()
-                .ok()?
-                .checked_mul(factor)?;
-            (rate > 0).then_some(Self(rate))
-        };
-        read().ok_or(ShapingTextError::Form(
+        let rate = quantity(text, units).filter(|rate| *rate > 0);
+        rate.map(Self).ok_or(ShapingTextError::Form(
             "rate 1mbit` (1bit or more) or `rate 500kbit",
         ))
     }

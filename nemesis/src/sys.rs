@@ -17,7 +17,7 @@ use std::{io, os::fd::OwnedFd, os::unix::process::CommandExt, process::Command, 
 use nix::{
     sched::{CloneFlags, setns},
     sys::signal::{SigHandler, Signal, signal},
-    unistd::{ForkResult, Pid, fork},
+    unistd::{ForkResult, fork},
 };
 
 pub(crate) use packet_socket::{open_packet_socket, overrun};
@@ -34,29 +34,18 @@ pub(crate) use tun::{
     assign, configure_interface, open_tun, raise_loopback, set_mtu, switch_offloads_off,
 };
 
-/// Which side of a fork this is.
-pub(crate) enum Fork {
-    /// The process that forked, and its child.
-    Parent(Pid),
-    /// The new process.
-    Child,
-}
-
 /// Forks a process that has one thread only.
 ///
 /// # Panics
 ///
 /// When there are more: the child would inherit locks that nobody releases.
-pub(crate) fn fork_single_threaded() -> io::Result<Fork> {
+pub(crate) fn fork_single_threaded() -> io::Result<ForkResult> {
     let threads = std::fs::read_dir("/proc/self/task")?.count();
     assert_eq!(threads, 1, "forking with other threads alive");
     // SAFETY: fork is unsound only in a process with several threads, whose locks and invariants
     // the child would inherit in any state; checked just above, and nobody but this thread could
     // have started another since.
-    match unsafe { fork() }? {
-        ForkResult::Parent { child } => Ok(Fork::Parent(child)),
-        ForkResult::Child => Ok(Fork::Child),
-    }
+    Ok(unsafe { fork() }?)
 }
 
 /// Ends this process at once, without destructors or buffers: they belong to its parent's copy.

@@ -14,9 +14,7 @@ use std::{
     thread,
 };
 
-use rustix::event::{PollFd, PollFlags, poll};
-
-use super::{NodeClock, patch::PatchedProcess};
+use super::{NodeClock, lock, patch::PatchedProcess};
 use crate::sys::{self, PendingExec, Syscall, SyscallReply};
 
 /// Follows a command that is about to be spawned, unless somebody else's filter is in the way: that
@@ -40,17 +38,8 @@ fn serve(socket: &OwnedFd, clock: &NodeClock) {
     let Ok(Some(listener)) = sys::receive_listener(socket) else {
         return;
     };
-    loop {
-        let mut fds = [PollFd::new(&listener, PollFlags::IN)];
-        // Interrupted: polled again.
-        let _ = poll(&mut fds, None);
-        let seen = fds[0].revents();
-        if seen.intersects(PollFlags::HUP | PollFlags::ERR) {
-            return;
-        }
-        if seen.contains(PollFlags::IN)
-            && let Ok(Some(call)) = sys::receive_syscall(&listener)
-        {
+    while let Ok(call) = sys::receive_syscall(&listener, None) {
+        if let Some(call) = call {
             clock.follow(&listener, &call);
         }
     }
@@ -69,7 +58,7 @@ impl NodeClock {
             return;
         };
         let pid = traced.pid();
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         match PatchedProcess::put(&traced, pid, &state.parameters) {
             Ok(patched) => {
                 state.refused.remove(&pid);

@@ -13,26 +13,8 @@ use super::{
 };
 use crate::proof::Damaged;
 
-/// What was there before.
-pub(super) enum Undo {
-    /// Bytes of files: what each was, and what it is.
-    Bytes(Vec<FlippedByte>),
-    /// The end of a file.
-    Tail {
-        number: u64,
-        cut_at: u64,
-        bytes: Vec<u8>,
-    },
-    /// Everything.
-    Whole(Box<Volume>),
-}
-
-pub(super) struct FlippedByte {
-    number: u64,
-    at: u64,
-    was: u8,
-    is: u8,
-}
+/// Puts back what was there before.
+pub(super) struct Undo(Box<dyn FnOnce(&mut Volume) + Send>);
 
 /// Changes the volume; `None` when it holds nothing that could be changed.
 ///
@@ -81,7 +63,7 @@ fn flip(volume: &mut Volume, bits: u16, rng: &mut ChaCha8Rng) -> Option<(Damaged
         return None;
     }
     let mut damaged = Damaged::default();
-    let mut undo = Vec::new();
+    let mut flipped = Vec::new();
     for (position, mask) in drawn(all, bits, rng) {
         let mut left = position;
         for (path, number, written) in &files {
@@ -96,16 +78,20 @@ fn flip(volume: &mut Volume, bits: u16, rng: &mut ChaCha8Rng) -> Option<(Damaged
             file.damage(|content| content.write(at, &[is]));
             damaged.bytes += 1;
             damaged.files.insert(path.clone());
-            undo.push(FlippedByte {
-                number: *number,
-                at,
-                was,
-                is,
-            });
+            flipped.push((*number, at, was, is));
             break;
         }
     }
-    Some((damaged, Undo::Bytes(undo)))
+    let undo = move |volume: &mut Volume| {
+        for (number, at, was, is) in flipped {
+            if let Ok(file) = volume.file_mut(number)
+                && file.current().read(at, 1) == [is]
+            {
+                file.damage(|content| content.write(at, &[was]));
+            }
+        }
+    };
+    Some((damaged, Undo(Box::new(undo))))
 }
 
 /// So many different bits of so many bytes: which bytes, and which bits of each.
@@ -134,21 +120,21 @@ fn truncate(volume: &mut Volume, rng: &mut ChaCha8Rng) -> Option<(Damaged, Undo)
         files: [path.clone()].into(),
     };
     let number = *number;
-    Some((
-        damaged,
-        Undo::Tail {
-            number,
-            cut_at,
-            bytes,
-        },
-    ))
+    let undo = move |volume: &mut Volume| {
+        if let Ok(file) = volume.file_mut(number)
+            && file.current().len() == cut_at
+        {
+            file.damage(|content| content.write(cut_at, &bytes));
+        }
+    };
+    Some((damaged, Undo(Box::new(undo))))
 }
 
 fn replace(state: &mut DiskState, other: Volume) -> (Damaged, Undo) {
     let (bytes, files) = difference(&state.volume, &other);
     let before = std::mem::replace(&mut state.volume, other);
     let damaged = Damaged { bytes, files };
-    (damaged, Undo::Whole(Box::new(before)))
+    (damaged, Undo(Box::new(|volume| *volume = before)))
 }
 
 /// How many bytes of the one's files the other has not, and in which files.
@@ -171,35 +157,7 @@ impl Undo {
     /// Puts back what was there, wherever the damage is still as it was done.
     pub(super) fn apply(self, state: &mut DiskState) {
         settle(&mut state.volume);
-        match self {
-            Self::Bytes(bytes) => {
-                for FlippedByte {
-                    number,
-                    at,
-                    was,
-                    is,
-                } in bytes
-                {
-                    if let Ok(file) = state.volume.file_mut(number)
-                        && file.current().read(at, 1) == [is]
-                    {
-                        file.damage(|content| content.write(at, &[was]));
-                    }
-                }
-            }
-            Self::Tail {
-                number,
-                cut_at,
-                bytes,
-            } => {
-                if let Ok(file) = state.volume.file_mut(number)
-                    && file.current().len() == cut_at
-                {
-                    file.damage(|content| content.write(cut_at, &bytes));
-                }
-            }
-            Self::Whole(before) => state.volume = *before,
-        }
+        (self.0)(&mut state.volume);
     }
 }
 

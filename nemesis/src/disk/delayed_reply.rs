@@ -2,36 +2,33 @@
 
 use std::{
     io,
-    sync::{Arc, Condvar, Mutex, PoisonError},
+    sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel},
     thread::JoinHandle,
     time::{Duration, Instant},
 };
 
-use crate::sync::lock;
-
 type Reply = Box<dyn FnOnce() + Send>;
 
-#[derive(Default)]
-struct ReplyQueue {
-    replies: Vec<(Instant, Reply)>,
-    quit: bool,
+enum Message {
+    Reply(Instant, Reply),
+    Flush,
+    Quit,
 }
 
 /// Sends replies when their time has come, on a thread of its own.
 pub(super) struct DelayedReplies {
-    shared: Arc<(Mutex<ReplyQueue>, Condvar)>,
+    sender: Sender<Message>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl DelayedReplies {
     pub(super) fn start(name: &str) -> io::Result<Self> {
-        let shared: Arc<(Mutex<ReplyQueue>, Condvar)> = Arc::default();
-        let own = Arc::clone(&shared);
+        let (sender, receiver) = channel();
         let thread = std::thread::Builder::new()
             .name(name.to_owned())
-            .spawn(move || run(&own))?;
+            .spawn(move || run(&receiver))?;
         Ok(Self {
-            shared,
+            sender,
             thread: Some(thread),
         })
     }
@@ -42,50 +39,38 @@ impl DelayedReplies {
             return reply();
         }
         let due = Instant::now() + delay;
-        lock(&self.shared.0).replies.push((due, Box::new(reply)));
-        self.shared.1.notify_all();
+        let _ = self.sender.send(Message::Reply(due, Box::new(reply)));
     }
 
     /// What waits goes out now: nothing is slow any more.
     pub(super) fn flush(&self) {
-        let now = Instant::now();
-        for (due, _) in &mut lock(&self.shared.0).replies {
-            *due = now;
-        }
-        self.shared.1.notify_all();
+        let _ = self.sender.send(Message::Flush);
     }
 }
 
 impl Drop for DelayedReplies {
     fn drop(&mut self) {
         self.flush();
-        lock(&self.shared.0).quit = true;
-        self.shared.1.notify_all();
+        let _ = self.sender.send(Message::Quit);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
     }
 }
 
-fn run((queue, changed): &(Mutex<ReplyQueue>, Condvar)) {
-    let mut guard = lock(queue);
+fn run(receiver: &Receiver<Message>) {
+    let mut replies: Vec<(Instant, Reply)> = Vec::new();
     loop {
         let now = Instant::now();
-        let due: Vec<(Instant, Reply)> = guard.replies.extract_if(.., |one| one.0 <= now).collect();
-        if !due.is_empty() {
-            drop(guard);
-            due.into_iter().for_each(|(_, reply)| reply());
-            guard = lock(queue);
-            continue;
+        for (_, reply) in replies.extract_if(.., |(due, _)| *due <= now) {
+            reply();
         }
-        let next = guard.replies.iter().map(|(due, _)| *due).min();
-        guard = match next {
-            None if guard.quit => return,
-            None => changed.wait(guard).unwrap_or_else(PoisonError::into_inner),
-            Some(next) => {
-                let wait = changed.wait_timeout(guard, next - now);
-                wait.unwrap_or_else(PoisonError::into_inner).0
-            }
-        };
+        let next = replies.iter().map(|(due, _)| *due - Instant::now()).min();
+        match receiver.recv_timeout(next.unwrap_or(Duration::MAX)) {
+            Ok(Message::Reply(due, reply)) => replies.push((due, reply)),
+            Ok(Message::Flush) => replies.drain(..).for_each(|(_, reply)| reply()),
+            Ok(Message::Quit) | Err(RecvTimeoutError::Disconnected) => return,
+            Err(RecvTimeoutError::Timeout) => {}
+        }
     }
 }

@@ -89,10 +89,13 @@ impl DiskState {
         self.meet_active(|active| concerns(active.ailment))
     }
 
+    /// The same for one ailment: whether it is there.
+    fn meets(&mut self, which: Ailment) -> bool {
+        !self.meet(|ailment| ailment == which).is_empty()
+    }
+
     fn meet_active(&mut self, concerns: impl Fn(&ActiveAilment) -> bool) -> Vec<Ailment> {
-        let mut met = self.ailments.values_mut().collect::<Vec<_>>();
-        met.retain(|active| concerns(active));
-        let met = met.into_iter();
+        let met = self.ailments.values_mut().filter(|active| concerns(active));
         met.map(|active| {
             active.met += 1;
             active.ailment
@@ -116,19 +119,14 @@ impl DiskState {
 
     /// Whether the medium gets nothing of a write that was taken.
     pub(super) fn lies_about_writes(&mut self) -> bool {
-        !self
-            .meet(|ailment| ailment == Ailment::LyingWrite)
-            .is_empty()
+        self.meets(Ailment::LyingWrite)
     }
 
     /// A write of `bytes` bytes that makes its file longer by `grows`, a hole before them included;
     /// returns how many of them there is room for. One that goes beyond the room is cut short, and
     /// the next one refused.
     pub(super) fn write(&mut self, bytes: u64, grows: u64) -> Result<u64, Errno> {
-        if !self
-            .meet(|ailment| ailment == Ailment::WriteError)
-            .is_empty()
-        {
+        if self.meets(Ailment::WriteError) {
             return Err(Errno::EIO);
         }
         let short = grows - self.room_for(grows);
@@ -140,10 +138,7 @@ impl DiskState {
 
     /// Room that is asked for as a whole: all of it, or nothing.
     pub(super) fn allocate(&mut self, bytes: u64) -> Result<(), Errno> {
-        if !self
-            .meet(|ailment| ailment == Ailment::WriteError)
-            .is_empty()
-        {
+        if self.meets(Ailment::WriteError) {
             return Err(Errno::EIO);
         }
         match self.room_for(bytes) >= bytes {

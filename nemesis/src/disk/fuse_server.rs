@@ -13,7 +13,7 @@ mod requests;
 use std::{
     collections::BTreeMap,
     ffi::OsString,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
@@ -25,8 +25,9 @@ use super::{
     disk_state::DiskState,
     file::File,
     page_store::PAGE,
-    volume::{Creator, Inode, InodeKind, Volume},
+    volume::{Attributes, Inode, InodeKind, Volume},
 };
+use crate::sync::lock;
 
 /// Nobody but the kernel changes anything while it is mounted.
 const FOR_EVER: Duration = Duration::from_secs(1 << 30);
@@ -41,7 +42,7 @@ pub(super) struct FuseServer {
 
 /// The disk, unless it has lost power since it had this one.
 fn powered(state: &Mutex<DiskState>, power: u64) -> Result<MutexGuard<'_, DiskState>, Errno> {
-    let state = state.lock().unwrap_or_else(PoisonError::into_inner);
+    let state = lock(state);
     (state.power == power).then_some(state).ok_or(Errno::EIO)
 }
 
@@ -91,10 +92,6 @@ impl FuseServer {
         Ok(shown(number, state.volume.inode(number)?))
     }
 
-    fn listings(&self) -> MutexGuard<'_, Listings> {
-        self.listings.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn list(&self, number: u64) -> Result<u64, Errno> {
         let state = self.state()?;
         let directory = state.volume.directory(number)?;
@@ -110,7 +107,7 @@ impl FuseServer {
         ];
         let entries = directory.current.iter();
         listing.extend(entries.map(|(name, below)| (*below, kind(*below), name.clone())));
-        let mut listings = self.listings();
+        let mut listings = lock(&self.listings);
         listings.next += 1;
         let handle = listings.next;
         listings.open.insert(handle, listing);
@@ -214,12 +211,15 @@ fn since_epoch(time: SystemTime) -> Duration {
     time.duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-fn maker(request: &Request, mode: u32) -> Creator {
-    Creator {
+fn new_attributes(request: &Request, mode: u32) -> Attributes {
+    let now = now();
+    Attributes {
         mode: u16::try_from(mode & 0o7777).expect("twelve bits"),
         uid: request.uid(),
         gid: request.gid(),
-        now: now(),
+        accessed: now,
+        modified: now,
+        changed: now,
     }
 }
 

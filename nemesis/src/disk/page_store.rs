@@ -8,9 +8,10 @@ use std::{
     io,
     os::unix::fs::FileExt,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex},
 };
 
+use crate::sync::lock;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 
 /// Bytes in a page.
@@ -51,10 +52,6 @@ impl PageStore {
     #[cfg(test)]
     pub(super) fn of_a_test() -> Arc<Self> {
         Self::new(tempfile::tempfile().unwrap())
-    }
-
-    fn slots(&self) -> MutexGuard<'_, Slots> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -97,7 +94,7 @@ enum Place {
 
 impl Page {
     pub(super) fn new(store: &Arc<PageStore>, bytes: &PageBytes) -> Self {
-        let slot = store.slots().put(&store.file, bytes);
+        let slot = lock(&store.slots).put(&store.file, bytes);
         let place = slot.map_or_else(|| Place::Memory(Box::new(*bytes)), Place::File);
         let store = Arc::clone(store);
         Self { store, place }
@@ -124,7 +121,7 @@ impl Page {
                     let mut page = Box::new(self.bytes());
                     page[from..from + bytes.len()].copy_from_slice(bytes);
                     self.place = Place::Memory(page);
-                    self.store.slots().free.push(slot);
+                    lock(&self.store.slots).free.push(slot);
                 }
             }
         }
@@ -145,7 +142,7 @@ impl Page {
 impl Drop for Page {
     fn drop(&mut self) {
         if let Place::File(slot) = self.place {
-            self.store.slots().free.push(slot);
+            lock(&self.store.slots).free.push(slot);
         }
     }
 }
@@ -179,7 +176,7 @@ mod tests {
         assert_eq!(&read, b"\x04other\x04");
         pages.drain(..4);
         let again: Vec<Page> = (5..9).map(page).collect();
-        assert_eq!(store.slots().count, 5, "what was free is used again");
+        assert_eq!(lock(&store.slots).count, 5, "what was free is used again");
         for (page, byte) in again.iter().zip(5..) {
             assert_eq!(page.bytes(), [byte; PAGE]);
         }
@@ -189,7 +186,7 @@ mod tests {
     fn a_folder_that_takes_no_file_is_no_obstacle() {
         let store = PageStore::within(Path::new("/proc")).unwrap();
         assert_eq!(Page::new(&store, &[7; PAGE]).bytes(), [7; PAGE]);
-        assert_eq!(store.slots().count, 1);
+        assert_eq!(lock(&store.slots).count, 1);
     }
 
     #[test]

@@ -2,7 +2,10 @@
 
 use std::path::PathBuf;
 
-use super::volume::{InodeKind, ROOT, Volume};
+use super::{
+    content::Content,
+    volume::{InodeKind, ROOT, Volume},
+};
 
 impl Volume {
     /// The kernel was told of it once more.
@@ -46,20 +49,19 @@ impl Volume {
 
     /// How long its files are, all together.
     pub(super) fn length(&self) -> u64 {
-        let files = self.inodes.values().filter_map(|inode| match &inode.kind {
-            InodeKind::File(file) => Some(file.current().len()),
-            _ => None,
-        });
-        files.sum()
+        self.contents().map(Content::len).sum()
     }
 
     /// How many bytes its files take.
     pub(super) fn stored(&self) -> u64 {
-        let files = self.inodes.values().filter_map(|inode| match &inode.kind {
-            InodeKind::File(file) => Some(file.current().stored()),
+        self.contents().map(Content::stored).sum()
+    }
+
+    fn contents(&self) -> impl Iterator<Item = &Content> {
+        self.inodes.values().filter_map(|inode| match &inode.kind {
+            InodeKind::File(file) => Some(file.current()),
             _ => None,
-        });
-        files.sum()
+        })
     }
 
     /// Everything by its path, directories before what is in them.

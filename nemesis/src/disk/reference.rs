@@ -16,7 +16,7 @@ use rand::{SeedableRng, rngs::ChaCha8Rng};
 use super::{
     Directories, Keep,
     page_store::PageStore,
-    volume::{Creator, InodeKind, ROOT, Volume},
+    volume::{Attributes, InodeKind, ROOT, Volume},
 };
 
 #[derive(Debug, Clone)]
@@ -228,7 +228,7 @@ fn place<'a>(volume: &Volume, path: &'a str) -> Result<(u64, &'a OsStr), Errno> 
 }
 
 pub(super) fn try_work(volume: &mut Volume, work: &FsOp) -> Result<(), Errno> {
-    let (by, now) = (Creator::default(), Duration::ZERO);
+    let (by, now) = (Attributes::default(), Duration::ZERO);
     match work {
         FsOp::Create(path) => {
             let (parent, name) = place(volume, path)?;
@@ -277,7 +277,7 @@ pub(super) fn try_work(volume: &mut Volume, work: &FsOp) -> Result<(), Errno> {
 
 /// A new disk.
 pub(super) fn empty(directories: Directories) -> Volume {
-    Volume::new(directories, Creator::default(), PageStore::of_a_test())
+    Volume::new(directories, Attributes::default(), PageStore::of_a_test())
 }
 
 pub(super) fn contents(volume: &Volume) -> BTreeMap<String, Option<Vec<u8>>> {
@@ -343,7 +343,7 @@ proptest! {
         for one in &work {
             let _ = try_work(&mut volume, one);
         }
-        let kept = volume.create(ROOT, OsStr::new("kept"), Creator::default()).unwrap();
+        let kept = volume.create(ROOT, OsStr::new("kept"), Attributes::default()).unwrap();
         volume.file_mut(kept).unwrap().write(5, b"bytes");
         volume.sync(kept, true).unwrap();
         volume.sync_directory(ROOT).unwrap();
@@ -388,7 +388,7 @@ fn a_strict_directory_forgets_names_that_were_not_synced() {
 fn a_file_without_a_name_is_kept_only_as_long_as_somebody_needs_it() {
     let mut volume = empty(Directories::Journalled);
     let name = OsStr::new("a");
-    let number = volume.create(ROOT, name, Creator::default()).unwrap();
+    let number = volume.create(ROOT, name, Attributes::default()).unwrap();
     volume.look_up(number);
     volume.sync(number, false).unwrap();
     volume.unlink(ROOT, name, Duration::ZERO).unwrap();

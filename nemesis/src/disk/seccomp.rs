@@ -143,12 +143,6 @@ impl SeccompDisks {
         sys::filter_before_exec(command, &calls, theirs.into());
         Ok(())
     }
-
-    fn of(&self, id: AilmentId) -> Result<&FilteredDisk, DiskError> {
-        let mut disks = self.disks.values();
-        let found = disks.find(|disk| lock(&disk.ailments).contains_key(&id));
-        found.map(AsRef::as_ref).ok_or(DiskError::NoSuchAilment(id))
-    }
 }
 
 impl Disks for SeccompDisks {
@@ -189,15 +183,15 @@ impl Disks for SeccompDisks {
     }
 
     fn met(&self, id: AilmentId) -> Result<u64, DiskError> {
-        let met = lock(&self.of(id)?.ailments).get(&id).map(|one| one.met);
+        let mut disks = self.disks.values();
+        let met = disks.find_map(|disk| Some(lock(&disk.ailments).get(&id)?.met));
         met.ok_or(DiskError::NoSuchAilment(id))
     }
 
     fn heal(&self, id: AilmentId) -> Result<u64, DiskError> {
-        let removed = lock(&self.of(id)?.ailments).remove(&id);
-        removed
-            .map(|one| one.met)
-            .ok_or(DiskError::NoSuchAilment(id))
+        let mut disks = self.disks.values();
+        let met = disks.find_map(|disk| Some(lock(&disk.ailments).remove(&id)?.met));
+        met.ok_or(DiskError::NoSuchAilment(id))
     }
 
     fn ailments(&self) -> Vec<AilmentId> {

@@ -72,18 +72,9 @@ pub(super) struct Attributes {
     pub(super) changed: Duration,
 }
 
-/// Who makes something, and when.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Creator {
-    pub(super) mode: u16,
-    pub(super) uid: u32,
-    pub(super) gid: u32,
-    pub(super) now: Duration,
-}
-
 impl Volume {
     /// With nothing in it but its top directory.
-    pub(super) fn new(directories: Directories, maker: Creator, store: Arc<PageStore>) -> Self {
+    pub(super) fn new(directories: Directories, with: Attributes, store: Arc<PageStore>) -> Self {
         let mut volume = Self {
             inodes: BTreeMap::new(),
             journal: Journal::new(directories),
@@ -95,28 +86,15 @@ impl Volume {
             parent: ROOT,
             ..Directory::default()
         };
-        volume.add(InodeKind::Directory(top), maker);
+        volume.add(InodeKind::Directory(top), with);
         volume.nameless.clear();
         volume
     }
 
-    fn add(&mut self, kind: InodeKind, maker: Creator) -> u64 {
+    fn add(&mut self, kind: InodeKind, attributes: Attributes) -> u64 {
         let number = self.next;
         self.next += 1;
-        let Creator {
-            mode,
-            uid,
-            gid,
-            now,
-        } = maker;
-        let attributes = Attributes {
-            mode,
-            uid,
-            gid,
-            accessed: now,
-            modified: now,
-            changed: now,
-        };
+
         let inode = Inode {
             kind,
             attributes,
@@ -171,17 +149,27 @@ impl Volume {
         found.copied().ok_or(Errno::ENOENT)
     }
 
-    pub(super) fn create(&mut self, parent: u64, name: &OsStr, by: Creator) -> Result<u64, Errno> {
+    pub(super) fn create(
+        &mut self,
+        parent: u64,
+        name: &OsStr,
+        with: Attributes,
+    ) -> Result<u64, Errno> {
         let file = File::new(&self.store);
-        self.make(parent, name, InodeKind::File(file), by)
+        self.make(parent, name, InodeKind::File(file), with)
     }
 
-    pub(super) fn mkdir(&mut self, parent: u64, name: &OsStr, by: Creator) -> Result<u64, Errno> {
+    pub(super) fn mkdir(
+        &mut self,
+        parent: u64,
+        name: &OsStr,
+        with: Attributes,
+    ) -> Result<u64, Errno> {
         let directory = Directory {
             parent,
             ..Directory::default()
         };
-        self.make(parent, name, InodeKind::Directory(directory), by)
+        self.make(parent, name, InodeKind::Directory(directory), with)
     }
 
     pub(super) fn symlink(
@@ -189,9 +177,9 @@ impl Volume {
         parent: u64,
         name: &OsStr,
         target: &Path,
-        by: Creator,
+        with: Attributes,
     ) -> Result<u64, Errno> {
-        self.make(parent, name, InodeKind::Symlink(target.to_owned()), by)
+        self.make(parent, name, InodeKind::Symlink(target.to_owned()), with)
     }
 
     fn make(
@@ -199,14 +187,14 @@ impl Volume {
         parent: u64,
         name: &OsStr,
         kind: InodeKind,
-        by: Creator,
+        with: Attributes,
     ) -> Result<u64, Errno> {
         check_length(name)?;
         if self.directory(parent)?.current.contains_key(name) {
             return Err(Errno::EEXIST);
         }
-        let number = self.add(kind, by);
-        self.edit(vec![Edit::put(parent, name, number)], by.now);
+        let number = self.add(kind, with);
+        self.edit(vec![Edit::put(parent, name, number)], with.changed);
         Ok(number)
     }
 

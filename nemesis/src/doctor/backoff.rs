@@ -32,10 +32,9 @@ pub(super) fn examine(inside: &Sandbox) -> Row {
 fn attempt(inside: &Sandbox, budget: &ProbeBudget) -> ProbeResult {
     let switch = Switch::create(inside, 2, &SwitchOptions::default())?;
     let read = || fs::read_to_string("/proc/sys/net/ipv4/tcp_rto_max_ms");
-    let reading = switch.namespace(N1).spawn("probe", read);
+
     let no_thread = |error| ProbeError::Failed(format!("no thread in n1's namespace: {error}"));
-    let reading = reading.map_err(no_thread)?;
-    let bound = reading.join().expect("reading does not panic").ok();
+    let bound = switch.namespace(N1).run(read).map_err(no_thread)?.ok();
     let resumed = resumed(&switch, budget)?.as_millis();
     Ok(match bound.filter(|_| switch.bounds_tcp_backoff()) {
         Some(ms) => format!(

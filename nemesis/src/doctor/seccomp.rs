@@ -13,8 +13,8 @@ use crate::{
     disk::{DiskBackend, DiskChoice, DiskWanted, Disks, SeccompDisks},
     fault::{Ailment, FaultClass, disk::probe::mount_point},
     network::{Switch, SwitchOptions},
-    probe::{N1, ProbeBudget, ProbeError, ProbeResult, in_time},
-    process::{Lifecycle, NodeCommand, Processes, State},
+    probe::{N1, ProbeBudget, ProbeError, ProbeResult, cannot, command, in_time},
+    process::{Lifecycle, Processes, State},
     sandbox::Sandbox,
     schedule::Schedule,
 };
@@ -127,17 +127,11 @@ fn attempt(switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
     let paths = BTreeMap::from([(N1, scratch.0.to_owned())]);
     let ailments = BTreeSet::from([Ailment::FsyncError]);
     let disks = Arc::new(SeccompDisks::new(paths, &ailments)?);
-    let command = NodeCommand {
-        program: "sync".into(),
-        args: vec![scratch.0.into()],
-        env: Vec::new(),
-        cwd: "/".into(),
-        log: "/dev/null".into(),
-    };
+
     let filter = Arc::clone(&disks);
     let processes = Processes::prepared(
         switch,
-        BTreeMap::from([(N1, command)]),
+        BTreeMap::from([(N1, command("sync", &[scratch.0]))]),
         |_| {},
         Some(Arc::new(move |node, command| filter.filter(node, command))),
     );
@@ -147,7 +141,7 @@ fn attempt(switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
         budget.until("`sync` did not end", ended)?;
         match processes.state(N1) {
             State::Died(death) => Ok(death.status),
-            other => Err(ProbeError::Failed(format!("`sync` is {other:?}"))),
+            other => cannot(format!("`sync` is {other:?}")),
         }
     };
     let id = disks.install(N1, Ailment::FsyncError)?;
@@ -158,8 +152,8 @@ fn attempt(switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
         (1.., "exit status: 1", "exit status: 0") => {
             Ok("failed with EIO, and not after the heal".to_owned())
         }
-        _ => Err(ProbeError::Failed(format!(
+        _ => cannot(format!(
             "{met} calls met it; `sync`: {during}, after the heal {after}"
-        ))),
+        )),
     }
 }

@@ -5,7 +5,7 @@ mod outcome;
 mod record;
 mod reservation;
 mod serving;
-mod stop;
+
 mod trigger;
 
 use std::{
@@ -19,18 +19,21 @@ use self::trigger::TriggerSchedule;
 pub use self::{
     cause::trusted_caches,
     record::{FaultEvent, FaultPhase, FaultRecord},
-    stop::Stop,
 };
 pub(crate) use self::{
-    outcome::{each, each_in_parallel, lingers, messages, proven},
+    outcome::{Abort, Outcome, at_least_one, each, each_in_parallel, lingers, messages, proven},
     reservation::{NodeReservations, ReservationGuard, ReservedNode},
     serving::{LATE_EXIT, STARTS_MAX},
 };
 use crate::{
+    disk::Disks,
     fault::PlannedFault,
-    lever::{Levers, Observer},
+    lever::{Admin, Levers, Observer},
+    network::Network,
     node::{Edge, Node},
+    process::Lifecycle,
     proof::{Effect, Proof},
+    sync::Stop,
     text::spaced,
 };
 
@@ -129,13 +132,25 @@ impl<'a> Injection<'a> {
         }
     }
 
-    /// The same beside others, which may have reserved nodes that it needs.
-    pub(crate) fn beside(self, reservations: &'a NodeReservations) -> Self {
-        let reservations = Some(reservations);
-        Self {
-            reservations,
-            ..self
-        }
+    /// The lever of processes; `which` says what they were wanted for, where there is none.
+    pub(crate) fn processes(&self, which: &str) -> Result<&'a dyn Lifecycle, Abort> {
+        let processes = self.injector.levers.processes.as_deref();
+        processes.ok_or_else(|| Abort::skipped(format!("there are no processes {which} here")))
+    }
+
+    pub(crate) fn network(&self, which: &str) -> Result<&'a dyn Network, Abort> {
+        let network = self.injector.levers.network.as_deref();
+        network.ok_or_else(|| Abort::skipped(format!("there is no network {which} here")))
+    }
+
+    pub(crate) fn disks(&self) -> Result<&'a dyn Disks, Abort> {
+        let disks = self.injector.levers.disks.as_deref();
+        disks.ok_or_else(|| Abort::skipped("there is no disk of ours under the nodes' data"))
+    }
+
+    pub(crate) fn admin(&self) -> Result<&'a dyn Admin, Abort> {
+        let admin = self.injector.levers.admin.as_deref();
+        admin.ok_or_else(|| Abort::skipped("the target takes no orders of an administrator"))
     }
 
     /// How many nodes run: those of the cluster, and the spares.
@@ -283,15 +298,16 @@ impl<'a> Injection<'a> {
         }
     }
 
-    /// It was not tried.
-    pub(crate) fn skip(self, why: &str) -> FaultRecord {
-        self.emit(FaultPhase::Skipped, None, why.to_owned());
-        self.record(Effect::Skipped(why.to_owned()), true)
-    }
-
-    /// It cannot be said whether it was tried; nothing of it is left.
-    pub(crate) fn fail(self, why: &str) -> FaultRecord {
-        self.finish(Effect::Indeterminate(why.to_owned()), true)
+    /// The end of a fault that did not get in force.
+    pub(crate) fn abort(self, abort: Abort) -> FaultRecord {
+        let effect = match abort.is_skipped {
+            true => Effect::Skipped(abort.why),
+            false => Effect::Indeterminate(abort.why),
+        };
+        FaultRecord {
+            healed: abort.healed,
+            ..self.finish(effect, true)
+        }
     }
 
     /// The end of a fault that was tried: emits its last event.
@@ -305,26 +321,18 @@ impl<'a> Injection<'a> {
         };
         let (step, proof, message) = match &effect {
             Effect::Installed(proof) => {
-                let step = if healed {
-                    FaultPhase::Healed
-                } else {
-                    FaultPhase::Indeterminate
+                let step = match healed {
+                    true => FaultPhase::Healed,
+                    false => FaultPhase::Indeterminate,
                 };
-                (
-                    step,
-                    Some(proof.clone()),
-                    self.with_triggers(&proof.to_string()),
-                )
+                let message = self.with_triggers(&proof.to_string());
+                (step, Some(proof.clone()), message)
             }
             Effect::Skipped(why) => (FaultPhase::Skipped, None, why.clone()),
             Effect::NoEffect(why) => (FaultPhase::NoEffect, None, why.clone()),
             Effect::Indeterminate(why) => (FaultPhase::Indeterminate, None, why.clone()),
         };
         self.emit(step, proof, message + left);
-        self.record(effect, healed)
-    }
-
-    fn record(self, effect: Effect, healed: bool) -> FaultRecord {
         FaultRecord {
             planned: self.planned.clone(),
             nodes: self.nodes,

@@ -1,6 +1,6 @@
 //! What the texts of all faults have in common: names of nodes, and what can be wrong.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, str::FromStr};
 
 use crate::{
     node::{Endpoint, NameError, Node},
@@ -33,13 +33,20 @@ fn listed(words: &[&str]) -> String {
 
 /// At least one node, none twice.
 pub(super) fn nodes(text: &str, form: &'static str) -> Result<Vec<Node>, Problem> {
+    distinct(text, form)
+}
+
+fn distinct<T>(text: &str, form: &'static str) -> Result<Vec<T>, Problem>
+where
+    T: FromStr<Err = NameError> + PartialEq + ToString,
+{
     let mut list = Vec::new();
     for word in text.split_whitespace() {
-        let node: Node = word.parse()?;
-        if list.contains(&node) {
-            return Err(Problem::Twice(node.to_string()));
+        let name: T = word.parse()?;
+        if list.contains(&name) {
+            return Err(Problem::Twice(name.to_string()));
         }
-        list.push(node);
+        list.push(name);
     }
     if list.is_empty() {
         Err(Problem::Form(form))
@@ -50,15 +57,5 @@ pub(super) fn nodes(text: &str, form: &'static str) -> Result<Vec<Node>, Problem
 
 /// At least one endpoint, none twice.
 pub(super) fn ends(text: &str, form: &'static str) -> Result<BTreeSet<Endpoint>, Problem> {
-    let mut set = BTreeSet::new();
-    for word in text.split_whitespace() {
-        let end: Endpoint = word.parse()?;
-        if !set.insert(end) {
-            return Err(Problem::Twice(end.to_string()));
-        }
-    }
-    if set.is_empty() {
-        return Err(Problem::Form(form));
-    }
-    Ok(set)
+    distinct(text, form).map(BTreeSet::from_iter)
 }

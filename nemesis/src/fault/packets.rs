@@ -17,6 +17,7 @@ use super::{
     target::{Targets, targets},
 };
 use crate::{
+    grudge::product,
     node::{Edge, Endpoint, Node},
     shaping::{PacketEffect, Shaping},
     text::spaced,
@@ -68,10 +69,7 @@ impl Scope {
                 let out = around.into_iter().flat_map(others);
                 out.flat_map(|edge| [edge, edge.reversed()]).collect()
             }
-            Self::Between { from, to } => from
-                .iter()
-                .flat_map(|from| to.iter().map(|to| Edge::new(*from, *to)))
-                .collect(),
+            Self::Between { from, to } => product(from, to).collect(),
         };
         let between_two = pairs.into_iter().filter(|edge| edge.from != edge.to);
         between_two.collect()

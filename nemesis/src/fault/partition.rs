@@ -23,7 +23,7 @@ use super::{
     target::Targets,
 };
 use crate::{
-    grudge::Grudge,
+    grudge::{Grudge, product},
     node::{Edge, Endpoint, Node},
     text::spaced,
 };
@@ -227,10 +227,8 @@ fn edges(text: &str) -> Result<Grudge, Problem> {
         if let Some(end) = from.intersection(&to).next() {
             return Err(Problem::Twice(end.to_string()));
         }
-        let there = from
-            .iter()
-            .flat_map(|from| to.iter().map(|to| Edge::new(*from, *to)));
-        let back = there.clone().map(Edge::reversed).filter(|_| both);
+        let there = product(&from, &to);
+        let back = product(&from, &to).map(Edge::reversed).filter(|_| both);
         grudge = grudge.union(there.chain(back).collect());
     }
     Ok(grudge)

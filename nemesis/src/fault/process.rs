@@ -33,11 +33,9 @@ use crate::{
     fault::generator::{Draw, Generator, Hits},
     fault::{Fault, FaultClass, Particulars, Problem, Targets, target::targets},
     network::Switch,
-    probe::N1,
-    process::{Lifecycle, NodeCommand, ProcessError, Processes},
+    probe::{N1, command},
+    process::{Lifecycle, ProcessError, Processes},
 };
-
-const NO_PROCESSES: &str = "there are no processes that can be ended here";
 
 /// Of `kill`, `pause`, `stop` and `restart`: the nodes are all there is.
 impl Particulars for Targets {
@@ -95,14 +93,7 @@ fn small(number: u64) -> u8 {
 
 /// A process for a probe to try its fault on.
 fn started(switch: &Switch, program: &str, args: &[&str]) -> Result<Processes, ProcessError> {
-    let command = NodeCommand {
-        program: program.into(),
-        args: args.iter().map(Into::into).collect(),
-        env: Vec::new(),
-        cwd: "/".into(),
-        log: "/dev/null".into(),
-    };
-    let commands = BTreeMap::from([(N1, command)]);
+    let commands = BTreeMap::from([(N1, command(program, args))]);
     let processes = Processes::new(switch, commands, |_| {});
     processes.start(N1)?;
     Ok(processes)

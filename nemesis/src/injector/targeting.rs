@@ -8,7 +8,7 @@ use std::{
 use crate::{
     fault::{
         AdminFault, Fault, Scope, Shape, Targets,
-        injection::{FaultRecord, Injection, ReservationGuard, ReservedNode},
+        injection::{Abort, FaultRecord, Injection, ReservationGuard, ReservedNode},
     },
     node::Node,
 };
@@ -16,23 +16,15 @@ use crate::{
 /// Whoever is found later than this was waited for.
 const SOON: Duration = Duration::from_millis(50);
 
-/// Who `leader` and the like are now.
-struct ResolvedTargets {
-    /// Who says that they lead, where that had to be asked.
-    leaders: Vec<Node>,
-    /// The nodes that it is done to, unless it is the network's.
-    nodes: BTreeSet<Node>,
-}
-
 impl<'a> Injection<'a> {
     /// Waits for the fault's targets, injects it, keeps it as long as planned and heals it.
     pub(super) fn run(mut self) -> FaultRecord {
         match self.acquire_targets() {
-            Ok((targets, _reserved)) => {
-                self.leaders = targets.leaders;
-                self.inject(&targets.nodes)
-            }
-            Err(why) => self.skip(&why),
+            Ok((nodes, _reserved)) => match self.inject(&nodes) {
+                Ok((effect, healed)) => self.finish(effect, healed),
+                Err(abort) => self.abort(abort),
+            },
+            Err(why) => self.abort(Abort::skipped(why)),
         }
     }
 
@@ -41,12 +33,12 @@ impl<'a> Injection<'a> {
     /// lead; from there on it lasts as long as planned. Or why there is nobody.
     fn acquire_targets(
         &mut self,
-    ) -> Result<(ResolvedTargets, Option<ReservationGuard<'a>>), String> {
+    ) -> Result<(BTreeSet<Node>, Option<ReservationGuard<'a>>), String> {
         let (begun, mut has_waited) = (Instant::now(), false);
         loop {
             let resolved = self
                 .resolve_targets()
-                .map(|targets| (self.reserve(&targets.nodes), targets));
+                .map(|targets| (self.reserve(&targets), targets));
             let ReservedNode { node, fault } = match resolved {
                 Ok((Ok(guard), targets)) => {
                     if has_waited || begun.elapsed() > SOON {
@@ -81,7 +73,8 @@ impl<'a> Injection<'a> {
         }
     }
 
-    fn resolve_targets(&mut self) -> Result<ResolvedTargets, String> {
+    /// Finds who leads, and the nodes that the fault is done to: none where it is the network's.
+    fn resolve_targets(&mut self) -> Result<BTreeSet<Node>, String> {
         let fault = &self.planned.fault;
         let leaders = match fault.needs_leader() {
             true => self.find_leaders_within(Duration::MAX),
@@ -100,8 +93,8 @@ impl<'a> Injection<'a> {
             return Err("there are no such nodes in this cluster".to_owned());
         }
         self.role_holders = self.find_role_holders(&leaders);
-        let nodes = nodes.unwrap_or_default();
-        Ok(ResolvedTargets { leaders, nodes })
+        self.leaders = leaders;
+        Ok(nodes.unwrap_or_default())
     }
 
     /// Reserves the nodes, where the fault may end their processes or needs them to run.

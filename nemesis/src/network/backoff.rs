@@ -57,12 +57,10 @@ impl OldConnection {
     /// From one node's namespace to another's.
     fn between(network: &dyn Network, from: Node, to: Node) -> io::Result<Self> {
         let listen = move || TcpListener::bind((address(to), 0));
-        let listening = network.namespace(to).spawn("listen", listen)?;
-        let listener = listening.join().expect("listening does not panic")?;
+        let listener = network.namespace(to).run(listen)??;
         let at: SocketAddr = listener.local_addr()?;
         let connect = move || TcpStream::connect_timeout(&at, CONNECT_WITHIN);
-        let connecting = network.namespace(from).spawn("connect", connect)?;
-        let near = connecting.join().expect("connecting does not panic")?;
+        let near = network.namespace(from).run(connect)??;
         let (far, _) = listener.accept()?;
         Ok(Self { near, far })
     }

@@ -24,8 +24,8 @@ use std::{collections::BTreeSet, sync::Mutex};
 pub use self::tools::Variant;
 use self::{
     installed::{
-        FaultRules, InstalledCut, InstalledShaping, IptablesFaults, check_effects, check_nodes,
-        dropped, ends_of, shaped,
+        FaultRules, InstalledCut, InstalledShaping, IptablesFaults, check_effects, dropped,
+        ends_of, shaped,
     },
     queues::Egress,
     removal::Removal,
@@ -34,7 +34,7 @@ use self::{
 };
 use super::{
     CutId, NODES_MAX, Namespace, Network, NetworkError, PacketSeed, ShapingId, TcpBackoff,
-    veth::VethPairs,
+    check_nodes, endpoints, veth::VethPairs,
 };
 use crate::{
     grudge::Grudge,
@@ -91,7 +91,7 @@ impl Iptables {
         let scaffold = rules::scaffold();
         // One first, for which the kernel loads its modules: where several ask it to at once, it
         // may refuse the second.
-        let mut everywhere: BTreeSet<Endpoint> = network.ends().collect();
+        let mut everywhere: BTreeSet<Endpoint> = endpoints(nodes).collect();
         let first: BTreeSet<Endpoint> = everywhere.pop_first().into_iter().collect();
         for sites in [first, everywhere] {
             let done =
@@ -99,11 +99,6 @@ impl Iptables {
             done.into_values().collect::<Result<(), _>>()?;
         }
         Ok(network)
-    }
-
-    fn ends(&self) -> impl Iterator<Item = Endpoint> {
-        let nodes = Node::first(self.nodes()).map(Endpoint::Node);
-        std::iter::once(Endpoint::Clients).chain(nodes)
     }
 }
 
@@ -134,7 +129,7 @@ impl Network for Iptables {
 
     fn cut(&self, grudge: &Grudge) -> Result<CutId, NetworkError> {
         let edges: BTreeSet<Edge> = grudge.edges().collect();
-        check_nodes(&edges, self.nodes())?;
+        check_nodes(grudge.edges(), self.nodes())?;
         let mut faults = lock(&self.faults);
         faults.next += 1;
         let id = faults.next;
@@ -166,9 +161,7 @@ impl Network for Iptables {
         removed?;
         let healed = faults.cuts.remove(&cut);
         let InstalledCut { edges, rules } = healed.ok_or(NetworkError::NoSuchCut(cut))?;
-        let dropped = dropped(&edges, &rules.counted);
-        let says = dropped.to_string();
-        rules.healed(cut.0, dropped, says)
+        rules.healed(cut.0, dropped(&edges, &rules.counted))
     }
 
     fn dropped(&self, cut: CutId) -> Result<Dropped, NetworkError> {
@@ -189,7 +182,7 @@ impl Network for Iptables {
         shaping: &Shaping,
         _seed: PacketSeed,
     ) -> Result<ShapingId, NetworkError> {
-        check_nodes(edges, self.nodes())?;
+        check_nodes(edges.iter().copied(), self.nodes())?;
         check_effects(shaping)?;
         let mut faults = lock(&self.faults);
         faults.next += 1;
@@ -253,8 +246,7 @@ impl Network for Iptables {
         let healed = faults.shapings.remove(&shaping);
         let healed = healed.ok_or(NetworkError::NoSuchShaping(shaping))?;
         let shaped = shaped(&healed, &healed.rules.counted);
-        let says = shaped.to_string();
-        healed.rules.healed(id, shaped, says)
+        healed.rules.healed(id, shaped)
     }
 
     fn shaped(&self, shaping: ShapingId) -> Result<Shaped, NetworkError> {

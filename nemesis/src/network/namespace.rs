@@ -5,14 +5,14 @@ use std::{
     io,
     os::fd::OwnedFd,
     process::Command,
-    sync::{Arc, Mutex, PoisonError, mpsc},
+    sync::{Arc, Mutex, mpsc},
     thread::{Builder, JoinHandle},
 };
 
 use nix::sched::{CloneFlags, setns, unshare};
 
-use super::CLIENT_ADDRESS;
-use crate::sys;
+use super::{CLIENT_ADDRESS, NetworkError, endpoint::failed};
+use crate::{node::Node, sync::lock, sys};
 
 /// A network namespace without a name: it lives as long as this handle, or a process or a thread
 /// in it. Clones are the same place: where one is renewed, all are.
@@ -40,6 +40,30 @@ impl Namespace {
             unshare(CloneFlags::CLONE_NEWNET)?;
             Ok((Self::of_this_thread()?, configure()))
         })
+    }
+
+    /// Makes and configures a namespace for each node, in parallel.
+    pub(super) fn create_each<T: Send + 'static>(
+        nodes: impl IntoIterator<Item = Node>,
+        configure: impl Fn(Node) -> Result<T, NetworkError> + Copy + Send + 'static,
+    ) -> Result<Vec<(Self, T)>, NetworkError> {
+        let start = |node| Self::create(&format!("make {node}"), move || configure(node));
+        let started: Vec<_> = nodes.into_iter().map(|node| (node, start(node))).collect();
+        let made = started.into_iter().map(|(node, thread)| {
+            let made = thread.and_then(|thread| thread.join().expect("configuring does not panic"));
+            let (namespace, configured) = made.map_err(|e| failed(node.into(), ("unshare", e)))?;
+            Ok((namespace, configured?))
+        });
+        made.collect()
+    }
+
+    /// Runs `work` inside the namespace, and waits for it.
+    pub(crate) fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> io::Result<T> {
+        let thread = self.spawn("in a namespace", work)?;
+        Ok(thread.join().expect("work in a namespace does not panic"))
     }
 
     /// Makes a namespace in which every address of the network is its own: whoever lives there and
@@ -76,14 +100,13 @@ impl Namespace {
     /// Puts another namespace in its place, for everybody who enters from now on.
     pub(crate) fn renew(&self, with: &Self) {
         let fd = with.handle().fd;
-        let mut handle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut handle = lock(&self.0);
         handle.fd = fd;
         handle.renewals += 1;
     }
 
     fn handle(&self) -> NamespaceHandle {
-        let handle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        handle.clone()
+        lock(&self.0).clone()
     }
 
     /// How often it was renewed so far: a thread that sees this change has to enter again.

@@ -4,19 +4,17 @@
 
 use std::{
     io,
-    os::fd::{AsRawFd, BorrowedFd, OwnedFd},
+    os::fd::{AsRawFd, BorrowedFd},
 };
 
-use nix::sys::socket::{
-    AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, recv, sendto, socket,
-};
+use nix::sys::socket::{AddressFamily, MsgFlags, SockFlag, SockType, recv, send, socket};
 
 /// A hardware address.
 pub(super) type Mac = [u8; 6];
 
 /// Sets how many packets wait in the queue of `interface`.
 pub(super) fn set_queue_length(interface: &str, packets: u32) -> io::Result<()> {
-    let mut request = Request::on(&Header::named(interface));
+    let mut request = Request::new(libc::RTM_NEWLINK, 0, interface, 0);
     request.attribute(libc::IFLA_TXQLEN, &packets.to_ne_bytes());
     request.ask()
 }
@@ -47,7 +45,7 @@ pub(super) fn add_bridge(name: &str) -> io::Result<()> {
 
 /// Makes `interface` a port of the bridge whose index is given, and raises it.
 pub(super) fn enslave(interface: &str, bridge: u32) -> io::Result<()> {
-    let mut request = Request::on(&Header::named(interface));
+    let mut request = Request::new(libc::RTM_NEWLINK, 0, interface, 0);
     request.attribute(libc::IFLA_MASTER, &bridge.to_ne_bytes());
     request.ask()?;
     raise(interface)
@@ -55,24 +53,12 @@ pub(super) fn enslave(interface: &str, bridge: u32) -> io::Result<()> {
 
 /// Raises an interface.
 pub(super) fn raise(interface: &str) -> io::Result<()> {
-    let up = libc::IFF_UP.unsigned_abs();
-    Request::on(&Header {
-        flags: up,
-        change: up,
-        ..Header::named(interface)
-    })
-    .ask()
+    Request::new(libc::RTM_NEWLINK, 0, interface, libc::IFF_UP).ask()
 }
 
 /// Has an interface resolve no addresses: whatever it sends is for whoever is at its other end.
 pub(super) fn set_no_arp(interface: &str) -> io::Result<()> {
-    let no_arp = libc::IFF_NOARP.unsigned_abs();
-    Request::on(&Header {
-        flags: no_arp,
-        change: no_arp,
-        ..Header::named(interface)
-    })
-    .ask()
+    Request::new(libc::RTM_NEWLINK, 0, interface, libc::IFF_NOARP).ask()
 }
 
 /// Whether the kernel has found out that an interface can work, and has its queue take packets:
@@ -82,11 +68,7 @@ pub(super) fn set_no_arp(interface: &str) -> io::Result<()> {
 /// known to be down", while all that is sent is dropped.
 pub(super) fn is_in_operation(interface: &str) -> io::Result<bool> {
     const IF_OPER_UP: u8 = 6;
-    let request = Request::on(&Header {
-        kind: libc::RTM_GETLINK,
-        ..Header::named(interface)
-    });
-    let answer = request.exchange()?;
+    let answer = Request::new(libc::RTM_GETLINK, 0, interface, 0).exchange()?;
     let kind = answer.get(4..6).unwrap_or_default();
     if kind == libc::RTM_NEWLINK.to_ne_bytes() {
         let attributes = answer.get(16 + INTERFACE_INFO..).unwrap_or_default();
@@ -98,21 +80,14 @@ pub(super) fn is_in_operation(interface: &str) -> io::Result<bool> {
 
 /// Removes an interface, and with a veth its peer.
 pub(super) fn remove(interface: &str) -> io::Result<()> {
-    Request::on(&Header {
-        kind: libc::RTM_DELLINK,
-        ..Header::named(interface)
-    })
-    .ask()
+    Request::new(libc::RTM_DELLINK, 0, interface, 0).ask()
 }
 
 fn add(name: &str, kind: &str, data: &[u8]) -> io::Result<()> {
     const INFO_KIND: u16 = 1;
     const INFO_DATA: u16 = 2;
     let create = libc::NLM_F_CREATE | libc::NLM_F_EXCL;
-    let mut request = Request::on(&Header {
-        more_flags: u16::try_from(create).expect("netlink flags are 16 bits"),
-        ..Header::named(name)
-    });
+    let mut request = Request::new(libc::RTM_NEWLINK, create, name, 0);
     let mut info = Vec::new();
     attribute(&mut info, INFO_KIND, kind.as_bytes());
     if !data.is_empty() {
@@ -125,46 +100,26 @@ fn add(name: &str, kind: &str, data: &[u8]) -> io::Result<()> {
 /// The length of an `ifinfomsg`.
 const INTERFACE_INFO: usize = 16;
 
-/// What a request is about.
-struct Header<'a> {
-    kind: u16,
-    more_flags: u16,
-    /// Found by its name, which is an attribute.
-    interface: &'a str,
-    flags: u32,
-    change: u32,
-}
-
-impl<'a> Header<'a> {
-    fn named(interface: &'a str) -> Self {
-        Self {
-            kind: libc::RTM_NEWLINK,
-            more_flags: 0,
-            interface,
-            flags: 0,
-            change: 0,
-        }
-    }
-}
-
 /// A message in the making, without its leading length.
 struct Request(Vec<u8>);
 
 impl Request {
-    fn on(header: &Header<'_>) -> Self {
-        let flags = libc::NLM_F_REQUEST | libc::NLM_F_ACK;
+    /// `flags` are the request's; `set` are those of the interface that it switches on.
+    fn new(kind: u16, flags: i32, interface: &str, set: i32) -> Self {
+        let flags = flags | libc::NLM_F_REQUEST | libc::NLM_F_ACK;
         let flags = u16::try_from(flags).expect("netlink flags are 16 bits");
         let mut body = Vec::new();
-        body.extend(header.kind.to_ne_bytes());
-        body.extend((flags | header.more_flags).to_ne_bytes());
+        body.extend(kind.to_ne_bytes());
+        body.extend(flags.to_ne_bytes());
         // Sequence and port: 0, for there is one question and one who asks.
         body.extend([0; 8]);
         // An `ifinfomsg` without an index: the interface is found by its name.
         body.extend([0; 8]);
-        body.extend(header.flags.to_ne_bytes());
-        body.extend(header.change.to_ne_bytes());
+        // Its flags, and which of them change.
+        body.extend(set.to_ne_bytes());
+        body.extend(set.to_ne_bytes());
         let mut request = Self(body);
-        request.attribute(libc::IFLA_IFNAME, &text(header.interface));
+        request.attribute(libc::IFLA_IFNAME, &text(interface));
         request
     }
 
@@ -183,19 +138,10 @@ impl Request {
 
     /// Asks the kernel, and returns the first message of its answer.
     fn exchange(&self) -> io::Result<Vec<u8>> {
-        let kind = (
-            SockType::Raw,
-            SockFlag::SOCK_CLOEXEC,
-            SockProtocol::NetlinkRoute,
-        );
-        let socket: OwnedFd = socket(AddressFamily::Netlink, kind.0, kind.1, kind.2)?;
-        let kernel = NetlinkAddr::new(0, 0);
-        sendto(
-            socket.as_raw_fd(),
-            &self.bytes(),
-            &kernel,
-            MsgFlags::empty(),
-        )?;
+        // No protocol is `NETLINK_ROUTE`, and no address is the kernel.
+        let flags = SockFlag::SOCK_CLOEXEC;
+        let socket = socket(AddressFamily::Netlink, SockType::Raw, flags, None)?;
+        send(socket.as_raw_fd(), &self.bytes(), MsgFlags::empty())?;
         // What is told of one interface is about 1.5 KiB.
         let mut answer = vec![0; 32 << 10];
         let length = recv(socket.as_raw_fd(), &mut answer, MsgFlags::empty())?;
@@ -250,7 +196,7 @@ mod tests {
     #[test]
     fn a_request_says_its_own_length_and_is_aligned() {
         for name in ["eth0", "lo", "a"] {
-            let request = Request::on(&Header::named(name)).bytes();
+            let request = Request::new(libc::RTM_NEWLINK, 0, name, 0).bytes();
             let said = u32::from_ne_bytes(request[..4].try_into().unwrap());
             assert_eq!(usize::try_from(said).unwrap(), request.len());
             assert_eq!(request.len() % 4, 0);

@@ -27,10 +27,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub(super) fn outlive(namespace: &Namespace, node: Node) -> Result<(), NetworkError> {
     let call = |call| move |source| failed(node.into(), (call, source));
     let own = address(node);
-    let waiting = namespace
-        .spawn("outlive orphans", move || wait(own))
-        .map_err(call("enter the namespace"))?;
-    let waited = waiting.join().expect("reading /proc does not panic");
+    let waited = namespace.run(move || wait(own));
+    let waited = waited.map_err(call("enter the namespace"))?;
     waited.map_err(call("wait for the end of orphaned connections"))
 }
 

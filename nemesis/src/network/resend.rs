@@ -43,10 +43,7 @@ pub(crate) fn last_attempt(
     for (end, peers) in peers {
         let attempt = match end.node() {
             None => read(&peers),
-            Some(node) => network
-                .namespace(node)
-                .spawn("read timers", move || read(&peers))
-                .and_then(|reading| reading.join().expect("reading /proc does not panic")),
+            Some(node) => network.namespace(node).run(move || read(&peers)).flatten(),
         };
         last = last.max(attempt.map_err(|source| failed(end, ("read its connections", source)))?);
     }
@@ -62,7 +59,7 @@ fn read(peers: &BTreeSet<Ipv4Addr>) -> io::Result<Option<Instant>> {
 }
 
 /// The sockets of the calling thread's namespace, a line each.
-pub(super) fn sockets() -> io::Result<String> {
+pub(crate) fn sockets() -> io::Result<String> {
     let mut sockets = fs::read_to_string("/proc/thread-self/net/tcp")?;
     // Who listens on `::` has its connections here. A kernel without IPv6 has no such file.
     match fs::read_to_string("/proc/thread-self/net/tcp6") {

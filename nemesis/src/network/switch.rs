@@ -42,7 +42,7 @@ use crate::{
     grudge::Grudge,
     network::{
         CutId, NODES_MAX, Namespace, Network, NetworkError, PacketSeed, ShapingId, TcpBackoff,
-        endpoint::failed, orphan, veth::VethPairs,
+        check_nodes, endpoint::failed, orphan, veth::VethPairs,
     },
     node::{Edge, Endpoint, Node},
     proof::{Dropped, Shaped},
@@ -103,8 +103,7 @@ pub struct Traffic {
 #[derive(Debug)]
 pub struct Switch {
     namespaces: Vec<Namespace>,
-    mtu: u16,
-    backoff: TcpBackoff,
+    options: SwitchOptions,
     bounds_tcp_backoff: bool,
     /// Which devices carry its packets, in words.
     over: String,
@@ -152,11 +151,14 @@ impl Switch {
         if !(1..=NODES_MAX).contains(&nodes) {
             return Err(NetworkError::Nodes(nodes));
         }
-        let parts = build::parts(nodes, options)?;
-        Self::start(parts).map_err(|source| failed(Endpoint::Clients, ("start the switch", source)))
+        let mut options = options.clone();
+        options.mtu = options.mtu.max(576);
+        let parts = build::parts(nodes, &options)?;
+        Self::start(parts, options)
+            .map_err(|source| failed(Endpoint::Clients, ("start the switch", source)))
     }
 
-    fn start(parts: SwitchParts) -> io::Result<Self> {
+    fn start(parts: SwitchParts, options: SwitchOptions) -> io::Result<Self> {
         let shared = Arc::new(SharedState {
             matrix: Mutex::new(Matrix::open(parts.ports.len())),
             quit: AtomicBool::new(false),
@@ -178,8 +180,7 @@ impl Switch {
             rouse,
             thread: Some(thread),
             cables: parts.cables,
-            mtu: parts.mtu,
-            backoff: parts.backoff,
+            options,
         })
     }
 
@@ -203,16 +204,6 @@ impl Switch {
         let mut matrix = Matrix::of(ports, faults.cuts.values(), faults.shapings.values());
         matrix.healed = faults.healed;
         std::mem::swap(&mut *lock(&self.shared.matrix), &mut matrix);
-    }
-
-    fn check_nodes(&self, edges: impl IntoIterator<Item = Edge>) -> Result<(), NetworkError> {
-        let count = self.nodes();
-        let ends = edges.into_iter().flat_map(|edge| [edge.from, edge.to]);
-        let mut nodes = ends.filter_map(Endpoint::node);
-        match nodes.find(|node| !(1..=count).contains(&node.0)) {
-            Some(node) => Err(NetworkError::NoSuchNode(node)),
-            None => Ok(()),
-        }
     }
 
     fn rouse(&self) {
@@ -245,11 +236,11 @@ impl Network for Switch {
     }
 
     fn renew(&self, node: Node) -> Result<(), NetworkError> {
-        self.check_nodes([Edge::new(node, Endpoint::Clients)])?;
+        check_nodes([Edge::new(node, Endpoint::Clients)], self.nodes())?;
         if self.cables.is_some() {
             return orphan::outlive(self.namespace(node), node);
         }
-        let (namespace, port) = build::fresh(node, self.mtu, self.backoff)?;
+        let (namespace, (port, _)) = build::tun_ports([node], &self.options)?.remove(0);
         self.namespace(node).renew(&namespace);
         lock(&self.shared.fresh).push((usize::from(node.0), port));
         self.rouse();
@@ -257,7 +248,7 @@ impl Network for Switch {
     }
 
     fn cut(&self, grudge: &Grudge) -> Result<CutId, NetworkError> {
-        self.check_nodes(grudge.edges())?;
+        check_nodes(grudge.edges(), self.nodes())?;
         let mut faults = lock(&self.faults);
         faults.next += 1;
         let id = CutId(faults.next);
@@ -294,7 +285,7 @@ impl Network for Switch {
         shaping: &Shaping,
         seed: PacketSeed,
     ) -> Result<ShapingId, NetworkError> {
-        self.check_nodes(edges.iter().copied())?;
+        check_nodes(edges.iter().copied(), self.nodes())?;
         let mut faults = lock(&self.faults);
         faults.next += 1;
         let id = ShapingId(faults.next);

@@ -16,8 +16,9 @@ use std::{
 };
 
 use super::{
-    CLIENT_ADDRESS, Namespace, NetworkError, TcpBackoff, address,
+    Namespace, NetworkError, TcpBackoff, address_of,
     endpoint::{QUEUE_PACKETS, failed, prepare, take_in_by_one_processor},
+    endpoints,
     netlink::{self, Mac},
 };
 use crate::{
@@ -68,26 +69,14 @@ impl VethPairs {
         let mut bounds_tcp_backoff = prepare(here, backoff)?;
         take_in_by_one_processor(endpoint_index(here));
         let clients = Namespace::of_this_thread().map_err(call(here, "open the namespace"))?;
-        // All start before the first is waited for: namespaces are made in parallel.
-        let starting: Vec<_> = Node::first(nodes)
-            .map(|node| {
-                let prepare = move || {
-                    take_in_by_one_processor(endpoint_index(node.into()));
-                    prepare(node.into(), backoff)
-                };
-                (node, Namespace::create(&format!("make {node}"), prepare))
-            })
-            .collect();
-        let mut namespaces = Vec::new();
-        for (node, thread) in starting {
-            let made = thread.and_then(|thread| thread.join().expect("preparing does not panic"));
-            let (namespace, bounds) = made.map_err(call(node.into(), "unshare"))?;
-            namespaces.push(namespace);
-            bounds_tcp_backoff &= bounds?;
-        }
-        let mut ends = vec![(here, clients.clone())];
-        let of_nodes = Node::first(nodes).map(Endpoint::Node).zip(&namespaces);
-        ends.extend(of_nodes.map(|(end, namespace)| (end, namespace.clone())));
+        let made = Namespace::create_each(Node::first(nodes), move |node| {
+            take_in_by_one_processor(endpoint_index(node.into()));
+            prepare(node.into(), backoff)
+        })?;
+        bounds_tcp_backoff &= made.iter().all(|(_, bounds)| *bounds);
+        let namespaces: Vec<_> = made.into_iter().map(|(namespace, _)| namespace).collect();
+        let all = std::iter::once(&clients).chain(&namespaces).cloned();
+        let ends: Vec<_> = endpoints(nodes).zip(all).collect();
         let hub = lay_from_hub(&ends, mtu)?;
         let cables = Self {
             hub,
@@ -98,9 +87,7 @@ impl VethPairs {
         configure(&ends, mtu, arp)?;
         Ok(cables)
     }
-}
 
-impl VethPairs {
     /// Waits until packets pass every cable, once the hub has raised its ends: the kernel notices
     /// that both ends are up a little later, and drops what comes before.
     pub(super) fn await_carrier(&self) -> Result<(), NetworkError> {
@@ -110,10 +97,8 @@ impl VethPairs {
             for (namespace, interface) in
                 [(namespace, INTERFACE.to_owned()), (&self.hub, plug(end))]
             {
-                let wait = move || await_operation(&interface);
-                let waiting = namespace.spawn("await a cable", wait);
-                let waiting = waiting.map_err(|source| failed(end, ("start a thread", source)))?;
-                let ready = waiting.join().expect("waiting does not panic");
+                let ready = namespace.run(move || await_operation(&interface));
+                let ready = ready.map_err(|source| failed(end, ("start a thread", source)))?;
                 ready.map_err(|source| failed(end, ("await the cable", source)))?;
             }
         }
@@ -139,12 +124,7 @@ fn await_operation(interface: &str) -> io::Result<()> {
 impl Drop for VethPairs {
     fn drop(&mut self) {
         // Where it is gone already there is nothing to do.
-        let removing = self
-            .clients
-            .spawn("remove eth0", || drop(netlink::remove(INTERFACE)));
-        if let Ok(removing) = removing {
-            let _ = removing.join();
-        }
+        let _ = self.clients.run(|| netlink::remove(INTERFACE));
     }
 }
 
@@ -189,9 +169,8 @@ fn configure(ends: &[(Endpoint, Namespace)], mtu: u16, arp: bool) -> Result<(), 
 }
 
 fn configure_one(of: Endpoint, mtu: u16, arp: bool) -> Result<(), NetworkError> {
-    let address = of.node().map_or(CLIENT_ADDRESS, address);
     sys::switch_offloads_off(INTERFACE)
-        .and_then(|()| sys::assign(INTERFACE, address, mtu))
+        .and_then(|()| sys::assign(INTERFACE, address_of(of), mtu))
         .map_err(|error| failed(of, error))?;
     // Last: raising an interface resets its flags.
     if !arp {

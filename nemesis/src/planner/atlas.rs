@@ -156,7 +156,7 @@ pub fn too_close(schedule: &Schedule, count: u16) -> Option<(&PlannedFault, &Pla
 /// How many disks the schedule may destroy at most: where a word stands for nodes that are known
 /// only when the time has come, each fault may find others.
 pub fn destroyed_most(schedule: &Schedule, count: u16) -> usize {
-    let (mut named, mut unnamed, mut others) = (Schedule::default(), 0, Schedule::default());
+    let (mut named, mut unnamed) = (Schedule::default(), 0);
     // Some of those whose fsyncs fail, and how many of them lose power afterwards.
     let (mut ill, mut dark) = (BTreeSet::new(), 0);
     for (index, planned) in schedule.faults.iter().enumerate() {
@@ -176,10 +176,10 @@ pub fn destroyed_most(schedule: &Schedule, count: u16) -> usize {
                     _ => unnamed += taken,
                 }
             }
-            _ => others.faults.push(planned.clone()),
+            _ => named.faults.push(planned.clone()),
         }
     }
-    named.faults.append(&mut others.faults);
+
     let named = destroyed(&named, count);
     let unwritten = dark.min(ill.difference(&named).count());
     usize::from(count).min(named.len() + unwritten + unnamed)

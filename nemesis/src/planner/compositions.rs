@@ -15,7 +15,10 @@ use std::collections::BTreeMap;
 use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
 
 use super::{
-    Nemesis, PlanError, PlanSpec, atlas, everyday::planned, orders::numbered, plan, spec::CALM_MS,
+    Nemesis, PlanError, PlanSpec, atlas,
+    orders::{numbered, planned},
+    plan,
+    spec::CALM_MS,
 };
 use crate::{
     fault::{Fault, FaultClass},

@@ -17,7 +17,7 @@ use std::ops::RangeInclusive;
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng, seq::IndexedRandom};
 
 use super::{
-    orders::{hinders_leaving, numbered},
+    orders::{hinders_leaving, numbered, planned},
     pace::REST_OF_MEMBERS_MS,
     spec::{CALM_MS, PlanSpec},
 };
@@ -71,15 +71,6 @@ pub fn with_everyday_trouble(schedule: Schedule, spec: &PlanSpec) -> Schedule {
         faults.push(planned(0, end_ms, distance));
     }
     numbered(faults)
-}
-
-pub(super) fn planned(at_ms: u64, for_ms: u64, fault: Fault) -> PlannedFault {
-    PlannedFault {
-        id: 0,
-        at_ms,
-        for_ms,
-        fault,
-    }
 }
 
 /// Cuts off whoever leads, for a moment, where nothing else is cut and nobody waits for a leader.

@@ -40,7 +40,7 @@ pub fn with_orders(schedule: Schedule, spec: &PlanSpec) -> Schedule {
     let mut rng = ChaCha8Rng::seed_from_u64(spec.seed);
     rng.set_stream(2);
     let mut faults = schedule.faults;
-    let mut orders: Vec<(u64, u64, Fault)> = Vec::new();
+    let mut orders: Vec<PlannedFault> = Vec::new();
     let mut at_ms = rng.random_range(APART_MS);
     while spec.nodes > 1 && at_ms + FOR_MS + CALM_MS <= spec.time_ms {
         let busy = faults.iter().filter(|fault| is_in_the_way(fault, at_ms));
@@ -52,30 +52,21 @@ pub fn with_orders(schedule: Schedule, spec: &PlanSpec) -> Schedule {
         let is_calm = !faults.iter().any(|fault| hinders_leaving(fault, at_ms));
         let is_first = !orders
             .iter()
-            .any(|(.., order)| matches!(order, Fault::Member(_)));
+            .any(|order| matches!(order.fault, Fault::Member(_)));
         let for_ms = match may_leave && is_calm && (is_first || rng.random_ratio(1, 3)) {
             true => {
-                orders.push((at_ms, AWAY_MS, leave(spec.nodes, &mut rng)));
+                orders.push(planned(at_ms, AWAY_MS, leave(spec.nodes, &mut rng)));
                 AWAY_MS
             }
             false => {
                 let drawn = order(spec.nodes, &mut rng).into_iter();
-                orders.extend(drawn.map(|order| (at_ms, FOR_MS, Fault::Admin(order))));
+                orders.extend(drawn.map(|order| planned(at_ms, FOR_MS, Fault::Admin(order))));
                 FOR_MS
             }
         };
         at_ms += for_ms + rng.random_range(APART_MS);
     }
-    faults.extend(
-        orders
-            .into_iter()
-            .map(|(at_ms, for_ms, fault)| PlannedFault {
-                id: 0,
-                at_ms,
-                for_ms,
-                fault,
-            }),
-    );
+    faults.extend(orders);
     numbered(faults)
 }
 
@@ -143,5 +134,14 @@ fn order(nodes: u16, rng: &mut ChaCha8Rng) -> Vec<AdminFault> {
             let rivals = all.into_iter().take(2).map(Follower::Node);
             rivals.map(AdminFault::Campaign).collect()
         }
+    }
+}
+
+pub(super) fn planned(at_ms: u64, for_ms: u64, fault: Fault) -> PlannedFault {
+    PlannedFault {
+        id: 0,
+        at_ms,
+        for_ms,
+        fault,
     }
 }

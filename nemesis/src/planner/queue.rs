@@ -1,5 +1,7 @@
 //! In which order generators have their turn.
 
+use std::collections::BTreeSet;
+
 use crate::fault::generator::Generator;
 
 /// Puts a generator in the place of the first one of its class.
@@ -14,16 +16,7 @@ pub(super) fn first_of_its_class(queue: &mut [Generator], is_it: impl Fn(&Genera
 
 /// Moves the first generator of each class to the front, in the order in which they lie.
 pub(super) fn one_of_each_class_first(queue: Vec<Generator>) -> Vec<Generator> {
-    let mut seen = Vec::new();
-    let (mut front, mut rest) = (Vec::new(), Vec::new());
-    for generator in queue {
-        if seen.contains(&generator.class) {
-            rest.push(generator);
-        } else {
-            seen.push(generator.class);
-            front.push(generator);
-        }
-    }
-    front.append(&mut rest);
-    front
+    let mut seen = BTreeSet::new();
+    let (first, rest): (Vec<_>, _) = queue.into_iter().partition(|one| seen.insert(one.class));
+    [first, rest].concat()
 }

@@ -20,8 +20,7 @@ impl<'a> ProbeSockets<'a> {
         let open = || {
             let clients = UdpSocket::bind((CLIENT_ADDRESS, 0))?;
             let bind = || UdpSocket::bind((address(N1), 0));
-            let inside = switch.namespace(N1).spawn("probe", bind)?;
-            let n1 = inside.join().expect("binding does not panic")?;
+            let n1 = switch.namespace(N1).run(bind)??;
             n1.set_read_timeout(Some(budget.wait))?;
             clients.connect(n1.local_addr()?)?;
             Ok(Self {

@@ -1,8 +1,9 @@
 //! Whether anybody listens in a node's network namespace: who does not cannot serve.
 
-use std::{fs, io};
+use std::io;
 
 use super::{ProcessError, supervisor::Supervisor};
+use crate::network::sockets;
 
 impl Supervisor {
     pub(super) fn listens(&self) -> Result<bool, ProcessError> {
@@ -14,22 +15,8 @@ impl Supervisor {
     /// Asked inside the namespace: what `/proc` tells of a process's sockets it does not tell where
     /// the main thread has ended.
     pub(super) fn is_listening(&self) -> io::Result<bool> {
-        let look = || {
-            let tables = ["tcp", "tcp6"].into_iter().map(listens);
-            let tables: io::Result<Vec<bool>> = tables.collect();
-            Ok(tables?.contains(&true))
-        };
-        let looking = self.namespace().spawn("look for listeners", look)?;
-        looking.join().expect("reading /proc does not panic")
-    }
-}
-
-fn listens(family: &str) -> io::Result<bool> {
-    match fs::read_to_string(format!("/proc/thread-self/net/{family}")) {
-        Ok(table) => Ok(table.lines().skip(1).any(is_listening)),
-        // A kernel without IPv6 has no table of it.
-        Err(error) if error.kind() == io::ErrorKind::NotFound && family == "tcp6" => Ok(false),
-        Err(error) => Err(error),
+        let sockets = self.namespace.run(sockets)??;
+        Ok(sockets.lines().any(is_listening))
     }
 }
 

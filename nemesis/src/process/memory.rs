@@ -17,7 +17,7 @@ use super::{
     ProcessError, crash_message, log,
     supervisor::{ProcessState, Supervisor, number},
 };
-use crate::{process_tree::ProcessTree, proof::Starved};
+use crate::{process_tree::ProcessTree, proof::Starved, sync::lock};
 
 /// What each program of a node may have, by its name.
 pub(super) type ProgramLimits = BTreeMap<String, u64>;
@@ -46,7 +46,7 @@ impl Supervisor {
         }
         let had = data_of(&process.tree).map_err(|source| self.call("read /proc", source))?;
         let all = had.saturating_add(room);
-        let mut programs = self.program_limits();
+        let mut programs = lock(&self.program_limits);
         let limits = process.limits.insert(MemoryLimits {
             room,
             all,
@@ -95,7 +95,7 @@ impl Supervisor {
 
     pub(super) fn allow_memory(&self) -> Result<(), ProcessError> {
         let mut state = self.lock();
-        self.program_limits().clear();
+        lock(&self.program_limits).clear();
         let process = self.live_process("allow memory to", &mut state)?;
         let Some(limits) = &process.limits else {
             return Err(self.wrong_state("allow memory to", "is not limited".to_owned()));

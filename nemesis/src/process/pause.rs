@@ -9,7 +9,7 @@ use rustix::process::Signal;
 
 use super::{
     ProcessError,
-    supervisor::{SIGNAL_DEADLINE, Supervisor, micros, number},
+    supervisor::{SIGNAL_DEADLINE, Supervisor, micros},
 };
 use crate::{
     process_tree::{ProcessScan, ProcessTree},
@@ -38,7 +38,7 @@ impl Supervisor {
         let count = |number: usize| u32::try_from(number).expect("threads are fewer than pids");
         Ok(Paused {
             node: self.node,
-            pid: number(tree.root()),
+            pid: tree.number(),
             processes: count(scan.process_count()),
             threads: count(scan.thread_count()),
             stopped_after_us: micros(sent.elapsed()),
@@ -56,7 +56,7 @@ impl Supervisor {
             process.tree.clone()
         };
         self.thaw(&tree)?;
-        Ok(number(tree.root()))
+        Ok(tree.number())
     }
 
     /// Stops all of them, until no thread of anybody runs. Two looks in a row have to see the same:
@@ -74,7 +74,7 @@ impl Supervisor {
                 return Err(self.wrong_state("pause", "has ended meanwhile".to_owned()));
             }
             if !scan.is_frozen() {
-                let sent = tree.signal(&scan, Signal::STOP, |state| state != 'T');
+                let sent = tree.signal(&scan, Signal::STOP);
                 sent.map_err(|source| self.call("pidfd_send_signal", source))?;
             }
             let is_still = is_as_before && scan.is_frozen();
@@ -88,7 +88,7 @@ impl Supervisor {
     pub(super) fn thaw(&self, tree: &ProcessTree) -> Result<(), ProcessError> {
         self.until("continue", tree, SIGNAL_DEADLINE, || {
             let scan = self.scan(tree)?;
-            let sent = tree.signal(&scan, Signal::CONT, |state| state == 'T');
+            let sent = tree.signal(&scan, Signal::CONT);
             sent.map_err(|source| self.call("pidfd_send_signal", source))?;
             Ok(scan.is_thawed())
         })
@@ -113,7 +113,7 @@ impl Supervisor {
                 return Err(ProcessError::Deadline {
                     verb,
                     node: self.node,
-                    pid: number(tree.root()),
+                    pid: tree.number(),
                     deadline,
                 });
             }

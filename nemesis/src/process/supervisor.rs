@@ -23,12 +23,13 @@ use std::{
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
 use super::{
-    Death, NodeCommand, Prepare, ProcessError, State, log,
+    Death, NodeCommand, Prepare, ProcessError, SpawnOptions, State, log,
     memory::{MemoryLimits, ProgramLimits},
     throttle::Throttle,
 };
 use crate::{
     clock::NodeClock, network::Namespace, node::Node, process_tree::ProcessTree, proof::Killed,
+    sync::lock,
 };
 
 /// How long the kernel is given to carry a signal out. It takes microseconds; only a process stuck
@@ -41,7 +42,7 @@ const FREEZE_WITHIN: Duration = Duration::from_millis(250);
 pub(super) struct Supervisor {
     pub(super) node: Node,
     pub(super) command: NodeCommand,
-    namespace: Namespace,
+    pub(super) namespace: Namespace,
     pub(super) on_death: Arc<dyn Fn(Death) + Send + Sync>,
     pub(super) clock: Option<Arc<NodeClock>>,
     pub(super) prepare: Option<Prepare>,
@@ -49,9 +50,9 @@ pub(super) struct Supervisor {
     /// Notified when `state` changes.
     pub(super) changed: Condvar,
     /// Who slows it down. Taken before `state` where both are.
-    throttle: Mutex<Option<Throttle>>,
+    pub(super) throttle: Mutex<Option<Throttle>>,
     /// For as long as its memory is limited, over several lives. Taken after `state`.
-    program_limits: Mutex<ProgramLimits>,
+    pub(super) program_limits: Mutex<ProgramLimits>,
 }
 
 /// [`State`], with what only the supervisor has to know.
@@ -96,26 +97,20 @@ impl Supervisor {
         command: NodeCommand,
         namespace: Namespace,
         on_death: Arc<dyn Fn(Death) + Send + Sync>,
+        options: &SpawnOptions,
     ) -> Self {
-        let (state, changed) = (Mutex::new(ProcessState::Absent), Condvar::new());
-        let throttle = Mutex::new(None);
         Self {
             node,
             command,
             namespace,
             on_death,
-            clock: None,
-            prepare: None,
-            state,
-            changed,
-            throttle,
+            clock: options.clocks.as_ref().and_then(|clocks| clocks.of(node)),
+            prepare: options.prepare.clone(),
+            state: Mutex::new(ProcessState::Absent),
+            changed: Condvar::new(),
+            throttle: Mutex::default(),
             program_limits: Mutex::default(),
         }
-    }
-
-    /// Its network namespace.
-    pub(super) fn namespace(&self) -> &Namespace {
-        &self.namespace
     }
 
     pub(super) fn state(&self) -> State {
@@ -147,7 +142,7 @@ impl Supervisor {
                 reap(tree.root());
                 self.call("start a thread", source)
             })?;
-        let pid = number(tree.root());
+        let pid = tree.number();
         *state = ProcessState::Live(LiveProcess {
             tree,
             paused: false,
@@ -244,7 +239,7 @@ impl Supervisor {
             let stood = self.freeze(tree, FREEZE_WITHIN);
             scan = stood.or_else(|_| tree.scan()).unwrap_or_default();
         }
-        let killed = tree.signal(&scan, Signal::KILL, |_| true);
+        let killed = tree.signal(&scan, Signal::KILL);
         killed.map_err(|source| self.call("pidfd_send_signal", source))
     }
 
@@ -292,18 +287,7 @@ impl Supervisor {
 
     pub(super) fn lock(&self) -> MutexGuard<'_, ProcessState> {
         // Every change of the state is one assignment: a panic cannot leave half of one.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn program_limits(&self) -> MutexGuard<'_, ProgramLimits> {
-        // What a panic leaves is what was there before, or what came after it.
-        let limits = self.program_limits.lock();
-        limits.unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn throttle(&self) -> MutexGuard<'_, Option<Throttle>> {
-        // As with the state.
-        self.throttle.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     pub(super) fn wrong_state(&self, verb: &'static str, is: String) -> ProcessError {

@@ -74,10 +74,10 @@ impl Supervisor {
         sent(tree.signal_root(Signal::TERM))?;
         // A stopped process would keep the signal pending.
         let scan = tree.scan().unwrap_or_default();
-        sent(tree.signal(&scan, Signal::CONT, |state| state == 'T'))?;
+        sent(tree.signal(&scan, Signal::CONT))?;
         tree.await_root_exit(Some(deadline / 2));
         let scan = tree.scan().unwrap_or_default();
-        tree.signal_others(&scan, Signal::TERM, |_| true);
+        tree.signal_others(&scan, Signal::TERM);
         let (pid, left) = (tree.root(), until.saturating_duration_since(Instant::now()));
         let (status, forced) = match self.await_exit(pid, "end", left) {
             Err(ProcessError::Deadline { .. }) => {

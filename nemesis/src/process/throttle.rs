@@ -7,7 +7,7 @@
 //! is done with signals everywhere, with root and without.
 
 use std::{
-    sync::{Arc, Condvar, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
@@ -16,9 +16,13 @@ use rustix::process::Signal;
 
 use super::{
     ProcessError,
-    supervisor::{ProcessState, Supervisor, micros, number},
+    supervisor::{ProcessState, Supervisor, micros},
 };
-use crate::{process_tree::ProcessTree, proof::Slowed, sync::lock};
+use crate::{
+    process_tree::ProcessTree,
+    proof::Slowed,
+    sync::{Stop, lock},
+};
 
 /// From one stop to the next: short enough for heartbeats to come late rather than not at all,
 /// long enough for the scheduler to do something in between.
@@ -27,7 +31,7 @@ const PERIOD: Duration = Duration::from_millis(50);
 /// The thread that slows one node down.
 pub(super) struct Throttle {
     tree: ProcessTree,
-    over: Arc<(Mutex<bool>, Condvar)>,
+    over: Stop,
     stats: Arc<Mutex<ThrottleStats>>,
     thread: JoinHandle<()>,
     began: Instant,
@@ -44,7 +48,7 @@ struct ThrottleStats {
 
 impl Supervisor {
     pub(super) fn slow(self: &Arc<Self>, percent: u8) -> Result<u32, ProcessError> {
-        let mut throttle = self.throttle();
+        let mut throttle = lock(&self.throttle);
         let mut state = self.lock();
         let process = self.live_process("slow down", &mut state)?;
         if throttle.is_some() || process.slowed {
@@ -55,16 +59,16 @@ impl Supervisor {
         }
         let tree = process.tree.clone();
         let cpu_before = self.scan(&tree)?.cpu_time();
-        let over = Arc::new((Mutex::new(false), Condvar::new()));
+        let over = Stop::new();
         let stats = Arc::new(Mutex::new(ThrottleStats::default()));
-        let (supervisor, ends, counts) = (Arc::clone(self), Arc::clone(&over), Arc::clone(&stats));
+        let (supervisor, ends, counts) = (Arc::clone(self), over.clone(), Arc::clone(&stats));
         let slowed = tree.clone();
         let thread = thread::Builder::new()
             .name(format!("slow {}", self.node))
             .spawn(move || supervisor.run_duty_cycle(&slowed, percent, &ends, &counts))
             .map_err(|source| self.call("start a thread", source))?;
         process.slowed = true;
-        let pid = number(tree.root());
+        let pid = tree.number();
         *throttle = Some(Throttle {
             tree,
             over,
@@ -78,17 +82,14 @@ impl Supervisor {
 
     /// What has come of it so far.
     pub(super) fn slowed(&self) -> Option<Slowed> {
-        self.throttle()
-            .as_ref()
-            .map(|throttle| self.measure(throttle))
+        Some(self.measure(lock(&self.throttle).as_ref()?))
     }
 
     pub(super) fn hasten(&self) -> Result<Slowed, ProcessError> {
-        let Some(throttle) = self.throttle().take() else {
+        let Some(throttle) = lock(&self.throttle).take() else {
             return Err(self.wrong_state("hasten", "is not slowed down".to_owned()));
         };
-        *lock(&throttle.over.0) = true;
-        throttle.over.1.notify_all();
+        throttle.over.request();
         let last = self.measure(&throttle);
         // A panic of the thread has left it stopped at worst: what follows continues it.
         let _ = throttle.thread.join();
@@ -120,7 +121,7 @@ impl Supervisor {
         };
         Slowed {
             node: self.node,
-            pid: number(throttle.tree.root()),
+            pid: throttle.tree.number(),
             stops: stats.stops,
             stopped_us: micros(stats.stopped),
             lasted_us: micros(throttle.began.elapsed()),
@@ -132,16 +133,16 @@ impl Supervisor {
         &self,
         tree: &ProcessTree,
         percent: u8,
-        over: &(Mutex<bool>, Condvar),
+        over: &Stop,
         stats: &Mutex<ThrottleStats>,
     ) {
         let runs = PERIOD * percent.into() / 100;
-        while !is_over_within(over, runs) && self.is_alive(tree) {
+        while !over.wait_for(runs) && self.is_alive(tree) {
             let Ok(scan) = tree.scan() else { break };
             // What cannot be stopped is not seen to be.
-            let _ = tree.signal(&scan, Signal::STOP, |state| state != 'T');
+            let _ = tree.signal(&scan, Signal::STOP);
             let stopped = Instant::now();
-            let is_over = is_over_within(over, PERIOD - runs);
+            let is_over = over.wait_for(PERIOD - runs);
             let scan = tree.scan().unwrap_or_default();
             if scan.is_frozen() {
                 let mut stats = lock(stats);
@@ -149,7 +150,7 @@ impl Supervisor {
                 stats.stopped += stopped.elapsed();
                 stats.cpu = scan.cpu_time();
             }
-            let _ = tree.signal(&scan, Signal::CONT, |state| state == 'T');
+            let _ = tree.signal(&scan, Signal::CONT);
             if is_over {
                 break;
             }
@@ -159,10 +160,4 @@ impl Supervisor {
     fn is_alive(&self, tree: &ProcessTree) -> bool {
         matches!(&*self.lock(), ProcessState::Live(process) if process.pid() == tree.root())
     }
-}
-
-/// Waits so long for it to be over; returns whether it is.
-fn is_over_within((over, changed): &(Mutex<bool>, Condvar), wait: Duration) -> bool {
-    let waited = changed.wait_timeout_while(lock(over), wait, |over| !*over);
-    *waited.unwrap_or_else(PoisonError::into_inner).0
 }

@@ -18,7 +18,7 @@ use rustix::process::{Signal, WaitId, WaitIdOptions, waitid};
 
 use super::{
     Death, log,
-    supervisor::{ExitRequest, LiveProcess, ProcessState, SIGNAL_DEADLINE, Supervisor, number},
+    supervisor::{ExitRequest, LiveProcess, ProcessState, SIGNAL_DEADLINE, Supervisor},
 };
 use crate::process_tree::ProcessTree;
 
@@ -48,7 +48,7 @@ impl Supervisor {
         else {
             unreachable!("only the watching thread ends a life, and there is one for each")
         };
-        let pid = number(tree.root());
+        let pid = tree.number();
         let ended = status(tree, WaitIdOptions::empty());
         let status = match lived_on {
             true => format!("{ended}, and later what it had left in the background"),
@@ -118,7 +118,7 @@ impl Supervisor {
             }
             found_none = if scan.is_empty() { found_none + 1 } else { 0 };
             if !scan.is_empty() {
-                tree.signal_others(&scan, Signal::KILL, |_| true);
+                tree.signal_others(&scan, Signal::KILL);
                 thread::sleep(KILL_INTERVAL);
             }
         }

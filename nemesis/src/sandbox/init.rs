@@ -15,7 +15,7 @@ use nix::{
         signalfd::{SfdFlags, SignalFd},
         wait::{WaitPidFlag, WaitStatus, waitpid},
     },
-    unistd::{Pid, setsid},
+    unistd::{ForkResult, Pid, setsid},
 };
 
 use super::{
@@ -64,8 +64,8 @@ fn set_up(outer: &OwnedFd, watched: &SigSet) -> Result<Role, Failed> {
     let signals = SignalFd::with_flags(watched, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
         .map_err(|e| ("signalfd", e))?;
     match sys::fork_single_threaded() {
-        Ok(sys::Fork::Parent(harness)) => Ok(Role::Init { harness, signals }),
-        Ok(sys::Fork::Child) => {
+        Ok(ForkResult::Parent { child: harness }) => Ok(Role::Init { harness, signals }),
+        Ok(ForkResult::Child) => {
             setsid().map_err(|e| ("setsid", e))?;
             Ok(Role::Harness)
         }

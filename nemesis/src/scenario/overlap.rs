@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     duration::millis,
     script::{Script, ScriptError},
-    step::{Heal, Step},
+    step::Step,
     template::Template,
 };
 use crate::{
@@ -17,31 +17,16 @@ use crate::{
     schedule::{PlannedFault, Schedule},
 };
 
-/// How a fault of a script ends: by a step, by itself, or with the script.
-#[derive(Debug, Clone, Copy, Default)]
-struct FaultEnd {
-    step: Option<u32>,
-    lasts_ms: Option<u64>,
-}
-
-impl FaultEnd {
-    /// Whether the first fault is over in any case when the second one begins.
-    fn is_over(self, first: &PlannedFault, second: &PlannedFault) -> bool {
-        let by_itself = |lasts| first.at_ms.saturating_add(lasts) <= second.at_ms;
-        self.step.is_some_and(|step| step < second.id) || self.lasts_ms.is_some_and(by_itself)
-    }
-}
-
 impl Script {
     /// The first step that may set a clock, or change the members, while an earlier one has it.
     pub(super) fn overlap(&self, possible: &Schedule, count: u16) -> Option<ScriptError> {
         let schedule = self.soonest(possible.clone());
         let clocks = self.clocks(&schedule, count);
-        let ends = self.ends();
+
         let faults = schedule.faults.iter().zip(&clocks);
         for (later, (second, its_clocks)) in faults.clone().enumerate() {
             for (first, clocks) in faults.clone().take(later) {
-                if ends[&first.id].is_over(first, second) {
+                if self.is_over(first, second) {
                     continue;
                 }
                 let both = match (&first.fault, &second.fault) {
@@ -58,7 +43,6 @@ impl Script {
     }
 
     fn refusal(&self, first: &PlannedFault, second: &PlannedFault, both: &str) -> ScriptError {
-        let step = |planned: &PlannedFault| usize::try_from(planned.id).expect("steps are few");
         let text = |planned| match &self.steps[step(planned) - 1] {
             Step::Inject { fault, .. } | Step::Admin(fault) => fault.to_string(),
             _ => planned.fault.to_string(),
@@ -88,37 +72,16 @@ impl Script {
         }
     }
 
-    /// How each fault ends, by its step.
-    fn ends(&self) -> BTreeMap<u32, FaultEnd> {
-        let mut ends: BTreeMap<u32, FaultEnd> = BTreeMap::new();
-        let mut named = BTreeMap::new();
-        for (id, step) in (1..).zip(&self.steps) {
-            match step {
-                Step::Inject { name, lasts, .. } => {
-                    let lasts_ms = lasts.map(millis);
-                    ends.insert(
-                        id,
-                        FaultEnd {
-                            step: None,
-                            lasts_ms,
-                        },
-                    );
-                    named.extend(name.as_deref().map(|name| (name, id)));
-                }
-                Step::Admin(_) => drop(ends.insert(id, FaultEnd::default())),
-                Step::Heal(heal) => {
-                    let healed = |of: u32| match heal {
-                        Heal::All => true,
-                        Heal::Named(name) => named.get(name.as_str()) == Some(&of),
-                    };
-                    for (_, end) in ends.iter_mut().filter(|(of, _)| healed(**of)) {
-                        end.step.get_or_insert(id);
-                    }
-                }
-                _ => {}
-            }
-        }
-        ends
+    /// Whether `first` is surely over when `second` begins: healed by a step, or by its time.
+    fn is_over(&self, first: &PlannedFault, second: &PlannedFault) -> bool {
+        let injecting = &self.steps[step(first) - 1];
+        let between = &self.steps[step(first)..step(second) - 1];
+        let lasts = match injecting {
+            Step::Inject { lasts, .. } => lasts.map(millis),
+            _ => None,
+        };
+        between.iter().any(|step| step.heals(injecting))
+            || lasts.is_some_and(|ms| first.at_ms.saturating_add(ms) <= second.at_ms)
     }
 
     /// Whose clock each fault may set: by what a name means where that is known before.
@@ -161,6 +124,11 @@ fn meant(
         nodes.extend(known.get(name)?.as_ref()?);
     }
     Some(nodes)
+}
+
+/// The number of the step that injects it, from 1.
+fn step(planned: &PlannedFault) -> usize {
+    usize::try_from(planned.id).expect("steps are few")
 }
 
 #[cfg(test)]

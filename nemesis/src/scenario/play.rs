@@ -14,7 +14,7 @@ use super::{
     observation::{FaultState, Observation},
     script::Script,
     step::{Heal, Step, Workload},
-    template::{Bindings, Template, Unbound},
+    template::{Bindings, Template},
 };
 use crate::{fault::Fault, node::Node, text::spaced};
 
@@ -144,10 +144,7 @@ impl<'a> Play<'a> {
             }
             let mut run = self.run.take().unwrap_or_else(|| StepRun {
                 baseline: observed.clone(),
-                nodes: Vec::new(),
-                faults: Vec::new(),
-                acted: false,
-                holds_since_ms: None,
+                ..StepRun::default()
             });
             let progress = self.go_on(step, &mut run, observed, &mut turn.acts);
             match progress {
@@ -207,7 +204,7 @@ impl<'a> Play<'a> {
         acts: &mut Vec<Act>,
     ) -> Progress {
         match step {
-            Step::Let { name, nodes } => match self.nodes(nodes, observed) {
+            Step::Let { name, nodes } => match nodes.nodes(&mut self.bindings(observed)) {
                 Ok(nodes) => {
                     let words = format!("${name} is {}", spaced(&nodes));
                     self.bound.insert(name.clone(), nodes);
@@ -215,26 +212,18 @@ impl<'a> Play<'a> {
                 }
                 Err(unbound) => unknown(unbound, run, observed),
             },
+            Step::Inject { .. } if run.acted => in_force(run, observed),
             Step::Inject { fault, name, lasts } => {
-                if run.acted {
-                    return in_force(run, observed);
-                }
                 self.inject(fault, name.as_deref(), *lasts, run, observed, acts)
             }
-            Step::Admin(order) => {
-                if run.acted {
-                    return done(run, observed);
-                }
-                self.inject(order, None, None, run, observed, acts)
-            }
+            Step::Admin(_) if run.acted => done(run, observed),
+            Step::Admin(order) => self.inject(order, None, None, run, observed, acts),
+            Step::Heal(_) if run.acted => healed(run, observed),
             Step::Heal(what) => {
-                if !run.acted {
-                    run.acted = true;
-                    run.faults = self.meant(what, observed);
-                    acts.push(Act::Heal(run.faults.clone()));
-                    return Progress::Pending;
-                }
-                healed(run, observed)
+                run.acted = true;
+                run.faults = self.meant(what, observed);
+                acts.push(Act::Heal(run.faults.clone()));
+                Progress::Pending
             }
             Step::Workload(Workload::Resume) => {
                 acts.push(Act::Resume);
@@ -271,13 +260,7 @@ impl<'a> Play<'a> {
         observed: &Observation,
         acts: &mut Vec<Act>,
     ) -> Progress {
-        let mut bindings = Bindings {
-            count: self.nodes,
-            leader: observed.leader(),
-            bound: &self.bound,
-            rng: &mut self.rng,
-        };
-        let text = match template.fill(&mut bindings) {
+        let text = match template.fill(&mut self.bindings(observed)) {
             Ok(text) => text,
             Err(unbound) => return unknown(unbound, run, observed),
         };
@@ -310,13 +293,13 @@ impl<'a> Play<'a> {
         }
     }
 
-    fn nodes(&mut self, template: &Template, observed: &Observation) -> Result<Vec<Node>, Unbound> {
-        template.nodes(&mut Bindings {
+    fn bindings(&mut self, observed: &Observation) -> Bindings<'_> {
+        Bindings {
             count: self.nodes,
             leader: observed.leader(),
             bound: &self.bound,
             rng: &mut self.rng,
-        })
+        }
     }
 
     /// Finds out, once, whom the step's condition is about.
@@ -329,7 +312,7 @@ impl<'a> Play<'a> {
         if let Some(template) = condition.nodes()
             && run.nodes.is_empty()
         {
-            let found = self.nodes(template, observed);
+            let found = template.nodes(&mut self.bindings(observed));
             run.nodes = found.map_err(|unbound| unknown(unbound, run, observed))?;
         }
         Ok(())

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     fault::{Ailment, Fault},
     node::Node,
-    schedule::{PlannedFault, Schedule},
+    schedule::{PlannedFault, Schedule, validate_targets},
 };
 
 /// Steps in their order.
@@ -40,6 +40,7 @@ pub struct ScriptError {
 }
 
 /// What is known of the names while the steps are gone through.
+#[derive(Default)]
 struct Names {
     nodes: BTreeMap<String, Vec<Node>>,
     faults: BTreeSet<String>,
@@ -69,10 +70,7 @@ impl Script {
                 why,
             });
         }
-        let mut names = Names {
-            nodes: BTreeMap::new(),
-            faults: BTreeSet::new(),
-        };
+        let mut names = Names::default();
         let mut faults = Vec::new();
         for (index, step) in self.steps.iter().enumerate() {
             let error = |(key, why)| ScriptError {
@@ -207,20 +205,8 @@ impl Names {
             _ => BTreeSet::new(),
         };
         exist(template, count, &spares)?;
-        let alone = PlannedFault {
-            id: 1,
-            at_ms: 0,
-            for_ms: 1,
-            fault,
-        };
-        let alone = Schedule {
-            faults: vec![alone],
-        };
-        alone
-            .validate(count, 1)
-            .map_err(|error| format!("{error}"))?;
-        let [planned] = <[PlannedFault; 1]>::try_from(alone.faults).expect("it has one");
-        Ok(planned.fault)
+        validate_targets(1, &fault, count).map_err(|error| error.to_string())?;
+        Ok(fault)
     }
 
     fn order(&self, template: &Template, count: u16) -> Result<Fault, String> {

@@ -4,7 +4,7 @@
 //! between two steps is what `wait = "2s"` and `for = "2s"` say. What is too close by that may
 //! turn out to be too close.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use super::{
     condition::Condition,
@@ -37,57 +37,28 @@ impl Script {
     /// be. One that no step heals is in force until the end, and so are other members.
     pub(super) fn soonest(&self, possible: Schedule) -> Schedule {
         let mut possible = possible.faults.into_iter();
-        let mut schedule = Schedule::default();
-        let mut named: BTreeMap<&str, usize> = BTreeMap::new();
-        // Where in the schedule those are that nothing has ended yet.
-        let mut lasting: Vec<usize> = Vec::new();
+        let mut faults: Vec<(&Step, PlannedFault)> = Vec::new();
         let mut now_ms = 0;
         for (id, step) in (1..).zip(&self.steps) {
-            match step {
-                Step::Inject { name, lasts, .. } => {
-                    let index = schedule.faults.len();
-                    let for_ms = lasts.map_or(u64::MAX, millis);
-                    schedule
-                        .faults
-                        .extend(possible.next().map(|planned| PlannedFault {
-                            id,
-                            at_ms: now_ms,
-                            for_ms,
-                            ..planned
-                        }));
-                    lasting.push(index);
-                    named.extend(name.as_deref().map(|name| (name, index)));
-                }
-                Step::Admin(_) => {
-                    let index = schedule.faults.len();
-                    schedule.faults.extend(possible.next().map(|planned| {
-                        let lasts = matches!(planned.fault, Fault::Member(_));
-                        lasting.extend(lasts.then_some(index));
-                        PlannedFault {
-                            id,
-                            at_ms: now_ms,
-                            for_ms: if lasts { u64::MAX } else { 0 },
-                            ..planned
-                        }
-                    }));
-                }
-                Step::Heal(heal) => {
-                    let healed = match heal {
-                        Heal::All => std::mem::take(&mut lasting),
-                        Heal::Named(name) => {
-                            named.get(name.as_str()).copied().into_iter().collect()
-                        }
-                    };
-                    for index in healed {
-                        let fault = &mut schedule.faults[index];
-                        fault.for_ms = fault.for_ms.min(now_ms - fault.at_ms);
-                    }
-                }
-                Step::Wait { .. } | Step::Expect { .. } => now_ms += millis(least(step)),
-                Step::Let { .. } | Step::Workload(_) => {}
+            for (_, fault) in faults.iter_mut().filter(|(its, _)| step.heals(its)) {
+                fault.for_ms = fault.for_ms.min(now_ms - fault.at_ms);
             }
+            if matches!(step, Step::Inject { .. } | Step::Admin(_))
+                && let Some(mut planned) = possible.next()
+            {
+                (planned.id, planned.at_ms) = (id, now_ms);
+                planned.for_ms = match (step, &planned.fault) {
+                    (Step::Inject { lasts, .. }, _) => lasts.map_or(u64::MAX, millis),
+                    // Other members stay until they are healed; any other order is over at once.
+                    (_, Fault::Member(_)) => u64::MAX,
+                    _ => 0,
+                };
+                faults.push((step, planned));
+            }
+            now_ms += millis(least(step));
         }
-        schedule
+        let faults = faults.into_iter().map(|(_, planned)| planned).collect();
+        Schedule { faults }
     }
 }
 
@@ -100,6 +71,18 @@ fn least(step: &Step) -> Duration {
         } => *time,
         Step::Expect { lasts, .. } => lasts.unwrap_or_default(),
         _ => Duration::ZERO,
+    }
+}
+
+impl Step {
+    /// Whether this step heals what an earlier one has injected.
+    pub(super) fn heals(&self, earlier: &Step) -> bool {
+        match (self, earlier) {
+            (Self::Heal(Heal::Named(healed)), Self::Inject { name, .. }) => {
+                name.as_ref() == Some(healed)
+            }
+            _ => *self == Self::Heal(Heal::All),
+        }
     }
 }
 

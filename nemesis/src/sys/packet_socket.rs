@@ -2,8 +2,10 @@
 
 use std::{
     io,
-    os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd},
+    os::fd::{AsFd, AsRawFd, OwnedFd},
 };
+
+use nix::sys::socket::{AddressFamily, SockFlag, SockType, setsockopt, socket, sockopt};
 
 /// Opens a socket that gets every IPv4 frame which comes in by the interface with this index, and
 /// sends frames out by it. Does not block.
@@ -12,33 +14,18 @@ use std::{
 /// lets those without rights have.
 pub(crate) fn open_packet_socket(
     index: u32,
-    bytes: i32,
+    bytes: usize,
 ) -> Result<OwnedFd, (&'static str, io::Error)> {
-    let kind = libc::SOCK_RAW | libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
-    // SAFETY: takes no pointers.
-    let descriptor = unsafe { libc::socket(libc::AF_PACKET, kind, 0) };
-    if descriptor < 0 {
-        return Err(("socket AF_PACKET", io::Error::last_os_error()));
-    }
-    // SAFETY: just opened, and nobody else knows it.
-    let socket = unsafe { OwnedFd::from_raw_fd(descriptor) };
+    let flags = SockFlag::SOCK_NONBLOCK | SockFlag::SOCK_CLOEXEC;
+    let socket = socket(AddressFamily::Packet, SockType::Raw, flags, None)
+        .map_err(|errno| ("socket AF_PACKET", errno.into()))?;
     // What was sent waits in the queue of a processor until that one takes it in: on a busy machine
     // long enough to fill the usual room for it, and then the next frame would be refused.
-    let options = [
-        libc::SO_RCVBUF,
-        libc::SO_RCVBUFFORCE,
-        libc::SO_SNDBUF,
-        libc::SO_SNDBUFFORCE,
-    ];
-    for option in options {
-        let size = libc::socklen_t::try_from(size_of_val(&bytes)).expect("an integer is small");
-        // Where the larger one is not permitted, the other one holds.
-        // SAFETY: the pointer is to a live local of the length given.
-        unsafe {
-            let value = (&raw const bytes).cast();
-            libc::setsockopt(socket.as_raw_fd(), libc::SOL_SOCKET, option, value, size);
-        }
-    }
+    // Where the larger one is not permitted, the other one holds.
+    let _ = setsockopt(&socket, sockopt::RcvBuf, &bytes);
+    let _ = setsockopt(&socket, sockopt::RcvBufForce, &bytes);
+    let _ = setsockopt(&socket, sockopt::SndBuf, &bytes);
+    let _ = setsockopt(&socket, sockopt::SndBufForce, &bytes);
     // SAFETY: sockaddr_ll is a C struct of integers; all zeroes is a valid value.
     let mut address: libc::sockaddr_ll = unsafe { std::mem::zeroed() };
     let short = |value| u16::try_from(value).expect("a small constant");

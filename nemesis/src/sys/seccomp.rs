@@ -4,12 +4,22 @@
 //! descriptor through a socket. `linux/seccomp.h`, seccomp_unotify(2).
 
 use std::{
-    io,
+    io::{self, IoSlice, IoSliceMut},
+    mem::MaybeUninit,
     os::{
-        fd::{AsRawFd, FromRawFd, OwnedFd},
+        fd::{AsFd, AsRawFd, FromRawFd, OwnedFd},
         unix::process::CommandExt,
     },
     process::Command,
+    time::Duration,
+};
+
+use rustix::{
+    event::{PollFd, PollFlags, Timespec, poll},
+    net::{
+        RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
+        SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
+    },
 };
 
 /// The architecture whose numbers `libc::SYS_…` are, as the kernel tells a filter: `linux/audit.h`.
@@ -154,77 +164,47 @@ fn install(filter: &[libc::sock_filter]) -> io::Result<OwnedFd> {
 }
 
 /// Room for one descriptor, aligned as control messages are.
-#[derive(Default)]
-#[repr(C)]
-struct Control([u64; 4]);
+const CONTROL_BYTES: usize = rustix::cmsg_space!(ScmRights(1));
 
-fn message(byte: &mut [u8; 1], control: &mut Control, with: impl FnOnce(&mut libc::msghdr)) {
-    let mut piece = libc::iovec {
-        iov_base: byte.as_mut_ptr().cast(),
-        iov_len: 1,
-    };
-    // SAFETY: msghdr is a C struct of integers and pointers; all zeroes is a valid value.
-    let mut message: libc::msghdr = unsafe { std::mem::zeroed() };
-    message.msg_iov = &raw mut piece;
-    message.msg_iovlen = 1;
-    message.msg_control = control.0.as_mut_ptr().cast();
-    message.msg_controllen = size_of::<Control>();
-    with(&mut message);
-}
-
+/// Allocates nothing: it runs between fork and exec.
 fn send(socket: &OwnedFd, descriptor: &OwnedFd) -> io::Result<()> {
-    let (mut byte, mut control) = ([0], Control::default());
-    let size = u32::try_from(size_of::<i32>()).unwrap_or(4);
-    let mut sent = -1;
-    message(&mut byte, &mut control, |message| {
-        // SAFETY: the buffer has room for the header and one descriptor (CMSG_SPACE(4) is 24), so
-        // that CMSG_FIRSTHDR is not null and CMSG_DATA lies within it; sendmsg reads it all.
-        unsafe {
-            message.msg_controllen = libc::CMSG_SPACE(size) as usize;
-            let header = libc::CMSG_FIRSTHDR(message);
-            (*header).cmsg_level = libc::SOL_SOCKET;
-            (*header).cmsg_type = libc::SCM_RIGHTS;
-            (*header).cmsg_len = libc::CMSG_LEN(size) as usize;
-            let data = libc::CMSG_DATA(header).cast::<i32>();
-            data.write_unaligned(descriptor.as_raw_fd());
-            sent = libc::sendmsg(socket.as_raw_fd(), message, 0);
-        }
-    });
-    if sent < 0 {
-        return Err(io::Error::last_os_error());
-    }
+    let descriptors = [descriptor.as_fd()];
+    let mut space = [MaybeUninit::uninit(); CONTROL_BYTES];
+    let mut control = SendAncillaryBuffer::new(&mut space);
+    control.push(SendAncillaryMessage::ScmRights(&descriptors));
+    let data = [IoSlice::new(&[0])];
+    sendmsg(socket, &data, &mut control, SendFlags::empty())?;
     Ok(())
 }
 
 /// Waits for the listener that a started command sends; `None` when it ended without sending one.
 pub(crate) fn receive_listener(socket: &OwnedFd) -> io::Result<Option<OwnedFd>> {
-    let (mut byte, mut control) = ([0], Control::default());
-    let mut outcome = Ok(None);
-    message(&mut byte, &mut control, |message| {
-        // SAFETY: recvmsg writes within the buffers that the message names, which are live locals
-        // of the lengths given; CMSG_FIRSTHDR is null where nothing came, and where a control
-        // message of SCM_RIGHTS came, its data is a descriptor that is ours from now on.
-        outcome = unsafe {
-            match libc::recvmsg(socket.as_raw_fd(), message, libc::MSG_CMSG_CLOEXEC) {
-                ..0 => Err(io::Error::last_os_error()),
-                0 => Ok(None),
-                _ => {
-                    let header = libc::CMSG_FIRSTHDR(message);
-                    if header.is_null() || (*header).cmsg_type != libc::SCM_RIGHTS {
-                        Ok(None)
-                    } else {
-                        let data = libc::CMSG_DATA(header).cast::<i32>();
-                        Ok(Some(OwnedFd::from_raw_fd(data.read_unaligned())))
-                    }
-                }
-            }
-        };
-    });
-    outcome
+    let (mut byte, mut space) = ([0], [MaybeUninit::uninit(); CONTROL_BYTES]);
+    let mut control = RecvAncillaryBuffer::new(&mut space);
+    let mut data = [IoSliceMut::new(&mut byte)];
+    recvmsg(socket, &mut data, &mut control, RecvFlags::CMSG_CLOEXEC)?;
+    Ok(match control.drain().next() {
+        Some(RecvAncillaryMessage::ScmRights(mut descriptors)) => descriptors.next(),
+        _ => None,
+    })
 }
 
-/// The next call that waits; `None` when whoever made it is gone again.
-pub(crate) fn receive_syscall(listener: &OwnedFd) -> io::Result<Option<Syscall>> {
+/// The next call; `None` when none came in time, or whoever made it is gone again. Fails once the
+/// last process with this filter is gone.
+pub(crate) fn receive_syscall(
+    listener: &OwnedFd,
+    within: Option<Duration>,
+) -> io::Result<Option<Syscall>> {
+    let within = within.and_then(|within| Timespec::try_from(within).ok());
+    let mut fds = [PollFd::new(listener, PollFlags::IN)];
+    // Interrupted: the caller asks again.
+    let _ = poll(&mut fds, within.as_ref());
+    if fds[0].revents().intersects(PollFlags::HUP | PollFlags::ERR) {
+        return Err(io::ErrorKind::BrokenPipe.into());
+    }
+    if !fds[0].revents().contains(PollFlags::IN) {
+        return Ok(None);
+    }
     // SAFETY: a C struct of integers; all zeroes is a valid value, and what the kernel asks for.
     let mut notification: libc::seccomp_notif = unsafe { std::mem::zeroed() };
     // SAFETY: the request takes a pointer to a seccomp_notif, which is a live local.
@@ -232,14 +212,7 @@ pub(crate) fn receive_syscall(listener: &OwnedFd) -> io::Result<Option<Syscall>>
         let request = libc::SECCOMP_IOCTL_NOTIF_RECV;
         libc::ioctl(listener.as_raw_fd(), request, &raw mut notification)
     };
-    if received < 0 {
-        let error = io::Error::last_os_error();
-        return match error.raw_os_error() {
-            Some(libc::ENOENT | libc::EINTR | libc::EAGAIN) => Ok(None),
-            _ => Err(error),
-        };
-    }
-    Ok(Some(Syscall {
+    Ok((received >= 0).then_some(Syscall {
         id: notification.id,
         thread: notification.pid,
         number: notification.data.nr.into(),
@@ -250,18 +223,16 @@ pub(crate) fn receive_syscall(listener: &OwnedFd) -> io::Result<Option<Syscall>>
 /// Answers a call; returns whether whoever made it was still there to get the answer.
 pub(crate) fn reply_to_syscall(listener: &OwnedFd, id: u64, reply: SyscallReply) -> bool {
     let continues = u32::try_from(libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE).unwrap_or(1);
+    let (error, flags) = match reply {
+        SyscallReply::Continue => (0, continues),
+        SyscallReply::Errno(number) => (-number, 0),
+        SyscallReply::FakeSuccess => (0, 0),
+    };
     let mut response = libc::seccomp_notif_resp {
         id,
         val: 0,
-        error: match reply {
-            SyscallReply::Errno(number) => -number,
-            SyscallReply::Continue | SyscallReply::FakeSuccess => 0,
-        },
-        flags: if reply == SyscallReply::Continue {
-            continues
-        } else {
-            0
-        },
+        error,
+        flags,
     };
     // SAFETY: the request takes a pointer to a seccomp_notif_resp, which is a live local.
     let sent = unsafe {

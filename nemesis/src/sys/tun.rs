@@ -7,6 +7,9 @@ use std::{
     os::{fd::AsRawFd, fd::OwnedFd, unix::fs::OpenOptionsExt},
 };
 
+/// The name of a call, and its error.
+type FailedCall = (&'static str, io::Error);
+
 /// Opens the TUN clone device, in the calling thread's network namespace.
 pub(crate) fn open_tun() -> io::Result<File> {
     OpenOptions::new()
@@ -23,82 +26,42 @@ pub(crate) fn configure_interface(
     name: &str,
     address: Ipv4Addr,
     mtu: u16,
-) -> Result<OwnedFd, (&'static str, io::Error)> {
-    let flags = libc::IFF_TUN | libc::IFF_NO_PI;
-    request(
-        &tun,
-        libc::TUNSETIFF,
-        name,
-        Argument::Flags(flags),
-        "TUNSETIFF",
-    )?;
+) -> Result<OwnedFd, FailedCall> {
+    request(&tun, name, Request::Tun)?;
     assign(name, address, mtu)?;
     Ok(tun.into())
 }
 
 /// Gives an interface of the calling thread's namespace an address, the netmask /24 and an MTU, and
 /// raises it.
-pub(crate) fn assign(
-    name: &str,
-    address: Ipv4Addr,
-    mtu: u16,
-) -> Result<(), (&'static str, io::Error)> {
-    // Interface requests need any socket of the namespace to go through.
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).map_err(|e| ("socket", e))?;
-    let netmask = Ipv4Addr::new(255, 255, 255, 0);
-    request(
-        &socket,
-        libc::SIOCSIFADDR,
-        name,
-        Argument::Address(address),
-        "SIOCSIFADDR",
-    )?;
-    request(
-        &socket,
-        libc::SIOCSIFNETMASK,
-        name,
-        Argument::Address(netmask),
-        "SIOCSIFNETMASK",
-    )?;
-    request(
-        &socket,
-        libc::SIOCSIFMTU,
-        name,
-        Argument::Mtu(mtu),
-        "SIOCSIFMTU",
-    )?;
-
-    raise(&socket, name)
+pub(crate) fn assign(name: &str, address: Ipv4Addr, mtu: u16) -> Result<(), FailedCall> {
+    let (socket, netmask) = (socket()?, Ipv4Addr::new(255, 255, 255, 0));
+    request(&socket, name, Request::Address(address))?;
+    request(&socket, name, Request::Netmask(netmask))?;
+    request(&socket, name, Request::Mtu(mtu))?;
+    request(&socket, name, Request::Up)
 }
 
 /// Raises the loopback interface of the calling thread's namespace.
-pub(crate) fn raise_loopback() -> Result<(), (&'static str, io::Error)> {
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).map_err(|e| ("socket", e))?;
-    raise(&socket, "lo")
+pub(crate) fn raise_loopback() -> Result<(), FailedCall> {
+    request(&socket()?, "lo", Request::Up)
 }
 
 /// Sets the MTU of an interface of the calling thread's namespace.
-pub(crate) fn set_mtu(name: &str, mtu: u16) -> Result<(), (&'static str, io::Error)> {
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).map_err(|e| ("socket", e))?;
-    request(
-        &socket,
-        libc::SIOCSIFMTU,
-        name,
-        Argument::Mtu(mtu),
-        "SIOCSIFMTU",
-    )
+pub(crate) fn set_mtu(name: &str, mtu: u16) -> Result<(), FailedCall> {
+    request(&socket()?, name, Request::Mtu(mtu))
 }
 
 /// Has an interface of the calling thread's namespace leave nothing to a network card: a packet in
 /// it is one on the wire, at most one MTU long and with its checksums complete.
-pub(crate) fn switch_offloads_off(name: &str) -> Result<(), (&'static str, io::Error)> {
+pub(crate) fn switch_offloads_off(name: &str) -> Result<(), FailedCall> {
     // linux/ethtool.h. Scatter-gather last of those that need it.
     const TX_CHECKSUMS: u32 = 0x17;
     const SCATTER_GATHER: u32 = 0x19;
     const TCP_SEGMENTATION: u32 = 0x1f;
     const SEGMENTATION: u32 = 0x24;
     const COALESCING: u32 = 0x2c;
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).map_err(|e| ("socket", e))?;
+    let socket = socket()?;
     for command in [
         TCP_SEGMENTATION,
         SEGMENTATION,
@@ -107,8 +70,7 @@ pub(crate) fn switch_offloads_off(name: &str) -> Result<(), (&'static str, io::E
         SCATTER_GATHER,
     ] {
         let mut value = EthtoolValue { command, value: 0 };
-        let argument = Argument::Ethtool(&raw mut value);
-        request(&socket, libc::SIOCETHTOOL, name, argument, "SIOCETHTOOL")?;
+        request(&socket, name, Request::Ethtool(&raw mut value))?;
     }
     Ok(())
 }
@@ -120,33 +82,23 @@ struct EthtoolValue {
     value: u32,
 }
 
-fn raise(socket: &UdpSocket, name: &str) -> Result<(), (&'static str, io::Error)> {
-    let flags = libc::IFF_UP | libc::IFF_RUNNING;
-    request(
-        socket,
-        libc::SIOCSIFFLAGS,
-        name,
-        Argument::Flags(flags),
-        "SIOCSIFFLAGS",
-    )
+/// Interface requests need any socket of the namespace to go through.
+fn socket() -> Result<UdpSocket, FailedCall> {
+    UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).map_err(|error| ("socket", error))
 }
 
 #[derive(Clone, Copy)]
-enum Argument {
-    Flags(i32),
+enum Request {
+    Tun,
+    Up,
+    Netmask(Ipv4Addr),
     Mtu(u16),
     Address(Ipv4Addr),
     /// Alive as long as the request.
     Ethtool(*mut EthtoolValue),
 }
 
-fn request(
-    through: &impl AsRawFd,
-    code: libc::Ioctl,
-    name: &str,
-    argument: Argument,
-    call: &'static str,
-) -> Result<(), (&'static str, io::Error)> {
+fn request(through: &impl AsRawFd, name: &str, what: Request) -> Result<(), FailedCall> {
     let name = name.as_bytes();
     assert!(name.len() < libc::IFNAMSIZ, "interface name too long");
     // SAFETY: ifreq is a C struct of integers and a union of such; all zeroes is a valid value.
@@ -154,17 +106,23 @@ fn request(
     for (slot, byte) in request.ifr_name.iter_mut().zip(name) {
         *slot = libc::c_char::from_ne_bytes([*byte]);
     }
-    match argument {
-        Argument::Flags(flags) => {
-            request.ifr_ifru.ifru_flags =
-                libc::c_short::try_from(flags).expect("interface flags are 16 bits");
-        }
-        Argument::Mtu(mtu) => request.ifr_ifru.ifru_mtu = mtu.into(),
-        Argument::Address(address) => {
-            request.ifr_ifru.ifru_addr = sockaddr(address);
-        }
-        Argument::Ethtool(value) => request.ifr_ifru.ifru_data = value.cast(),
+    let short = |flags| libc::c_short::try_from(flags).expect("interface flags are 16 bits");
+    let argument = &mut request.ifr_ifru;
+    match what {
+        Request::Tun => argument.ifru_flags = short(libc::IFF_TUN | libc::IFF_NO_PI),
+        Request::Up => argument.ifru_flags = short(libc::IFF_UP | libc::IFF_RUNNING),
+        Request::Mtu(mtu) => argument.ifru_mtu = mtu.into(),
+        Request::Address(ip) | Request::Netmask(ip) => argument.ifru_addr = sockaddr(ip),
+        Request::Ethtool(value) => argument.ifru_data = value.cast(),
     }
+    let (code, call) = match what {
+        Request::Tun => (libc::TUNSETIFF, "TUNSETIFF"),
+        Request::Up => (libc::SIOCSIFFLAGS, "SIOCSIFFLAGS"),
+        Request::Mtu(_) => (libc::SIOCSIFMTU, "SIOCSIFMTU"),
+        Request::Address(_) => (libc::SIOCSIFADDR, "SIOCSIFADDR"),
+        Request::Netmask(_) => (libc::SIOCSIFNETMASK, "SIOCSIFNETMASK"),
+        Request::Ethtool(_) => (libc::SIOCETHTOOL, "SIOCETHTOOL"),
+    };
     // SAFETY: the descriptor is open for the whole call, and each code used here takes a pointer
     // to an ifreq, which lives on this stack frame and is writable; what it may point to in turn is
     // an ethtool_value on the caller's frame, as SIOCETHTOOL wants it.

@@ -9,7 +9,10 @@ use fuser::{
 };
 use nix::errno::Errno;
 
-use super::{FOR_EVER, FuseServer, acknowledge, fuse_errno, introduce, maker, now, shown, time};
+use super::{
+    FOR_EVER, FuseServer, acknowledge, fuse_errno, introduce, lock, new_attributes, now, shown,
+    time,
+};
 use crate::disk::{
     disk_state::{CAPACITY, DiskState},
     page_store::PAGE,
@@ -105,9 +108,11 @@ impl Filesystem for FuseServer {
         // Data directories hold files; pipes, sockets and devices are elsewhere.
         let is_file = [0, libc::S_IFREG].contains(&(mode & libc::S_IFMT));
         let make = |state: &mut DiskState| match is_file {
-            true => state
-                .make()
-                .and_then(|()| state.volume.create(parent.0, name, maker(request, mode))),
+            true => state.make().and_then(|()| {
+                state
+                    .volume
+                    .create(parent.0, name, new_attributes(request, mode))
+            }),
             false => Err(Errno::EPERM),
         };
         introduce(self.enter(make), reply);
@@ -124,7 +129,9 @@ impl Filesystem for FuseServer {
     ) {
         let make = |state: &mut DiskState| {
             state.make()?;
-            state.volume.mkdir(parent.0, name, maker(request, mode))
+            state
+                .volume
+                .mkdir(parent.0, name, new_attributes(request, mode))
         };
         introduce(self.enter(make), reply);
     }
@@ -139,7 +146,7 @@ impl Filesystem for FuseServer {
     ) {
         let make = |state: &mut DiskState| {
             state.make()?;
-            let by = maker(request, 0o777);
+            let by = new_attributes(request, 0o777);
             state.volume.symlink(parent.0, name, target, by)
         };
         introduce(self.enter(make), reply);
@@ -201,7 +208,9 @@ impl Filesystem for FuseServer {
     ) {
         let make = |state: &mut DiskState| {
             state.make()?;
-            state.volume.create(parent.0, name, maker(request, mode))
+            state
+                .volume
+                .create(parent.0, name, new_attributes(request, mode))
         };
         match self.enter(make) {
             Ok(attributes) => reply.created(
@@ -307,7 +316,7 @@ impl Filesystem for FuseServer {
         from: u64,
         mut reply: ReplyDirectory,
     ) {
-        let listings = self.listings();
+        let listings = lock(&self.listings);
         let listing = listings.open.get(&handle.0).map_or(&[][..], Vec::as_slice);
         let rest = (1_u64..).zip(listing).filter(|(next, _)| *next > from);
         for (next, (number, kind, name)) in rest {
@@ -326,7 +335,7 @@ impl Filesystem for FuseServer {
         _: OpenFlags,
         reply: ReplyEmpty,
     ) {
-        self.listings().open.remove(&handle.0);
+        lock(&self.listings).open.remove(&handle.0);
         reply.ok();
     }
 

@@ -5,8 +5,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-
 use super::{
     FilteredDisk,
     growth::growth,
@@ -47,18 +45,8 @@ pub(super) fn serve(socket: &OwnedFd, filtered: &FilteredDisk, clock: Option<&No
         return;
     };
     let mut delayed: Vec<DelayedSyscall> = Vec::new();
-    loop {
-        let wait = (!delayed.is_empty()).then(|| next_poll(&delayed));
-        let mut fds = [PollFd::new(&listener, PollFlags::IN)];
-        // Interrupted: polled again.
-        let _ = poll(&mut fds, wait.as_ref());
-        let seen = fds[0].revents();
-        if seen.intersects(PollFlags::HUP | PollFlags::ERR) {
-            return;
-        }
-        if seen.contains(PollFlags::IN)
-            && let Ok(Some(call)) = sys::receive_syscall(&listener)
-        {
+    while let Ok(call) = sys::receive_syscall(&listener, next_poll(&delayed)) {
+        if let Some(call) = call {
             match clock.filter(|_| sys::EXEC_CALLS.contains(&call.number)) {
                 Some(clock) => clock.follow(&listener, &call),
                 None => delayed.extend(answer(&listener, filtered, &call)),
@@ -78,16 +66,9 @@ pub(super) fn serve(socket: &OwnedFd, filtered: &FilteredDisk, clock: Option<&No
     }
 }
 
-fn next_poll(delayed: &[DelayedSyscall]) -> Timespec {
-    let due = delayed.iter().map(|one| one.due).min();
-    let left = due.map_or(POLL_INTERVAL, |due| {
-        due.saturating_duration_since(Instant::now())
-    });
-    let wait = left.min(POLL_INTERVAL);
-    Timespec {
-        tv_sec: 0,
-        tv_nsec: wait.subsec_nanos().into(),
-    }
+fn next_poll(delayed: &[DelayedSyscall]) -> Option<Duration> {
+    let due = delayed.iter().map(|one| one.due).min()?;
+    Some(POLL_INTERVAL.min(due.saturating_duration_since(Instant::now())))
 }
 
 /// Answers a call, unless its answer is to come later.
@@ -99,7 +80,7 @@ fn answer(listener: &OwnedFd, filtered: &FilteredDisk, call: &Syscall) -> Option
         (None, false) => SyscallReply::Continue,
     };
     if answer == SyscallReply::Continue && verdict.delay > Duration::ZERO {
-        count(filtered, &verdict.causes);
+        count(filtered, &verdict.causes, 1);
         return Some(DelayedSyscall {
             call: call.id,
             due: Instant::now() + verdict.delay,
@@ -107,9 +88,9 @@ fn answer(listener: &OwnedFd, filtered: &FilteredDisk, call: &Syscall) -> Option
         });
     }
     // Counted when it was there to get its answer, and before it can act on it.
-    count(filtered, &verdict.causes);
+    count(filtered, &verdict.causes, 1);
     if !sys::reply_to_syscall(listener, call.id, answer) {
-        uncount(filtered, &verdict.causes);
+        count(filtered, &verdict.causes, -1);
     }
     None
 }
@@ -154,20 +135,11 @@ fn lacks_room(filtered: &FilteredDisk, growth: u64, capacity: u64) -> bool {
     growth > 0 && operation::length(&filtered.path).saturating_add(growth) > capacity
 }
 
-fn count(filtered: &FilteredDisk, ids: &[AilmentId]) {
+fn count(filtered: &FilteredDisk, ids: &[AilmentId], by: i64) {
     let mut ailments = lock(&filtered.ailments);
     for id in ids {
         if let Some(one) = ailments.get_mut(id) {
-            one.met += 1;
-        }
-    }
-}
-
-fn uncount(filtered: &FilteredDisk, ids: &[AilmentId]) {
-    let mut ailments = lock(&filtered.ailments);
-    for id in ids {
-        if let Some(one) = ailments.get_mut(id) {
-            one.met = one.met.saturating_sub(1);
+            one.met = one.met.saturating_add_signed(by);
         }
     }
 }

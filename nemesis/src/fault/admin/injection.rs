@@ -7,11 +7,10 @@ use std::{collections::BTreeSet, time::Duration};
 
 use rand::{SeedableRng, rngs::ChaCha8Rng, seq::IteratorRandom};
 
-use super::membership::{LeaderUnknown, NO_ADMIN, NotOrdered};
 use crate::{
     fault::{
         Addressee, AdminFault, Follower,
-        injection::{FaultRecord, Injection},
+        injection::{Abort, Injection, Outcome},
     },
     lever::{Admin, Order, OrderError, Standing},
     node::Node,
@@ -24,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Injection<'_> {
     /// Has it done, by the leader or by these nodes.
-    pub(crate) fn order(self, nodes: &BTreeSet<Node>, fault: &AdminFault) -> FaultRecord {
+    pub(crate) fn order(&mut self, nodes: &BTreeSet<Node>, fault: &AdminFault) -> Outcome {
         match fault {
             AdminFault::Transfer { to, asked } => self.transfer(*to, *asked),
             AdminFault::Campaign(who) => self.campaign(*who),
@@ -34,33 +33,23 @@ impl Injection<'_> {
         }
     }
 
-    fn transfer(mut self, to: Follower, asked: Addressee) -> FaultRecord {
-        let Some(admin) = self.injector.levers.admin.as_deref() else {
-            return self.skip(NO_ADMIN);
-        };
+    fn transfer(&mut self, to: Follower, asked: Addressee) -> Outcome {
+        let admin = self.admin()?;
         if asked == Addressee::Isolated {
             let members: BTreeSet<Node> = Node::first(self.injector.nodes).collect();
             let seed = self.seed_of(Node(0));
             let order = |leader| choose_other(to, leader, &members, seed).map(Order::Transfer);
-            return match self.order_isolated_leader(admin, order) {
-                Ok(isolated) => {
-                    let healed = isolated.is_healed;
-                    self.finish(isolated.effect(None, None), healed)
-                }
-                Err(NotOrdered::Skipped(why)) => self.skip(&why),
-                Err(NotOrdered::Failed { why, healed }) => self.fail(&why).unless_healed(healed),
-            };
+            let isolated = self.order_isolated_leader(admin, order)?;
+            let healed = isolated.is_healed;
+            return Ok((isolated.effect(None, None), healed));
         }
-        let (leader, standing) = match self.await_leader(admin) {
-            Ok(found) => found,
-            Err(unknown) => return self.finish_leaderless(unknown),
-        };
+        let (leader, standing) = self.await_leader(admin)?;
         let seed = self.seed_of(leader);
         // Nobody hands over to a node that is down.
         let answers = |node: &Node| admin.standing(*node).is_ok();
         let voters = standing.voters.iter().copied().filter(answers).collect();
         let Some(heir) = choose_other(to, leader, &voters, seed) else {
-            return self.skip(&format!("{leader} leads already"));
+            return Err(Abort::skipped(format!("{leader} leads already")));
         };
         let what = format!("{leader} is to hand over to {heir}");
         self.injecting(vec![leader, heir], Vec::new(), &what);
@@ -68,14 +57,9 @@ impl Injection<'_> {
         self.new_term(admin, leader, (leader, standing.term), &order, Some(heir))
     }
 
-    fn step_down(mut self) -> FaultRecord {
-        let Some(admin) = self.injector.levers.admin.as_deref() else {
-            return self.skip(NO_ADMIN);
-        };
-        let (leader, standing) = match self.await_leader(admin) {
-            Ok(found) => found,
-            Err(unknown) => return self.finish_leaderless(unknown),
-        };
+    fn step_down(&mut self) -> Outcome {
+        let admin = self.admin()?;
+        let (leader, standing) = self.await_leader(admin)?;
         self.injecting(
             vec![leader],
             Vec::new(),
@@ -85,17 +69,12 @@ impl Injection<'_> {
         self.new_term(admin, leader, before, &Order::StepDown, None)
     }
 
-    fn campaign(mut self, who: Follower) -> FaultRecord {
-        let Some(admin) = self.injector.levers.admin.as_deref() else {
-            return self.skip(NO_ADMIN);
-        };
-        let (leader, standing) = match self.await_leader(admin) {
-            Ok(found) => found,
-            Err(unknown) => return self.finish_leaderless(unknown),
-        };
+    fn campaign(&mut self, who: Follower) -> Outcome {
+        let admin = self.admin()?;
+        let (leader, standing) = self.await_leader(admin)?;
         let seed = self.seed_of(leader);
         let Some(candidate) = choose_other(who, leader, &standing.voters, seed) else {
-            return self.skip(&format!("{leader} leads already"));
+            return Err(Abort::skipped(format!("{leader} leads already")));
         };
         let what = format!("{candidate} is to begin an election");
         self.injecting(vec![candidate], Vec::new(), &what);
@@ -107,13 +86,13 @@ impl Injection<'_> {
     /// ordered to begin an election may lose it: it is enough that it entered a later term at the
     /// order, and it is ordered again until it has, as long as there is time.
     fn new_term(
-        mut self,
+        &mut self,
         admin: &dyn Admin,
         asked: Node,
         mut before: (Node, u64),
         order: &Order,
         heir: Option<Node>,
-    ) -> FaultRecord {
+    ) -> Outcome {
         let mut reply = admin.order(asked, order);
         // Whoever has just been started reads back its log first.
         while reply.as_ref().is_err_and(OrderError::is_refusal) && !self.is_over_and_led() {
@@ -154,13 +133,13 @@ impl Injection<'_> {
     }
 
     /// The end of an order, once its time is over.
-    fn hold(mut self, effect: Effect) -> FaultRecord {
+    fn hold(&mut self, effect: Effect) -> Outcome {
         if let Effect::Installed(proof) = &effect {
             self.installed(proof);
         }
         self.await_heal_time();
         self.healing();
-        self.finish(effect, true)
+        Ok((effect, true))
     }
 
     /// Whoever leads a later term, if anybody does in time: the heir, where several say that they
@@ -193,14 +172,14 @@ impl Injection<'_> {
     }
 
     /// Whoever leads, and says so itself.
-    fn await_leader(&self, admin: &dyn Admin) -> Result<(Node, Standing), LeaderUnknown> {
+    fn await_leader(&self, admin: &dyn Admin) -> Result<(Node, Standing), Abort> {
         if self.find_leaders().is_empty() {
-            return Err(LeaderUnknown::default());
+            return Err(Abort::no_leader());
         }
         loop {
             let why = match self.leader_standing(admin) {
                 Ok(found) => return Ok(found),
-                Err(why) => why.unwrap_or_default(),
+                Err(why) => why.unwrap_or_else(Abort::no_leader),
             };
             if self.is_over_and_led() {
                 return Err(why);
@@ -210,10 +189,8 @@ impl Injection<'_> {
     }
 
     /// Gives each node these orders, and sees what it keeps of its log then.
-    fn cut_logs(mut self, nodes: &BTreeSet<Node>, orders: &[Order]) -> FaultRecord {
-        let Some(admin) = self.injector.levers.admin.as_deref() else {
-            return self.skip(NO_ADMIN);
-        };
+    fn cut_logs(&mut self, nodes: &BTreeSet<Node>, orders: &[Order]) -> Outcome {
+        let admin = self.admin()?;
         let messages: Vec<String> = orders.iter().map(ToString::to_string).collect();
         let what = format!("{} on {}", messages.join(" and "), spaced(nodes));
         self.injecting_at(nodes, &what);
@@ -225,8 +202,8 @@ impl Injection<'_> {
                 Err(error) => trouble.push(error),
             }
         }
-        let moved = |log: &LogKept| log.first.0 != log.first.1 || log.snapshot.0 != log.snapshot.1;
-        let effect = log_effect(kept, moved, &trouble);
+
+        let effect = log_effect(kept, &trouble);
         self.hold(effect)
     }
 }
@@ -282,12 +259,9 @@ fn cut_log(admin: &dyn Admin, node: Node, orders: &[Order]) -> Result<LogKept, O
     })
 }
 
-fn log_effect(
-    kept: Vec<LogKept>,
-    moved: impl Fn(&LogKept) -> bool,
-    trouble: &[OrderError],
-) -> Effect {
+fn log_effect(kept: Vec<LogKept>, trouble: &[OrderError]) -> Effect {
     let messages: Vec<String> = trouble.iter().map(ToString::to_string).collect();
+    let moved = |log: &LogKept| log.first.0 != log.first.1 || log.snapshot.0 != log.snapshot.1;
     let has_moved = kept.iter().any(moved);
     let proof = Proof::Logs { nodes: kept };
     match (has_moved, trouble.is_empty()) {

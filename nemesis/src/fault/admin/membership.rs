@@ -16,7 +16,7 @@ use std::{
 use super::MemberFault;
 use super::strategy::ChangeStrategy;
 use crate::{
-    fault::injection::{FaultRecord, Injection},
+    fault::injection::{Abort, Injection, Outcome, proven},
     fault::{
         Addressee,
         partition::injection::{heal, nodes},
@@ -29,47 +29,35 @@ use crate::{
     text::spaced,
 };
 
-pub(super) const NO_ADMIN: &str = "the target takes no orders of an administrator";
-
 /// Between two looks at a change under way: each is a request to a node.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What came of trying to get to other members.
-enum MembershipOutcome {
-    /// A leader has committed them.
-    Committed(Members),
-    /// Not in time.
-    Uncommitted {
-        /// Whether any order may have been taken.
-        may_have_begun: bool,
-        /// What the last attempt heard.
-        why: String,
-    },
+/// Why no leader has committed other members in time.
+struct Uncommitted {
+    /// Whether any order may have been taken.
+    may_have_begun: bool,
+    /// What the last attempt heard.
+    why: String,
 }
 
 impl Injection<'_> {
-    pub(crate) fn reconfigure(mut self, old: &BTreeSet<Node>, fault: &MemberFault) -> FaultRecord {
+    pub(crate) fn reconfigure(&mut self, old: &BTreeSet<Node>, fault: &MemberFault) -> Outcome {
         let (new, asked) = (&fault.joining(), fault.asked);
-        let Some(admin) = self.injector.levers.admin.as_deref() else {
-            return self.skip(NO_ADMIN);
-        };
+        let admin = self.admin()?;
         let first: BTreeSet<Node> = Node::first(self.injector.nodes).collect();
         let wanted = &(&first - old) | new;
         if wanted == first {
-            return self.skip("it would change nothing");
+            return Err(Abort::skipped("it would change nothing"));
         }
         if asked == Addressee::Isolated {
             return self.reconfigure_isolated(admin, &first, &wanted);
         }
         let what = format!("members {} become {}", spaced(&first), spaced(&wanted));
         self.injecting((old | new).iter().copied().collect(), Vec::new(), &what);
-        let before = match self.members(admin, &|| self.is_over_and_led()) {
-            Ok(before) => before,
-            Err(unknown) => return self.finish_leaderless(unknown),
-        };
+        let before = self.members(admin)?;
         self.mark_in_force();
         let change = self.change_to(admin, &wanted, &|| self.is_over_and_led());
-        if let MembershipOutcome::Committed(during) = &change {
+        if let Ok(during) = &change {
             self.installed(&Proof::Members {
                 before: before.clone(),
                 during: during.clone(),
@@ -81,57 +69,40 @@ impl Injection<'_> {
         let back = self.bring_members_back(admin, &first);
         let healed = back.is_ok();
         let effect = match (change, back) {
-            (MembershipOutcome::Committed(during), back) => {
+            (Ok(during), back) => {
                 let proof = Proof::Members {
                     before,
                     during,
                     after: back.as_ref().ok().cloned(),
                 };
-                match back {
-                    Ok(_) => Effect::Installed(proof),
-                    Err(why) => Effect::Indeterminate(format!("{proof}; {why}")),
-                }
+                proven(proof, back.err().as_slice())
             }
-            (
-                MembershipOutcome::Uncommitted {
-                    may_have_begun: false,
-                    why,
-                },
-                Ok(_),
-            ) => Effect::NoEffect(why),
-            (MembershipOutcome::Uncommitted { why, .. }, Ok(_)) => Effect::Indeterminate(why),
-            (MembershipOutcome::Uncommitted { why, .. }, Err(still)) => {
-                Effect::Indeterminate(format!("{why}; {still}"))
-            }
+            (Err(change), Ok(_)) if !change.may_have_begun => Effect::NoEffect(change.why),
+            (Err(change), Ok(_)) => Effect::Indeterminate(change.why),
+            (Err(change), Err(still)) => Effect::Indeterminate(format!("{}; {still}", change.why)),
         };
-        self.finish(effect, healed)
+        Ok((effect, healed))
     }
 
     /// Cuts the leader off and asks it then.
     fn reconfigure_isolated(
-        mut self,
+        &mut self,
         admin: &dyn Admin,
         first: &BTreeSet<Node>,
         wanted: &BTreeSet<Node>,
-    ) -> FaultRecord {
+    ) -> Outcome {
         let order = |leader: Node| {
             // Whoever is asked stays: a cluster without it could not hear of the order.
             let mut voters = wanted.clone();
             voters.insert(leader);
             (voters != *first).then_some(Order::Change(voters))
         };
-        let isolated = match self.order_isolated_leader(admin, order) {
-            Ok(isolated) => isolated,
-            Err(NotOrdered::Skipped(why)) => return self.skip(&why),
-            Err(NotOrdered::Failed { why, healed }) => {
-                return self.fail(&why).unless_healed(healed);
-            }
-        };
+        let isolated = self.order_isolated_leader(admin, order)?;
         let after = self.bring_members_back(admin, first);
         let healed = isolated.is_healed && after.is_ok();
         let trouble = after.as_ref().err().cloned();
         let effect = isolated.effect(after.ok(), trouble);
-        self.finish(effect, healed)
+        Ok((effect, healed))
     }
 
     /// Cuts the leader off from all other nodes, gives it an order, holds, and heals the cut.
@@ -139,23 +110,19 @@ impl Injection<'_> {
         &mut self,
         admin: &dyn Admin,
         order: impl FnOnce(Node) -> Option<Order>,
-    ) -> Result<IsolatedOrder, NotOrdered> {
-        let Some(network) = self.injector.levers.network.as_deref() else {
-            let why = "there is no network that can be cut here".to_owned();
-            return Err(NotOrdered::Skipped(why));
-        };
-        let Some(leader) = self.find_leaders().first().copied() else {
-            return Err(NotOrdered::Skipped("nobody was known to lead".into()));
-        };
+    ) -> Result<IsolatedOrder, Abort> {
+        let network = self.network("that can be cut")?;
+        let leader = *self.find_leaders().first().ok_or_else(Abort::no_leader)?;
         let Some(order) = order(leader) else {
             let why = format!("{leader} leads, and of it the order would ask nothing");
-            return Err(NotOrdered::Skipped(why));
+            return Err(Abort::skipped(why));
         };
         let count = self.node_count();
         let grudge = Grudge::isolate(leader, count);
         let what = format!("cut {leader} off, and tell it to {order}");
         self.injecting(nodes(grudge.edges()), grudge.edges().collect(), &what);
-        let failed = |error: NetworkError| NotOrdered::Failed {
+        let failed = |error: NetworkError| Abort {
+            is_skipped: false,
             why: format!("cutting failed: {error}"),
             healed: !matches!(error, NetworkError::Half { .. }),
         };
@@ -188,32 +155,24 @@ impl Injection<'_> {
         first: &BTreeSet<Node>,
     ) -> Result<Members, String> {
         let until = Instant::now() + self.injector.patience.members;
-        match self.change_to(admin, first, &|| Instant::now() >= until) {
-            MembershipOutcome::Committed(members) => Ok(members),
-            MembershipOutcome::Uncommitted { why, .. } => {
-                Err(format!("the first members are not back: {why}"))
-            }
-        }
+        self.change_to(admin, first, &|| Instant::now() >= until)
+            .map_err(|change| format!("the first members are not back: {}", change.why))
     }
 
     /// Who the members are, by a leader's account.
-    fn members(
-        &self,
-        admin: &dyn Admin,
-        is_over: &dyn Fn() -> bool,
-    ) -> Result<Members, LeaderUnknown> {
-        let mut why = LeaderUnknown::default();
+    fn members(&self, admin: &dyn Admin) -> Result<Members, Abort> {
+        let mut why = Abort::no_leader();
         loop {
             match self.leader_standing(admin) {
                 Ok((leader, standing)) if standing.is_settled => {
                     return Ok(members_of(leader, &standing));
                 }
                 Ok((leader, _)) => {
-                    why = LeaderUnknown::NoLeader(format!("{leader} has a change under way"));
+                    why = Abort::skipped(format!("{leader} has a change under way"));
                 }
                 Err(said) => why = said.unwrap_or(why),
             }
-            if is_over() {
+            if self.is_over_and_led() {
                 return Err(why);
             }
             std::thread::sleep(POLL_INTERVAL);
@@ -226,7 +185,7 @@ impl Injection<'_> {
         admin: &dyn Admin,
         wanted: &BTreeSet<Node>,
         is_over: &dyn Fn() -> bool,
-    ) -> MembershipOutcome {
+    ) -> Result<Members, Uncommitted> {
         let mut strategy = ChangeStrategy::default();
         let mut may_have_begun = false;
         let mut why = "nobody was known to lead".to_owned();
@@ -234,7 +193,7 @@ impl Injection<'_> {
             match self.leader_standing(admin) {
                 Ok((leader, standing)) if standing.is_settled => {
                     let Some(order) = strategy.next(&standing, wanted, admin) else {
-                        return MembershipOutcome::Committed(members_of(leader, &standing));
+                        return Ok(members_of(leader, &standing));
                     };
                     match admin.order(leader, &order) {
                         Ok(()) => {
@@ -249,13 +208,13 @@ impl Injection<'_> {
                     }
                 }
                 Ok((leader, _)) => why = format!("{leader} did not commit the change in time"),
-                Err(said) => why = said.map_or(why, LeaderUnknown::into_words),
+                Err(said) => why = said.map_or(why, |said| said.why),
             }
             if is_over() {
-                return MembershipOutcome::Uncommitted {
+                return Err(Uncommitted {
                     may_have_begun,
                     why,
-                };
+                });
             }
             std::thread::sleep(POLL_INTERVAL);
         }
@@ -265,56 +224,17 @@ impl Injection<'_> {
     pub(super) fn leader_standing(
         &self,
         admin: &dyn Admin,
-    ) -> Result<(Node, Standing), Option<LeaderUnknown>> {
+    ) -> Result<(Node, Standing), Option<Abort>> {
         let leader = self.injector.observer.leader().ok_or(None)?;
         match admin.standing(leader) {
             Ok(standing) if standing.leads => Ok((leader, standing)),
             Ok(_) => {
                 let why = format!("{leader} does not lead any more");
-                Err(Some(LeaderUnknown::NoLeader(why)))
+                Err(Some(Abort::skipped(why)))
             }
-            Err(error) => Err(Some(LeaderUnknown::NoAnswer(error.to_string()))),
+            Err(error) => Err(Some(Abort::failed(error.to_string()))),
         }
     }
-
-    /// The end of a fault for which there was no leader.
-    pub(super) fn finish_leaderless(self, unknown: LeaderUnknown) -> FaultRecord {
-        match unknown {
-            LeaderUnknown::NoLeader(why) => self.skip(&why),
-            LeaderUnknown::NoAnswer(why) => self.fail(&why),
-        }
-    }
-}
-
-/// Why it is not known who leads, with which members.
-pub(super) enum LeaderUnknown {
-    /// Nobody says that they lead, or with members that are settled.
-    NoLeader(String),
-    /// The lever has failed: whoever was asked did not answer.
-    NoAnswer(String),
-}
-
-impl LeaderUnknown {
-    fn into_words(self) -> String {
-        let (Self::NoLeader(why) | Self::NoAnswer(why)) = self;
-        why
-    }
-}
-
-impl Default for LeaderUnknown {
-    fn default() -> Self {
-        Self::NoLeader("nobody was known to lead".to_owned())
-    }
-}
-
-/// Why a leader was not asked alone.
-pub(super) enum NotOrdered {
-    Skipped(String),
-    Failed {
-        why: String,
-        /// Whether nothing of the cut is there.
-        healed: bool,
-    },
 }
 
 /// What came of asking a leader that nobody heard.

@@ -10,7 +10,7 @@ use super::ClockFault;
 use crate::{
     clock::{Clocks, time_report::TimeReports},
     fault::Skew,
-    fault::injection::{FaultRecord, Injection},
+    fault::injection::{Abort, Injection, Outcome},
     node::Node,
     proof::{Effect, Proof, SkewedClock},
     text::spaced,
@@ -23,10 +23,12 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(10);
 type ReportsByNode = BTreeMap<Node, ((u64, u64), TimeReports)>;
 
 impl Injection<'_> {
-    pub(crate) fn skew(mut self, nodes: &BTreeSet<Node>, fault: &ClockFault) -> FaultRecord {
+    pub(crate) fn skew(&mut self, nodes: &BTreeSet<Node>, fault: &ClockFault) -> Outcome {
         let skew = fault.skew;
         let Some(clocks) = self.injector.levers.clocks.as_deref() else {
-            return self.skip("the clocks of these processes cannot be changed");
+            return Err(Abort::skipped(
+                "the clocks of these processes cannot be changed",
+            ));
         };
         let what = format!("clock {skew} of {}", spaced(nodes));
         self.injecting_at(nodes, &what);
@@ -67,7 +69,7 @@ impl Injection<'_> {
             Some(why) => Effect::Indeterminate(why),
             None => Effect::Installed(proof),
         };
-        self.finish(effect, healed)
+        Ok((effect, healed))
     }
 
     /// Hears what the nodes say until it is time to heal. It is in force once everybody who tells

@@ -8,8 +8,8 @@ use crate::{
     clock::{Clocks, VdsoClocks, now_ns},
     fault::Skew,
     network::Switch,
-    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult},
-    process::{Lifecycle, NodeCommand, Processes, SpawnOptions, State},
+    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult, command},
+    process::{Lifecycle, Processes, SpawnOptions, State},
     sandbox::Sandbox,
 };
 
@@ -29,13 +29,8 @@ fn an_hour_ahead(_: &Sandbox, switch: &Switch, budget: &ProbeBudget) -> ProbeRes
         log.map_err(|errno| ProbeError::Failed(format!("no memory for its words: {errno}")))?;
     let mut log = File::from(log);
     let clocks = Arc::new(VdsoClocks::new([N1]));
-    let command = NodeCommand {
-        program: "date".into(),
-        args: vec!["+%s".into()],
-        env: Vec::new(),
-        cwd: "/".into(),
-        log: format!("/proc/self/fd/{}", log.as_raw_fd()).into(),
-    };
+    let mut command = command("date", &["+%s"]);
+    command.log = format!("/proc/self/fd/{}", log.as_raw_fd()).into();
     let commands = BTreeMap::from([(N1, command)]);
     let fittings = SpawnOptions {
         prepare: None,

@@ -6,11 +6,10 @@ use std::{
 };
 
 use super::DamageFault;
-use super::injection::NO_DISK;
 use crate::{
     disk::Disks,
     fault::Damage,
-    fault::injection::{FaultRecord, Injection, each, messages, proven},
+    fault::injection::{Injection, Outcome, at_least_one, each, messages, proven},
     node::Node,
     process::{Lifecycle, State},
     proof::{Damaged, DamagedNode, Effect, Killed, Proof},
@@ -24,22 +23,14 @@ const OLD_LOOK: Duration = Duration::from_millis(300);
 const LEVEL_AFTER: Duration = Duration::from_millis(500);
 
 impl Injection<'_> {
-    pub(crate) fn damage(mut self, nodes: &BTreeSet<Node>, fault: &DamageFault) -> FaultRecord {
+    pub(crate) fn damage(&mut self, nodes: &BTreeSet<Node>, fault: &DamageFault) -> Outcome {
         let damage = fault.damage;
-        let levers = self.injector.levers;
-        let Some(processes) = levers.processes.as_deref() else {
-            return self.skip("there are no processes that can be killed here");
-        };
-        let Some(disks) = levers.disks.as_deref() else {
-            return self.skip(NO_DISK);
-        };
+        let processes = self.processes("that can be killed")?;
+        let disks = self.disks()?;
         let what = format!("{damage} on the disk of {}", spaced(nodes));
         self.injecting_at(nodes, &what);
         let had_leader = self.injector.observer.leader().is_some();
-        let (killed, errors) = each(nodes, |node| processes.kill(node));
-        if killed.is_empty() {
-            return self.nothing_done(&errors);
-        }
+        let (killed, errors) = at_least_one(each(nodes, |node| processes.kill(node)))?;
         let mut trouble = messages(&errors);
         let mut done = self.damage_each(disks, killed, damage, &mut trouble);
         self.mark_in_force();
@@ -69,9 +60,9 @@ impl Injection<'_> {
         }
         if done.iter().all(|one| one.damaged.bytes == 0) && trouble.is_empty() {
             let why = "not a byte is other than it was".to_owned();
-            return self.finish(Effect::NoEffect(why), healed);
+            return Ok((Effect::NoEffect(why), healed));
         }
-        self.finish(proven(Proof::Damaged { nodes: done }, &trouble), healed)
+        Ok((proven(Proof::Damaged { nodes: done }, &trouble), healed))
     }
 
     /// Who has forgotten what it had comes back when the others have a leader, and had the time to

@@ -10,7 +10,7 @@ use crate::{
     disk::{AilmentId, Disks},
     fault::{
         Ailment,
-        injection::{FaultRecord, Injection, proven},
+        injection::{Abort, Injection, Outcome, proven},
     },
     lever::Order,
     node::Node,
@@ -19,14 +19,10 @@ use crate::{
     text::spaced,
 };
 
-pub(super) const NO_DISK: &str = "there is no disk of ours under the nodes' data";
-
 impl Injection<'_> {
-    pub(crate) fn disk_failure(mut self, nodes: &BTreeSet<Node>, fault: &DiskFault) -> FaultRecord {
+    pub(crate) fn disk_failure(&mut self, nodes: &BTreeSet<Node>, fault: &DiskFault) -> Outcome {
         let ailment = fault.ailment;
-        let Some(disks) = self.injector.levers.disks.as_deref() else {
-            return self.skip(NO_DISK);
-        };
+        let disks = self.disks()?;
         let what = format!("{ailment} on the disk of {}", spaced(nodes));
         self.injecting_at(nodes, &what);
         let mut installed = Vec::new();
@@ -38,7 +34,10 @@ impl Injection<'_> {
             }
         }
         if installed.is_empty() {
-            return self.fail(&format!("installing failed: {}", trouble.join("; ")));
+            return Err(Abort::failed(format!(
+                "installing failed: {}",
+                trouble.join("; ")
+            )));
         }
         self.mark_in_force();
         let mut before = BTreeMap::new();
@@ -65,13 +64,13 @@ impl Injection<'_> {
         }
         if met.iter().all(|one| one.requests == 0) && trouble.is_empty() {
             let why = "no request met it while it was there".to_owned();
-            return self.finish(Effect::NoEffect(why), healed);
+            return Ok((Effect::NoEffect(why), healed));
         }
         let proof = Proof::DiskMet { nodes: met };
         if !seen {
             self.installed(&proof);
         }
-        self.finish(proven(proof, &trouble), healed)
+        Ok((proven(proof, &trouble), healed))
     }
 
     /// Looks on until it is time to heal: announces the proof as soon as there is one, and takes

@@ -16,7 +16,7 @@ use crate::{
     disk::Disks,
     fault::{
         Keep,
-        injection::{FaultRecord, Injection, each, lingers, messages, proven},
+        injection::{Abort, Injection, Outcome, each, lingers, messages, proven},
         partition::injection::unhealed,
     },
     grudge::Grudge,
@@ -27,18 +27,11 @@ use crate::{
 };
 
 impl Injection<'_> {
-    pub(crate) fn power_loss(mut self, nodes: &BTreeSet<Node>, fault: &PowerLoss) -> FaultRecord {
+    pub(crate) fn power_loss(&mut self, nodes: &BTreeSet<Node>, fault: &PowerLoss) -> Outcome {
         let keep = fault.keep;
-        let levers = self.injector.levers;
-        let Some(processes) = levers.processes.as_deref() else {
-            return self.skip("there are no processes that can be killed here");
-        };
-        let Some(network) = levers.network.as_deref() else {
-            return self.skip("there is no network that can be cut here");
-        };
-        let Some(disks) = levers.disks.as_deref() else {
-            return self.skip("there is no disk of ours under the nodes' data");
-        };
+        let processes = self.processes("that can be killed")?;
+        let network = self.network("that can be cut")?;
+        let disks = self.disks()?;
         let what = format!("take the power from {}", spaced(nodes));
         self.injecting_at(nodes, &what);
         let cut = match network.cut(&isolation(nodes, self.node_count())) {
@@ -53,10 +46,9 @@ impl Injection<'_> {
         let cut_ns = (self.injector.clock)();
         let (killed, errors) = each(nodes, |node| processes.kill(node));
         if killed.is_empty() {
-            let heals = network
-                .heal(cut)
-                .map_or_else(|error| unhealed(&error).1, |_| true);
-            return self.nothing_done(&errors).unless_healed(heals);
+            let mut abort = Abort::nothing_done(&errors);
+            abort.healed = network.heal(cut).err().is_none_or(|e| unhealed(&e).1);
+            return Err(abort);
         }
         let mut trouble = messages(&errors);
         let mut lost = self.lose_power(disks, network, killed, keep, &mut trouble);
@@ -77,7 +69,7 @@ impl Injection<'_> {
         }
         healed &= self.bring_up(processes, &mut lost, &mut trouble);
         let proof = Proof::PowerLost { nodes: lost };
-        self.finish(proven(proof, &trouble), healed)
+        Ok((proven(proof, &trouble), healed))
     }
 
     /// What each machine loses, besides its process.

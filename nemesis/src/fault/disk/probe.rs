@@ -11,7 +11,7 @@ use crate::{
     disk::{Directories, Disks, FuseDisks},
     fault::{Ailment, Damage, Keep},
     network::{Network, Switch},
-    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult},
+    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult, cannot},
     sandbox::Sandbox,
 };
 
@@ -61,9 +61,7 @@ fn power_loss(inside: &Sandbox, switch: &Switch, _: &ProbeBudget) -> ProbeResult
     switch.renew(N1)?;
     match fs::read_to_string(&path)?.as_str() {
         "synced" => Ok(format!("lost {lost}")),
-        other => Err(ProbeError::Failed(format!(
-            "the file held `{other}` afterwards"
-        ))),
+        other => cannot(format!("the file held `{other}` afterwards")),
     }
 }
 
@@ -82,16 +80,13 @@ fn fail(inside: &Sandbox, _: &Switch, _: &ProbeBudget) -> ProbeResult {
     disks.heal(id)?;
     fits?;
     if !beyond.is_err_and(|error| error.raw_os_error() == Some(libc::ENOSPC)) {
-        let why = "more than 1024 bytes had room in 1024".to_owned();
-        return Err(ProbeError::Failed(why));
+        return cannot("more than 1024 bytes had room in 1024");
     }
     match during {
         Err(error) if error.raw_os_error() == Some(libc::EIO) => {
             Ok("failed with EIO, and not after the heal; then ENOSPC after 1024 bytes".to_owned())
         }
-        other => Err(ProbeError::Failed(format!(
-            "an fsync was to fail: {other:?}"
-        ))),
+        other => cannot(format!("an fsync was to fail: {other:?}")),
     }
 }
 
@@ -104,8 +99,6 @@ fn damage(inside: &Sandbox, _: &Switch, _: &ProbeBudget) -> ProbeResult {
     let left: u32 = fs::read(&path)?.iter().map(|byte| byte.count_ones()).sum();
     match (flipped, left) {
         (1, 0) => Ok("one bit, and none once it was undone".to_owned()),
-        _ => Err(ProbeError::Failed(format!(
-            "{flipped} bits flipped, {left} stayed so"
-        ))),
+        _ => cannot(format!("{flipped} bits flipped, {left} stayed so")),
     }
 }

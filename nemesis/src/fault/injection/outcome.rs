@@ -1,4 +1,4 @@
-//! What came of doing one thing to several nodes.
+//! What came of a fault, and of doing one thing to several nodes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -6,25 +6,65 @@ use std::{
     thread,
 };
 
-use super::{FaultRecord, Injection};
 use crate::{
     node::Node,
     process::ProcessError,
     proof::{Effect, Proof},
 };
 
-impl Injection<'_> {
-    /// The end of a fault that hit nobody.
-    pub(crate) fn nothing_done(self, trouble: &[ProcessError]) -> FaultRecord {
-        let refused = trouble
-            .iter()
-            .all(|error| matches!(error, ProcessError::State { .. }));
-        let why = messages(trouble).join("; ");
-        match (why.is_empty(), refused) {
-            (true, _) => self.skip("it has no target"),
-            (false, true) => self.skip(&why),
-            (false, false) => self.fail(&why),
+/// What a fault came to, and whether nothing of it is left.
+pub(crate) type Outcome = Result<(Effect, bool), Abort>;
+
+/// Why a fault ends before it is in force.
+pub(crate) struct Abort {
+    pub(crate) why: String,
+    /// It was not tried; otherwise that cannot be said.
+    pub(crate) is_skipped: bool,
+    /// Whether nothing of it is left.
+    pub(crate) healed: bool,
+}
+
+impl Abort {
+    pub(crate) fn skipped(why: impl Into<String>) -> Self {
+        Self {
+            is_skipped: true,
+            ..Self::failed(why.into())
         }
+    }
+
+    /// A failure of which nothing is left.
+    pub(crate) fn failed(why: String) -> Self {
+        Self {
+            why,
+            is_skipped: false,
+            healed: true,
+        }
+    }
+
+    pub(crate) fn no_leader() -> Self {
+        Self::skipped("nobody was known to lead")
+    }
+
+    /// The end of a fault that hit nobody.
+    pub(crate) fn nothing_done(errors: &[ProcessError]) -> Self {
+        let is_refusal = |error| matches!(error, &ProcessError::State { .. });
+        let why = messages(errors).join("; ");
+        match (why.is_empty(), errors.iter().all(is_refusal)) {
+            (true, _) => Self::skipped("it has no target"),
+            (false, true) => Self::skipped(why),
+            (false, false) => Self::failed(why),
+        }
+    }
+}
+
+/// What was done to some nodes, and what went wrong at the others.
+type Done<T> = (Vec<T>, Vec<ProcessError>);
+
+/// Ends the fault unless it hit somebody.
+pub(crate) fn at_least_one<T>((done, errors): Done<T>) -> Result<Done<T>, Abort> {
+    match done.is_empty() {
+        true => Err(Abort::nothing_done(&errors)),
+        false => Ok((done, errors)),
     }
 }
 
@@ -32,7 +72,7 @@ impl Injection<'_> {
 pub(crate) fn each<T>(
     nodes: &BTreeSet<Node>,
     mut pull: impl FnMut(Node) -> Result<T, ProcessError>,
-) -> (Vec<T>, Vec<ProcessError>) {
+) -> Done<T> {
     let mut done = Vec::new();
     let mut trouble = Vec::new();
     for node in nodes {
@@ -48,7 +88,7 @@ pub(crate) fn each<T>(
 pub(crate) fn each_in_parallel<T: Send>(
     nodes: &BTreeSet<Node>,
     pull: impl Fn(Node) -> Result<T, ProcessError> + Sync,
-) -> (Vec<T>, Vec<ProcessError>) {
+) -> Done<T> {
     thread::scope(|scope| {
         let pull = &pull;
         let start = |&node| (node, scope.spawn(move || pull(node)));

@@ -75,11 +75,3 @@ pub struct FaultRecord {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub met_by: Vec<(Node, u32)>,
 }
-
-impl FaultRecord {
-    /// The same, unless something of it may be left after all.
-    pub(crate) fn unless_healed(self, healed: bool) -> Self {
-        let healed = self.healed && healed;
-        Self { healed, ..self }
-    }
-}

@@ -7,11 +7,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::Mutex,
     time::{Duration, Instant},
 };
 
-use crate::{fault::PlannedFault, node::Node};
+use crate::{fault::PlannedFault, node::Node, sync::lock};
 
 /// As long at most is a node that is back left alone, where that was planned.
 const REST_MS: u64 = 2000;
@@ -60,7 +60,7 @@ impl NodeReservations {
         nodes: &BTreeSet<Node>,
         planned: &PlannedFault,
     ) -> Result<ReservationGuard<'_>, ReservedNode> {
-        let mut reservations = self.lock();
+        let mut reservations = lock(&self.0);
         if let Some(reserved) = first_reserved(&reservations, planned, |node| nodes.contains(&node))
         {
             return Err(reserved);
@@ -80,12 +80,12 @@ impl NodeReservations {
 
     /// Any node that another fault has.
     pub(crate) fn any_reserved(&self, planned: &PlannedFault) -> Option<ReservedNode> {
-        first_reserved(&self.lock(), planned, |_| true)
+        first_reserved(&lock(&self.0), planned, |_| true)
     }
 
     /// Whether faults other than this one have every one of these.
     pub(crate) fn all_reserved(&self, nodes: &BTreeSet<Node>, but: u32) -> bool {
-        let reservations = self.lock();
+        let reservations = lock(&self.0);
         let is_away = |node| {
             let reservation: Option<&Reservation> = reservations.get(node);
             reservation.is_some_and(|reservation| {
@@ -93,11 +93,6 @@ impl NodeReservations {
             })
         };
         !nodes.is_empty() && nodes.iter().all(is_away)
-    }
-
-    /// Nobody panics with it half changed.
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Node, Reservation>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -116,7 +111,7 @@ fn first_reserved(
 
 impl Drop for ReservationGuard<'_> {
     fn drop(&mut self) {
-        let mut reservations = self.reservations.lock();
+        let mut reservations = lock(&self.reservations.0);
         let ours = reservations
             .values_mut()
             .filter(|reservation| reservation.fault == self.fault);

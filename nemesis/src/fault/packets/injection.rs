@@ -6,7 +6,7 @@ use super::Packets;
 use crate::{
     fault::{
         PacketEffect,
-        injection::{FaultRecord, Injection},
+        injection::{Abort, Injection, Outcome},
         partition::injection::{nodes, senders, unhealed},
     },
     network::{Network, PacketSeed, ShapingId},
@@ -18,27 +18,22 @@ use crate::{
 const RESETTING: Duration = Duration::from_millis(100);
 
 impl Injection<'_> {
-    pub(crate) fn shape(mut self, _: &BTreeSet<Node>, fault: &Packets) -> FaultRecord {
+    pub(crate) fn shape(&mut self, _: &BTreeSet<Node>, fault: &Packets) -> Outcome {
         let Packets { scope, shaping } = fault;
         let leader = self.leaders.first().copied();
         let edges = &scope.edges(self.node_count(), leader, self.seed_of(Node(0)));
         if edges.is_empty() {
-            return self.skip("there is no such edge in this cluster");
+            return Err(Abort::skipped("there is no such edge in this cluster"));
         }
-        let Some(network) = self.injector.levers.network.as_deref() else {
-            return self.skip("there is no network whose packets can be shaped here");
-        };
+        let network = self.network("whose packets can be shaped")?;
         let what = format!("{shaping} on {} edges", edges.len());
         self.injecting(
             nodes(edges.iter().copied()),
             edges.iter().copied().collect(),
             &what,
         );
-        let seed = PacketSeed {
-            seed: self.injector.seed,
-            fault: self.planned.id,
-        };
-        let id = match network.shape(edges, shaping, seed) {
+
+        let id = match network.shape(edges, shaping, self.packet_seed()) {
             Ok(id) => id,
             Err(error) => {
                 let heal = |id| network.unshape(ShapingId(id)).map(drop);
@@ -53,18 +48,18 @@ impl Injection<'_> {
             Ok(shaped) => shaped,
             Err(error) => {
                 let (why, healed) = unhealed(&error);
-                return self.finish(Effect::Indeterminate(why), healed);
+                return Ok((Effect::Indeterminate(why), healed));
             }
         };
         let healed = !network.shapings().contains(&id);
         if let Some(why) = unproven(&shaped) {
-            return self.finish(Effect::NoEffect(why), healed);
+            return Ok((Effect::NoEffect(why), healed));
         }
         let proof = Proof::Shaped(shaped);
         if !seen {
             self.installed(&proof);
         }
-        self.finish(Effect::Installed(proof), healed)
+        Ok((Effect::Installed(proof), healed))
     }
 
     /// Announces the proof as soon as there is one; returns whether there was, in time.
@@ -99,18 +94,19 @@ impl Injection<'_> {
 
     /// Resets the connections over these edges, so that they are opened anew.
     fn trigger_connections(&mut self, network: &dyn Network, edges: &BTreeSet<Edge>) {
-        let seed = PacketSeed {
-            seed: self.injector.seed,
-            fault: self.planned.id,
-        };
         let all = "reset 100%".parse().expect("a shaping");
-        let Ok(id) = network.shape(edges, &all, seed) else {
+        let Ok(id) = network.shape(edges, &all, self.packet_seed()) else {
             return;
         };
         self.record_trigger("open connections reset");
         self.wait_to_poll_after(RESETTING);
         // What is left of it is healed, and told, with all others at the end.
         let _ = network.unshape(id);
+    }
+
+    fn packet_seed(&self) -> PacketSeed {
+        let (seed, fault) = (self.injector.seed, self.planned.id);
+        PacketSeed { seed, fault }
     }
 }
 

@@ -13,7 +13,7 @@ use std::{
 use crate::{
     fault::{PacketEffect, partition::probe::SWITCH},
     network::{CLIENT_ADDRESS, Network, PacketSeed, address},
-    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult, ProbeSockets},
+    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult, ProbeSockets, cannot},
 };
 
 /// Each effect; for fewer see [`attempt`].
@@ -91,10 +91,6 @@ fn under<T>(
         None => Ok(done),
         Some(effect) => cannot(format!("no packet was counted for {effect}")),
     }
-}
-
-fn cannot<T>(why: String) -> Result<T, ProbeError> {
-    Err(ProbeError::Failed(why))
 }
 
 fn delay(network: &dyn Network, sockets: &ProbeSockets) -> ProbeResult {
@@ -200,8 +196,7 @@ fn listen(network: &dyn Network) -> Result<(TcpListener, SocketAddr), ProbeError
         let at = listener.local_addr()?;
         Ok((listener, at))
     };
-    let bound = network.namespace(N1).spawn("probe", bind);
-    let bound = bound.and_then(|thread| thread.join().expect("binding does not panic"));
+    let bound = network.namespace(N1).run(bind).flatten();
     bound.map_err(|error: io::Error| ProbeError::Failed(format!("no listener at n1: {error}")))
 }
 

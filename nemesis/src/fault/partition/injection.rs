@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Instant};
 
 use super::Shape;
 use crate::{
-    fault::injection::{FaultRecord, Injection},
+    fault::injection::{Abort, Injection, Outcome},
     grudge::Grudge,
     lever::Order,
     network::{CutId, Network, NetworkError, last_attempt},
@@ -54,15 +54,13 @@ pub(crate) fn unhealed(error: &NetworkError) -> (String, bool) {
 }
 
 impl Injection<'_> {
-    pub(crate) fn cut(mut self, _: &BTreeSet<Node>, shape: &Shape) -> FaultRecord {
+    pub(crate) fn cut(&mut self, _: &BTreeSet<Node>, shape: &Shape) -> Outcome {
         let grudge = shape.grudge(self.node_count(), &self.leaders);
         let grudge = &grudge.unwrap_or_default();
         if grudge.is_empty() {
-            return self.skip("it would cut nothing");
+            return Err(Abort::skipped("it would cut nothing"));
         }
-        let Some(network) = self.injector.levers.network.as_deref() else {
-            return self.skip("there is no network that can be cut here");
-        };
+        let network = self.network("that can be cut")?;
         let whom = match self.role_holders.is_empty() {
             true => nodes(grudge.edges()),
             false => self.role_holders.clone(),
@@ -82,29 +80,29 @@ impl Injection<'_> {
         let (dropped, healed) = heal(network, cut, grudge);
         let dropped = match dropped {
             Ok(dropped) => dropped,
-            Err(why) => return self.finish(Effect::Indeterminate(why), healed),
+            Err(why) => return Ok((Effect::Indeterminate(why), healed)),
         };
         if dropped.total() == 0 {
             let why = "no packet met the cut while it was there".to_owned();
-            return self.finish(Effect::NoEffect(why), healed);
+            return Ok((Effect::NoEffect(why), healed));
         }
         let proof = Proof::Cut(dropped);
         if !seen {
             self.installed(&proof);
         }
-        self.finish(Effect::Installed(proof), healed)
+        Ok((Effect::Installed(proof), healed))
     }
 
     /// The end of a fault that a network refused: where a part of it is in force nevertheless, that
     /// is healed when its time is over, as all of it would have been.
     pub(crate) fn half(
-        mut self,
+        &mut self,
         why: &str,
         error: &NetworkError,
         heal: impl FnOnce(u64) -> Result<(), NetworkError>,
-    ) -> FaultRecord {
+    ) -> Outcome {
         let NetworkError::Half { id, .. } = error else {
-            return self.fail(why);
+            return Err(Abort::failed(why.to_owned()));
         };
         self.mark_in_force();
         self.await_heal_time();
@@ -116,7 +114,7 @@ impl Injection<'_> {
                 (format!("{why}; {later}"), is_healed)
             }
         };
-        self.finish(Effect::Indeterminate(why), healed)
+        Ok((Effect::Indeterminate(why), healed))
     }
 
     /// Announces the proof as soon as there is one; returns whether there was, in time.

@@ -2,14 +2,16 @@
 
 use std::{collections::BTreeSet, fmt, time::Instant};
 
-use super::{NO_PROCESSES, parts, sleeper, small, some, whom};
+use super::{parts, sleeper, small, some, whom};
 use crate::{
     fault::generator::{Generator, Lasts, StrengthStream},
-    fault::injection::{FaultRecord, Injection, each, each_in_parallel, lingers, messages, proven},
+    fault::injection::{
+        Injection, Outcome, at_least_one, each, each_in_parallel, lingers, messages, proven,
+    },
     fault::{Fault, FaultClass, Particulars, Problem, Targets},
     network::Switch,
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult},
+    probe::{N1, Probe, ProbeBudget, ProbeResult, cannot},
     process::{Lifecycle, State},
     proof::{CrashLooped, Effect, Proof},
     sandbox::Sandbox,
@@ -58,16 +60,11 @@ pub(crate) const SOME: Generator = Generator {
 };
 
 impl Injection<'_> {
-    pub(crate) fn crash_loop(mut self, nodes: &BTreeSet<Node>, fault: &CrashLoop) -> FaultRecord {
-        let Some(processes) = self.injector.levers.processes.as_deref() else {
-            return self.skip(NO_PROCESSES);
-        };
+    pub(crate) fn crash_loop(&mut self, nodes: &BTreeSet<Node>, fault: &CrashLoop) -> Outcome {
+        let processes = self.processes("that can be ended")?;
         let what = format!("kill {} as often as it comes up", spaced(nodes));
         self.injecting_at(nodes, &what);
-        let (killed, errors) = each(nodes, |node| processes.kill(node));
-        if killed.is_empty() {
-            return self.nothing_done(&errors);
-        }
+        let (killed, errors) = at_least_one(each(nodes, |node| processes.kill(node)))?;
         self.mark_in_force();
         let hit: BTreeSet<Node> = killed.iter().map(|one| one.node).collect();
         let (again, _) = each_in_parallel(&hit, |node| {
@@ -95,12 +92,12 @@ impl Injection<'_> {
         let healed = all_run && !lingers(&errors);
         if !is_loop && trouble.is_empty() {
             let why = "it did not come up a second time while there was time to kill it".to_owned();
-            return self.finish(Effect::NoEffect(why), healed);
+            return Ok((Effect::NoEffect(why), healed));
         }
-        self.finish(
+        Ok((
             proven(Proof::CrashLooped { nodes: looped }, &trouble),
             healed,
-        )
+        ))
     }
 
     /// Starts a node and kills it once it serves, until it was killed often enough (it was once) or
@@ -150,8 +147,6 @@ fn attempt(_: &Sandbox, switch: &Switch, _: &ProbeBudget) -> ProbeResult {
     pids.dedup();
     match pids.len() {
         3 => Ok("three processes in turn, each reaped".to_owned()),
-        _ => Err(ProbeError::Failed(format!(
-            "one process was reaped twice: {pids:?}"
-        ))),
+        _ => cannot(format!("one process was reaped twice: {pids:?}")),
     }
 }

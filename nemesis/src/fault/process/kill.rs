@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{anybody, sleeper, some};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{FaultRecord, Injection, each, lingers, messages, proven},
+    fault::injection::{Injection, Outcome, at_least_one, each, lingers, messages, proven},
     fault::{Fault, FaultClass, Targets},
     network::Switch,
     node::Node,
@@ -23,16 +23,11 @@ pub(crate) const LEADER: Generator = anybody(FaultClass::Kill, |_| Fault::Kill(T
 pub(crate) const ALL: Generator = anybody(FaultClass::Kill, |_| Fault::Kill(Targets::All));
 
 impl Injection<'_> {
-    pub(crate) fn kill(mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultRecord {
-        let Some(processes) = self.injector.levers.processes.as_deref() else {
-            return self.skip("there are no processes that can be killed here");
-        };
+    pub(crate) fn kill(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> Outcome {
+        let processes = self.processes("that can be killed")?;
         let what = format!("kill {}", spaced(nodes));
         self.injecting_at(nodes, &what);
-        let (mut killed, errors) = each(nodes, |node| processes.kill(node));
-        if killed.is_empty() {
-            return self.nothing_done(&errors);
-        }
+        let (mut killed, errors) = at_least_one(each(nodes, |node| processes.kill(node)))?;
         self.mark_in_force();
         self.installed(&Proof::Killed {
             processes: killed.clone(),
@@ -42,7 +37,7 @@ impl Injection<'_> {
         let mut trouble = messages(&errors);
         let healed = self.bring_up(processes, &mut killed, &mut trouble) && !lingers(&errors);
         let proof = Proof::Killed { processes: killed };
-        self.finish(proven(proof, &trouble), healed)
+        Ok((proven(proof, &trouble), healed))
     }
 }
 

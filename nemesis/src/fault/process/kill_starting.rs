@@ -8,14 +8,16 @@ use std::{
 
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 
-use super::{NO_PROCESSES, parts, sleeper, some, whom};
+use super::{parts, sleeper, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
-    fault::injection::{FaultRecord, Injection, each, each_in_parallel, lingers, messages, proven},
+    fault::injection::{
+        Injection, Outcome, at_least_one, each, each_in_parallel, lingers, messages, proven,
+    },
     fault::{Fault, FaultClass, Particulars, Problem, Targets},
     network::Switch,
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult},
+    probe::{N1, Probe, ProbeBudget, ProbeResult, cannot},
     process::{Lifecycle, ProcessError},
     proof::{Effect, Proof, StartKilled},
     sandbox::Sandbox,
@@ -66,20 +68,11 @@ pub(crate) const SOME: Generator = some(FaultClass::StartKill, |draw| {
 });
 
 impl Injection<'_> {
-    pub(crate) fn kill_starting(
-        mut self,
-        nodes: &BTreeSet<Node>,
-        fault: &StartKill,
-    ) -> FaultRecord {
-        let Some(processes) = self.injector.levers.processes.as_deref() else {
-            return self.skip(NO_PROCESSES);
-        };
+    pub(crate) fn kill_starting(&mut self, nodes: &BTreeSet<Node>, fault: &StartKill) -> Outcome {
+        let processes = self.processes("that can be ended")?;
         let what = format!("kill {}, and once more while it starts", spaced(nodes));
         self.injecting_at(nodes, &what);
-        let (mut killed, mut errors) = each(nodes, |node| processes.kill(node));
-        if killed.is_empty() {
-            return self.nothing_done(&errors);
-        }
+        let (mut killed, mut errors) = at_least_one(each(nodes, |node| processes.kill(node)))?;
         self.mark_in_force();
         let hit: BTreeSet<Node> = killed.iter().map(|one| one.node).collect();
         let (mut done, more) =
@@ -102,12 +95,12 @@ impl Injection<'_> {
         let healed = all_run && !lingers(&errors);
         if !met && trouble.is_empty() {
             let why = "it was up before it was killed, however soon".to_owned();
-            return self.finish(Effect::NoEffect(why), healed);
+            return Ok((Effect::NoEffect(why), healed));
         }
-        self.finish(
+        Ok((
             proven(Proof::StartKilled { processes: done }, &trouble),
             healed,
-        )
+        ))
     }
 
     /// Starts a node and kills it after a drawn time. One that is up by then is started once more,
@@ -158,9 +151,7 @@ fn attempt(_: &Sandbox, switch: &Switch, _: &ProbeBudget) -> ProbeResult {
     let listens = processes.listens(N1)?;
     let killed = processes.kill(N1)?;
     if listens {
-        return Err(ProbeError::Failed(
-            "a `sleep` was seen to listen".to_owned(),
-        ));
+        return cannot("a `sleep` was seen to listen");
     }
     Ok(format!(
         "gone after {} µs, not listening yet",

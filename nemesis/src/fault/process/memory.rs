@@ -5,11 +5,13 @@ use std::{collections::BTreeSet, fmt};
 use super::{parts, small, some, started, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
-    fault::injection::{FaultRecord, Injection, LATE_EXIT, STARTS_MAX, each, messages, proven},
+    fault::injection::{
+        Injection, LATE_EXIT, Outcome, STARTS_MAX, at_least_one, each, messages, proven,
+    },
     fault::{Fault, FaultClass, Particulars, Problem, Targets},
     network::Switch,
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult},
+    probe::{N1, Probe, ProbeBudget, ProbeResult, cannot},
     process::{Lifecycle, State},
     proof::{Effect, Proof, Starved},
     sandbox::Sandbox,
@@ -58,21 +60,13 @@ pub(crate) const SOME: Generator = some(FaultClass::Memory, |draw| {
 });
 
 impl Injection<'_> {
-    pub(crate) fn limit_memory(
-        mut self,
-        nodes: &BTreeSet<Node>,
-        fault: &MemoryLimit,
-    ) -> FaultRecord {
+    pub(crate) fn limit_memory(&mut self, nodes: &BTreeSet<Node>, fault: &MemoryLimit) -> Outcome {
         let room = u64::from(fault.room_mb) << 20;
-        let Some(processes) = self.injector.levers.processes.as_deref() else {
-            return self.skip("there are no processes whose memory can be limited here");
-        };
+        let processes = self.processes("whose memory can be limited")?;
         let what = format!("no more than {} MiB more for {}", room >> 20, spaced(nodes));
         self.injecting_at(nodes, &what);
-        let (mut limited, errors) = each(nodes, |node| processes.limit_memory(node, room));
-        if limited.is_empty() {
-            return self.nothing_done(&errors);
-        }
+        let (mut limited, errors) =
+            at_least_one(each(nodes, |node| processes.limit_memory(node, room)))?;
         self.mark_in_force();
         for one in &limited {
             self.has_met(one.node, one.pid);
@@ -107,16 +101,16 @@ impl Injection<'_> {
         let met = limited.iter().any(Starved::met);
         if !met && trouble.is_empty() {
             let why = "it asked for no more memory than it was allowed".to_owned();
-            return self.finish(Effect::NoEffect(why), healed);
+            return Ok((Effect::NoEffect(why), healed));
         }
         let proof = Proof::Starved { processes: limited };
         if met && !seen {
             self.installed(&proof);
         }
         if met {
-            return self.finish(proven(proof, &trouble), healed);
+            return Ok((proven(proof, &trouble), healed));
         }
-        self.finish(Effect::Indeterminate(trouble.join("; ")), healed)
+        Ok((Effect::Indeterminate(trouble.join("; ")), healed))
     }
 
     /// Lifts the limit, after a last look at it; tells what is wrong where it stays.
@@ -206,9 +200,8 @@ fn attempt(_: &Sandbox, switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
     let kib = limited.limit >> 10;
     match processes.state(N1) {
         State::Died(_) => Ok(format!("refused above {kib} KiB of data, and ended by it")),
-        _ => {
-            let why = format!("it got more than the {kib} KiB of data that it was allowed");
-            Err(ProbeError::Failed(why))
-        }
+        _ => cannot(format!(
+            "it got more than the {kib} KiB of data that it was allowed"
+        )),
     }
 }

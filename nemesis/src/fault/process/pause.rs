@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{anybody, sleeper, some};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{FaultRecord, Injection, each, messages, proven},
+    fault::injection::{Abort, Injection, Outcome, each, messages, proven},
     fault::{Fault, FaultClass, Targets},
     network::Switch,
     node::Node,
@@ -23,10 +23,8 @@ pub(crate) const LEADER: Generator = anybody(FaultClass::Pause, |_| Fault::Pause
 pub(crate) const ALL: Generator = anybody(FaultClass::Pause, |_| Fault::Pause(Targets::All));
 
 impl Injection<'_> {
-    pub(crate) fn pause(mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultRecord {
-        let Some(processes) = self.injector.levers.processes.as_deref() else {
-            return self.skip("there are no processes that can be paused here");
-        };
+    pub(crate) fn pause(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> Outcome {
+        let processes = self.processes("that can be paused")?;
         let what = format!("pause {}", spaced(nodes));
         self.injecting_at(nodes, &what);
         let (paused, trouble) = each(nodes, |node| processes.pause(node));
@@ -47,10 +45,10 @@ impl Injection<'_> {
         let (_, stuck) = each(&ours, |node| processes.resume(node));
         let healed = stuck.is_empty();
         let Some(proof) = proof else {
-            return self.nothing_done(&trouble);
+            return Err(Abort::nothing_done(&trouble));
         };
         let trouble = messages(trouble.iter().chain(&stuck));
-        self.finish(proven(proof, &trouble), healed)
+        Ok((proven(proof, &trouble), healed))
     }
 }
 

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt};
 use super::{parts, small, some, started, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
-    fault::injection::{FaultRecord, Injection, each, messages, proven},
+    fault::injection::{Injection, Outcome, at_least_one, each, messages, proven},
     fault::{Fault, FaultClass, Particulars, Problem, Targets},
     network::Switch,
     node::Node,
@@ -55,17 +55,14 @@ pub(crate) const SOME: Generator = some(FaultClass::SlowCpu, |draw| {
 });
 
 impl Injection<'_> {
-    pub(crate) fn slow_cpu(mut self, nodes: &BTreeSet<Node>, fault: &SlowCpu) -> FaultRecord {
+    pub(crate) fn slow_cpu(&mut self, nodes: &BTreeSet<Node>, fault: &SlowCpu) -> Outcome {
         let percent = fault.percent;
-        let Some(processes) = self.injector.levers.processes.as_deref() else {
-            return self.skip("there are no processes that can be slowed down here");
-        };
+        let processes = self.processes("that can be slowed down")?;
         let what = format!("let {} run {percent} % of the time", spaced(nodes));
         self.injecting_at(nodes, &what);
-        let (slowed, errors) = each(nodes, |node| processes.slow(node, percent).map(|_| node));
-        if slowed.is_empty() {
-            return self.nothing_done(&errors);
-        }
+        let (slowed, errors) = at_least_one(each(nodes, |node| {
+            processes.slow(node, percent).map(|_| node)
+        }))?;
         self.mark_in_force();
         let mut seen = false;
         while !self.is_over() && !seen {
@@ -88,7 +85,7 @@ impl Injection<'_> {
         let trouble = messages(errors.iter().chain(&stuck));
         if hastened.iter().all(|one| one.stops == 0) && trouble.is_empty() {
             let why = "it was never seen to stand still".to_owned();
-            return self.finish(Effect::NoEffect(why), healed);
+            return Ok((Effect::NoEffect(why), healed));
         }
         let proof = Proof::Slowed {
             processes: hastened,
@@ -96,7 +93,7 @@ impl Injection<'_> {
         if !seen {
             self.installed(&proof);
         }
-        self.finish(proven(proof, &trouble), healed)
+        Ok((proven(proof, &trouble), healed))
     }
 }
 

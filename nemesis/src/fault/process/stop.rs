@@ -2,10 +2,12 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use super::{NO_PROCESSES, anybody, sleeper, some, whom};
+use super::{anybody, sleeper, some, whom};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{FaultRecord, Injection, each_in_parallel, lingers, messages, proven},
+    fault::injection::{
+        Injection, Outcome, at_least_one, each_in_parallel, lingers, messages, proven,
+    },
     fault::{Fault, FaultClass, Targets},
     network::Switch,
     node::Node,
@@ -28,18 +30,14 @@ pub(crate) const RESTART_ALL: Generator =
 
 impl Injection<'_> {
     /// SIGTERM; started again when healed, or at once.
-    pub(crate) fn stop(mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultRecord {
+    pub(crate) fn stop(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> Outcome {
         let at_once = matches!(self.planned.fault, Fault::Restart(_));
-        let Some(processes) = self.injector.levers.processes.as_deref() else {
-            return self.skip(NO_PROCESSES);
-        };
+        let processes = self.processes("that can be ended")?;
         let what = format!("stop {}", spaced(nodes));
         self.injecting_at(nodes, &what);
-        let (mut stopped, errors) =
-            each_in_parallel(nodes, |node| processes.terminate(node, ORDER_WITHIN));
-        if stopped.is_empty() {
-            return self.nothing_done(&errors);
-        }
+        let (mut stopped, errors) = at_least_one(each_in_parallel(nodes, |node| {
+            processes.terminate(node, ORDER_WITHIN)
+        }))?;
         self.mark_in_force();
         let in_order = stopped.iter().all(|one| one.in_order);
         if in_order {
@@ -49,12 +47,11 @@ impl Injection<'_> {
         }
         if !at_once {
             self.await_heal_time();
+            self.healing();
         }
         let mut healed = !lingers(&errors);
         let mut trouble = messages(&errors);
-        if !at_once {
-            self.healing();
-        }
+
         healed &= self.bring_up(processes, &mut stopped, &mut trouble);
         if at_once {
             // Who is back may have led: what that does to clients shows now.
@@ -63,10 +60,10 @@ impl Injection<'_> {
         }
         let proof = Proof::Stopped { processes: stopped };
         if in_order {
-            return self.finish(proven(proof, &trouble), healed);
+            return Ok((proven(proof, &trouble), healed));
         }
         trouble.insert(0, proof.to_string());
-        self.finish(Effect::Indeterminate(trouble.join("; ")), healed)
+        Ok((Effect::Indeterminate(trouble.join("; ")), healed))
     }
 }
 

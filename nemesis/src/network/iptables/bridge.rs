@@ -1,8 +1,8 @@
 //! The bridge that joins all cables in the hub.
 
 use crate::{
-    network::{Namespace, NetworkError, endpoint::failed, netlink, veth::plug},
-    node::{Endpoint, Node},
+    network::{Namespace, NetworkError, endpoint::failed, endpoints, netlink, veth::plug},
+    node::Endpoint,
 };
 
 /// Joins all cables in the hub.
@@ -16,14 +16,11 @@ pub(super) fn join(hub: &Namespace, nodes: u16) -> Result<(), NetworkError> {
         netlink::raise(BRIDGE).map_err(|source| ("raise the bridge", source))?;
         let index = nix::net::if_::if_nametoindex(BRIDGE)
             .map_err(|errno| ("find the bridge", errno.into()))?;
-        let nodes = Node::first(nodes).map(Endpoint::Node);
-        for end in std::iter::once(Endpoint::Clients).chain(nodes) {
+        for end in endpoints(nodes) {
             netlink::enslave(&plug(end), index).map_err(|source| ("join the bridge", source))?;
         }
         Ok(())
     };
-    let thread = hub.spawn("bridge", work);
-    let thread = thread.map_err(|source| failed(Endpoint::Clients, ("enter the hub", source)))?;
-    let joined = thread.join().expect("joining a bridge does not panic");
+    let joined = hub.run(work).unwrap_or_else(|e| Err(("enter the hub", e)));
     joined.map_err(|error| failed(Endpoint::Clients, error))
 }

@@ -52,7 +52,7 @@ impl FaultRules {
     }
 
     /// What a heal that has left nothing says.
-    pub(super) fn healed<T>(&self, id: u64, met: T, says: String) -> Result<T, NetworkError> {
+    pub(super) fn healed<T: ToString>(&self, id: u64, met: T) -> Result<T, NetworkError> {
         if self.disturbed.is_empty() {
             return Ok(met);
         }
@@ -60,7 +60,7 @@ impl FaultRules {
         Err(NetworkError::Disturbed {
             id,
             at: at.collect::<Vec<_>>().join(", "),
-            met: says,
+            met: met.to_string(),
         })
     }
 }
@@ -154,14 +154,4 @@ pub(super) fn shaped(installed: &InstalledShaping, counts: &[RuleCount]) -> Shap
 /// All ends of these edges.
 pub(super) fn ends_of(edges: &BTreeSet<Edge>) -> BTreeSet<Endpoint> {
     edges.iter().flat_map(|edge| [edge.from, edge.to]).collect()
-}
-
-/// Refuses edges of nodes that there are not.
-pub(super) fn check_nodes(edges: &BTreeSet<Edge>, count: u16) -> Result<(), NetworkError> {
-    let ends = edges.iter().flat_map(|edge| [edge.from, edge.to]);
-    let mut nodes = ends.filter_map(Endpoint::node);
-    match nodes.find(|node| !(1..=count).contains(&node.0)) {
-        Some(node) => Err(NetworkError::NoSuchNode(node)),
-        None => Ok(()),
-    }
 }

@@ -11,10 +11,7 @@
 //! Several shapings of one edge add up in one line: delays and jitters are summed, the slowest rate
 //! counts. What still waits in a queue that is removed is lost, as on an unplugged line.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt::Write as _,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     network::veth::{INTERFACE, endpoint_index},
@@ -120,7 +117,7 @@ impl EgressLine {
         let limit = self.rate.map_or(100_000, |rate| bytes(rate) / 1500).max(2);
         let mut text = format!("handle {:x}: netem limit {limit}", leaf.class | 0x8000);
         if delay_us > 0 {
-            write!(text, " delay {delay_us}us {}us", self.jitter_us).expect(STRING);
+            text.push_str(&format!(" delay {delay_us}us {}us", self.jitter_us));
         }
         if is_corrupt {
             text.push_str(" corrupt 100%");
@@ -130,54 +127,30 @@ impl EgressLine {
 
     fn install(&self, text: &mut String) {
         let (line, rate) = (self.class(), self.rate.unwrap_or(UNLIMITED));
-        writeln!(
-            text,
+        text.push_str(&format!(
             "class replace dev {INTERFACE} parent 1: classid 1:{line:x} \
-             htb rate {rate}bit ceil {rate}bit quantum 1514"
-        )
-        .expect(STRING);
+             htb rate {rate}bit ceil {rate}bit quantum 1514\n"
+        ));
         for leaf in self.leaves() {
             let (class, own) = (leaf.class, rate.min(8_000));
             // Leaves have next to nothing of their own: they borrow from their line.
-            writeln!(
-                text,
+            text.push_str(&format!(
                 "class replace dev {INTERFACE} parent 1:{line:x} classid 1:{class:x} \
                  htb rate {own}bit ceil {rate}bit quantum 1514\n\
-                 qdisc replace dev {INTERFACE} parent 1:{class:x} {}",
+                 qdisc replace dev {INTERFACE} parent 1:{class:x} {}\n",
                 self.qdisc(leaf)
-            )
-            .expect(STRING);
+            ));
         }
-    }
-
-    fn remove_leaf(leaf: Leaf, text: &mut String) {
-        writeln!(text, "class del dev {INTERFACE} classid 1:{:x}", leaf.class).expect(STRING);
-    }
-
-    fn remove(&self, text: &mut String) {
-        for leaf in self.leaves() {
-            Self::remove_leaf(leaf, text);
-        }
-        writeln!(
-            text,
-            "class del dev {INTERFACE} classid 1:{:x}",
-            self.class()
-        )
-        .expect(STRING);
     }
 }
-
-const STRING: &str = "writing to a string";
 
 /// The commands that make what is new or other, before packets are sent there.
 pub(super) fn prepare(old: &Egress, new: &Egress) -> String {
     let mut text = String::new();
     if old.is_empty() && !new.is_empty() {
-        writeln!(
-            text,
-            "qdisc add dev {INTERFACE} root handle 1: htb default 0"
-        )
-        .expect(STRING);
+        text.push_str(&format!(
+            "qdisc add dev {INTERFACE} root handle 1: htb default 0\n"
+        ));
     }
     for (to, line) in new {
         if old.get(to) != Some(line) {
@@ -189,27 +162,23 @@ pub(super) fn prepare(old: &Egress, new: &Egress) -> String {
 
 /// The commands that remove what is gone, once no packet is sent there any more.
 pub(super) fn clear(old: &Egress, new: &Egress) -> String {
-    let mut text = String::new();
-    if new.is_empty() {
-        if !old.is_empty() {
-            writeln!(text, "qdisc del dev {INTERFACE} root").expect(STRING);
-        }
-        return text;
+    if new.is_empty() && !old.is_empty() {
+        return format!("qdisc del dev {INTERFACE} root\n");
     }
+    let mut gone = Vec::new();
     for (to, line) in old {
-        match new.get(to) {
-            None => line.remove(&mut text),
-            Some(now) => {
-                let stay = now.leaves();
-                let gone = line
-                    .leaves()
-                    .into_iter()
-                    .filter(|leaf| !stay.contains(leaf));
-                gone.for_each(|leaf| EgressLine::remove_leaf(leaf, &mut text));
-            }
+        let stay = new.get(to).map(EgressLine::leaves).unwrap_or_default();
+        let leaves = line
+            .leaves()
+            .into_iter()
+            .filter(|leaf| !stay.contains(leaf));
+        gone.extend(leaves.map(|leaf| leaf.class));
+        if !new.contains_key(to) {
+            gone.push(line.class());
         }
     }
-    text
+    let delete = |class| format!("class del dev {INTERFACE} classid 1:{class:x}\n");
+    gone.into_iter().map(delete).collect()
 }
 
 /// The command whose answer [`are`] reads.

@@ -15,9 +15,7 @@
 //! ([`is_complete`]). So that it does not wait earlier, for the same reason, while it looks up how
 //! a match is printed, all is printed once before anything is removed.
 
-use std::fmt::Write as _;
-
-use super::rules::{self, RuleCount, STRING, batch};
+use super::rules::{self, RuleCount, batch};
 
 /// What is to be taken away in one namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,7 +99,7 @@ impl Removal {
                 None => true,
             };
             if is_there {
-                writeln!(undo, "{line}").expect(STRING);
+                undo.push_str(&format!("{line}\n"));
             }
         }
         Self {

@@ -12,11 +12,11 @@
 //! again at once. All is in the table `filter`, so a batch is one transaction. A rule's comment
 //! says which edge it is on and what it does; its counter is the proof.
 
-use std::{collections::BTreeSet, fmt::Write as _, net::Ipv4Addr};
+use std::collections::BTreeSet;
 
 use super::queues::{CORRUPTED, Egress, HELD, QUEUED};
 use crate::{
-    network::{CLIENT_ADDRESS, address, veth::INTERFACE},
+    network::{address_of, veth::INTERFACE},
     node::{Edge, Endpoint},
     shaping::{PacketEffect, Shaping, WHOLE},
 };
@@ -61,7 +61,7 @@ pub(super) fn repair(listed: &str) -> Option<String> {
     let mut text = String::new();
     for chain in CHAINS {
         if !has(&format!("-N ORDEAL-{chain}")) {
-            writeln!(text, ":ORDEAL-{chain} - [0:0]").expect(STRING);
+            text.push_str(&format!(":ORDEAL-{chain} - [0:0]\n"));
         }
     }
     let steps = STEPS.map(|step| format!("-A {step}\n"));
@@ -72,7 +72,7 @@ pub(super) fn repair(listed: &str) -> Option<String> {
         text += &steps.concat();
     }
     if !has(&format!("-A INPUT {HOOK_IN}")) {
-        writeln!(text, "-I INPUT 1 {HOOK_IN}").expect(STRING);
+        text.push_str(&format!("-I INPUT 1 {HOOK_IN}\n"));
     }
     let [marks, queues] = HOOKS_OUT.map(|hook| has(&format!("-A OUTPUT {hook}")));
     if !(marks && queues) {
@@ -81,10 +81,10 @@ pub(super) fn repair(listed: &str) -> Option<String> {
             .zip([marks, queues])
             .filter(|(_, has)| *has)
         {
-            writeln!(text, "-D OUTPUT {hook}").expect(STRING);
+            text.push_str(&format!("-D OUTPUT {hook}\n"));
         }
         for (place, hook) in (1..).zip(HOOKS_OUT) {
-            writeln!(text, "-I OUTPUT {place} {hook}").expect(STRING);
+            text.push_str(&format!("-I OUTPUT {place} {hook}\n"));
         }
     }
     (!text.is_empty()).then(|| batch(&text))
@@ -96,7 +96,7 @@ pub(super) fn dismantle() -> String {
         String::from("-D INPUT -j ORDEAL-IN\n-D OUTPUT -j ORDEAL-OUT\n-D OUTPUT -j ORDEAL-CLASS\n");
     for verb in ["-F", "-X"] {
         for chain in CHAINS {
-            writeln!(text, "{verb} ORDEAL-{chain}").expect(STRING);
+            text.push_str(&format!("{verb} ORDEAL-{chain}\n"));
         }
     }
     batch(&text)
@@ -107,15 +107,13 @@ pub(super) fn cut(id: u64, edges: &[Edge]) -> String {
     let chain = chain(id);
     let mut text = format!(":{chain} - [0:0]\n");
     for edge in edges {
-        let from = ip(edge.from);
+        let from = address_of(edge.from);
         let says = comment(*edge, CUT);
-        writeln!(
-            text,
-            "-A {chain} -s {from}/32 {says} -j MARK --set-xmark 0x1/0x1"
-        )
-        .expect(STRING);
+        text.push_str(&format!(
+            "-A {chain} -s {from}/32 {says} -j MARK --set-xmark 0x1/0x1\n"
+        ));
     }
-    writeln!(text, "-A ORDEAL-CUT -j {chain}").expect(STRING);
+    text.push_str(&format!("-A ORDEAL-CUT -j {chain}\n"));
     batch(&text)
 }
 
@@ -140,7 +138,9 @@ pub(super) fn shape(id: u64, site: Endpoint, edges: &BTreeSet<Edge>, shaping: &S
             shape_out(&mut text, &out, *edge, shaping);
         }
     }
-    write!(text, "-A ORDEAL-SHAPE -j {into}\n-A ORDEAL-OUT -j {out}\n").expect(STRING);
+    text.push_str(&format!(
+        "-A ORDEAL-SHAPE -j {into}\n-A ORDEAL-OUT -j {out}\n"
+    ));
     text
 }
 
@@ -154,15 +154,13 @@ pub(super) fn unshape(id: u64) -> String {
 pub(super) fn classify(egress: &Egress) -> String {
     let mut text = String::from("-F ORDEAL-CLASS\n");
     for (to, line) in egress {
-        let (to, mask) = (ip(*to), QUEUED | HELD | CORRUPTED);
+        let (to, mask) = (address_of(*to), QUEUED | HELD | CORRUPTED);
         for leaf in line.leaves() {
             let (mark, class) = (leaf.marks, leaf.class);
-            writeln!(
-                text,
+            text.push_str(&format!(
                 "-A ORDEAL-CLASS -d {to}/32 -m mark --mark {mark:#x}/{mask:#x} \
-                 -j CLASSIFY --set-class 1:{class:x}"
-            )
-            .expect(STRING);
+                 -j CLASSIFY --set-class 1:{class:x}\n"
+            ));
         }
     }
     text
@@ -207,11 +205,11 @@ pub(super) fn means(effect: PacketEffect) -> Means {
 
 fn shape_in(text: &mut String, chain: &str, edge: Edge, shaping: &Shaping) {
     // A duplicate comes in by the loopback interface, and is not met again.
-    let matches = format!("-A {chain} -i {INTERFACE} -s {}/32", ip(edge.from));
+    let matches = format!("-A {chain} -i {INTERFACE} -s {}/32", address_of(edge.from));
     if !is_queued(shaping) {
-        writeln!(text, "{matches} {}", comment(edge, ALL)).expect(STRING);
+        text.push_str(&format!("{matches} {}\n", comment(edge, ALL)));
     }
-    let receiver = ip(edge.to).to_string();
+    let receiver = address_of(edge.to).to_string();
     for effect in shaping.effects() {
         let Means::Rule(which, target) = means(effect) else {
             continue;
@@ -219,19 +217,19 @@ fn shape_in(text: &mut String, chain: &str, edge: Edge, shaping: &Shaping) {
         let target = target.replace("RECEIVER", &receiver);
         let chance = chance(shaping.share(effect));
         let says = comment(edge, effect.name());
-        writeln!(text, "{matches} {which} {chance} {says} -j {target}").expect(STRING);
+        text.push_str(&format!("{matches} {which} {chance} {says} -j {target}\n"));
     }
 }
 
 const REJECT: &str = "REJECT --reject-with tcp-reset";
 
 fn shape_out(text: &mut String, chain: &str, edge: Edge, shaping: &Shaping) {
-    let matches = format!("-A {chain} -d {}/32", ip(edge.to));
+    let matches = format!("-A {chain} -d {}/32", address_of(edge.to));
     if !is_queued(shaping) {
         return;
     }
     let says = comment(edge, ALL);
-    writeln!(text, "{matches} {says} -j MARK --or-mark {QUEUED:#x}").expect(STRING);
+    text.push_str(&format!("{matches} {says} -j MARK --or-mark {QUEUED:#x}\n"));
     for effect in shaping.effects() {
         let Means::Queue(marks) = means(effect) else {
             continue;
@@ -244,7 +242,7 @@ fn shape_out(text: &mut String, chain: &str, edge: Edge, shaping: &Shaping) {
                 format!("{chance} {says} -j MARK --or-mark {marks:#x}")
             }
         };
-        writeln!(text, "{matches} {marked}").expect(STRING);
+        text.push_str(&format!("{matches} {marked}\n"));
     }
 }
 
@@ -265,12 +263,6 @@ fn chance(share: u32) -> String {
     let (whole, millionths) = (share / WHOLE, share % WHOLE);
     format!("-m statistic --mode random --probability {whole}.{millionths:06}")
 }
-
-fn ip(end: Endpoint) -> Ipv4Addr {
-    end.node().map_or(CLIENT_ADDRESS, address)
-}
-
-pub(super) const STRING: &str = "writing to a string";
 
 /// What a rule has counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,10 +4,7 @@ use std::io;
 
 use super::{Ports, SwitchOptions, port::Port};
 use crate::{
-    network::{
-        CLIENT_ADDRESS, Namespace, NetworkError, TcpBackoff, address, endpoint::failed,
-        veth::VethPairs,
-    },
+    network::{Namespace, NetworkError, endpoint::failed, endpoints, veth::VethPairs},
     node::{Endpoint, Node},
     sys,
 };
@@ -18,25 +15,20 @@ pub(super) struct SwitchParts {
     pub(super) ports: Vec<Port>,
     pub(super) bounds_tcp_backoff: bool,
     pub(super) over: String,
-    /// Bytes in a packet.
-    pub(super) mtu: u16,
-    pub(super) backoff: TcpBackoff,
     /// Where packet sockets are used.
     pub(super) cables: Option<VethPairs>,
 }
 
 pub(super) fn parts(nodes: u16, options: &SwitchOptions) -> Result<SwitchParts, NetworkError> {
-    let (mtu, backoff) = (options.mtu.max(576), options.backoff);
     match options.ports {
-        Ports::Tun => over_tun(nodes, mtu, backoff),
-        Ports::Packet => over_packet_sockets(nodes, mtu, backoff, "as asked for"),
+        Ports::Tun => over_tun(nodes, options),
+        Ports::Packet => over_packet_sockets(nodes, options, "as asked for"),
         Ports::Auto => match sys::open_tun() {
-            Ok(_) => over_tun(nodes, mtu, backoff),
             Err(error) if is_inaccessible(&error) => {
-                over_packet_sockets(nodes, mtu, backoff, &format!("/dev/net/tun: {error}"))
+                over_packet_sockets(nodes, options, &format!("/dev/net/tun: {error}"))
             }
-            // Says what to do.
-            Err(_) => over_tun(nodes, mtu, backoff),
+            // Any other error comes again there, with what to do.
+            _ => over_tun(nodes, options),
         },
     }
 }
@@ -50,26 +42,11 @@ fn is_inaccessible(error: &io::Error) -> bool {
         || error.raw_os_error() == Some(libc::ENXIO)
 }
 
-fn over_tun(nodes: u16, mtu: u16, backoff: TcpBackoff) -> Result<SwitchParts, NetworkError> {
-    // All start before the first is waited for: namespaces are made in parallel.
-    let starting: Vec<_> = Node::first(nodes)
-        .map(|node| {
-            let open = move || Port::open_tun(node.into(), address(node), mtu, backoff);
-            (node, Namespace::create(&format!("make {node}"), open))
-        })
-        .collect();
+fn over_tun(nodes: u16, options: &SwitchOptions) -> Result<SwitchParts, NetworkError> {
     let (port, mut bounds_tcp_backoff) =
-        Port::open_tun(Endpoint::Clients, CLIENT_ADDRESS, mtu, backoff)?;
+        Port::open_tun(Endpoint::Clients, options.mtu, options.backoff)?;
     let (mut ports, mut namespaces) = (vec![port], Vec::new());
-    for (node, thread) in starting {
-        let made = thread.and_then(|thread| {
-            thread
-                .join()
-                .expect("setting a namespace up does not panic")
-        });
-        let (namespace, opened) =
-            made.map_err(|source| failed(node.into(), ("unshare", source)))?;
-        let (port, bounds) = opened?;
+    for (namespace, (port, bounds)) in tun_ports(Node::first(nodes), options)? {
         namespaces.push(namespace);
         ports.push(port);
         bounds_tcp_backoff &= bounds;
@@ -79,53 +56,37 @@ fn over_tun(nodes: u16, mtu: u16, backoff: TcpBackoff) -> Result<SwitchParts, Ne
         ports,
         bounds_tcp_backoff,
         over: "TUN".to_owned(),
-        mtu,
-        backoff,
         cables: None,
     })
 }
 
-/// A fresh namespace for a node, and its port.
-pub(super) fn fresh(
-    node: Node,
-    mtu: u16,
-    backoff: TcpBackoff,
-) -> Result<(Namespace, Port), NetworkError> {
-    let open = move || Port::open_tun(node.into(), address(node), mtu, backoff);
-    let made = Namespace::create(&format!("make {node}"), open).and_then(|thread| {
-        thread
-            .join()
-            .expect("setting a namespace up does not panic")
-    });
-    let (namespace, opened) = made.map_err(|source| failed(node.into(), ("unshare", source)))?;
-    let (port, _) = opened?;
-    Ok((namespace, port))
+/// A port, and whether its namespace bounds TCP's back-off.
+type TunPort = (Port, bool);
+
+/// A fresh namespace for each node, and its port.
+pub(super) fn tun_ports(
+    nodes: impl IntoIterator<Item = Node>,
+    options: &SwitchOptions,
+) -> Result<Vec<(Namespace, TunPort)>, NetworkError> {
+    let SwitchOptions { mtu, backoff, .. } = *options;
+    Namespace::create_each(nodes, move |node| Port::open_tun(node.into(), mtu, backoff))
 }
 
 fn over_packet_sockets(
     nodes: u16,
-    mtu: u16,
-    backoff: TcpBackoff,
+    options: &SwitchOptions,
     why: &str,
 ) -> Result<SwitchParts, NetworkError> {
-    let cables = VethPairs::lay(nodes, mtu, false, backoff)?;
-    let open = move || {
-        let nodes = Node::first(nodes).map(Endpoint::Node);
-        let ends = std::iter::once(Endpoint::Clients).chain(nodes);
-        ends.map(Port::open_packet).collect::<Result<Vec<_>, _>>()
-    };
-    let clients = |call| move |source| failed(Endpoint::Clients, (call, source));
-    let opening = cables.hub.spawn("open ports", open);
-    let opening = opening.map_err(clients("enter the hub"))?;
-    let ports = opening.join().expect("opening ports does not panic")?;
+    let cables = VethPairs::lay(nodes, options.mtu, false, options.backoff)?;
+    let open = move || endpoints(nodes).map(Port::open_packet).collect();
+    let opened: io::Result<Result<_, _>> = cables.hub.run(open);
+    let ports = opened.map_err(|source| failed(Endpoint::Clients, ("enter the hub", source)))??;
     cables.await_carrier()?;
     Ok(SwitchParts {
         namespaces: cables.nodes.clone(),
         ports,
         bounds_tcp_backoff: cables.bounds_tcp_backoff,
         over: format!("packet sockets and veth ({why})"),
-        mtu,
-        backoff,
         cables: Some(cables),
     })
 }

@@ -11,8 +11,8 @@ use std::{
 use super::{link::Link, lock};
 use crate::{
     grudge::Grudge,
-    network::PacketSeed,
-    node::{Edge, Endpoint},
+    network::{PacketSeed, veth::endpoint_index},
+    node::Edge,
     proof::{Dropped, Shaped},
     shaping::Shaping,
 };
@@ -103,7 +103,8 @@ impl Matrix {
     }
 
     fn edge(&mut self, edge: Edge) -> &mut EdgeFaults {
-        &mut self.edges[port_of(edge.from) * self.ports + port_of(edge.to)]
+        let [from, to] = [edge.from, edge.to].map(|end| usize::from(endpoint_index(end)));
+        &mut self.edges[from * self.ports + to]
     }
 
     /// The links on the way from port `from` to port `to`.
@@ -119,14 +120,6 @@ impl Matrix {
             counter.fetch_add(1, Relaxed);
         }
         blocking.is_empty()
-    }
-}
-
-/// Clients are port 0, node N is port N.
-fn port_of(end: Endpoint) -> usize {
-    match end {
-        Endpoint::Clients => 0,
-        Endpoint::Node(node) => node.0.into(),
     }
 }
 

@@ -3,7 +3,6 @@
 
 use std::{
     io::{self, IoSlice, IoSliceMut},
-    net::Ipv4Addr,
     os::fd::{AsFd, BorrowedFd, OwnedFd},
 };
 
@@ -11,7 +10,7 @@ use rustix::io::{Errno, read, readv, write, writev};
 
 use crate::{
     network::{
-        NetworkError, TcpBackoff,
+        NetworkError, TcpBackoff, address_of,
         endpoint::{QUEUE_PACKETS, failed, prepare},
         netlink,
         veth::{INTERFACE, mac, plug},
@@ -24,7 +23,7 @@ use crate::{
 const HEADER: usize = 14;
 
 /// How much may wait to be read from one packet socket.
-const WAITING_BYTES: i32 = 64 << 20;
+const WAITING_BYTES: usize = 64 << 20;
 
 #[derive(Debug)]
 pub(super) struct Port {
@@ -45,7 +44,7 @@ impl Port {
     /// whether that namespace bounds TCP's retransmission back-off.
     pub(super) fn open_tun(
         of: Endpoint,
-        address: Ipv4Addr,
+
         mtu: u16,
         backoff: TcpBackoff,
     ) -> Result<(Self, bool), NetworkError> {
@@ -54,7 +53,7 @@ impl Port {
             source,
         })?;
         let bounds_tcp_backoff = prepare(of, backoff)?;
-        let device = sys::configure_interface(tun, INTERFACE, address, mtu)
+        let device = sys::configure_interface(tun, INTERFACE, address_of(of), mtu)
             .map_err(|error| failed(of, error))?;
         netlink::set_queue_length(INTERFACE, QUEUE_PACKETS)
             .map_err(|source| failed(of, ("set the queue's length", source)))?;

@@ -16,7 +16,7 @@ const PROOF_WITHIN_MS: u64 = 1_000;
 /// How long a heal may take, with all that the injector waits for.
 const HEAL_WITHIN_MS: u64 = 30_000;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct StepRun {
     pub(super) baseline: Observation,
     /// Whom its condition is about.
