@@ -12,14 +12,13 @@ use clap::ValueEnum;
 use thiserror::Error;
 
 use crate::defect::{Defects, SeededDefect};
-use crate::driver::{DefaultRead, Routing};
 use crate::failpoint::{FailpointError, Failpoints};
 use crate::peer::Membership;
 use crate::protocol::{Consistency, FailpointRequest, Modes};
-use crate::raft::{ConfChange, Effect, Jitter, NodeId};
+use crate::raft::{ConfChange, Config, Effect, Jitter, NodeId};
 use replication::ReplicationArgs;
 
-pub(crate) use replication::{QuorumFlags, Replication};
+pub(crate) use replication::{Conditional, QuorumFlags, Replication};
 
 /// The flags of a node.
 #[derive(Clone, Debug, clap::Args)]
@@ -35,14 +34,14 @@ pub struct NodeArgs {
     peers: Vec<Peer>,
     /// Where clients reach this node
     #[arg(long, value_name = "HOST:PORT")]
-    listen_client: String,
+    pub(crate) listen_client: String,
     /// Where an administrator, or a harness, reaches this node: HOST:PORT or unix:PATH; left out:
     /// nowhere. Who reaches it can do anything to the node
     #[arg(long, value_name = "ADDRESS", overrides_with = "listen_admin")]
-    listen_admin: Option<String>,
+    pub(crate) listen_admin: Option<String>,
     /// Write down all that this node does, as NDJSON, at the end of this file
     #[arg(long, value_name = "FILE")]
-    trace: Option<PathBuf>,
+    pub(crate) trace: Option<PathBuf>,
     /// What to do at a place in the code, as /v1/admin/failpoints takes it, from the start on:
     /// '{"site": "before_recover", "action": "crash"}'; may be given more than once
     #[arg(long = "failpoint", value_name = "JSON", value_parser = failpoint)]
@@ -52,10 +51,10 @@ pub struct NodeArgs {
     advertise_client: Option<String>,
     /// Where this node keeps its log; made if missing
     #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
     /// Seeds the election time-outs
     #[arg(long, value_name = "N", default_value_t = 0)]
-    seed: u64,
+    pub(crate) seed: u64,
     /// How long a tick is, how many make an election time-out, and what is switched on. Where it
     /// is given twice, the last one counts
     #[arg(long, value_enum, default_value_t = Profile::Fast, overrides_with = "profile")]
@@ -73,7 +72,7 @@ pub struct NodeArgs {
     check_quorum: Option<Switch>,
     /// How election time-outs are kept apart [default: etcd]
     #[arg(long, value_enum)]
-    election_jitter: Option<ElectionJitter>,
+    election_jitter: Option<Jitter>,
     /// How to make reads that do not say how: a majority confirms the leader, or its lease does, or
     /// an entry of the log does, or these in turn, or nothing does [default: linearizable]
     #[arg(long, value_enum)]
@@ -92,14 +91,14 @@ pub struct NodeArgs {
     join: bool,
     /// How the voters are changed [default: joint]
     #[arg(long, value_enum)]
-    conf_change: Option<ConfChangeKind>,
+    conf_change: Option<ConfChange>,
     /// When a configuration takes effect; the same on all nodes [default: append]
     #[arg(long, value_enum)]
-    conf_effective: Option<ConfEffective>,
+    conf_effective: Option<Effect>,
     /// Take a snapshot after so many applied entries
     #[arg(long, value_name = "N", default_value_t = 10_000,
           value_parser = clap::value_parser!(u64).range(1..))]
-    snapshot_entries: u64,
+    pub(crate) snapshot_entries: u64,
     /// How many entries to keep below a snapshot, for followers that are only a little behind
     /// [default: 500]
     #[arg(long, value_name = "N")]
@@ -110,14 +109,14 @@ pub struct NodeArgs {
     append_bytes: Option<usize>,
     /// In how many messages a snapshot is sent at least; none has more than 64 KiB [default: 1]
     #[arg(long, value_name = "N")]
-    snapshot_chunks: Option<NonZeroUsize>,
+    pub(crate) snapshot_chunks: Option<NonZeroUsize>,
     /// How large the files of the log are; a single write may be larger [default: 16 MiB]
     #[arg(long, value_name = "BYTES")]
     #[arg(value_parser = clap::value_parser!(u64).range(4096..=1 << 30))]
-    log_file_bytes: Option<u64>,
+    pub(crate) log_file_bytes: Option<u64>,
     /// Take some messages in late, or a second time, as a network may deliver them
     #[arg(long)]
-    redeliver: bool,
+    pub(crate) redeliver: bool,
     #[command(flatten)]
     replication: ReplicationArgs,
     /// Switch on a seeded defect; may be given more than once
@@ -144,6 +143,17 @@ enum Profile {
     SourceDefaults,
 }
 
+/// What a node that does not lead does with a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Routing {
+    /// Sends it to the leader and passes on the answer.
+    Forward,
+    /// Refuses it, and sends the client to the leader.
+    Redirect,
+    /// Refuses it, and names the leader.
+    Reject,
+}
+
 /// On or off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Switch {
@@ -151,26 +161,9 @@ enum Switch {
     Off,
 }
 
-impl Switch {
-    fn is_on(self) -> bool {
-        self == Self::On
-    }
-}
-
-/// How election time-outs are kept apart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum ElectionJitter {
-    /// Drawn once for each role that the node takes on
-    Etcd,
-    /// Drawn anew for each silence
-    Sofa,
-    /// None at all: votes may split for ever
-    None,
-}
-
 /// How reads are made that do not say how.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum ReadDefault {
+pub(crate) enum ReadDefault {
     /// The leader confirms its leadership
     #[value(alias = "index")]
     Linearizable,
@@ -184,32 +177,18 @@ enum ReadDefault {
     Local,
 }
 
-/// How the voters are changed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum ConfChangeKind {
-    /// Any change; the majorities of both configurations decide while it lasts
-    Joint,
-    /// One voter at a time
-    Single,
-    /// Any change in one step: unsafe, for demonstration
-    DirectUnsafe,
-}
-
-/// When a configuration takes effect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum ConfEffective {
-    /// When it stands in the log
-    Append,
-    /// When it is applied
-    Apply,
-}
-
-/// What a profile stands for.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Pace {
-    pub(crate) tick: Duration,
-    pub(crate) heartbeat_ticks: u32,
-    pub(crate) election_ticks: u32,
+impl ReadDefault {
+    /// How the read of that number is made.
+    pub(crate) fn of(self, number: usize) -> Consistency {
+        use Consistency::{Lease, Linearizable, Local, Log};
+        match self {
+            Self::Linearizable => Linearizable,
+            Self::Lease => Lease,
+            Self::Log => Log,
+            Self::InTurn => [Linearizable, Lease, Log][number % 3],
+            Self::Local => Local,
+        }
+    }
 }
 
 /// Why flags make no sense, beyond what a parser of flags can tell.
@@ -265,46 +244,36 @@ impl FromStr for Peer {
 /// The flags, checked.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
+    /// For the flags that are used as they were given.
+    pub(crate) args: NodeArgs,
     pub(crate) membership: Membership,
-    pub(crate) listen_client: String,
-    pub(crate) listen_admin: Option<String>,
-    pub(crate) trace: Option<PathBuf>,
-    pub(crate) failpoints: Failpoints,
-    pub(crate) data_dir: PathBuf,
-    pub(crate) seed: u64,
-    pub(crate) pace: Pace,
-    pub(crate) routing: Routing,
-    pub(crate) pre_vote: bool,
-    pub(crate) check_quorum: bool,
-    pub(crate) jitter: Jitter,
-    pub(crate) default_read: DefaultRead,
-    /// Who votes at first; empty for a node that waits to be taken in.
-    pub(crate) initial_voters: BTreeSet<NodeId>,
-    pub(crate) conf_change: ConfChange,
-    pub(crate) conf_effective: Effect,
-    pub(crate) snapshot_entries: u64,
-    pub(crate) snapshot_trailing: u64,
-    pub(crate) append_bytes: usize,
-    pub(crate) snapshot_chunks: NonZeroUsize,
-    pub(crate) log_file_bytes: Option<u64>,
-    pub(crate) redeliver: bool,
     pub(crate) replication: Replication,
-    pub(crate) defects: Defects,
+    /// The other modes take their pace from it too.
+    pub(crate) raft: Config,
+    pub(crate) tick: Duration,
+    pub(crate) routing: Routing,
+    pub(crate) default_read: ReadDefault,
+    pub(crate) failpoints: Failpoints,
 }
 
 impl Settings {
     /// The switches, as the status tells them.
     pub(crate) fn modes(&self) -> Modes {
-        let (jitter, routing) = (self.jitter, self.routing);
         Modes {
-            pre_vote: self.pre_vote,
-            check_quorum: self.check_quorum,
-            election_jitter: format!("{jitter:?}").to_lowercase(),
-            client_routing: format!("{routing:?}").to_lowercase(),
+            pre_vote: self.raft.pre_vote,
+            check_quorum: self.raft.check_quorum,
+            election_jitter: name_of(&self.raft.jitter),
+            client_routing: name_of(&self.routing),
             replication: self.replication.name().to_owned(),
             replication_flags: self.replication.describe(),
-            read_mode: self.default_read.to_string(),
+            read_mode: name_of(&self.default_read),
         }
+    }
+
+    /// The names of the defects that are switched on.
+    pub(crate) fn defect_names(&self) -> Vec<String> {
+        let defects = self.raft.defects.seeded();
+        defects.map(|defect| defect.to_string()).collect()
     }
 }
 
@@ -319,70 +288,52 @@ impl NodeArgs {
         }
         let replication = self.replication.clone().into_mode(self.peers.len())?;
         self.check_effect(replication)?;
-        let addresses = addresses(self.id, self.peers)?;
-        let initial_voters = founders(self.join, self.initial_voters, &addresses)?;
+        let addresses = addresses(self.id, self.peers.clone())?;
+        let founders = founders(self.join, &self.initial_voters, &addresses)?;
         if !self.defects.is_empty() && !Defects::COMPILED_IN {
             return Err(ArgsError::NoDefects);
         }
         if !self.defects.is_empty() && replication != Replication::Raft {
             return Err(ArgsError::DefectsOfRaft);
         }
+        let (tick_ms, heartbeat_ticks, election_ticks) = match self.profile {
+            Profile::Fast => (10, 3, 30),
+            Profile::EtcdDefault | Profile::SourceDefaults => (100, 1, 10),
+        };
+        let is_on = |switch| switch == Switch::On;
+        let asks_first = self.profile != Profile::SourceDefaults;
+        let client = self.advertise_client.as_ref();
         Ok(Settings {
+            raft: Config {
+                heartbeat_ticks,
+                election_ticks,
+                pre_vote: self.pre_vote.map_or(asks_first, is_on),
+                check_quorum: self.check_quorum.is_none_or(is_on),
+                jitter: self.election_jitter.unwrap_or_default(),
+                conf_change: self.conf_change.unwrap_or_default(),
+                conf_effective: self.conf_effective.unwrap_or_default(),
+                trailing_entries: self.snapshot_trailing.unwrap_or(500),
+                append_bytes_max: self.append_bytes.unwrap_or(256 << 10),
+                defects: self.defects.iter().copied().collect(),
+                ..Config::new(self.id, founders.clone())
+            },
             membership: Membership {
                 id: self.id,
-                cluster: self.cluster,
+                cluster: self.cluster.clone(),
                 family: replication.family(),
                 addresses,
-                founders: initial_voters.clone(),
-                client: self.advertise_client.unwrap_or(self.listen_client.clone()),
+                founders,
+                client: client.unwrap_or(&self.listen_client).clone(),
             },
             replication,
-            listen_client: self.listen_client,
-            listen_admin: self.listen_admin,
-            trace: self.trace,
-            failpoints: Failpoints::of(&self.failpoints)?,
-            data_dir: self.data_dir,
-            seed: self.seed,
-            pace: self.profile.pace(),
+            tick: Duration::from_millis(tick_ms),
             routing: self.client_routing.unwrap_or(Routing::Forward),
-            pre_vote: self
-                .pre_vote
-                .map_or(self.profile != Profile::SourceDefaults, Switch::is_on),
-            check_quorum: self.check_quorum.is_none_or(Switch::is_on),
-            jitter: match self.election_jitter.unwrap_or(ElectionJitter::Etcd) {
-                ElectionJitter::Etcd => Jitter::Etcd,
-                ElectionJitter::Sofa => Jitter::Sofa,
-                ElectionJitter::None => Jitter::None,
-            },
-            initial_voters,
-            conf_change: match self.conf_change.unwrap_or(ConfChangeKind::Joint) {
-                ConfChangeKind::Joint => ConfChange::Joint,
-                ConfChangeKind::Single => ConfChange::Single,
-                ConfChangeKind::DirectUnsafe => ConfChange::DirectUnsafe,
-            },
-            conf_effective: self
-                .conf_effective
-                .unwrap_or(ConfEffective::Append)
-                .effect(),
-            default_read: match self.read_mode.unwrap_or(ReadDefault::Linearizable) {
-                ReadDefault::Linearizable => DefaultRead::Always(Consistency::Linearizable),
-                ReadDefault::Lease => DefaultRead::Always(Consistency::Lease),
-                ReadDefault::Log => DefaultRead::Always(Consistency::Log),
-                ReadDefault::InTurn => DefaultRead::InTurn,
-                ReadDefault::Local => DefaultRead::Always(Consistency::Local),
-            },
-            snapshot_entries: self.snapshot_entries,
-            snapshot_trailing: self.snapshot_trailing.unwrap_or(500),
-            append_bytes: self.append_bytes.unwrap_or(256 << 10),
-            snapshot_chunks: self.snapshot_chunks.unwrap_or(NonZeroUsize::MIN),
-            log_file_bytes: self.log_file_bytes,
-            redeliver: self.redeliver,
-            defects: self.defects.into_iter().collect(),
+            default_read: self.read_mode.unwrap_or(ReadDefault::Linearizable),
+            failpoints: Failpoints::of(&self.failpoints)?,
+            args: self,
         })
     }
-}
 
-impl NodeArgs {
     /// Refuses flags that the mode of replication has no use for: who gives them expects something
     /// of them.
     fn check_effect(&self, replication: Replication) -> Result<(), ArgsError> {
@@ -416,6 +367,12 @@ impl NodeArgs {
     }
 }
 
+/// A value as its flag takes it.
+fn name_of(value: &impl ValueEnum) -> String {
+    let value = value.to_possible_value().expect("no value is skipped");
+    value.get_name().to_owned()
+}
+
 fn failpoint(json: &str) -> Result<FailpointRequest, serde_json::Error> {
     serde_json::from_str(json)
 }
@@ -429,13 +386,13 @@ fn is_name(cluster: &str) -> bool {
 /// Who votes at first: those who are named, and otherwise everyone; nobody where the node joins.
 fn founders(
     joins: bool,
-    named: Vec<NodeId>,
+    named: &[NodeId],
     addresses: &BTreeMap<NodeId, String>,
 ) -> Result<BTreeSet<NodeId>, ArgsError> {
     let founders: BTreeSet<NodeId> = match (joins, named.is_empty()) {
         (true, _) => BTreeSet::new(),
         (false, true) => addresses.keys().copied().collect(),
-        (false, false) => named.into_iter().collect(),
+        (false, false) => named.iter().copied().collect(),
     };
     match founders.iter().find(|id| !addresses.contains_key(id)) {
         Some(&id) => Err(ArgsError::VoterWithoutPeer(id)),
@@ -464,29 +421,6 @@ fn addresses(id: NodeId, peers: Vec<Peer>) -> Result<BTreeMap<NodeId, String>, A
     match addresses.contains_key(&id) {
         true => Ok(addresses),
         false => Err(ArgsError::NoOwnPeer(id)),
-    }
-}
-
-impl ConfEffective {
-    const fn effect(self) -> Effect {
-        match self {
-            Self::Append => Effect::Append,
-            Self::Apply => Effect::Apply,
-        }
-    }
-}
-
-impl Profile {
-    const fn pace(self) -> Pace {
-        let (tick_ms, heartbeat_ticks, election_ticks) = match self {
-            Self::Fast => (10, 3, 30),
-            Self::EtcdDefault | Self::SourceDefaults => (100, 1, 10),
-        };
-        Pace {
-            tick: Duration::from_millis(tick_ms),
-            heartbeat_ticks,
-            election_ticks,
-        }
     }
 }
 

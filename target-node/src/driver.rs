@@ -53,13 +53,12 @@ use tokio::sync::{oneshot, watch};
 use crate::failpoint::Site;
 use crate::failure::Standing;
 use crate::machine::{Applied, Machine, Proposal};
-use crate::peer::{Links, Parcel, PeerEvent};
+use crate::peer::{Envelope, Links, Parcel};
 use crate::protocol::{
     Consistency, ErrorInfo, LogResponse, NetRuleState, NodeId, StateHash, Status,
 };
-use crate::raft::{BatchId, Forgot, Index, Output};
+use crate::raft::{BatchId, Forgot, Index, Raft};
 use crate::storage::Writer;
-use clock::Clock;
 use event_loop::EventLoop;
 use forward::Forwards;
 use monitor::OwedReplies;
@@ -72,34 +71,18 @@ use unsound::DefectState;
 use write::Writes;
 
 pub(crate) use beacon::Beacon;
+pub(crate) use clock::Clock;
 pub(crate) use error::DriverError;
 pub(crate) use event_loop::Inbox;
 pub(crate) use order::{Order, RuleOrder};
 pub(crate) use parts::Parts;
 pub(crate) use quorum::QuorumDriver;
-pub(crate) use read::{DefaultRead, ReadRequest};
+pub(crate) use read::ReadRequest;
 pub(crate) use replicated_log::ReplicatedLog;
 pub(crate) use snapshot::machine_of;
 
-/// What a node that does not lead does with a write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Routing {
-    /// Sends it to the leader and passes on the answer.
-    Forward,
-    /// Refuses it, and sends the client to the leader.
-    Redirect,
-    /// Refuses it, and names the leader.
-    Reject,
-}
-
-/// What a node without a common order does with an operation that needs one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Conditional {
-    /// Refuses it, in words
-    Refuse,
-    /// Reads, decides and writes; what others write in between is lost
-    Unsafe,
-}
+/// Where the answer to a request goes.
+pub(crate) type Reply<T> = oneshot::Sender<Result<T, ErrorInfo>>;
 
 /// What a client asks for.
 #[derive(Debug)]
@@ -112,35 +95,32 @@ pub(crate) enum Request {
     /// Change a key.
     Write {
         proposal: Proposal,
-        reply: oneshot::Sender<Result<Applied, ErrorInfo>>,
+        reply: Reply<Applied>,
     },
     /// Be the primary from now on.
     Promote {
         epoch: Option<u64>,
-        reply: oneshot::Sender<Result<u64, ErrorInfo>>,
+        reply: Reply<u64>,
     },
     /// Tell about yourself.
-    Status { reply: oneshot::Sender<Status> },
+    Status { reply: Reply<Status> },
     /// Tell the hashes of the state after an entry, the last one applied if none is named.
     Hash {
         index: Option<Index>,
-        reply: oneshot::Sender<Result<StateHash, ErrorInfo>>,
+        reply: Reply<StateHash>,
     },
     /// Tell a part of the log.
     Log {
         from: Index,
         to: Index,
-        reply: oneshot::Sender<Result<LogResponse, ErrorInfo>>,
+        reply: Reply<LogResponse>,
     },
     /// Do what an administrator wants.
-    Order {
-        order: Order,
-        reply: oneshot::Sender<Result<Status, ErrorInfo>>,
-    },
+    Order { order: Order, reply: Reply<Status> },
     /// Treat some messages in a way of their own.
     Rule {
         order: RuleOrder,
-        reply: oneshot::Sender<Result<Vec<NetRuleState>, ErrorInfo>>,
+        reply: Reply<Vec<NetRuleState>>,
     },
 }
 
@@ -162,7 +142,6 @@ pub(crate) struct Driver<C: ReplicatedLog> {
     installed: u64,
     /// Ticks since the start.
     now: u64,
-    clock: Clock,
 }
 
 impl<C: ReplicatedLog> Driver<C> {
@@ -175,11 +154,10 @@ impl<C: ReplicatedLog> Driver<C> {
         links: Links,
     ) -> Self {
         let forwards = Forwards::new(parts.boot);
-        let clock = Clock::new(parts.inbox.tick);
         let outbox = Outbox::new(&parts, writer, links);
         Self {
             owed: None,
-            redelivery: Redelivery::new(parts.redeliver, parts.election_ticks),
+            redelivery: Redelivery::new(parts.settings.args.redeliver, parts.election_timeout()),
             unsound: DefectState::default(),
             core,
             parts,
@@ -192,7 +170,6 @@ impl<C: ReplicatedLog> Driver<C> {
             traced: None,
             installed: 0,
             now: 0,
-            clock,
         }
     }
 
@@ -204,26 +181,23 @@ impl<C: ReplicatedLog> Driver<C> {
         self.start_monitor();
         self.parts.beacon.start();
         event_loop::run(&mut self, stop).await?;
-        self.stop();
+        self.abandon_writes();
+        self.abort_reads();
+        self.outbox.close();
         Ok(())
     }
 
     /// Tells the core what its clock says: one that is monotonic, and goes on while the process
     /// does not.
     fn observe(&mut self) {
-        self.core.observe(self.clock.now());
+        if let Some(raft) = self.core.raft_mut() {
+            raft.observe(self.parts.inbox.clock.now());
+        }
     }
 
-    fn take_parcel(&mut self, from: NodeId, parcel: Parcel) {
-        match parcel {
-            Parcel::Propose { ticket, command } => self.propose_for(from, ticket, command),
-            Parcel::Proposed { ticket, result } => self.forwarded(from, ticket, &result),
-            parcel => {
-                if self.redelivery.admit(&parcel, self.now) {
-                    self.step(parcel);
-                }
-            }
-        }
+    /// True where a committed configuration leaves this node out.
+    fn is_outside(&self) -> bool {
+        self.core.raft().is_some_and(Raft::is_outside)
     }
 
     /// Gives the core a message.
@@ -233,25 +207,6 @@ impl<C: ReplicatedLog> Driver<C> {
             self.core.step(message);
             self.trace_changes();
         }
-    }
-
-    fn publish_standing(&self) {
-        let Standing { term, leader } = self.standing();
-        self.parts.beacon.stand(term, leader);
-    }
-
-    fn standing(&self) -> Standing {
-        Standing {
-            term: self.core.term(),
-            leader: self.core.leader(),
-        }
-    }
-
-    /// Tells everyone who waits, and closes the log.
-    fn stop(mut self) {
-        self.abandon_writes();
-        self.abort_reads();
-        self.outbox.close();
     }
 }
 
@@ -266,18 +221,31 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
         self.outbox.persisted(batch);
     }
 
-    fn take_peer_event(&mut self, event: PeerEvent) {
-        match event {
-            PeerEvent::Arrived { from, parcel } if !self.outbox.has_rules() => {
-                self.take_parcel(from, parcel);
-            }
-            PeerEvent::Arrived { from, parcel } => {
-                for addressed in self.outbox.admit(from, parcel) {
-                    self.take_parcel(addressed.from, addressed.parcel);
+    fn outbox(&mut self) -> &mut Outbox<impl Envelope> {
+        &mut self.outbox
+    }
+
+    fn standing(&self) -> Standing {
+        Standing {
+            term: self.core.term(),
+            leader: self.core.leader(),
+        }
+    }
+
+    fn take_parcel(&mut self, from: NodeId, parcel: Parcel) {
+        match parcel {
+            Parcel::Propose { ticket, command } => self.propose_for(from, ticket, command),
+            Parcel::Proposed { ticket, result } => self.forwarded(from, ticket, &result),
+            parcel => {
+                if self.redelivery.admit(&parcel, self.now) {
+                    self.step(parcel);
                 }
             }
-            PeerEvent::Lost { to } => self.forward_lost(to),
         }
+    }
+
+    fn link_lost(&mut self, to: NodeId) {
+        self.forward_lost(to);
     }
 
     fn take_request(&mut self, request: Request) {
@@ -287,22 +255,12 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
                 request,
             } => self.read(consistency, request),
             Request::Write { proposal, reply } => self.write(proposal, reply),
-            Request::Promote { epoch, reply } => {
-                let promoted = self.core.promote(epoch);
-                self.trace_changes();
-                let _ = reply.send(promoted.map_err(|refusal| self.refuse(refusal)));
-            }
-            Request::Status { reply } => {
-                let _ = reply.send(self.status());
-            }
-            Request::Hash { index, reply } => {
-                let _ = reply.send(self.hash_at(index));
-            }
-            Request::Log { from, to, reply } => {
-                let _ = reply.send(Ok(self.log(from, to)));
-            }
-            Request::Order { order, reply } => self.obey(order, reply),
-            Request::Rule { order, reply } => self.rule(order, reply),
+            Request::Promote { epoch, reply } => drop(reply.send(self.promote(epoch))),
+            Request::Status { reply } => drop(reply.send(Ok(self.status()))),
+            Request::Hash { index, reply } => drop(reply.send(self.hash_at(index))),
+            Request::Log { from, to, reply } => drop(reply.send(Ok(self.log(from, to)))),
+            Request::Order { order, reply } => drop(reply.send(self.obey(order))),
+            Request::Rule { order, reply } => drop(reply.send(self.rule(order))),
         }
     }
 
@@ -323,10 +281,10 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
     fn carry_out(&mut self) -> Result<(), DriverError> {
         self.resume_deferred();
         self.begin_reads();
-        if let Some(Forgot { commit, last }) = self.core.forgot() {
+        if let Some(Forgot { commit, last }) = self.core.raft().and_then(Raft::forgot) {
             return Err(DriverError::Forgot { commit, last });
         }
-        if let Some(breach) = self.core.breach() {
+        if let Some(breach) = self.core.raft().and_then(Raft::breach) {
             return Err(DriverError::Breach(breach));
         }
         let output = self.core.take_output();
@@ -335,38 +293,31 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
         if output.is_empty() {
             return Ok(());
         }
-        let Output {
-            batch,
-            send_now,
-            send_durable,
-            barrier,
-            rebuild,
-            committed,
-            reads,
-            events,
-        } = output;
-        if let Some(batch) = &batch {
+        if let Some(batch) = &output.batch {
             self.trace_batch(batch);
         }
-        self.persist(batch);
-        self.outbox.send_now(send_now);
-        self.outbox.send_durable(barrier, send_durable);
-        self.publish_standing();
-        for event in events {
+        self.persist(output.batch);
+        self.outbox.send_now(output.send_now);
+        self.outbox
+            .send_durable(output.barrier, output.send_durable);
+        self.parts
+            .beacon
+            .stand(self.core.term(), self.core.leader());
+        for event in output.events {
             self.take_event(event);
         }
-        if rebuild {
-            self.parts.failpoints.pass(Site::BeforeInstall);
+        if output.rebuild {
+            self.parts.pass(Site::BeforeInstall);
             self.restore()?;
             self.trace_restored();
-            self.parts.failpoints.pass(Site::AfterInstall);
+            self.parts.pass(Site::AfterInstall);
         }
-        for entry in &self.in_turn(committed) {
+        for entry in &self.in_turn(output.committed) {
             self.apply(entry);
         }
         let applied = self.core.log().applied;
         self.parts.beacon.apply(applied);
-        for read in reads {
+        for read in output.reads {
             self.answer_read(read);
         }
         self.compact();

@@ -24,14 +24,13 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinError, JoinHandle};
 use tokio::time::timeout;
 
-use crate::args::{ArgsError, NodeArgs, Replication, Settings};
+use crate::args::{ArgsError, NodeArgs, Replication, Routing, Settings};
 use crate::console::Console;
-use crate::defect::SeededDefect;
-use crate::driver::{DriverError, Inbox, Parts, Request, Routing};
+use crate::driver::{Clock, DriverError, Inbox, Parts, Request};
 use crate::peer::{self, Directory, Links, Membership, PeerContext};
 use crate::primary_backup;
 use crate::quorum;
-use crate::raft::ConfigError;
+use crate::raft::{Config, ConfigError};
 use crate::server::{self, Gateway};
 use crate::storage::StorageError;
 use crate::trace::Tracer;
@@ -80,6 +79,10 @@ pub(crate) enum NodeError {
 }
 
 impl NodeError {
+    fn io(doing: &'static str) -> impl FnOnce(io::Error) -> Self {
+        move |source| Self::Io { doing, source }
+    }
+
     /// The exit codes of `sysexits.h`, as far as it has one for the case.
     pub(crate) fn exit_code(&self) -> u8 {
         const USAGE: u8 = 64;
@@ -146,10 +149,7 @@ pub(crate) fn run(args: NodeArgs) -> ExitCode {
     // lock is ever waited for. Only the log has a thread of its own.
     let runtime = runtime::Builder::new_current_thread().enable_all().build();
     let end = runtime
-        .map_err(|source| NodeError::Io {
-            doing: "start the runtime",
-            source,
-        })
+        .map_err(NodeError::io("start the runtime"))
         .and_then(|runtime| runtime.block_on(live(settings, console)));
     match end {
         Ok(()) => {
@@ -174,11 +174,7 @@ async fn live(settings: Settings, console: Console) -> Result<(), NodeError> {
     let mut signals = Signals::hear()?;
     let tracer = begin_trace(settings, run.boot)?;
     // Addresses first: who has the address has the data too, and its message is the clearer one.
-    let Sockets {
-        peers,
-        clients,
-        admin,
-    } = Sockets::bind(settings).await?;
+    let sockets = Sockets::bind(settings).await?;
     let (requests, queue) = mpsc::channel(QUEUE_MAX);
     let gateway = Gateway {
         node: settings.membership.id,
@@ -188,11 +184,15 @@ async fn live(settings: Settings, console: Console) -> Result<(), NodeError> {
         failpoints: settings.failpoints.clone(),
         tracer,
         redirects: settings.routing == Routing::Redirect,
-        defects: settings.defects,
+        defects: settings.raft.defects,
     };
     let (stop, stopped) = watch::channel(false);
-    let server = tokio::spawn(server::serve(clients, gateway.clone(), stopped.clone()));
-    if let Some(admin) = admin {
+    let server = tokio::spawn(server::serve(
+        sockets.clients,
+        gateway.clone(),
+        stopped.clone(),
+    ));
+    if let Some(admin) = sockets.admin {
         tokio::spawn(server::serve_admin(admin, gateway.clone(), stopped.clone()));
     }
     let restored = tokio::select! {
@@ -202,7 +202,7 @@ async fn live(settings: Settings, console: Console) -> Result<(), NodeError> {
             return Ok(());
         }
     };
-    let driver = run.drive(restored, &gateway, queue, peers, stopped)?;
+    let driver = run.drive(restored, &gateway, queue, sockets.peers, stopped)?;
     work(driver, signals, stop, server, console).await
 }
 
@@ -220,7 +220,7 @@ impl NodeRun {
         // Only Raft's members change; in the other modes all are those of the flags.
         let founders = match settings.replication {
             Replication::Raft => restored.storage.founders().clone(),
-            _ => settings.initial_voters.clone(),
+            _ => settings.membership.founders.clone(),
         };
         let (report, persisted) = mpsc::unbounded_channel();
         let writer = restored
@@ -228,10 +228,7 @@ impl NodeRun {
             .into_writer(gateway.tracer.clone(), move |result| {
                 let _ = report.send(result);
             });
-        let writer = writer.map_err(|source| NodeError::Io {
-            doing: "start a thread",
-            source,
-        })?;
+        let writer = writer.map_err(NodeError::io("start a thread"))?;
         let (events, event_queue) = mpsc::channel(QUEUE_MAX);
         let context = PeerContext {
             membership: Membership {
@@ -243,25 +240,17 @@ impl NodeRun {
             directory: Arc::clone(&gateway.directory),
         };
         let parts = Parts {
-            membership: settings.membership.clone(),
+            settings: settings.as_ref().clone(),
             boot: self.boot,
-            defects: settings.defects,
-            routing: settings.routing,
-            election_ticks: settings.pace.election_ticks,
-            snapshot_entries: settings.snapshot_entries,
-            default_read: settings.default_read,
-            modes: settings.modes(),
-            redeliver: settings.redeliver,
-            data_dir: settings.data_dir.clone(),
             console: self.console,
             inbox: Inbox {
                 persisted,
                 peers: event_queue,
                 requests,
-                tick: settings.pace.tick,
+                clock: Clock::new(settings.tick),
             },
             beacon: Arc::clone(&gateway.beacon),
-            failpoints: gateway.failpoints.clone(),
+
             tracer: gateway.tracer.clone(),
         };
         let links = Links::dial(&context);
@@ -273,7 +262,7 @@ impl NodeRun {
 /// The trace of this life, which is on where a file is named.
 fn begin_trace(settings: &Settings, boot: u64) -> Result<Tracer, NodeError> {
     let tracer = Tracer::new(settings.membership.id, boot);
-    if let Some(path) = &settings.trace {
+    if let Some(path) = &settings.args.trace {
         tracer
             .start(Some(path))
             .map_err(|source| NodeError::Trace {
@@ -304,56 +293,49 @@ async fn work(
 }
 
 fn announce(settings: &Settings, console: Console) {
-    let Settings {
-        membership,
-        listen_client,
-        listen_admin,
-        trace: _,
-        failpoints: _,
-        data_dir,
-        seed,
-        pace,
-        routing,
+    let (args, membership, replication) =
+        (&settings.args, &settings.membership, settings.replication);
+    let Config {
+        voters,
+        jitter,
         pre_vote,
         check_quorum,
-        jitter,
-        default_read,
-        initial_voters,
         conf_change,
         conf_effective,
-        snapshot_entries,
-        snapshot_trailing,
-        append_bytes,
-        snapshot_chunks: _,
-        log_file_bytes: _,
-        redeliver,
-        replication,
-        defects,
-    } = settings;
-    let defects = match defects.seeded().map(SeededDefect::name).collect::<Vec<_>>() {
+        ..
+    } = &settings.raft;
+    let defects = match settings.defect_names() {
         names if names.is_empty() => "none".to_owned(),
         names => names.join(" "),
     };
     console.say(format_args!(
-        "node {} of cluster {:?}, pid {}: peers {:?}, clients on {listen_client}, administrators \
+        "node {} of cluster {:?}, pid {}: peers {:?}, clients on {}, administrators \
          on {}, data in {}, replication {}, \
-         seed {seed}, tick {:?}, election after {} ticks, jitter {jitter:?}, pre-vote {pre_vote}, \
-         check-quorum {check_quorum}, snapshot every {snapshot_entries} entries with \
-         {snapshot_trailing} kept, {append_bytes} bytes of the log a message, \
-         routing {routing:?}, reads {default_read}, redelivery {redeliver}, \
-         voters at first {initial_voters:?}, changed {conf_change:?}, effective on \
+         seed {}, tick {:?}, election after {} ticks, jitter {jitter:?}, pre-vote {pre_vote}, \
+         check-quorum {check_quorum}, snapshot every {} entries with \
+         {} kept, {} bytes of the log a message, \
+         routing {:?}, reads {}, redelivery {}, \
+         voters at first {voters:?}, changed {conf_change:?}, effective on \
          {conf_effective:?}, defects: {defects}",
         membership.id,
         membership.cluster,
         std::process::id(),
         membership.addresses,
-        listen_admin.as_deref().unwrap_or("nothing"),
-        data_dir.display(),
+        args.listen_client,
+        args.listen_admin.as_deref().unwrap_or("nothing"),
+        args.data_dir.display(),
         [replication.name(), &replication.describe()]
             .join(" ")
             .trim_end(),
-        pace.tick,
-        pace.election_ticks,
+        args.seed,
+        settings.tick,
+        settings.raft.election_ticks,
+        args.snapshot_entries,
+        settings.raft.trailing_entries,
+        settings.raft.append_bytes_max,
+        settings.routing,
+        settings.modes().read_mode,
+        args.redeliver,
     ));
 }
 

@@ -200,7 +200,7 @@ impl Raft {
         if is_ours && message.is_well_formed() {
             match self.monitor {
                 Some(_) => self.monitored(Input::Message(&message.clone()), |raft| {
-                    raft.receive(message)
+                    raft.receive(message);
                 }),
                 None => self.receive(message),
             }

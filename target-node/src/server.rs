@@ -46,7 +46,11 @@ pub(crate) async fn serve(
     gateway: Gateway,
     stop: watch::Receiver<bool>,
 ) -> std::io::Result<()> {
-    socket.serve(router(gateway), stop).await
+    let mut router = router(keys::routes().merge(session::routes()), gateway.clone());
+    if gateway.redirects {
+        router = router.layer(middleware::from_fn(redirect));
+    }
+    socket.serve(router, stop).await
 }
 
 /// Serves administrators until told to stop.
@@ -55,21 +59,7 @@ pub(crate) async fn serve_admin(
     gateway: Gateway,
     stop: watch::Receiver<bool>,
 ) -> std::io::Result<()> {
-    socket.serve(admin::router(gateway), stop).await
-}
-
-fn router(gateway: Gateway) -> Router {
-    let mut router = Router::new()
-        .merge(keys::routes())
-        .merge(session::routes())
-        .merge(view::routes())
-        .fallback(unknown_route)
-        .method_not_allowed_fallback(unknown_method)
-        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX));
-    if gateway.redirects {
-        router = router.layer(middleware::from_fn(redirect));
-    }
-    router.with_state(gateway)
+    socket.serve(router(admin::routes(), gateway), stop).await
 }
 
 /// Makes a redirection of a refusal that names the leader and where it is. The body stays.
@@ -95,4 +85,14 @@ async fn unknown_method(State(gateway): State<Gateway>, method: Method, uri: Uri
     let message = format!("{} does not take {method}", uri.path());
     let Failure(_, error) = gateway.error(ErrorCode::Invalid, message);
     Failure(StatusCode::METHOD_NOT_ALLOWED, error)
+}
+
+/// Adds what both ports have: the views, the limit, and words for what is not there.
+fn router(routes: Router<Gateway>, gateway: Gateway) -> Router {
+    routes
+        .merge(view::routes())
+        .fallback(unknown_route)
+        .method_not_allowed_fallback(unknown_method)
+        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+        .with_state(gateway)
 }

@@ -2,8 +2,7 @@
 
 use clap::ValueEnum;
 
-use super::ArgsError;
-use crate::driver::Conditional;
+use super::{ArgsError, name_of};
 use crate::primary_backup::Acknowledge;
 use crate::quorum::Repair;
 
@@ -27,7 +26,7 @@ pub(super) struct ReplicationArgs {
     r: Option<usize>,
     /// quorum: what a read does about replicas that are behind [default: none]
     #[arg(long, value_enum)]
-    read_repair: Option<ReadRepair>,
+    read_repair: Option<Repair>,
     /// quorum: what to do with operations that depend on the present value [default: refuse]
     #[arg(long, value_enum)]
     conditional: Option<Conditional>,
@@ -48,17 +47,6 @@ enum Kind {
     Quorum,
 }
 
-/// What a read does about replicas that are behind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum ReadRepair {
-    /// Nothing
-    None,
-    /// Tells them, and does not wait
-    Async,
-    /// Answers once W of them have what it found
-    Abd,
-}
-
 /// The mode, with what it needs to know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Replication {
@@ -77,6 +65,15 @@ pub(crate) struct QuorumFlags {
     pub(crate) reads: usize,
     pub(crate) repair: Repair,
     pub(crate) conditional: Conditional,
+}
+
+/// What a node without a common order does with an operation that needs one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Conditional {
+    /// Refuses it, in words
+    Refuse,
+    /// Reads, decides and writes; what others write in between is lost
+    Unsafe,
 }
 
 impl ReplicationArgs {
@@ -115,11 +112,7 @@ impl ReplicationArgs {
             replicas,
             writes: self.w.unwrap_or(majority),
             reads: self.r.unwrap_or(majority),
-            repair: match self.read_repair.unwrap_or(ReadRepair::None) {
-                ReadRepair::None => Repair::None,
-                ReadRepair::Async => Repair::Async,
-                ReadRepair::Abd => Repair::Abd,
-            },
+            repair: self.read_repair.unwrap_or(Repair::None),
             conditional: self.conditional.unwrap_or(Conditional::Refuse),
         }
     }
@@ -150,8 +143,8 @@ impl Replication {
                 conditional,
             }) => format!(
                 "n {replicas}, w {writes}, r {reads}, read-repair {}, conditional {}",
-                format!("{repair:?}").to_lowercase(),
-                format!("{conditional:?}").to_lowercase()
+                name_of(&repair),
+                name_of(&conditional)
             ),
         }
     }

@@ -30,9 +30,9 @@ fn a_good_line_is_understood() {
     ];
     let settings = settings(&line).unwrap();
     assert_eq!(settings.membership.addresses[&2], "[::1]:2");
-    assert_eq!(settings.pace.election_ticks, 30);
+    assert_eq!(settings.raft.election_ticks, 30);
     assert_eq!(settings.routing, Routing::Forward);
-    assert_eq!(settings.jitter, Jitter::Etcd);
+    assert_eq!(settings.raft.jitter, Jitter::Etcd);
 }
 
 #[test]
@@ -54,14 +54,18 @@ fn a_profile_sets_the_pace_and_a_switch_of_its_own_wins() {
     let base = ["--id", "1", "--cluster", "demo", "--peer", "1=a:1"];
     let of = |extra: &[&str]| settings(&[&base[..], extra].concat()).unwrap();
     let etcd = of(&["--profile", "fast", "--profile", "etcd-default"]);
-    assert_eq!((etcd.pace.election_ticks, etcd.pre_vote), (10, true));
+    assert_eq!((etcd.raft.election_ticks, etcd.raft.pre_vote), (10, true));
     assert_eq!(
-        etcd.pace.tick * etcd.pace.heartbeat_ticks,
+        etcd.tick * etcd.raft.heartbeat_ticks,
         Duration::from_millis(100)
     );
     let source = of(&["--profile", "source-defaults"]);
-    assert!(!source.pre_vote && source.check_quorum);
-    assert!(of(&["--profile", "source-defaults", "--pre-vote", "on"]).pre_vote);
+    assert!(!source.raft.pre_vote && source.raft.check_quorum);
+    assert!(
+        of(&["--profile", "source-defaults", "--pre-vote", "on"])
+            .raft
+            .pre_vote
+    );
 }
 
 #[test]

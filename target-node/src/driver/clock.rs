@@ -8,11 +8,6 @@ use crate::raft::Moment;
 
 /// What the wall clock says, in nanoseconds since 1970: for those who look at this node from
 /// outside. Nothing here goes by it.
-#[allow(
-    clippy::disallowed_methods,
-    clippy::disallowed_types,
-    reason = "it is told and never used"
-)]
 pub(super) fn wall_ns() -> u64 {
     let since = std::time::SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |since| {
@@ -23,7 +18,7 @@ pub(super) fn wall_ns() -> u64 {
 /// What the core is told of time: a count of thousandths of a tick, monotonic, that goes on while
 /// the process stands still. A rate other than 1 makes it run wrong, and ticks with it.
 #[derive(Debug)]
-pub(super) struct Clock {
+pub(crate) struct Clock {
     /// How long a tick is where the clock runs right.
     tick: Duration,
     rate: f64,
@@ -32,7 +27,7 @@ pub(super) struct Clock {
 }
 
 impl Clock {
-    pub(super) fn new(tick: Duration) -> Self {
+    pub(crate) fn new(tick: Duration) -> Self {
         Self {
             tick,
             rate: 1.0,
@@ -65,10 +60,5 @@ impl Clock {
     /// How long a tick takes now.
     pub(super) fn tick(&self) -> Duration {
         self.tick.div_f64(self.rate)
-    }
-
-    /// How long a tick means to be.
-    pub(super) fn nominal_tick(&self) -> Duration {
-        self.tick
     }
 }

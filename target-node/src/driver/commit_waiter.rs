@@ -7,17 +7,16 @@
 use std::collections::BTreeMap;
 use std::mem;
 
-use tokio::sync::oneshot;
-
+use super::Reply;
 use crate::machine::Applied;
-use crate::protocol::{ErrorInfo, NodeId};
+use crate::protocol::NodeId;
 use crate::raft::{Index, LogId};
 
 /// Who wants to know what becomes of a write.
 #[derive(Debug)]
 pub(super) enum ReplyTo {
     /// A client of this node.
-    Client(oneshot::Sender<Result<Applied, ErrorInfo>>),
+    Client(Reply<Applied>),
     /// A peer, for a client of its own.
     Peer { node: NodeId, ticket: u64 },
 }

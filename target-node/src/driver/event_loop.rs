@@ -8,9 +8,11 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
-use super::{DriverError, Request};
-use crate::peer::PeerEvent;
-use crate::raft::BatchId;
+use super::{Clock, DriverError, Outbox, Request, RuleOrder};
+use crate::failure::Standing;
+use crate::peer::{Envelope, Parcel, PeerEvent};
+use crate::protocol::{ErrorCode, ErrorInfo, NetRuleState};
+use crate::raft::{BatchId, NodeId};
 use crate::storage::StorageError;
 
 /// How much of each queue one round takes: enough to share the costs, and little enough that a
@@ -22,8 +24,7 @@ pub(crate) struct Inbox {
     pub(crate) persisted: mpsc::UnboundedReceiver<Result<BatchId, StorageError>>,
     pub(crate) peers: mpsc::Receiver<PeerEvent>,
     pub(crate) requests: mpsc::Receiver<Request>,
-    /// How long a tick is.
-    pub(crate) tick: Duration,
+    pub(crate) clock: Clock,
 }
 
 /// How late a timer may be: tokio counts milliseconds.
@@ -35,14 +36,52 @@ pub(super) trait EventLoop {
     fn inbox(&mut self) -> &mut Inbox;
     /// All batches up to this one are durable.
     fn persisted(&mut self, batch: BatchId);
-    /// Something happened on the links.
-    fn take_peer_event(&mut self, event: PeerEvent);
+    /// Where its messages go.
+    fn outbox(&mut self) -> &mut Outbox<impl Envelope>;
+    /// A parcel has come, and has passed the rules for messages.
+    fn take_parcel(&mut self, from: NodeId, parcel: Parcel);
+    /// The connection to a node broke. Cores send again what was under way.
+    fn link_lost(&mut self, _to: NodeId) {}
     /// A client asks.
     fn take_request(&mut self, request: Request);
     /// A tick has passed.
     fn tick(&mut self);
     /// Does what the core wants done since the last round.
     fn carry_out(&mut self) -> Result<(), DriverError>;
+
+    /// The term and the leader, where there are such.
+    fn standing(&self) -> Standing {
+        Standing::default()
+    }
+
+    /// Something happened on the links.
+    fn take_peer_event(&mut self, event: PeerEvent) {
+        match event {
+            PeerEvent::Arrived { from, parcel } if !self.outbox().has_rules() => {
+                self.take_parcel(from, parcel);
+            }
+            PeerEvent::Arrived { from, parcel } => {
+                for addressed in self.outbox().admit(from, parcel) {
+                    self.take_parcel(addressed.from, addressed.parcel);
+                }
+            }
+            PeerEvent::Lost { to } => self.link_lost(to),
+        }
+    }
+
+    /// Changes the rules for messages, and lists them.
+    fn rule(&mut self, order: RuleOrder) -> Result<Vec<NetRuleState>, ErrorInfo> {
+        let arrived = self.outbox().rule(order);
+        for addressed in arrived.map_err(|error| self.refusal(ErrorCode::Invalid, error))? {
+            self.take_parcel(addressed.from, addressed.parcel);
+        }
+        Ok(self.outbox().rules())
+    }
+
+    /// The definite error for a read, or for what was appended nowhere.
+    fn refusal(&self, code: ErrorCode, why: impl ToString) -> ErrorInfo {
+        self.standing().read_error(code, why.to_string())
+    }
 }
 
 enum Arrival {
@@ -71,7 +110,7 @@ pub(super) async fn run(
     driver: &mut impl EventLoop,
     mut stop: watch::Receiver<bool>,
 ) -> Result<(), DriverError> {
-    let mut next_tick = Instant::now() + driver.inbox().tick;
+    let mut next_tick = Instant::now() + driver.inbox().clock.tick();
     loop {
         let arrival = tokio::select! {
             biased;
@@ -97,7 +136,7 @@ pub(super) async fn run(
 /// first. Only where ticks are shorter than a timer can tell are several taken at once.
 fn take_ticks(driver: &mut impl EventLoop, mut next_tick: Instant) -> Instant {
     let now = Instant::now();
-    let tick = driver.inbox().tick;
+    let tick = driver.inbox().clock.tick();
     let ticks_max = TIMER_RESOLUTION.as_micros() / tick.as_micros().max(1);
     for _ in 0..ticks_max.max(1) {
         if now < next_tick {

@@ -4,12 +4,10 @@
 //! appended it nowhere: so what a leader says of it is final. What the leader does not say is not
 //! known, and the answer is an indefinite error.
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::mem;
 
-use tokio::sync::oneshot;
-
-use super::{Driver, ReplicatedLog};
+use super::{Driver, EventLoop, ReplicatedLog, Reply};
 use crate::defect::SeededDefect;
 use crate::machine::Applied;
 use crate::peer::Parcel;
@@ -17,8 +15,6 @@ use crate::protocol::{ErrorCode, ErrorInfo, NodeId, Stage};
 use crate::raft::Opaque;
 
 use super::commit_waiter::ReplyTo;
-
-type Reply = oneshot::Sender<Result<Applied, ErrorInfo>>;
 
 /// The longest answer that goes from one node to another.
 const ANSWER_BYTES_MAX: usize = 32 * 1024 * 1024;
@@ -28,7 +24,7 @@ const ANSWER_BYTES_MAX: usize = 32 * 1024 * 1024;
 struct Forwarded {
     leader: NodeId,
     command: Opaque,
-    reply: Reply,
+    reply: Reply<Applied>,
 }
 
 /// Writes under way to another node.
@@ -51,7 +47,7 @@ impl Forwards {
 
 impl<C: ReplicatedLog> Driver<C> {
     /// Sends a client's write to the leader.
-    pub(super) fn forward(&mut self, leader: NodeId, command: Opaque, reply: Reply) {
+    pub(super) fn forward(&mut self, leader: NodeId, command: Opaque, reply: Reply<Applied>) {
         let ticket = self.forwards.next_ticket;
         let parcel = Parcel::Propose {
             ticket,
@@ -68,10 +64,7 @@ impl<C: ReplicatedLog> Driver<C> {
             return;
         }
         let message = format!("the link to node {leader}, which leads, is down or congested");
-        let refusal = self
-            .standing()
-            .error(ErrorCode::NoLeader, Stage::PreAppend, message);
-        let _ = reply.send(Err(refusal));
+        let _ = reply.send(Err(self.refusal(ErrorCode::NoLeader, message)));
     }
 
     /// A peer wants a write proposed here.
@@ -108,19 +101,10 @@ impl<C: ReplicatedLog> Driver<C> {
 
     /// The leader told what became of a write.
     pub(super) fn forwarded(&mut self, from: NodeId, ticket: u64, result: &Opaque) {
-        let is_expected = self
-            .forwards
-            .waiting
-            .get(&ticket)
-            .is_some_and(|forwarded| forwarded.leader == from);
-        if !is_expected {
-            return;
-        }
-        let forwarded = self
-            .forwards
-            .waiting
-            .remove(&ticket)
-            .expect("it was just seen");
+        let forwarded = match self.forwards.waiting.entry(ticket) {
+            Entry::Occupied(waiting) if waiting.get().leader == from => waiting.remove(),
+            _ => return,
+        };
         let result = serde_json::from_slice(result.as_bytes())
             .unwrap_or_else(|error| Err(self.forward_failed(&format!("a wrong answer: {error}"))));
         let Forwarded { command, reply, .. } = forwarded;
@@ -143,8 +127,8 @@ impl<C: ReplicatedLog> Driver<C> {
             .waiting
             .extract_if(.., |_, forwarded| forwarded.leader == to)
             .collect();
-        let leader = self.standing().leader;
-        let next = leader.filter(|&leader| leader != self.parts.membership.id);
+        let leader = self.core.leader();
+        let next = leader.filter(|&leader| leader != self.parts.id());
         for (_, forwarded) in lost {
             if let Some(next) = next
                 && self.carries(SeededDefect::ForwardRetried)

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{Driver, ReplicatedLog};
 use crate::raft::monitor::LapseKind;
-use crate::raft::{Index, LogId, ReadyRead, Role};
+use crate::raft::{Index, LogId, Raft, ReadyRead, Role};
 
 /// An answer that is due within two election timeouts is missed after so many.
 const PATIENCE: u64 = 3;
@@ -17,18 +17,21 @@ pub(super) type OwedReplies = Option<BTreeMap<LogId, u64>>;
 impl<C: ReplicatedLog> Driver<C> {
     /// A node is monitored that is traced from its start on: the rules need all of its past.
     pub(super) fn start_monitor(&mut self) {
-        let is_monitored = self.parts.tracer.is_on() && self.core.start_monitor();
-        self.owed = is_monitored.then(BTreeMap::new);
+        if let Some(raft) = self.core.raft_mut().filter(|_| self.parts.tracer.is_on()) {
+            raft.start_monitor();
+            self.owed = Some(BTreeMap::new());
+        }
     }
 
     pub(super) fn trace_lapses(&mut self) {
-        for lapse in self.core.take_lapses() {
+        let lapses = self.core.raft_mut().map(Raft::take_lapses);
+        for lapse in lapses.unwrap_or_default() {
             self.trace_client(lapse.kind.name(), lapse.peer, lapse.term, Some(lapse.index));
         }
     }
 
     fn lapse(&self, kind: LapseKind, index: Index) {
-        let id = self.parts.membership.id;
+        let id = self.parts.id();
         self.trace_client(kind.name(), id, self.core.term(), Some(index));
     }
 
@@ -56,8 +59,8 @@ impl<C: ReplicatedLog> Driver<C> {
         let Some(owed) = &mut self.owed else {
             return;
         };
-        let patience = PATIENCE * u64::from(self.parts.election_ticks);
-        let led = (self.core.view().role == Role::Leader).then(|| self.core.term());
+        let patience = PATIENCE * self.parts.election_timeout();
+        let led = (self.core.role() == Role::Leader).then(|| self.core.term());
         let applied = self.machine.index();
         let is_overdue = |entry: &LogId, ticks: &mut u64| {
             *ticks += u64::from(led != Some(entry.term) || entry.index <= applied);

@@ -1,12 +1,10 @@
 //! The driver's part of the trace: it looks at the core from outside, after every input.
 
-use std::path::Path;
-
 use super::{Driver, ReplicatedLog};
 use crate::machine;
 use crate::protocol;
-use crate::raft::{Batch, Entry, Index, LogId, Members, NodeId, Role, Term};
-use crate::trace::{Event, HardStateView, SnapshotSource, TracedEntry};
+use crate::raft::{Batch, Entry, Index, LogId, Members, NodeId, Raft, Role, Term};
+use crate::trace::{Event, HardStateView, SnapshotSource};
 
 /// So many of the newest entries that a start reads back are told.
 const RECOVERED_MAX: Index = 5000;
@@ -23,34 +21,21 @@ pub(super) struct TracedState {
 }
 
 impl<C: ReplicatedLog> Driver<C> {
-    /// Begins a trace, in memory and in a file if one is named, with what the node has.
-    pub(super) fn start_trace(&mut self, path: Option<&Path>) -> std::io::Result<()> {
-        self.parts.tracer.start(path)?;
-        self.introduce();
-        Ok(())
-    }
-
     /// The first lines of a trace; none where there is no trace.
     pub(super) fn introduce(&mut self) {
-        let view = self.core.view();
         let (base, last) = (self.core.log().base(), self.core.log().last());
         let (base, last) = (self.name_of(base.index), self.name_of(last.index));
         let hard_state = HardStateView {
             term: self.core.term(),
-            vote: view.vote,
+            vote: self.core.raft().and_then(Raft::vote),
         };
-        let voters = self.members().voters.into_iter().collect();
-        let defects = self.parts.defects.seeded();
-        let defects = defects.map(|defect| defect.name().to_owned()).collect();
-        let cluster = self.parts.membership.cluster.clone();
-        let tracer = &self.parts.tracer;
-        tracer.emit(|| Event::Start {
-            cluster,
+        self.parts.tracer.emit(|| Event::Start {
+            cluster: self.parts.settings.membership.cluster.clone(),
             hard_state,
             base,
             last,
-            voters,
-            defects,
+            voters: self.members().voters.into_iter().collect(),
+            defects: self.parts.settings.defect_names(),
         });
         self.trace_restored();
         self.traced = None;
@@ -72,12 +57,11 @@ impl<C: ReplicatedLog> Driver<C> {
         if !tracer.is_on() {
             return;
         }
-        let view = self.core.view();
         let now = TracedState {
-            role: view.role,
+            role: self.core.role(),
             leader: self.core.leader(),
             term: self.core.term(),
-            vote: view.vote,
+            vote: self.core.raft().and_then(Raft::vote),
             commit: self.core.log().commit,
             members: self.members(),
         };
@@ -161,13 +145,7 @@ impl<C: ReplicatedLog> Driver<C> {
         let tracer = &self.parts.tracer;
         if let Some(first) = entries.first().filter(|_| tracer.is_on()) {
             let prev = self.name_of(first.id.index - 1);
-            let entry = |entry: &Entry| TracedEntry {
-                index: entry.id.index,
-                term: entry.id.term,
-                payload: machine::payload_hash(&entry.payload),
-            };
-            let entries = entries.iter().map(entry).collect();
-            tracer.emit(|| Event::Append { prev, entries });
+            self.parts.trace_append(prev, entries);
         }
     }
 

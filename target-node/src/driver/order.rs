@@ -1,13 +1,10 @@
 //! What an administrator orders.
 
-use tokio::sync::oneshot;
-
-use super::replicated_log::Refusal;
-use super::{Driver, ReplicatedLog};
+use super::{Driver, EventLoop, ReplicatedLog};
 use crate::failpoint::Site;
 use crate::protocol::admin::TraceRequest;
-use crate::protocol::{ErrorCode, ErrorInfo, NetRule, NetRuleState, NodeId, Stage, Status};
-use crate::raft::Change;
+use crate::protocol::{ErrorCode, ErrorInfo, NetRule, NodeId, Status};
+use crate::raft::{Change, ChangeError, Raft, Role, Term, TransferError};
 
 /// An order to this node.
 #[derive(Debug)]
@@ -33,90 +30,110 @@ pub(crate) enum RuleOrder {
 
 impl<C: ReplicatedLog> Driver<C> {
     /// Does what is ordered; tells where the node stands then.
-    pub(super) fn obey(&mut self, order: Order, reply: oneshot::Sender<Result<Status, ErrorInfo>>) {
+    pub(super) fn obey(&mut self, order: Order) -> Result<Status, ErrorInfo> {
         self.observe();
-        let result = match order {
-            Order::Transfer { to } => self.core.transfer(to),
-            Order::Change(change) => self.change(&change),
-            Order::Campaign { asks_first } => self.core.campaign(asks_first),
-            Order::StepDown => self.core.step_down(),
-            Order::Snapshot => {
-                self.take_snapshot();
-                Ok(())
-            }
-            Order::Compact { keep } => self.core.drop_entries(keep),
-            Order::ClockRate(rate) => {
-                self.clock.set_rate(rate);
-                self.parts.inbox.tick = self.clock.tick();
-                Ok(())
-            }
-            Order::Trace(TraceRequest { on: false, .. }) => {
-                self.parts.tracer.stop();
-                Ok(())
-            }
-            Order::Trace(TraceRequest { file, .. }) => {
-                let started = self.start_trace(file.as_deref());
-                started.map_err(|error| Refusal::Invalid(format!("the file of the trace: {error}")))
-            }
-        };
+        let result = self.carry_order(order);
         self.trace_changes();
-        let result = result.map(|()| self.status());
-        let _ = reply.send(result.map_err(|refusal| self.refuse(refusal)));
+        result.map_err(|(code, why)| self.refusal(code, why))?;
+        Ok(self.status())
     }
 
-    fn change(&mut self, change: &Change) -> Result<(), Refusal> {
-        let known = &self.parts.membership.addresses;
-        match change.nodes().find(|id| !known.contains_key(id)) {
-            Some(id) => Err(Refusal::Invalid(format!(
-                "node {id} is unknown here: no --peer tells its address"
-            ))),
-            None => self.core.change(change),
+    fn carry_order(&mut self, order: Order) -> Result<(), Refusal> {
+        let raft = self.core.raft_mut().ok_or_else(unsupported);
+        match order {
+            Order::Transfer { to } => transfer(raft?, to)?,
+            Order::Change(change) => {
+                let known = &self.parts.settings.membership.addresses;
+                if let Some(id) = change.nodes().find(|id| !known.contains_key(id)) {
+                    let why = format!("node {id} is unknown here: no --peer tells its address");
+                    return Err((ErrorCode::Invalid, why));
+                }
+                raft?.change(&change).map_err(|error| unchanged(&error))?;
+            }
+            Order::Campaign { asks_first } => campaign(raft?, asks_first)?,
+            Order::StepDown => raft?.step_down().then_some(()).ok_or_else(not_leader)?,
+            Order::Snapshot => self.take_snapshot(),
+            Order::Compact { keep } => self.core.drop_entries(keep),
+            Order::ClockRate(rate) => self.parts.inbox.clock.set_rate(rate),
+            Order::Trace(request) => {
+                let set = self.parts.set_trace(&request);
+                set.map_err(|why| (ErrorCode::Invalid, why))?;
+                self.introduce();
+            }
         }
+        Ok(())
     }
 
-    /// Why an order is not carried out.
-    pub(super) fn refuse(&self, refusal: Refusal) -> ErrorInfo {
-        let (code, message) = match refusal {
-            Refusal::NotSupported => {
-                let message = "a node of this mode of replication cannot do that";
-                (ErrorCode::Unsupported, message.to_owned())
-            }
-            Refusal::NotLeader => {
-                let message = "only the leader can do that, and this node does not lead";
-                (ErrorCode::NotLeader, message.to_owned())
-            }
-            Refusal::Invalid(message) => (ErrorCode::Invalid, message),
-            Refusal::NotNow(code, message) => (code, message),
-        };
-        self.standing().error(code, Stage::PreAppend, message)
+    /// Makes this node the primary of a new epoch; its number.
+    pub(super) fn promote(&mut self, epoch: Option<Term>) -> Result<Term, ErrorInfo> {
+        let promoted = self.core.promote(epoch);
+        self.trace_changes();
+        promoted.map_err(|(code, why)| self.refusal(code, why))
     }
 
     /// Takes a snapshot now. Nothing where there is one already, or where one of the leader has
     /// come that is not yet durable.
     pub(super) fn take_snapshot(&mut self) {
         if self.core.log().applied > self.core.log().snapshot_index() {
-            self.parts.failpoints.pass(Site::BeforeSnapshot);
+            self.parts.pass(Site::BeforeSnapshot);
             self.core.compact(self.encode_state());
-            self.parts.failpoints.pass(Site::AfterSnapshot);
+            self.parts.pass(Site::AfterSnapshot);
         }
     }
+}
 
-    /// Changes the rules for messages, and lists them.
-    pub(super) fn rule(
-        &mut self,
-        order: RuleOrder,
-        reply: oneshot::Sender<Result<Vec<NetRuleState>, ErrorInfo>>,
-    ) {
-        let arrived = self.outbox.rule(order);
-        let arrived = arrived.map(|arrived| {
-            for addressed in arrived {
-                self.take_parcel(addressed.from, addressed.parcel);
-            }
-        });
-        let result = arrived.map(|()| self.outbox.rules());
-        let _ = reply.send(result.map_err(|error| {
-            let standing = self.standing();
-            standing.error(ErrorCode::Invalid, Stage::PreAppend, error.to_string())
-        }));
+/// Why an order is not carried out.
+pub(super) type Refusal = (ErrorCode, String);
+
+pub(super) fn unsupported() -> Refusal {
+    let why = "a node of this mode of replication cannot do that";
+    (ErrorCode::Unsupported, why.to_owned())
+}
+
+fn not_leader() -> Refusal {
+    let why = "only the leader can do that, and this node does not lead";
+    (ErrorCode::NotLeader, why.to_owned())
+}
+
+/// Why a node without a vote does not lead: it is a learner, or no member at all.
+fn no_vote(raft: &Raft, id: NodeId, why: String) -> Refusal {
+    match raft.members().contains(id) {
+        true => (ErrorCode::Learner, why),
+        false => (ErrorCode::Invalid, why),
     }
+}
+
+fn unchanged(error: &ChangeError) -> Refusal {
+    let code = match error {
+        ChangeError::NotLeader { .. } => return not_leader(),
+        ChangeError::Pending(_) => ErrorCode::ConfchangePending,
+        ChangeError::NotReady | ChangeError::LearnerBehind { .. } => ErrorCode::ConfchangeNotReady,
+        ChangeError::Transferring { .. } => ErrorCode::TransferInProgress,
+        _ => ErrorCode::Invalid,
+    };
+    (code, error.to_string())
+}
+
+fn transfer(raft: &mut Raft, to: NodeId) -> Result<(), Refusal> {
+    raft.transfer(to).map_err(|error| match error {
+        TransferError::NotLeader { .. } => not_leader(),
+        TransferError::NotAVoter(id) => no_vote(raft, id, error.to_string()),
+    })
+}
+
+/// Begins an election: asking first or not, or as the core was told at its start.
+fn campaign(raft: &mut Raft, asks_first: Option<bool>) -> Result<(), Refusal> {
+    if raft.role() == Role::Leader {
+        let why = "this node leads already; let it step down first";
+        return Err((ErrorCode::Invalid, why.to_owned()));
+    }
+    if !raft.members().is_voter(raft.id()) {
+        let why = "this node has no vote, and so may not lead";
+        return Err(no_vote(raft, raft.id(), why.to_owned()));
+    }
+    match asks_first {
+        Some(asks_first) => raft.campaign_with(asks_first),
+        None => raft.campaign(),
+    }
+    Ok(())
 }

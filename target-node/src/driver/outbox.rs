@@ -33,11 +33,11 @@ pub(super) struct Outbox<M> {
 impl<M: Envelope> Outbox<M> {
     pub(super) fn new(parts: &Parts, writer: Writer, links: Links) -> Self {
         Self {
-            node: parts.membership.id,
+            node: parts.id(),
             writer,
             links,
             rules: Rules::default(),
-            failpoints: parts.failpoints.clone(),
+            failpoints: parts.settings.failpoints.clone(),
             tracer: parts.tracer.clone(),
             held: VecDeque::new(),
             durable: 0,
@@ -99,12 +99,7 @@ impl<M: Envelope> Outbox<M> {
     /// All batches up to this one are durable: their promises may leave.
     pub(super) fn persisted(&mut self, batch: BatchId) {
         self.durable = self.durable.max(batch);
-        while self
-            .held
-            .front()
-            .is_some_and(|&(barrier, _)| barrier <= batch)
-        {
-            let (_, messages) = self.held.pop_front().expect("a front was just seen");
+        while let Some((_, messages)) = self.held.pop_front_if(|(barrier, _)| *barrier <= batch) {
             self.send_promises(messages);
         }
     }

@@ -1,34 +1,24 @@
 //! What a driver is given beside its core.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::{Beacon, DefaultRead, Inbox, Routing};
+use super::clock::wall_ns;
+use super::{Beacon, Inbox};
+use crate::args::Settings;
 use crate::console::Console;
-use crate::defect::Defects;
-use crate::failpoint::Failpoints;
-use crate::peer::Membership;
-use crate::protocol::Modes;
-use crate::trace::Tracer;
+use crate::failpoint::Site;
+use crate::machine::payload_hash;
+use crate::protocol::admin::TraceRequest;
+use crate::protocol::{Role, StateHash, Status};
+use crate::raft::{Entry, LogId, NodeId};
+use crate::trace::{Event, TracedEntry, Tracer};
 
 /// What a driver is given beside its core.
 pub(crate) struct Parts {
-    pub(crate) membership: Membership,
+    pub(crate) settings: Settings,
     pub(crate) boot: u64,
-    pub(crate) defects: Defects,
-    pub(crate) routing: Routing,
-    pub(crate) election_ticks: u32,
-    /// How many entries are applied from one snapshot to the next.
-    pub(crate) snapshot_entries: u64,
-    /// How a read is made that does not say how.
-    pub(crate) default_read: DefaultRead,
-    /// Whether some messages are taken in a second time.
-    pub(crate) redeliver: bool,
-    pub(crate) data_dir: PathBuf,
-    pub(crate) modes: Modes,
     pub(crate) console: Console,
     pub(crate) inbox: Inbox,
-    pub(crate) failpoints: Failpoints,
     pub(crate) tracer: Tracer,
     pub(crate) beacon: Arc<Beacon>,
 }
@@ -36,6 +26,75 @@ pub(crate) struct Parts {
 impl Parts {
     /// How long a tick is.
     pub(super) fn tick_ms(&self) -> u64 {
-        u64::try_from(self.inbox.tick.as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(self.inbox.clock.tick().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    pub(super) fn id(&self) -> NodeId {
+        self.settings.membership.id
+    }
+
+    /// The shortest election timeout, in ticks.
+    pub(super) fn election_timeout(&self) -> u64 {
+        u64::from(self.settings.raft.election_ticks)
+    }
+
+    /// Passes a failpoint.
+    pub(super) fn pass(&self, site: Site) {
+        self.settings.failpoints.pass(site);
+    }
+
+    /// Begins a trace, in memory and in a file if one is named, or ends it.
+    pub(super) fn set_trace(&self, request: &TraceRequest) -> Result<(), String> {
+        if !request.on {
+            self.tracer.stop();
+            return Ok(());
+        }
+        let started = self.tracer.start(request.file.as_deref());
+        started.map_err(|error| format!("the file of the trace: {error}"))
+    }
+
+    pub(super) fn trace_append(&self, prev: LogId, entries: &[Entry]) {
+        let traced = |entry: &Entry| TracedEntry {
+            index: entry.id.index,
+            term: entry.id.term,
+            payload: payload_hash(&entry.payload),
+        };
+        let entries = entries.iter().map(traced).collect();
+        self.tracer.emit(|| Event::Append { prev, entries });
+    }
+
+    /// The status of a replica with an empty log: each driver adds what its core knows.
+    pub(super) fn status(&self) -> Status {
+        let membership = &self.settings.membership;
+        Status {
+            id: membership.id,
+            cluster: membership.cluster.clone(),
+            boot: self.boot,
+            pid: std::process::id(),
+            role: Role::Replica,
+            term: 0,
+            vote: None,
+            leader: None,
+            commit: 0,
+            applied: 0,
+            hash: StateHash::default(),
+            last: 0,
+            first: 1,
+            snapshot: 0,
+            installed: 0,
+            voters: membership.addresses.keys().copied().collect(),
+            members_index: 0,
+            is_alone: false,
+            lease_ms: None,
+            silent_ms: None,
+            outgoing: Vec::new(),
+            learners: Vec::new(),
+            progress: Vec::new(),
+            clock_rate: self.inbox.clock.rate(),
+            modes: self.settings.modes(),
+            defects: self.settings.defect_names(),
+            wall_ns: wall_ns(),
+            uptime_ms: u64::try_from(self.console.uptime().as_millis()).unwrap_or(u64::MAX),
+        }
     }
 }

@@ -1,11 +1,14 @@
 //! Primary and backups, driven like any core with one log.
 
 use super::ReplicatedLog;
-use super::replicated_log::{Refusal, View};
+use super::order::Refusal;
 use crate::peer::Parcel;
 use crate::primary_backup::{Message, PrimaryBackup};
+use crate::protocol::ErrorCode;
 use crate::raft::log::Log;
-use crate::raft::{BatchId, LogId, NoLeader, NodeId, Opaque, Output, ProposeError, ReadMode, Term};
+use crate::raft::{
+    BatchId, LogId, NoLeader, NodeId, Opaque, Output, ProposeError, ReadMode, Role, Term,
+};
 
 impl ReplicatedLog for PrimaryBackup {
     type Message = Message;
@@ -50,24 +53,20 @@ impl ReplicatedLog for PrimaryBackup {
         self.compact(state);
     }
 
-    fn drop_entries(&mut self, kept: u64) -> Result<(), Refusal> {
+    fn drop_entries(&mut self, kept: u64) {
         self.drop_entries(kept);
-        Ok(())
     }
 
     fn log(&self) -> &Log {
         self.log()
     }
 
-    fn view(&self) -> View {
-        View {
-            role: self.role(),
-            // The vote of an epoch names its primary, and nobody has voted.
-            vote: None,
-            is_alone: self.is_alone(),
-            lease: None,
-            silent_ticks: self.silent_ticks(),
-        }
+    fn role(&self) -> Role {
+        self.role()
+    }
+
+    fn primary_backup(&self) -> Option<&Self> {
+        Some(self)
     }
 
     fn leader(&self) -> Option<NodeId> {
@@ -78,16 +77,8 @@ impl ReplicatedLog for PrimaryBackup {
         self.term()
     }
 
-    fn is_commit_final(&self) -> bool {
-        self.is_commit_final()
-    }
-
-    fn wants_snapshot(&self) -> bool {
-        self.wants_snapshot()
-    }
-
     fn promote(&mut self, epoch: Option<Term>) -> Result<Term, Refusal> {
         self.promote(epoch)
-            .map_err(|refused| Refusal::Invalid(refused.to_string()))
+            .map_err(|refused| (ErrorCode::Invalid, refused.to_string()))
     }
 }

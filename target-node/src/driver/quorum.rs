@@ -7,21 +7,19 @@ use std::collections::BTreeMap;
 use std::mem;
 
 use serde_json::Value;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
-use super::clock::{Clock, wall_ns};
 use super::event_loop::{self, EventLoop, Inbox};
 use super::outbox::Outbox;
-use super::{Conditional, DriverError, Parts, ReadRequest, Request};
+use super::{DriverError, Parts, ReadRequest, Reply, Request};
+use crate::args::Conditional;
 use crate::failpoint::Site;
 use crate::failure::Standing;
 use crate::machine::{Applied, Command, Outcome, Proposal, apply_alone};
-use crate::peer::{Links, Parcel, PeerEvent};
-use crate::protocol::{
-    self, Consistency, ErrorCode, ErrorInfo, GetResponse, Meta, Stage, StateHash, Status,
-};
-use crate::quorum::{Answer, Decision, Message, Output, Quorum, Register, Stage as Reached, Stamp};
-use crate::raft::{BatchId, LogId, Opaque};
+use crate::peer::{Envelope, Links, Parcel};
+use crate::protocol::{Consistency, ErrorCode, ErrorInfo, GetResponse, Meta, Stage, Status};
+use crate::quorum::{Answer, Decision, Message, Quorum, Register, Stage as Reached, Stamp};
+use crate::raft::{BatchId, LogId, NodeId, Opaque};
 use crate::storage::Writer;
 
 /// The task that owns a leaderless core.
@@ -31,17 +29,16 @@ pub(crate) struct QuorumDriver {
     conditional: Conditional,
     outbox: Outbox<Message>,
     pending: BTreeMap<u64, PendingOperation>,
-    clock: Clock,
 }
 
 /// Who waits for an operation.
 enum PendingOperation {
-    Read(oneshot::Sender<Result<GetResponse, ErrorInfo>>),
+    Read(Reply<GetResponse>),
     Write {
         command: Command,
         /// What it comes to, once that is decided.
         outcome: Option<Outcome>,
-        reply: oneshot::Sender<Result<Applied, ErrorInfo>>,
+        reply: Reply<Applied>,
     },
 }
 
@@ -57,14 +54,12 @@ impl QuorumDriver {
         links: Links,
     ) -> Self {
         let outbox = Outbox::new(&parts, writer, links);
-        let clock = Clock::new(parts.inbox.tick);
         Self {
             core,
             parts,
             conditional,
             outbox,
             pending: BTreeMap::new(),
-            clock,
         }
     }
 
@@ -81,21 +76,7 @@ impl QuorumDriver {
         Ok(())
     }
 
-    fn read(&mut self, consistency: Option<Consistency>, request: ReadRequest) {
-        match request {
-            ReadRequest::Key { key, reply } => self.get(&key, consistency, reply),
-            other @ (ReadRequest::Changes { .. } | ReadRequest::Prefix { .. }) => {
-                other.refuse(unsupported());
-            }
-        }
-    }
-
-    fn get(
-        &mut self,
-        key: &str,
-        consistency: Option<Consistency>,
-        reply: oneshot::Sender<Result<GetResponse, ErrorInfo>>,
-    ) {
+    fn get(&mut self, key: &str, consistency: Option<Consistency>, reply: Reply<GetResponse>) {
         if consistency == Some(Consistency::Local) {
             let found = self.response(self.core.register(key));
             let _ = reply.send(Ok(found));
@@ -109,7 +90,7 @@ impl QuorumDriver {
         }
     }
 
-    fn write(&mut self, proposal: Proposal, reply: oneshot::Sender<Result<Applied, ErrorInfo>>) {
+    fn write(&mut self, proposal: Proposal, reply: Reply<Applied>) {
         let Proposal {
             command,
             request_id,
@@ -140,20 +121,16 @@ impl QuorumDriver {
 
     /// What a command makes of what the replicas hold: the state machine's answer, on this key
     /// alone.
-    fn decide(&mut self, decision: Decision) {
-        let Decision {
-            operation,
-            key,
-            current,
-        } = decision;
+    fn decide(&mut self, decision: &Decision) {
+        let operation = decision.operation;
         let Some(PendingOperation::Write {
             command, outcome, ..
         }) = self.pending.get_mut(&operation)
         else {
             return self.core.cancel(operation);
         };
-        let before = current.as_ref().and_then(held);
-        let (change, comes_to) = apply_alone(&key, before, command.clone());
+        let before = decision.current.as_ref().and_then(held);
+        let (change, comes_to) = apply_alone(&decision.key, before, command.clone());
         *outcome = Some(comes_to);
         let change = change.map(|value| value.as_ref().map(encode));
         self.core.decide(operation, change);
@@ -196,40 +173,26 @@ impl QuorumDriver {
         }
     }
 
-    fn take_parcel(&mut self, parcel: Parcel) {
-        if let Parcel::Quorum(message) = parcel {
-            self.core.step(message);
-        }
-    }
-
     /// Does what the core wants done, until it wants nothing more.
     fn flush(&mut self) {
-        let failpoints = self.parts.failpoints.clone();
         loop {
             let output = self.core.take_output();
             if output.is_empty() {
                 return;
             }
-            let Output {
-                batch,
-                send_now,
-                send_durable,
-                barrier,
-                decisions,
-                answers,
-            } = output;
-            if let Some(batch) = &batch {
+            if let Some(batch) = &output.batch {
                 self.trace_batch(batch);
             }
-            self.outbox.persist(batch);
-            self.outbox.send_now(send_now);
-            self.outbox.send_durable(barrier, send_durable);
-            for (operation, answer) in answers {
+            self.outbox.persist(output.batch);
+            self.outbox.send_now(output.send_now);
+            self.outbox
+                .send_durable(output.barrier, output.send_durable);
+            for (operation, answer) in output.answers {
                 self.answer(operation, answer);
-                failpoints.pass(Site::AfterReply);
+                self.parts.pass(Site::AfterReply);
             }
             // A decision leads to messages, so the core is asked again.
-            for decision in decisions {
+            for decision in &output.decisions {
                 self.decide(decision);
             }
         }
@@ -258,56 +221,24 @@ impl QuorumDriver {
             version,
             value: found.map(|(value, _)| value),
             meta: Meta {
-                node: self.parts.membership.id,
-                term: 0,
+                node: self.parts.id(),
                 index: counter,
                 applied: self.core.last(),
-                leader: None,
-                read_index: None,
-                session_dup: false,
+                ..Meta::default()
             },
         }
     }
 
     fn status(&self) -> Status {
-        let Parts {
-            membership,
-            boot,
-            modes,
-            console,
-            ..
-        } = &self.parts;
-        let last = self.core.last();
+        // Its own log, of what this replica alone has stored.
+        let (last, snapshot) = (self.core.last(), self.core.snapshot_index());
         Status {
-            id: membership.id,
-            cluster: membership.cluster.clone(),
-            boot: *boot,
-            pid: std::process::id(),
-            role: protocol::Role::Replica,
-            term: 0,
-            vote: None,
-            leader: None,
-            // Its own log, of what this replica alone has stored.
             commit: last,
             applied: last,
-            hash: StateHash::default(),
             last,
-            first: self.core.snapshot_index() + 1,
-            snapshot: self.core.snapshot_index(),
-            installed: 0,
-            voters: membership.addresses.keys().copied().collect(),
-            members_index: 0,
-            is_alone: false,
-            lease_ms: None,
-            silent_ms: None,
-            outgoing: Vec::new(),
-            learners: Vec::new(),
-            progress: Vec::new(),
-            clock_rate: self.clock.rate(),
-            modes: modes.clone(),
-            defects: Vec::new(),
-            wall_ns: wall_ns(),
-            uptime_ms: u64::try_from(console.uptime().as_millis()).unwrap_or(u64::MAX),
+            first: snapshot + 1,
+            snapshot,
+            ..self.parts.status()
         }
     }
 }
@@ -343,18 +274,13 @@ impl EventLoop for QuorumDriver {
         self.outbox.persisted(batch);
     }
 
-    fn take_peer_event(&mut self, event: PeerEvent) {
-        match event {
-            PeerEvent::Arrived { parcel, .. } if !self.outbox.has_rules() => {
-                self.take_parcel(parcel);
-            }
-            PeerEvent::Arrived { from, parcel } => {
-                for addressed in self.outbox.admit(from, parcel) {
-                    self.take_parcel(addressed.parcel);
-                }
-            }
-            // What is under way is sent again.
-            PeerEvent::Lost { .. } => {}
+    fn outbox(&mut self) -> &mut Outbox<impl Envelope> {
+        &mut self.outbox
+    }
+
+    fn take_parcel(&mut self, _from: NodeId, parcel: Parcel) {
+        if let Parcel::Quorum(message) = parcel {
+            self.core.step(message);
         }
     }
 
@@ -362,23 +288,16 @@ impl EventLoop for QuorumDriver {
         match request {
             Request::Read {
                 consistency,
-                request,
-            } => self.read(consistency, request),
+                request: ReadRequest::Key { key, reply },
+            } => self.get(&key, consistency, reply),
+            Request::Read { request, .. } => request.refuse(unsupported()),
             Request::Write { proposal, reply } => self.write(proposal, reply),
-            Request::Promote { reply, .. } => {
-                let _ = reply.send(Err(unsupported()));
-            }
-            Request::Hash { reply, .. } => {
-                let _ = reply.send(Err(unsupported()));
-            }
-            Request::Log { reply, .. } => {
-                let _ = reply.send(Err(unsupported()));
-            }
-            Request::Status { reply } => {
-                let _ = reply.send(self.status());
-            }
-            Request::Order { order, reply } => self.obey(order, reply),
-            Request::Rule { order, reply } => self.rule(order, reply),
+            Request::Promote { reply, .. } => drop(reply.send(Err(unsupported()))),
+            Request::Hash { reply, .. } => drop(reply.send(Err(unsupported()))),
+            Request::Log { reply, .. } => drop(reply.send(Err(unsupported()))),
+            Request::Status { reply } => drop(reply.send(Ok(self.status()))),
+            Request::Order { order, reply } => drop(reply.send(self.obey(order))),
+            Request::Rule { order, reply } => drop(reply.send(self.rule(order))),
         }
     }
 

@@ -1,12 +1,10 @@
 //! Reads: at once from what is applied, or when the core says that it is new enough.
 
 use std::collections::BTreeMap;
-use std::{fmt, mem};
-
-use tokio::sync::oneshot;
+use std::mem;
 
 use super::write::OUTSIDE;
-use super::{Driver, ReplicatedLog};
+use super::{Driver, EventLoop, ReplicatedLog, Reply};
 use crate::defect::SeededDefect;
 use crate::machine::Versioned;
 use crate::protocol::{
@@ -18,57 +16,23 @@ use crate::trace::audit::clients;
 /// How often reads that nobody waits for any more are looked for, in ticks.
 const SWEEP_TICKS: u64 = 100;
 
-/// How reads are made that do not say how.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum DefaultRead {
-    /// All alike.
-    Always(Consistency),
-    /// In each way that is linearizable, read by read.
-    InTurn,
-}
-
-impl DefaultRead {
-    const IN_TURN: [Consistency; 3] = [
-        Consistency::Linearizable,
-        Consistency::Lease,
-        Consistency::Log,
-    ];
-
-    /// How the read of that number is made.
-    fn of(self, number: usize) -> Consistency {
-        match self {
-            Self::Always(consistency) => consistency,
-            Self::InTurn => Self::IN_TURN[number % Self::IN_TURN.len()],
-        }
-    }
-}
-
-impl fmt::Display for DefaultRead {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Always(consistency) => f.write_str(&format!("{consistency:?}").to_lowercase()),
-            Self::InTurn => f.write_str("in-turn"),
-        }
-    }
-}
-
 /// What to look at, and who wants to know.
 #[derive(Debug)]
 pub(crate) enum ReadRequest {
     /// One key.
     Key {
         key: String,
-        reply: oneshot::Sender<Result<GetResponse, ErrorInfo>>,
+        reply: Reply<GetResponse>,
     },
     /// All that one key has held.
     Changes {
         key: String,
-        reply: oneshot::Sender<Result<ChangesResponse, ErrorInfo>>,
+        reply: Reply<ChangesResponse>,
     },
     /// All keys that begin with this.
     Prefix {
         prefix: String,
-        reply: oneshot::Sender<Result<DumpResponse, ErrorInfo>>,
+        reply: Reply<DumpResponse>,
     },
 }
 
@@ -109,13 +73,13 @@ impl<C: ReplicatedLog> Driver<C> {
         if self.reads_unasked() {
             return self.serve_read(request, None);
         }
-        if self.core.is_outside() && !self.carries(SeededDefect::RemovedNodeServes) {
+        if self.is_outside() && !self.carries(SeededDefect::RemovedNodeServes) {
             // Also a read that may be old: it would grow older for ever.
-            let refusal = self.standing().read_error(ErrorCode::NotMember, OUTSIDE);
+            let refusal = self.refusal(ErrorCode::NotMember, OUTSIDE);
             return request.refuse(refusal);
         }
         self.reads.count += 1;
-        let (default, count) = (self.parts.default_read, self.reads.count);
+        let (default, count) = (self.parts.settings.default_read, self.reads.count);
         let mode = match consistency.unwrap_or_else(|| default.of(count)) {
             Consistency::Local => return self.serve_read(request, None),
             Consistency::Linearizable => ReadMode::Index,
@@ -154,7 +118,7 @@ impl<C: ReplicatedLog> Driver<C> {
             Err(no_leader) => {
                 for request in reads {
                     let message = no_leader.to_string();
-                    request.refuse(self.standing().read_error(ErrorCode::NoLeader, message));
+                    request.refuse(self.refusal(ErrorCode::NoLeader, message));
                 }
             }
         }
@@ -175,7 +139,7 @@ impl<C: ReplicatedLog> Driver<C> {
 
     fn serve_read(&self, request: ReadRequest, read_index: Option<Index>) {
         let meta = Meta {
-            node: self.parts.membership.id,
+            node: self.parts.id(),
             term: self.core.term(),
             index: self.machine.index(),
             applied: self.machine.index(),
@@ -235,7 +199,7 @@ impl<C: ReplicatedLog> Driver<C> {
         let gathered = mem::take(&mut self.reads.gathered).into_iter();
         for request in waiting.chain(gathered.map(|(_, request)| request)) {
             let message = "the node is stopping";
-            request.refuse(self.standing().read_error(ErrorCode::ShuttingDown, message));
+            request.refuse(self.refusal(ErrorCode::ShuttingDown, message));
         }
     }
 }

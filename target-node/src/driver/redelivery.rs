@@ -25,8 +25,7 @@ pub(super) struct Redelivery {
 }
 
 impl Redelivery {
-    pub(super) fn new(is_on: bool, election_ticks: u32) -> Self {
-        let timeout = u64::from(election_ticks);
+    pub(super) fn new(is_on: bool, timeout: u64) -> Self {
         Self {
             is_on,
             delays: [1, timeout / 6, timeout, 2 * timeout, 4 * timeout],
@@ -72,21 +71,36 @@ mod tests {
     /// After how many ticks copies are due of a parcel that arrives again and again.
     fn due(is_on: bool, parcel: &Parcel) -> Vec<u64> {
         let mut redelivery = Redelivery::new(is_on, 30);
-        (0..5 * ONE_IN).for_each(|_| redelivery.admit(parcel, 0));
+        (0..5 * ONE_IN).for_each(|_| assert!(redelivery.admit(parcel, 0)));
         (0..200)
             .filter(|&now| redelivery.take_due(now).is_some())
             .collect()
     }
 
-    #[test]
-    fn some_messages_of_raft_come_again_and_no_forwarded_write() {
-        let body = Body::HeartbeatResponse { round: 1 };
-        let message = Parcel::Raft(Message {
+    fn heartbeat_response(round: u64) -> Parcel {
+        let body = Body::HeartbeatResponse { round };
+        Parcel::Raft(Message {
             from: 1,
             to: 2,
             term: 1,
             body,
-        });
+        })
+    }
+
+    #[test]
+    fn a_message_that_is_held_back_comes_later() {
+        let mut redelivery = Redelivery::new(true, 30);
+        let mut held: Vec<_> = (1..=3 * HELD_ONE_IN).map(heartbeat_response).collect();
+        held.retain(|parcel| !redelivery.admit(parcel, 0));
+        assert_eq!(held.len(), 3);
+        assert_eq!(redelivery.take_due(0), None);
+        let late: Vec<_> = std::iter::from_fn(|| redelivery.take_due(120)).collect();
+        assert!(held.iter().all(|parcel| late.contains(parcel)));
+    }
+
+    #[test]
+    fn some_messages_of_raft_come_again_and_no_forwarded_write() {
+        let message = heartbeat_response(1);
         assert_eq!(due(true, &message), [1, 5, 30, 60, 120]);
         assert!(due(false, &message).is_empty());
         let command = Opaque::from(Vec::new());

@@ -33,7 +33,7 @@ impl<C: ReplicatedLog> Driver<C> {
     /// How late it is, as a leader says it.
     pub(super) fn log_time(&self) -> LogTime {
         let (time, tick) = self.log_clock.begin;
-        let tick_ms = u64::try_from(self.clock.nominal_tick().as_millis()).unwrap_or(u64::MAX);
+        let tick_ms = u64::try_from(self.parts.settings.tick.as_millis()).unwrap_or(u64::MAX);
         let led = (self.now - tick).saturating_mul(tick_ms);
         // Time 0 is before the first session.
         time.saturating_add(led).max(self.machine.now()).max(1)
@@ -42,7 +42,7 @@ impl<C: ReplicatedLog> Driver<C> {
     /// Ends sessions that were silent for too long, by an entry.
     pub(super) fn expire_sessions(&mut self) {
         let is_due = self.now.is_multiple_of(SWEEP_TICKS);
-        if !is_due || self.core.view().role != Role::Leader {
+        if !is_due || self.core.role() != Role::Leader {
             return;
         }
         let applied = self.machine.index();

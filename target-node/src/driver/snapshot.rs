@@ -2,6 +2,7 @@
 
 use super::{Driver, DriverError, ReplicatedLog};
 use crate::machine::Machine;
+use crate::primary_backup::PrimaryBackup;
 use crate::raft::Snapshot;
 
 impl<C: ReplicatedLog> Driver<C> {
@@ -11,8 +12,10 @@ impl<C: ReplicatedLog> Driver<C> {
         let core = &self.core;
         // A snapshot of the leader may have come that is not yet durable, and so not applied.
         let newest = core.log().snapshot_index();
-        let is_due = core.log().applied >= newest.saturating_add(self.parts.snapshot_entries);
-        if is_due || core.wants_snapshot() {
+        let is_due =
+            core.log().applied >= newest.saturating_add(self.parts.settings.args.snapshot_entries);
+        let primary = core.primary_backup();
+        if is_due || primary.is_some_and(PrimaryBackup::wants_snapshot) {
             self.take_snapshot();
         }
     }

@@ -37,7 +37,7 @@ fn proposal_of(entry: &Entry) -> Option<Proposal> {
 impl<C: ReplicatedLog> Driver<C> {
     /// Whether this defect is switched on.
     pub(super) fn carries(&self, defect: SeededDefect) -> bool {
-        self.parts.defects.carries(defect)
+        self.parts.settings.raft.defects.carries(defect)
     }
 
     /// What a start does to all that was read back.
@@ -50,7 +50,7 @@ impl<C: ReplicatedLog> Driver<C> {
             }
         }
         if self.carries(SeededDefect::CommitAheadOfLog)
-            && let Ok(bytes) = fs::read(self.parts.data_dir.join(COMMIT_FILE))
+            && let Ok(bytes) = fs::read(self.parts.settings.args.data_dir.join(COMMIT_FILE))
             && let Ok(bytes) = bytes.try_into()
         {
             let (commit, last) = (Index::from_le_bytes(bytes), log.last().index);
@@ -65,7 +65,7 @@ impl<C: ReplicatedLog> Driver<C> {
     pub(super) fn persist(&mut self, batch: Option<Batch>) {
         let commit = self.core.log().commit;
         if self.carries(SeededDefect::CommitAheadOfLog) && commit > self.unsound.stored_commit {
-            let path = self.parts.data_dir.join(COMMIT_FILE);
+            let path = self.parts.settings.args.data_dir.join(COMMIT_FILE);
             if fs::write(path, commit.to_le_bytes()).is_ok() {
                 self.unsound.stored_commit = commit;
             }
@@ -112,7 +112,7 @@ impl<C: ReplicatedLog> Driver<C> {
 
     /// What an entry comes to, as its client is told.
     pub(super) fn perform(&mut self, entry: &Entry) -> Option<Applied> {
-        if self.parts.defects.is_empty() {
+        if self.parts.settings.raft.defects.is_empty() {
             return self.machine.apply(entry.id, &entry.payload);
         }
         let mut applied = self.misapply(entry)?;
@@ -124,7 +124,7 @@ impl<C: ReplicatedLog> Driver<C> {
     }
 
     fn misapply(&mut self, entry: &Entry) -> Option<Applied> {
-        let (id, leads) = (entry.id, self.core.view().role == Role::Leader);
+        let (id, leads) = (entry.id, self.core.role() == Role::Leader);
         let is_first = id.index == self.core.log().snapshot_index() + 1;
         if self.carries(SeededDefect::SkippedBehindSnapshot) && is_first
             || self.carries(SeededDefect::FollowersDoNotApply) && !leads

@@ -1,10 +1,9 @@
 //! Writes: from a request to an entry, and from a committed entry to its answer.
 
-use tokio::sync::oneshot;
-
 use super::commit_waiter::{CommitOutcome, CommitWaiters, ReplyTo};
-use super::deferred::DeferredWrites;
-use super::{Driver, ReplicatedLog, Routing};
+use super::deferred::DeferredWrite;
+use super::{Driver, EventLoop, ReplicatedLog, Reply};
+use crate::args::Routing;
 use crate::defect::SeededDefect;
 use crate::failpoint::Site;
 use crate::machine::{Applied, Machine, Proposal};
@@ -23,34 +22,27 @@ pub(super) const OUTSIDE: &str = "this node is no member of the cluster";
 pub(super) struct Writes {
     waiters: CommitWaiters,
     /// Writes that stand in no log yet.
-    pub(super) deferred: DeferredWrites,
+    pub(super) deferred: Vec<DeferredWrite>,
     /// With [`SeededDefect::AckOnAppend`]: the state that the log leads to if all of it commits.
     speculation: Option<Machine>,
 }
 
 impl<C: ReplicatedLog> Driver<C> {
     /// A client's write.
-    pub(super) fn write(
-        &mut self,
-        proposal: Proposal,
-        reply: oneshot::Sender<Result<Applied, ErrorInfo>>,
-    ) {
-        let standing = self.standing();
-        let refusal = match standing.leader {
-            _ if self.core.is_outside() => {
-                standing.error(ErrorCode::NotMember, Stage::PreAppend, OUTSIDE)
-            }
-            Some(leader) if leader == self.parts.membership.id => {
+    pub(super) fn write(&mut self, proposal: Proposal, reply: Reply<Applied>) {
+        let refusal = match self.core.leader() {
+            _ if self.is_outside() => self.refusal(ErrorCode::NotMember, OUTSIDE),
+            Some(leader) if leader == self.parts.id() => {
                 return self.propose(proposal, ReplyTo::Client(reply));
             }
-            Some(leader) if self.parts.routing == Routing::Forward => {
+            Some(leader) if self.parts.settings.routing == Routing::Forward => {
                 return self.forward(leader, proposal.encode(), reply);
             }
             Some(leader) => {
                 let message = format!("node {leader} leads, and this node does not forward");
-                standing.error(ErrorCode::NotLeader, Stage::PreAppend, message)
+                self.refusal(ErrorCode::NotLeader, message)
             }
-            None => standing.error(ErrorCode::NoLeader, Stage::PreAppend, "no leader is known"),
+            None => self.refusal(ErrorCode::NoLeader, "no leader is known"),
         };
         let _ = reply.send(Err(refusal));
     }
@@ -60,12 +52,7 @@ impl<C: ReplicatedLog> Driver<C> {
         match Proposal::decode(&bytes) {
             Some(proposal) if proposal.needs_time() => self.propose(proposal, reply_to),
             Some(_) => self.append(bytes, reply_to),
-            None => {
-                let message = "the proposal cannot be read";
-                let standing = self.standing();
-                let refusal = standing.error(ErrorCode::Invalid, Stage::PreAppend, message);
-                self.complete(reply_to, Err(refusal));
-            }
+            None => self.refuse(reply_to, ErrorCode::Invalid, "the proposal cannot be read"),
         }
     }
 
@@ -80,21 +67,17 @@ impl<C: ReplicatedLog> Driver<C> {
 
     /// Puts a proposal into this leader's log; refuses where it does not lead.
     fn append(&mut self, proposal: Opaque, reply_to: ReplyTo) {
-        let standing = self.standing();
         if self.writes.waiters.len() + self.writes.deferred.len() >= WAITING_MAX {
             let message = format!("{WAITING_MAX} writes are waiting already");
-            let refusal = standing.error(ErrorCode::Overloaded, Stage::PreAppend, message);
-            return self.complete(reply_to, Err(refusal));
+            return self.refuse(reply_to, ErrorCode::Overloaded, &message);
         }
         let id = match self.core.propose(proposal.clone()) {
             Ok(id) => id,
             Err(ProposeError::Transferring { .. }) => {
-                return self.defer(proposal, reply_to, standing.term);
+                return self.defer(proposal, reply_to, self.core.term());
             }
             Err(refusal @ ProposeError::NotLeader { .. }) => {
-                let code = ErrorCode::NotLeader;
-                let refusal = standing.error(code, Stage::PreAppend, refusal.to_string());
-                return self.complete(reply_to, Err(refusal));
+                return self.refuse(reply_to, ErrorCode::NotLeader, &refusal.to_string());
             }
         };
         self.owe_reply(id);
@@ -127,10 +110,10 @@ impl<C: ReplicatedLog> Driver<C> {
         if self.unsound.is_stalled {
             return;
         }
-        self.parts.failpoints.pass(Site::BeforeApply);
+        self.parts.pass(Site::BeforeApply);
         let applied = self.perform(entry);
         self.trace_applied(entry);
-        self.parts.failpoints.pass(Site::AfterApply);
+        self.parts.pass(Site::AfterApply);
         let any = applied.is_some() && self.carries(SeededDefect::WaiterByIndexOnly);
         match (self.writes.waiters.committed(entry.id, any), applied) {
             (Some(CommitOutcome::Committed(reply_to, own)), Some(applied)) => {
@@ -146,7 +129,8 @@ impl<C: ReplicatedLog> Driver<C> {
                 std::mem::forget(reply_to);
             }
             (Some(CommitOutcome::Superseded(reply_to, own)), _) => {
-                if !self.core.is_commit_final() {
+                let primary = self.core.primary_backup();
+                if primary.is_some_and(|core| !core.is_commit_final()) {
                     return self.complete_lost(reply_to, own);
                 }
                 self.trace_reply(clients::DENIAL, own);
@@ -170,7 +154,7 @@ impl<C: ReplicatedLog> Driver<C> {
 
     /// Gives up on writes whose fate did not show within two election time-outs.
     pub(super) fn expire_writes(&mut self) {
-        let patience = 2 * u64::from(self.parts.election_ticks);
+        let patience = 2 * self.parts.election_timeout();
         for (reply_to, own) in self.writes.waiters.take_expired(self.now, patience) {
             self.complete_lost(reply_to, own);
         }
@@ -206,11 +190,16 @@ impl<C: ReplicatedLog> Driver<C> {
         self.abandon_forwards();
     }
 
+    /// The write was appended nowhere, so it can be asked for again.
+    pub(super) fn refuse(&mut self, reply_to: ReplyTo, code: ErrorCode, why: &str) {
+        self.complete(reply_to, Err(self.refusal(code, why)));
+    }
+
     pub(super) fn complete(&mut self, reply_to: ReplyTo, result: Result<Applied, ErrorInfo>) {
         match reply_to {
             ReplyTo::Client(reply) => {
                 let _ = reply.send(result);
-                self.parts.failpoints.pass(Site::AfterReply);
+                self.parts.pass(Site::AfterReply);
             }
             ReplyTo::Peer { node, ticket } => self.answer_forward(node, ticket, &result),
         }

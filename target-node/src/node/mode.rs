@@ -1,6 +1,7 @@
 //! The core of the mode of replication that was asked for, and a task that drives it.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroUsize;
 
 use rand::SeedableRng;
 use rand::rngs::ChaCha8Rng;
@@ -8,8 +9,8 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::NodeError;
-use crate::args::{QuorumFlags, Replication, Settings};
-use crate::driver::{Conditional, Driver, DriverError, Parts, QuorumDriver, machine_of};
+use crate::args::{Conditional, QuorumFlags, Replication, Settings};
+use crate::driver::{Driver, DriverError, Parts, QuorumDriver, machine_of};
 use crate::machine::Machine;
 use crate::peer::Links;
 use crate::primary_backup::{self, Acknowledge, PrimaryBackup};
@@ -31,7 +32,7 @@ pub(super) fn core(
     recovered: Recovered,
     boot: u64,
 ) -> Result<Core, NodeError> {
-    let tick_ms = settings.pace.tick.as_millis();
+    let tick_ms = settings.tick.as_millis();
     Ok(match settings.replication {
         Replication::Raft => {
             let machine = machine_of(recovered.snapshot.as_ref())?;
@@ -63,7 +64,7 @@ impl Core {
     ) -> JoinHandle<Result<(), DriverError>> {
         match self {
             Self::Raft(mut raft, machine) => {
-                hurry_first_election(&mut raft, parts.election_ticks);
+                hurry_first_election(&mut raft, parts.settings.raft.election_ticks);
                 tokio::spawn(Driver::new(*raft, *machine, parts, writer, links).run(stop))
             }
             Self::PrimaryBackup(core, machine) => {
@@ -88,9 +89,9 @@ fn with_primary(
 ) -> Result<PrimaryBackup, NodeError> {
     let id = settings.membership.id;
     let mut config = primary_backup::Config::new(id, members(settings), acknowledge);
-    config.heartbeat_ticks = settings.pace.heartbeat_ticks;
-    config.resend_ticks = settings.pace.election_ticks;
-    config.trailing_entries = settings.snapshot_trailing;
+    config.heartbeat_ticks = settings.raft.heartbeat_ticks;
+    config.resend_ticks = settings.raft.election_ticks;
+    config.trailing_entries = settings.raft.trailing_entries;
     config.first_read = boot;
     Ok(PrimaryBackup::new(config, recovered)?)
 }
@@ -106,9 +107,9 @@ fn leaderless(
     config.writes = flags.writes;
     config.reads = flags.reads;
     config.repair = flags.repair;
-    config.resend_ticks = settings.pace.election_ticks;
-    config.patience_ticks = settings.pace.election_ticks.saturating_mul(5);
-    config.snapshot_entries = settings.snapshot_entries;
+    config.resend_ticks = settings.raft.election_ticks;
+    config.patience_ticks = settings.raft.election_ticks.saturating_mul(5);
+    config.snapshot_entries = settings.args.snapshot_entries;
     config.life = boot;
     Ok(Quorum::new(config, recovered)?)
 }
@@ -120,20 +121,14 @@ fn raft(
     boot: u64,
 ) -> Result<Raft, NodeError> {
     let id = settings.membership.id;
-    let mut config = Config::new(id, founders.clone());
-    config.conf_change = settings.conf_change;
-    config.conf_effective = settings.conf_effective;
-    config.heartbeat_ticks = settings.pace.heartbeat_ticks;
-    config.election_ticks = settings.pace.election_ticks;
-    config.jitter = settings.jitter;
-    config.pre_vote = settings.pre_vote;
-    config.check_quorum = settings.check_quorum;
-    config.trailing_entries = settings.snapshot_trailing;
-    config.append_bytes_max = settings.append_bytes;
-    config.first_read = boot;
-    config.defects = settings.defects;
-    let raft = Raft::new(config, recovered, jitter(settings.seed, id))?;
-    Ok(raft.with_snapshot_chunks(settings.snapshot_chunks))
+    let config = Config {
+        voters: founders.clone(),
+        first_read: boot,
+        ..settings.raft.clone()
+    };
+    let raft = Raft::new(config, recovered, jitter(settings.args.seed, id))?;
+    let chunks = settings.args.snapshot_chunks.unwrap_or(NonZeroUsize::MIN);
+    Ok(raft.with_snapshot_chunks(chunks))
 }
 
 /// A node that was never in any term begins as if it had waited for half an election time-out

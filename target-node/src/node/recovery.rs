@@ -25,10 +25,7 @@ pub(super) async fn recover(run: NodeRun) -> Result<Restored, NodeError> {
     let spawned = thread.spawn(move || {
         let _ = report.send(run.restore());
     });
-    spawned.map_err(|source| NodeError::Io {
-        doing: "start a thread",
-        source,
-    })?;
+    spawned.map_err(NodeError::io("start a thread"))?;
     restored.await.map_err(|_| NodeError::RecoveryPanicked)?
 }
 
@@ -37,7 +34,7 @@ impl NodeRun {
         let failpoints = &self.settings.failpoints;
         failpoints.pass(Site::BeforeRecover);
         // Flags that make no sense leave no data directory behind that has taken their side.
-        let told = &self.settings.initial_voters;
+        let told = &self.settings.membership.founders;
         mode::core(&self.settings, told, Recovered::default(), self.boot)?;
         let (storage, recovered) = self.open()?;
         let founders = storage.founders();
@@ -61,14 +58,14 @@ impl NodeRun {
         let identity = Identity {
             cluster: membership.realm(),
             node: membership.id,
-            founders: settings.initial_voters.clone(),
+            founders: settings.membership.founders.clone(),
         };
         let (storage, recovered, repair) = Storage::open(
-            &settings.data_dir,
+            &settings.args.data_dir,
             &identity,
             &settings.failpoints,
-            settings.defects,
-            settings.log_file_bytes,
+            settings.raft.defects,
+            settings.args.log_file_bytes,
         )?;
         if repair.torn_bytes > 0 {
             let bytes = repair.torn_bytes;

@@ -13,12 +13,7 @@ pub(super) struct Signals {
 impl Signals {
     /// From now on they are heard, and end nothing by themselves.
     pub(super) fn hear() -> Result<Self, NodeError> {
-        let handler = |kind| {
-            signal(kind).map_err(|source| NodeError::Io {
-                doing: "hear signals",
-                source,
-            })
-        };
+        let handler = |kind| signal(kind).map_err(NodeError::io("hear signals"));
         Ok(Self {
             terminate: handler(SignalKind::terminate())?,
             interrupt: handler(SignalKind::interrupt())?,

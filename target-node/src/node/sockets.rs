@@ -22,11 +22,11 @@ impl Sockets {
         let peers = TcpListener::bind(peers)
             .await
             .map_err(busy("peers", peers))?;
-        let clients = &settings.listen_client;
+        let clients = &settings.args.listen_client;
         let clients = Socket::bind(clients)
             .await
             .map_err(busy("clients", clients))?;
-        let admin = match &settings.listen_admin {
+        let admin = match &settings.args.listen_admin {
             Some(admin) => {
                 let socket = Socket::bind(admin).await;
                 Some(socket.map_err(busy("administrators", admin))?)

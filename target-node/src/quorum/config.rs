@@ -7,13 +7,16 @@ use thiserror::Error;
 use crate::raft::NodeId;
 
 /// What a read does about replicas that are behind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Repair {
     /// Nothing.
+    #[value(help = "Nothing")]
     None,
     /// Tells them the newest value, and does not wait.
+    #[value(help = "Tells them, and does not wait")]
     Async,
     /// Answers only once W replicas have the newest value on their disks.
+    #[value(help = "Answers once W of them have what it found")]
     Abd,
 }
 

@@ -13,24 +13,29 @@ use super::role::{Role, State};
 use crate::defect::SeededDefect;
 
 /// How the voters are changed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum ConfChange {
     /// Any change, with both majorities deciding while it lasts.
     #[default]
+    #[value(help = "Any change; the majorities of both configurations decide while it lasts")]
     Joint,
     /// One voter at a time.
+    #[value(help = "One voter at a time")]
     Single,
     /// Any change in one step. Two majorities may share no node: for demonstration only.
+    #[value(help = "Any change in one step: unsafe, for demonstration")]
     DirectUnsafe,
 }
 
 /// When a configuration takes effect on a node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Effect {
     /// When it stands in the log.
     #[default]
+    #[value(help = "When it stands in the log")]
     Append,
     /// When it is applied.
+    #[value(help = "When it is applied")]
     Apply,
 }
 

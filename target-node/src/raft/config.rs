@@ -53,15 +53,18 @@ pub struct Config {
 /// How election timeouts are drawn, so that split votes do not repeat for ever.
 ///
 /// `Etcd` and `Sofa` have the same distribution, `[ET, 2*ET-1]`, and differ in when they draw.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Jitter {
     /// Once for each role that the node takes on.
     #[default]
+    #[value(help = "Drawn once for each role that the node takes on")]
     Etcd,
     /// Anew for each silence: after ET without a word, a further random wait.
+    #[value(help = "Drawn anew for each silence")]
     Sofa,
     /// Not at all: everyone campaigns after exactly ET, and nodes that start together may split
     /// their votes for ever.
+    #[value(help = "None at all: votes may split for ever")]
     None,
 }
 

@@ -4,29 +4,27 @@
 //! anybody from undoing it.
 
 use axum::extract::rejection::QueryRejection;
-use axum::extract::{DefaultBodyLimit, Path, Query, State};
+use axum::extract::{Path, Query, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get, post};
+use axum::routing::{MethodRouter, delete, get, post};
 use axum::{Json, Router};
 use serde::Deserialize;
 
-use super::gateway::{Answer, BODY_BYTES_MAX, Body, Failure, Gateway};
-use super::{unknown_method, unknown_route, view};
+use super::gateway::{Answer, Body, Failure, Gateway};
 use crate::driver::{Order, Request, RuleOrder};
 use crate::protocol::admin::{
     CampaignRequest, ChangeRequest, ClockRate, CompactRequest, Health, MemberRequest,
     PromoteRequest, PromoteResponse, TraceRequest, TransferRequest,
 };
 use crate::protocol::{ErrorCode, FailpointRequest, Failpoints, NetRule, NetRuleState, Status};
-use crate::raft::Change;
+use crate::raft::{Change, NodeId};
 
 /// What the rate of a clock may be.
 const RATE: std::ops::RangeInclusive<f64> = 0.01..=100.0;
 
-pub(super) fn router(gateway: Gateway) -> Router {
+pub(super) fn routes() -> Router<Gateway> {
     Router::new()
-        .merge(view::routes())
         .route("/v1/health", get(health))
         .merge(orders())
         .route(
@@ -42,19 +40,15 @@ pub(super) fn router(gateway: Gateway) -> Router {
         )
         .route("/v1/admin/failpoints/{site}", delete(clear_failpoint))
         .route("/v1/admin/trace", get(trace).post(set_trace))
-        .fallback(unknown_route)
-        .method_not_allowed_fallback(unknown_method)
-        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-        .with_state(gateway)
 }
 
 fn orders() -> Router<Gateway> {
     Router::new()
         .route("/v1/cluster/transfer", post(transfer))
-        .route("/v1/cluster/add-learner", post(add_learner))
-        .route("/v1/cluster/add-voter", post(add_voter))
-        .route("/v1/cluster/promote", post(promote_learner))
-        .route("/v1/cluster/remove", post(remove_member))
+        .route("/v1/cluster/add-learner", change_one(Change::AddLearner))
+        .route("/v1/cluster/add-voter", change_one(Change::AddVoter))
+        .route("/v1/cluster/promote", change_one(Change::Promote))
+        .route("/v1/cluster/remove", change_one(Change::Remove))
         .route("/v1/cluster/change", post(change))
         .route("/v1/admin/campaign", post(campaign))
         .route("/v1/admin/step-down", post(step_down))
@@ -73,33 +67,12 @@ async fn health(State(gateway): State<Gateway>) -> Answer<Health> {
 }
 
 async fn order(gateway: &Gateway, order: Order) -> Answer<Status> {
-    let done = gateway.ask(|reply| Request::Order { order, reply }).await?;
-    done.map(Json).map_err(|error| gateway.failure(error))
+    gateway.ask(|reply| Request::Order { order, reply }).await
 }
 
 async fn transfer(State(gateway): State<Gateway>, body: Body) -> Answer<Status> {
     let TransferRequest { to } = gateway.parse(body)?;
     order(&gateway, Order::Transfer { to }).await
-}
-
-async fn add_learner(State(gateway): State<Gateway>, body: Body) -> Answer<Status> {
-    let MemberRequest { id } = gateway.parse(body)?;
-    order(&gateway, Order::Change(Change::AddLearner(id))).await
-}
-
-async fn add_voter(State(gateway): State<Gateway>, body: Body) -> Answer<Status> {
-    let MemberRequest { id } = gateway.parse(body)?;
-    order(&gateway, Order::Change(Change::AddVoter(id))).await
-}
-
-async fn promote_learner(State(gateway): State<Gateway>, body: Body) -> Answer<Status> {
-    let MemberRequest { id } = gateway.parse(body)?;
-    order(&gateway, Order::Change(Change::Promote(id))).await
-}
-
-async fn remove_member(State(gateway): State<Gateway>, body: Body) -> Answer<Status> {
-    let MemberRequest { id } = gateway.parse(body)?;
-    order(&gateway, Order::Change(Change::Remove(id))).await
 }
 
 async fn change(State(gateway): State<Gateway>, body: Body) -> Answer<Status> {
@@ -123,10 +96,8 @@ async fn step_down(State(gateway): State<Gateway>) -> Answer<Status> {
 
 async fn promote_primary(State(gateway): State<Gateway>, body: Body) -> Answer<PromoteResponse> {
     let PromoteRequest { epoch } = gateway.parse_or_default(body)?;
-    let promoted = gateway
-        .ask(|reply| Request::Promote { epoch, reply })
-        .await?;
-    let epoch = promoted.map_err(|refusal| gateway.failure(refusal))?;
+    let promote = |reply| Request::Promote { epoch, reply };
+    let Json(epoch) = gateway.ask(promote).await?;
     Ok(Json(PromoteResponse { epoch }))
 }
 
@@ -184,8 +155,7 @@ async fn trace(
 }
 
 async fn rules(gateway: &Gateway, order: RuleOrder) -> Answer<Vec<NetRuleState>> {
-    let done = gateway.ask(|reply| Request::Rule { order, reply }).await?;
-    done.map(Json).map_err(|error| gateway.failure(error))
+    gateway.ask(|reply| Request::Rule { order, reply }).await
 }
 
 async fn list_rules(State(gateway): State<Gateway>) -> Answer<Vec<NetRuleState>> {
@@ -238,4 +208,14 @@ fn clear(gateway: &Gateway, site: Option<&str>) -> Answer<Failpoints> {
     let cleared = gateway.failpoints.clear(site);
     cleared.map_err(|error| gateway.error(ErrorCode::Invalid, error.to_string()))?;
     Ok(Json(gateway.failpoints.list()))
+}
+
+/// The route of a change that names one node.
+fn change_one(change: fn(NodeId) -> Change) -> MethodRouter<Gateway> {
+    post(
+        move |State(gateway): State<Gateway>, body: Body| async move {
+            let MemberRequest { id } = gateway.parse(body)?;
+            order(&gateway, Order::Change(change(id))).await
+        },
+    )
 }

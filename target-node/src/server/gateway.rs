@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::body;
 use crate::defect::{Defects, SeededDefect};
-use crate::driver::{Beacon, ReadRequest, Request};
+use crate::driver::{Beacon, ReadRequest, Reply, Request};
 use crate::failpoint::Failpoints;
 use crate::machine::{Applied, Command, Outcome, Proposal, RequestId};
 use crate::peer::Directory;
@@ -185,18 +185,13 @@ impl Gateway {
     }
 
     fn request_id(&self, turn: SessionTurn) -> Result<RequestId, Failure> {
-        let SessionTurn {
-            id,
-            seq,
-            acked_below,
-            ..
-        } = turn;
+        let (seq, acked_below) = (turn.seq, turn.acked_below);
         if acked_below > seq {
             let message = format!("acked_below {acked_below} is above seq {seq}");
             return Err(self.error(ErrorCode::Invalid, message));
         }
         Ok(RequestId {
-            session: id,
+            session: turn.id,
             seq,
             acked_below,
         })
@@ -208,11 +203,6 @@ impl Gateway {
         applied: Applied,
         session: Option<SessionTurn>,
     ) -> Result<(Meta, Outcome), Failure> {
-        let Applied {
-            id,
-            outcome,
-            is_repeat,
-        } = applied;
         let standing = self.beacon.standing();
         let leader = standing.leader;
         let refused = |code, message: String| standing.error(code, Stage::Applied, message);
@@ -221,7 +211,7 @@ impl Gateway {
             definite: !session.is_some_and(|turn| turn.retry),
             ..refused(code, message)
         };
-        let error = match outcome {
+        let error = match applied.outcome {
             Outcome::Refused { reason } => refused(ErrorCode::Invalid, reason),
             Outcome::TooLarge { reason } => refused(ErrorCode::TooLarge, reason),
             Outcome::NoSession => {
@@ -235,12 +225,12 @@ impl Gateway {
             outcome => {
                 let meta = Meta {
                     node: self.node,
-                    term: id.term,
-                    index: id.index,
+                    term: applied.id.term,
+                    index: applied.id.index,
                     applied: self.beacon.applied(),
                     leader,
                     read_index: None,
-                    session_dup: is_repeat,
+                    session_dup: applied.is_repeat,
                 };
                 return Ok((meta, outcome));
             }
@@ -252,7 +242,7 @@ impl Gateway {
     pub(super) async fn read<T>(
         &self,
         consistency: Option<Consistency>,
-        request: impl FnOnce(oneshot::Sender<Result<T, ErrorInfo>>) -> ReadRequest,
+        request: impl FnOnce(Reply<T>) -> ReadRequest,
     ) -> Answer<T> {
         let (reply, answer) = oneshot::channel();
         let request = request(reply);
@@ -261,8 +251,7 @@ impl Gateway {
             request,
         })?;
         match timeout(REQUEST_TIMEOUT, answer).await {
-            Ok(Ok(result)) => result.map(Json).map_err(|error| self.failure(error)),
-            Ok(Err(_)) => Err(self.read_error(ErrorCode::ShuttingDown, "the node is stopping")),
+            Ok(answer) => self.answer(answer.ok()),
             Err(_) => {
                 let message = "no leader confirmed the read in time";
                 Err(self.read_error(ErrorCode::Timeout, message))
@@ -271,14 +260,18 @@ impl Gateway {
     }
 
     /// Has the driver tell something that it knows.
-    pub(super) async fn ask<T>(
-        &self,
-        question: impl FnOnce(oneshot::Sender<T>) -> Request,
-    ) -> Result<T, Failure> {
+    pub(super) async fn ask<T>(&self, question: impl FnOnce(Reply<T>) -> Request) -> Answer<T> {
         let (reply, answer) = oneshot::channel();
         self.submit(question(reply))?;
-        let answer = answer.await;
-        answer.map_err(|_| self.read_error(ErrorCode::ShuttingDown, "the node is stopping"))
+        self.answer(answer.await.ok())
+    }
+
+    /// What the driver has answered; nothing where it has stopped.
+    fn answer<T>(&self, answer: Option<Result<T, ErrorInfo>>) -> Answer<T> {
+        match answer {
+            Some(result) => result.map(Json).map_err(|error| self.failure(error)),
+            None => Err(self.read_error(ErrorCode::ShuttingDown, "the node is stopping")),
+        }
     }
 
     pub(super) fn submit(&self, request: Request) -> Result<(), Failure> {

@@ -1,9 +1,9 @@
 //! What the node tells about itself.
 
+use axum::Router;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
 use axum::routing::get;
-use axum::{Json, Router};
 use serde::Deserialize;
 
 use super::gateway::{Answer, Failure, Gateway};
@@ -18,10 +18,7 @@ pub(super) fn routes() -> Router<Gateway> {
 }
 
 async fn status(State(gateway): State<Gateway>) -> Answer<Status> {
-    gateway
-        .ask(|reply| Request::Status { reply })
-        .await
-        .map(Json)
+    gateway.ask(|reply| Request::Status { reply }).await
 }
 
 #[derive(Debug, Deserialize)]
@@ -35,8 +32,7 @@ async fn hash(
     query: Result<Query<HashQuery>, QueryRejection>,
 ) -> Answer<StateHash> {
     let HashQuery { index } = gateway.query(query)?;
-    let hash = gateway.ask(|reply| Request::Hash { index, reply }).await?;
-    hash.map(Json).map_err(|error| gateway.failure(error))
+    gateway.ask(|reply| Request::Hash { index, reply }).await
 }
 
 #[derive(Debug, Deserialize)]
@@ -57,10 +53,7 @@ async fn log(
     query: Result<Query<LogQuery>, QueryRejection>,
 ) -> Answer<LogResponse> {
     let LogQuery { from, to } = gateway.query(query)?;
-    let log = gateway
-        .ask(|reply| Request::Log { from, to, reply })
-        .await?;
-    log.map(Json).map_err(|error| gateway.failure(error))
+    gateway.ask(|reply| Request::Log { from, to, reply }).await
 }
 
 impl Gateway {
