@@ -61,8 +61,7 @@ use crate::trace::Tracer;
 use identity::Claim;
 use segment::CAPACITY;
 use snapshot::SnapshotStore;
-use vfs::failing::Failing;
-use vfs::{Files, Vfs};
+use vfs::{Direct, Files, Vfs};
 use wal::Wal;
 
 /// Why the storage cannot be used.
@@ -121,6 +120,14 @@ pub(crate) enum StorageError {
 }
 
 impl StorageError {
+    fn corrupt(path: &Path, offset: u64, reason: &str) -> Self {
+        Self::Corrupt {
+            path: path.to_owned(),
+            offset,
+            reason: reason.to_owned(),
+        }
+    }
+
     fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_owned();
         move |source| match source.kind() {
@@ -153,7 +160,10 @@ impl Storage {
         defects: Defects,
         log_file_bytes: Option<u64>,
     ) -> Result<(Self, Recovered, Repair), StorageError> {
-        let files: Files = Arc::new(Failing::new(vfs::direct(), failpoints.clone(), defects));
+        let files: Files = Arc::new(Direct {
+            failpoints: failpoints.clone(),
+            defects,
+        });
         make_dir(&*files, dir)?;
         let lock = lock(dir)?;
         let (wal, recovered, repair) =
@@ -197,12 +207,8 @@ fn load(
         Wal::open(&wal_dir, store, identity.owner(), is_new, capacity)?;
     if is_new {
         if recovered != Recovered::default() {
-            let reason = "there is a log, but nothing tells whose it is".to_owned();
-            return Err(StorageError::Corrupt {
-                path: wal_dir,
-                offset: 0,
-                reason,
-            });
+            let reason = "there is a log, but nothing tells whose it is";
+            return Err(StorageError::corrupt(&wal_dir, 0, reason));
         }
         identity.claim(&**files, dir)?;
     } else if repair.is_identity_doubtful

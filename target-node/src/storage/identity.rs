@@ -47,11 +47,8 @@ impl Identity {
             Err(error) => return Err(StorageError::io("read", &path)(error)),
         };
         let identity = str::from_utf8(&bytes).ok().and_then(Self::parse);
-        identity.map(Some).ok_or_else(|| StorageError::Corrupt {
-            path,
-            offset: 0,
-            reason: "the identity is not what was written".to_owned(),
-        })
+        let corrupt = || StorageError::corrupt(&path, 0, "the identity is not what was written");
+        identity.map(Some).ok_or_else(corrupt)
     }
 
     /// Checks that the directory is this node's, or nobody's.
@@ -142,13 +139,16 @@ mod tests {
     #[test]
     fn who_voted_at_first_is_kept_whatever_later_starts_say() {
         let dir = tempfile::tempdir().unwrap();
-        node(1).claim(&Direct, dir.path()).unwrap();
+        node(1).claim(&Direct::default(), dir.path()).unwrap();
         let later = Identity {
             founders: [1].into(),
             ..node(1)
         };
-        assert_eq!(later.find(&Direct, dir.path()).unwrap(), Claim::Ours);
-        let found = Identity::read(&Direct, dir.path()).unwrap();
+        assert_eq!(
+            later.find(&Direct::default(), dir.path()).unwrap(),
+            Claim::Ours
+        );
+        let found = Identity::read(&Direct::default(), dir.path()).unwrap();
         assert_eq!(found, Some(node(1)));
         let joiner = Identity {
             founders: BTreeSet::new(),
@@ -160,24 +160,30 @@ mod tests {
     #[test]
     fn a_directory_is_claimed_once_and_then_refused_to_others() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(node(1).find(&Direct, dir.path()).unwrap(), Claim::Unclaimed);
-        node(1).claim(&Direct, dir.path()).unwrap();
-        assert_eq!(node(1).find(&Direct, dir.path()).unwrap(), Claim::Ours);
-        let refusal = node(2).find(&Direct, dir.path()).unwrap_err();
+        assert_eq!(
+            node(1).find(&Direct::default(), dir.path()).unwrap(),
+            Claim::Unclaimed
+        );
+        node(1).claim(&Direct::default(), dir.path()).unwrap();
+        assert_eq!(
+            node(1).find(&Direct::default(), dir.path()).unwrap(),
+            Claim::Ours
+        );
+        let refusal = node(2).find(&Direct::default(), dir.path()).unwrap_err();
         assert!(matches!(refusal, StorageError::Foreign { .. }), "{refusal}");
     }
 
     #[test]
     fn a_changed_identity_is_corrupt_whatever_byte_changed() {
         let dir = tempfile::tempdir().unwrap();
-        node(1).claim(&Direct, dir.path()).unwrap();
+        node(1).claim(&Direct::default(), dir.path()).unwrap();
         let path = dir.path().join(NAME);
         let good = fs::read(&path).unwrap();
         for place in 0..good.len() {
             let mut bad = good.clone();
             bad[place] ^= 0x80;
             fs::write(&path, &bad).unwrap();
-            let refusal = node(1).find(&Direct, dir.path()).unwrap_err();
+            let refusal = node(1).find(&Direct::default(), dir.path()).unwrap_err();
             assert!(
                 matches!(refusal, StorageError::Corrupt { .. }),
                 "byte {place}: {refusal}"
@@ -189,7 +195,7 @@ mod tests {
     fn a_directory_with_other_peoples_files_is_not_taken() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("thesis.tex"), "").unwrap();
-        let refusal = node(1).find(&Direct, dir.path()).unwrap_err();
+        let refusal = node(1).find(&Direct::default(), dir.path()).unwrap_err();
         assert!(refusal.to_string().contains("thesis.tex"), "{refusal}");
     }
 }

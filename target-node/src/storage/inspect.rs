@@ -127,37 +127,23 @@ pub(crate) fn inspect(dir: &Path, with_entries: bool) -> Result<Report, StorageE
                 reason,
             });
         }
-        Err(StorageError::Corrupt {
-            path,
-            offset,
-            reason,
-        }) => {
-            damage.push(Damage {
-                file: below(dir, &path),
-                offset,
-                reason,
-            });
+        Err(error) => {
+            damage.push(damage_of(dir, error)?);
             None
         }
-        Err(error) => return Err(error),
     };
     let (segments, owner) = read_segments(&files, dir, identity.as_ref())?;
-    let (mut replay, corruption) = recover::survey(&segments, owner);
-    damage.extend(corruption.map(|corruption| in_log(dir, corruption)));
+    let (replay, corruption) = recover::survey(&segments, owner);
+    damage.extend(corruption.map(in_log));
     damage.extend(log_gone(&segments, identity.as_ref()));
     damage.extend(identity_gone(&replay, identity.as_ref(), damage.is_empty()));
     if damage.is_empty() {
         let store = SnapshotStore::at(&files, dir.join("snap"), owner);
-        damage.extend(
-            store
-                .lost_end(&replay)?
-                .map(|corruption| in_log(dir, corruption)),
-        );
+        damage.extend(store.lost_end(&replay)?.map(in_log));
     }
     let is_log_corrupt = !damage.is_empty();
     let snapshots = read_snapshots(&files, dir, owner, &replay, &mut damage)?;
     let entries = with_entries.then(|| replay.recovered.entries.iter().map(describe).collect());
-    replay.recovered.entries.shrink_to_fit();
     Ok(Report {
         dir: dir.to_owned(),
         condition: condition(&replay, &snapshots, is_log_corrupt),
@@ -171,10 +157,7 @@ pub(crate) fn inspect(dir: &Path, with_entries: bool) -> Result<Report, StorageE
         entry_count: replay.recovered.entries.len(),
         snapshot: replay.snapshot,
         torn_bytes: replay.torn_bytes,
-        segments: segments
-            .iter()
-            .map(|segment| describe_segment(dir, segment))
-            .collect(),
+        segments: segments.iter().map(describe_segment).collect(),
         snapshots,
         damage,
         entries,
@@ -205,16 +188,12 @@ fn condition(replay: &Replay, snapshots: &[SnapshotReport], is_log_corrupt: bool
 
 type Segments = Vec<(u64, Vec<u8>)>;
 
-fn in_log(dir: &Path, corruption: Corruption) -> Damage {
-    let Corruption {
-        sequence,
-        offset,
-        reason,
-    } = corruption;
+fn in_log(corruption: Corruption) -> Damage {
+    let file = segment::path(Path::new("wal"), corruption.sequence);
     Damage {
-        file: below(dir, &segment::path(&dir.join("wal"), sequence)),
-        offset,
-        reason,
+        file,
+        offset: corruption.offset,
+        reason: corruption.reason,
     }
 }
 
@@ -271,28 +250,18 @@ fn read_snapshots(
     let store = SnapshotStore::at(files, dir.join("snap"), owner);
     let named: Vec<LogId> = replay.older.into_iter().chain(replay.snapshot).collect();
     let mut found = store.list()?;
-    found.extend(
-        named
-            .iter()
-            .filter(|last| !found.contains(last))
-            .copied()
-            .collect::<Vec<_>>(),
-    );
+    let gone = named.iter().filter(|last| !found.contains(last));
+    found.extend(gone.collect::<Vec<_>>());
     let mut reports = Vec::new();
     for last in found {
         let file = below(dir, &store.path(last));
         let is_named = named.contains(&last);
         let state_bytes = match store.read(last) {
             Ok(snapshot) => Some(snapshot.state.as_bytes().len()),
-            Err(StorageError::Corrupt { offset, reason, .. }) => {
-                damage.push(Damage {
-                    file: file.clone(),
-                    offset,
-                    reason,
-                });
+            Err(error) => {
+                damage.push(damage_of(dir, error)?);
                 None
             }
-            Err(error) => return Err(error),
         };
         reports.push(SnapshotReport {
             file,
@@ -304,9 +273,9 @@ fn read_snapshots(
     Ok(reports)
 }
 
-fn describe_segment(dir: &Path, (sequence, bytes): &(u64, Vec<u8>)) -> SegmentReport {
+fn describe_segment((sequence, bytes): &(u64, Vec<u8>)) -> SegmentReport {
     SegmentReport {
-        file: below(dir, &segment::path(&dir.join("wal"), *sequence)),
+        file: segment::path(Path::new("wal"), *sequence),
         sequence: *sequence,
         base: Head::decode(bytes).map_or(0, |head| head.base),
         bytes: bytes.len() as u64,
@@ -341,4 +310,20 @@ fn below(dir: &Path, path: &Path) -> PathBuf {
 /// A shared lock cannot be had while a node holds its own; asking for it changes nothing.
 fn is_in_use(dir: &Path) -> bool {
     File::open(dir.join("lock")).is_ok_and(|lock| lock.try_lock_shared().is_err())
+}
+
+/// The damage that an error tells of; any other error ends the inspection.
+fn damage_of(dir: &Path, error: StorageError) -> Result<Damage, StorageError> {
+    match error {
+        StorageError::Corrupt {
+            path,
+            offset,
+            reason,
+        } => Ok(Damage {
+            file: below(dir, &path),
+            offset,
+            reason,
+        }),
+        error => Err(error),
+    }
 }

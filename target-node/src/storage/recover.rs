@@ -66,7 +66,7 @@ pub(super) struct Proof {
 }
 
 /// What the segments say.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Replay {
     /// All but the snapshot itself.
     pub(super) recovered: Recovered,
@@ -114,16 +114,7 @@ pub(super) fn survey_trusting(
 ) -> (Replay, Option<Corruption>) {
     let mut replay = Replay {
         trusts,
-        recovered: Recovered::default(),
-        snapshot: None,
-        older: None,
-        floor: 0,
-        files: Vec::new(),
-        end: 0,
-        chain: Chain::default(),
-        proof: None,
-        goes_on: false,
-        torn_bytes: 0,
+        ..Replay::default()
     };
     let end = replay.take_segments(segments, owner);
     (replay, end.err())
@@ -161,23 +152,24 @@ fn mark_beyond(bytes: &[u8], end: usize, used: usize, salt: u64) -> Option<usize
 pub(super) fn used(bytes: &[u8]) -> usize {
     const PAGE: usize = 4096;
     let is_used = |page: &&[u8]| **page != [0; PAGE][..page.len()];
-    let Some(last) = bytes.chunks(PAGE).rposition(|page| is_used(&page)) else {
-        return 0;
-    };
-    let page = bytes
-        .chunks(PAGE)
-        .nth(last)
-        .expect("the page was just seen");
-    let within = page
-        .iter()
-        .rposition(|&byte| byte != 0)
-        .expect("the page is used");
-    last * PAGE + within + 1
+    let last_page = bytes.chunks(PAGE).rposition(|page| is_used(&page));
+    let end = last_page.map_or(0, |last| bytes.len().min((last + 1) * PAGE));
+    let last = bytes[..end].iter().rposition(|&byte| byte != 0);
+    last.map_or(0, |last| last + 1)
 }
 
 type Refusal = (usize, &'static str);
 
 impl Replay {
+    /// Damage at the end of what was read.
+    pub(super) fn corrupt_end(&self, reason: String) -> Corruption {
+        Corruption {
+            sequence: self.files.last().map_or(1, |&(sequence, _)| sequence),
+            offset: self.end as u64,
+            reason,
+        }
+    }
+
     fn take_segments(&mut self, segments: &[(u64, Vec<u8>)], owner: u64) -> Result<(), Corruption> {
         for (place, (sequence, bytes)) in segments.iter().enumerate() {
             let corrupt = |offset: usize, reason: &str| Corruption {
@@ -212,14 +204,9 @@ impl Replay {
             self.torn_bytes = used.saturating_sub(end);
         }
         if let Some((sequence, _)) = segments.last().filter(|_| self.goes_on) {
-            return Err(Corruption {
-                sequence: *sequence,
-                offset: self.end as u64,
-                reason: format!(
-                    "file {} of the log, in which it goes on, is gone",
-                    sequence + 1
-                ),
-            });
+            let next = sequence + 1;
+            let reason = format!("file {next} of the log, in which it goes on, is gone");
+            return Err(self.corrupt_end(reason));
         }
         self.check_snapshot().map_err(|reason| Corruption {
             sequence: segments.first().map_or(1, |&(sequence, _)| sequence),
@@ -285,9 +272,7 @@ impl Replay {
                 .ok_or("the records before this mark are not those that were written last"),
         }
     }
-}
 
-impl Replay {
     /// True where everything that was read is durable but for the last record, which says so.
     pub(super) fn ends_in_proof(&self) -> bool {
         let last = self.files.last().map(|&(sequence, _)| sequence);
@@ -303,9 +288,7 @@ impl Replay {
         let drops_log = self.older.is_none() && self.floor > 0;
         (!drops_log && base <= self.floor).then_some(self.older)
     }
-}
 
-impl Replay {
     /// The log was cut before `first`. Where it begins in the middle, because earlier files are
     /// gone, the cut may reach back behind that: what was there was replaced by what follows.
     fn take_cut(&mut self, first: Index) -> Result<(), &'static str> {

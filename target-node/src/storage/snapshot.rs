@@ -98,11 +98,8 @@ impl SnapshotStore {
     /// Reads the snapshot that the log names.
     pub(super) fn read(&self, last: LogId) -> Result<Snapshot, StorageError> {
         let path = self.path(last);
-        let corrupt = |(offset, reason): (usize, &str)| StorageError::Corrupt {
-            path: path.clone(),
-            offset: offset as u64,
-            reason: reason.to_owned(),
-        };
+        let corrupt =
+            |(offset, reason): Damage| StorageError::corrupt(&path, offset as u64, reason);
         let bytes = self.files.read(&path).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => corrupt((0, "the file is gone")),
             _ => StorageError::io("read", &path)(error),
@@ -124,13 +121,11 @@ impl SnapshotStore {
         }
         let last = replay.recovered.last().index;
         let proof = self.proof_of_more(last)?;
-        Ok(proof.map(|(snapshot, held)| Corruption {
-            sequence: replay.files.last().map_or(1, |&(sequence, _)| sequence),
-            offset: replay.end as u64,
-            reason: format!(
+        Ok(proof.map(|(snapshot, held)| {
+            replay.corrupt_end(format!(
                 "the log ends with entry {last} here, but the snapshot at {snapshot} shows that it \
                  was durable up to entry {held}"
-            ),
+            ))
         }))
     }
 
@@ -297,33 +292,25 @@ fn decode(bytes: &[u8], owner: u64) -> Result<Snapshot, Damage> {
     while body.len() < length {
         let offset = bytes.len() - rest.len();
         let size = (length - body.len()).min(CHUNK);
-        let (sum, behind) = rest
-            .split_first_chunk()
-            .ok_or((offset, "the file ends too early"))?;
-        let chunk = behind
-            .get(..size)
-            .ok_or((offset, "the file ends too early"))?;
+        let cut_short = (offset, "the file ends too early");
+        let (sum, behind) = rest.split_first_chunk().ok_or(cut_short)?;
+        let (chunk, behind) = behind.split_at_checked(size).ok_or(cut_short)?;
         if crc32fast::hash(chunk).to_le_bytes() != *sum {
             return Err((offset, "the checksum does not match"));
         }
         body.extend_from_slice(chunk);
-        rest = &behind[size..];
+        rest = behind;
     }
-    match rest.is_empty() {
-        true => {
-            let (members, state) =
-                split_body(&body).ok_or((HEAD, "the configuration cannot be read"))?;
-            Ok(Snapshot {
-                last,
-                members,
-                state,
-            })
-        }
-        false => Err((
-            bytes.len() - rest.len(),
-            "there is something behind the end",
-        )),
+    if !rest.is_empty() {
+        let offset = bytes.len() - rest.len();
+        return Err((offset, "there is something behind the end"));
     }
+    let (members, state) = split_body(&body).ok_or((HEAD, "the configuration cannot be read"))?;
+    Ok(Snapshot {
+        last,
+        members,
+        state,
+    })
 }
 
 #[cfg(test)]

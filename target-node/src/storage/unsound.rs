@@ -20,11 +20,9 @@ pub(super) fn replay(
         return corruption.map_or(Ok(replay), Err);
     }
     match replayed {
-        Ok(replay) if is_torn && files.carries(SeededDefect::TornTailRefused) => Err(Corruption {
-            sequence: replay.files.last().map_or(1, |&(sequence, _)| sequence),
-            offset: replay.end as u64,
-            reason: "the last record is not whole".to_owned(),
-        }),
+        Ok(replay) if is_torn && files.carries(SeededDefect::TornTailRefused) => {
+            Err(replay.corrupt_end("the last record is not whole".to_owned()))
+        }
         Err(corruption)
             if files.carries(SeededDefect::CorruptionEndsLog)
                 || files.carries(SeededDefect::SecondHeader) =>

@@ -13,19 +13,17 @@
 //! [`Direct`] is the file system of the machine; [`memory::Memory`] keeps exactly these promises
 //! and breaks every other hope.
 
-pub(crate) mod failing;
+mod direct;
 pub(crate) mod memory;
 
 use std::fmt::Debug;
-use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
 use crate::defect::SeededDefect;
 
-use nix::fcntl::posix_fallocate;
+pub(crate) use direct::Direct;
 
 /// A file system, shared by all who use it.
 pub(crate) type Files = Arc<dyn Vfs>;
@@ -68,71 +66,7 @@ pub(crate) trait VfsFile: Debug + Send {
     fn sync_all(&self) -> io::Result<()>;
 }
 
-/// The file system of the machine.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Direct;
-
 /// The file system of the machine, to be shared.
 pub(crate) fn direct() -> Files {
-    Arc::new(Direct)
-}
-
-impl Vfs for Direct {
-    fn make_dir(&self, dir: &Path) -> io::Result<()> {
-        fs::create_dir(dir)
-    }
-
-    fn is_dir(&self, dir: &Path) -> bool {
-        dir.is_dir()
-    }
-
-    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        let name = |entry: io::Result<fs::DirEntry>| {
-            entry.map(|entry| entry.file_name().to_string_lossy().into_owned())
-        };
-        fs::read_dir(dir)?.map(name).collect()
-    }
-
-    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        fs::read(path)
-    }
-
-    fn create(&self, path: &Path) -> io::Result<Box<dyn VfsFile>> {
-        Ok(Box::new(File::create(path)?))
-    }
-
-    fn open(&self, path: &Path) -> io::Result<Box<dyn VfsFile>> {
-        Ok(Box::new(OpenOptions::new().write(true).open(path)?))
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to)
-    }
-
-    fn remove(&self, path: &Path) -> io::Result<()> {
-        fs::remove_file(path)
-    }
-
-    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        File::open(dir)?.sync_all()
-    }
-}
-
-impl VfsFile for File {
-    fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.write_all_at(bytes, offset)
-    }
-
-    fn allocate(&self, size: u64) -> io::Result<()> {
-        let size = i64::try_from(size).map_err(io::Error::other)?;
-        Ok(posix_fallocate(self, 0, size)?)
-    }
-
-    fn sync_data(&self) -> io::Result<()> {
-        Self::sync_data(self)
-    }
-
-    fn sync_all(&self) -> io::Result<()> {
-        Self::sync_all(self)
-    }
+    Arc::new(Direct::default())
 }

@@ -59,12 +59,7 @@ impl Wal {
         let sequences = list(&**store.files(), dir)?;
         if sequences.is_empty() {
             if !is_new {
-                let (path, reason) = (dir.to_owned(), "the log is gone".to_owned());
-                return Err(StorageError::Corrupt {
-                    path,
-                    offset: 0,
-                    reason,
-                });
+                return Err(StorageError::corrupt(dir, 0, "the log is gone"));
             }
             let wal = Self::begin(dir, store, owner, capacity)?;
             return Ok((wal, Recovered::default(), Repair::default()));
@@ -208,9 +203,7 @@ impl Wal {
             self.encode(&records);
         }
         self.append()?;
-        self.file
-            .sync_data()
-            .map_err(StorageError::io("sync", &self.path))?;
+        self.sync()?;
         if let Some(state) = batches.iter().rev().find_map(|batch| batch.hard_state) {
             self.hard_state = state;
         }
@@ -276,9 +269,12 @@ impl Wal {
 
     /// Makes the last mark durable too: the log is being closed in order.
     pub(super) fn close(self) -> Result<(), StorageError> {
-        self.file
-            .sync_data()
-            .map_err(StorageError::io("sync", &self.path))
+        self.sync()
+    }
+
+    fn sync(&self) -> Result<(), StorageError> {
+        let synced = self.file.sync_data();
+        synced.map_err(StorageError::io("sync", &self.path))
     }
 
     fn encode(&mut self, records: &[Record]) {
@@ -309,9 +305,7 @@ impl Wal {
     /// Goes on in a new file with room for `needed` bytes. The old one is made durable first: the
     /// new one says where it ends.
     fn rotate(&mut self, needed: u64) -> Result<(), StorageError> {
-        self.file
-            .sync_data()
-            .map_err(StorageError::io("sync", &self.path))?;
+        self.sync()?;
         let room = HEAD as u64 + 2 * MARK_ROOM;
         let head = Head {
             owner: self.head.owner,

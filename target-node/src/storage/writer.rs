@@ -16,8 +16,8 @@ const GROUP_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The way to the thread. Batches become durable in the order they are given.
 #[derive(Debug)]
 pub(crate) struct Writer {
-    batches: Option<Sender<Batch>>,
-    thread: Option<JoinHandle<()>>,
+    batches: Sender<Batch>,
+    thread: JoinHandle<()>,
 }
 
 impl Writer {
@@ -38,25 +38,18 @@ impl Writer {
                 }
                 drop(lock);
             })?;
-        Ok(Self {
-            batches: Some(batches),
-            thread: Some(thread),
-        })
+        Ok(Self { batches, thread })
     }
 
     /// Puts a batch into the queue. Where the thread has ended, its report has said why.
     pub(crate) fn submit(&self, batch: Batch) {
-        if let Some(batches) = &self.batches {
-            let _ = batches.send(batch);
-        }
+        let _ = self.batches.send(batch);
     }
 
     /// Writes what is in the queue, closes the log and ends the thread.
-    pub(crate) fn close(mut self) {
-        self.batches = None;
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
+    pub(crate) fn close(self) {
+        drop(self.batches);
+        let _ = self.thread.join();
     }
 }
 

@@ -284,10 +284,7 @@ impl Vfs for Memory {
         state.change(NameChange::Create(path.to_owned(), id))?;
         state.files.push(Bytes::default());
         drop(state);
-        Ok(Box::new(Handle {
-            disk: self.clone(),
-            id,
-        }))
+        self.open(path)
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn VfsFile>> {
@@ -316,10 +313,9 @@ impl Vfs for Memory {
         let State {
             pending, synced, ..
         } = &mut *state;
-        let (ours, others) = pending.drain(..).partition(|change| change.is_in(dir));
-        *pending = others;
-        let ours: Vec<NameChange> = ours;
-        ours.iter().for_each(|change| change.apply(synced));
+        for change in pending.extract_if(.., |change| change.is_in(dir)) {
+            change.apply(synced);
+        }
         Ok(())
     }
 }

@@ -259,7 +259,7 @@ fn a_torn_tail_does_not_come_back_when_new_records_have_its_length() {
 fn the_log_goes_on_in_new_files_and_is_read_back_from_all_of_them() {
     let dir = tempfile::tempdir().unwrap();
     write_entries(dir.path(), 500);
-    let files = list(&Direct, dir.path()).unwrap();
+    let files = list(&Direct::default(), dir.path()).unwrap();
     assert!(files.len() > 5, "{files:?}");
     let (_, recovered, _) = open(dir.path()).unwrap();
     assert_eq!(recovered.entries.len(), 500);

@@ -47,7 +47,7 @@ fn entries_in(id: BatchId, term: Term, first: u64, last: u64) -> Batch {
 }
 
 fn image(dir: &Path) -> Image {
-    let places = sequences(&Direct, dir).unwrap();
+    let places = sequences(&Direct::default(), dir).unwrap();
     places
         .into_iter()
         .map(|place| (place, fs::read(segment::path(dir, place)).unwrap()))

@@ -30,7 +30,7 @@ fn write_purged(dir: &Path) -> Wal {
 fn files_whose_entries_are_all_in_a_snapshot_are_removed_and_the_rest_is_read_back() {
     let dir = tempfile::tempdir().unwrap();
     drop(write_purged(dir.path()));
-    let files = list(&Direct, dir.path()).unwrap();
+    let files = list(&Direct::default(), dir.path()).unwrap();
     assert!(files[0] > 1, "{files:?}");
     let (mut wal, recovered, _) = open(dir.path()).unwrap();
     assert_eq!(recovered.snapshot, Some(snapshot(1, 250)));
@@ -51,7 +51,7 @@ fn files_whose_entries_are_all_in_a_snapshot_are_removed_and_the_rest_is_read_ba
 fn a_crash_between_two_removals_leaves_a_log_that_is_read_back() {
     let dir = tempfile::tempdir().unwrap();
     drop(write_purged(dir.path()));
-    let kept = list(&Direct, dir.path()).unwrap();
+    let kept = list(&Direct::default(), dir.path()).unwrap();
     // Before the snapshot, all files were there; each removal takes the oldest.
     let whole = tempfile::tempdir().unwrap();
     let (mut wal, ..) = open(whole.path()).unwrap();
@@ -212,7 +212,7 @@ fn a_cut_before_the_place_where_the_first_file_began_is_read_back() {
         .unwrap();
     }
     drop(wal);
-    assert_eq!(list(&Direct, dir.path()).unwrap(), [newest]);
+    assert_eq!(list(&Direct::default(), dir.path()).unwrap(), [newest]);
     let (_, recovered, _) = open(dir.path()).unwrap();
     assert_eq!(recovered.snapshot, Some(snapshot(2, base + 1)));
     assert_eq!(recovered.last(), LogId::new(2, base + 3));
@@ -305,7 +305,7 @@ fn whatever_happens_to_a_log_it_is_read_back_from_its_snapshot_on() {
                     .filter(|e| e.id.index > found.base.index);
                 assert!(kept.eq(&found.entries), "{name}");
                 assert_eq!(found.last(), node.last(), "{name}");
-                removed = removed.max(list(&Direct, dir.path()).unwrap()[0] - 1);
+                removed = removed.max(list(&Direct::default(), dir.path()).unwrap()[0] - 1);
             }
         }
         assert!(removed > 0, "seed {seed} never let a file go");

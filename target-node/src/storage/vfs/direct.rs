@@ -1,103 +1,95 @@
-//! A file system that fails where it is told to: the failpoints of the storage.
+//! The file system of the machine, with the failpoints of the storage.
 //!
 //! They sit at the seam, and not in the code above it, so that what handles an error is the code
 //! that would handle one of the machine.
 
+use std::fs::{self, File, OpenOptions};
 use std::io;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use super::{Files, Vfs, VfsFile};
+use nix::fcntl::posix_fallocate;
+
+use super::{Vfs, VfsFile};
 use crate::defect::{Defects, SeededDefect};
 use crate::failpoint::{Failpoints, Site};
 
-/// A file system with failpoints before and after what it passes on to another one.
-#[derive(Debug)]
-pub(crate) struct Failing {
-    files: Files,
-    failpoints: Failpoints,
-    defects: Defects,
+/// The file system of the machine. By default it adds no failure of its own.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Direct {
+    pub(crate) failpoints: Failpoints,
+    pub(crate) defects: Defects,
 }
 
-impl Failing {
-    pub(crate) fn new(files: Files, failpoints: Failpoints, defects: Defects) -> Self {
-        Self {
-            files,
+impl Direct {
+    fn wrap(&self, file: File, path: &Path) -> Box<dyn VfsFile> {
+        let log = is_in(path, "wal").then(|| self.clone());
+        let Self {
             failpoints,
             defects,
-        }
-    }
-
-    fn wrap(&self, file: Box<dyn VfsFile>, path: &Path) -> Box<dyn VfsFile> {
-        Box::new(FailingFile {
+        } = log.unwrap_or_default();
+        Box::new(DirectFile {
             file,
-            is_log: path
-                .parent()
-                .and_then(Path::file_name)
-                .is_some_and(|dir| dir == "wal"),
-            failpoints: self.failpoints.clone(),
-            defects: self.defects,
+            failpoints,
+            defects,
         })
     }
 }
 
-fn is_log(path: &Path) -> bool {
-    path.extension().is_some_and(|end| end == "wal")
+fn is_in(path: &Path, dir: &str) -> bool {
+    path.parent().is_some_and(|parent| parent.ends_with(dir))
 }
 
-fn is_snapshot(path: &Path) -> bool {
-    path.extension().is_some_and(|end| end == "snap")
+fn has_extension(path: &Path, extension: &str) -> bool {
+    path.extension().is_some_and(|end| end == extension)
 }
 
-fn is_snapshot_draft(path: &Path) -> bool {
-    let dir = path.parent().and_then(Path::file_name);
-    dir.is_some_and(|dir| dir == "snap") && path.extension().is_some_and(|end| end == "tmp")
-}
-
-impl Vfs for Failing {
+impl Vfs for Direct {
     fn make_dir(&self, dir: &Path) -> io::Result<()> {
-        self.files.make_dir(dir)
+        fs::create_dir(dir)
     }
 
     fn is_dir(&self, dir: &Path) -> bool {
-        self.files.is_dir(dir)
+        dir.is_dir()
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        self.files.list(dir)
+        let name = |entry: fs::DirEntry| entry.file_name().to_string_lossy().into_owned();
+        fs::read_dir(dir)?.map(|entry| entry.map(name)).collect()
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        self.files.read(path)
+        fs::read(path)
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn VfsFile>> {
-        if is_snapshot_draft(path) {
+        if is_in(path, "snap") && has_extension(path, "tmp") {
             self.failpoints.hit(Site::BeforeSnapshotWrite)?;
         }
-        let file = self.files.create(path)?;
+        let file = File::create(path)?;
         Ok(self.wrap(file, path))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn VfsFile>> {
-        let file = self.files.open(path)?;
+        let file = OpenOptions::new().write(true).open(path)?;
         Ok(self.wrap(file, path))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        if !is_snapshot(to) {
-            return self.files.rename(from, to);
+        if !has_extension(to, "snap") {
+            return fs::rename(from, to);
         }
         self.failpoints.hit(Site::BeforeSnapshotRename)?;
-        self.files.rename(from, to)?;
+        fs::rename(from, to)?;
         self.failpoints.hit(Site::AfterSnapshotRename)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        if !is_log(path) {
-            return self.files.remove(path);
+        if !has_extension(path, "wal") {
+            return fs::remove_file(path);
         }
         self.failpoints.hit(Site::BeforePurge)?;
-        self.files.remove(path)?;
+        fs::remove_file(path)?;
         self.failpoints.hit(Site::AfterPurge)
     }
 
@@ -105,7 +97,7 @@ impl Vfs for Failing {
         if self.defects.carries(SeededDefect::NamesNeverSynced) {
             return Ok(());
         }
-        self.files.sync_dir(dir)
+        File::open(dir)?.sync_all()
     }
 
     fn carries(&self, defect: SeededDefect) -> bool {
@@ -113,30 +105,26 @@ impl Vfs for Failing {
     }
 }
 
+/// An open file. Only those of the log have failpoints and defects.
 #[derive(Debug)]
-struct FailingFile {
-    file: Box<dyn VfsFile>,
-    is_log: bool,
+struct DirectFile {
+    file: File,
     failpoints: Failpoints,
     defects: Defects,
 }
 
-impl VfsFile for FailingFile {
+impl VfsFile for DirectFile {
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        if self.is_log {
-            self.failpoints.hit(Site::BeforeWrite)?;
-        }
-        self.file.write_at(bytes, offset)
+        self.failpoints.hit(Site::BeforeWrite)?;
+        self.file.write_all_at(bytes, offset)
     }
 
     fn allocate(&self, size: u64) -> io::Result<()> {
-        self.file.allocate(size)
+        let size = i64::try_from(size).map_err(io::Error::other)?;
+        Ok(posix_fallocate(&self.file, 0, size)?)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        if !self.is_log {
-            return self.file.sync_data();
-        }
         if self.defects.carries(SeededDefect::FsyncNever) {
             return Ok(());
         }
