@@ -124,3 +124,36 @@ impl Raft {
         self.monitor = Some(monitor);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng;
+    use rand::rngs::ChaCha8Rng;
+
+    use crate::raft::{Change, Config, Effect, Raft, ReadMode, Recovered};
+
+    #[test]
+    fn the_only_voter_may_renew_its_lease_in_the_turn_that_applies_a_second_voter() {
+        let mut config = Config::new(1, [1].into());
+        config.conf_effective = Effect::Apply;
+        let rng = ChaCha8Rng::seed_from_u64(1);
+        let mut raft = Raft::new(config, Recovered::default(), rng).unwrap();
+        let sync = |raft: &mut Raft| {
+            let batch = raft.take_output().barrier;
+            raft.persisted(batch);
+        };
+        raft.start_monitor();
+        raft.campaign();
+        sync(&mut raft);
+        sync(&mut raft);
+        raft.change(&Change::AddVoter(2)).unwrap();
+        sync(&mut raft);
+        // The process stands still for five ticks before it takes up a read.
+        raft.observe(5000);
+        raft.read(ReadMode::Index).unwrap();
+        raft.take_output();
+        assert!(raft.members().is_voter(2));
+        assert_eq!(raft.lease(), Some(7200));
+        assert_eq!(raft.take_lapses(), []);
+    }
+}

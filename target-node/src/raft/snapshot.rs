@@ -226,3 +226,50 @@ pub(super) struct SnapshotChunk {
     pub(super) offset: u64,
     pub(super) bytes: Opaque,
 }
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng;
+    use rand::rngs::ChaCha8Rng;
+
+    use super::super::Config;
+    use super::super::progress::Progress;
+    use super::*;
+
+    /// The sizes of the chunks in which a state of so many bytes is sent.
+    fn sizes(bytes: usize, chunks: usize) -> Vec<usize> {
+        let last = LogId::new(1, 1);
+        let snapshot = Snapshot {
+            last,
+            members: Members::of([1].into()),
+            state: vec![0; bytes].into(),
+        };
+        let recovered = Recovered {
+            snapshot: Some(snapshot.clone()),
+            base: last,
+            ..Recovered::default()
+        };
+        let rng = ChaCha8Rng::seed_from_u64(1);
+        let raft = Raft::new(Config::new(1, [1].into()), recovered, rng).unwrap();
+        let raft = raft.with_snapshot_chunks(chunks.try_into().unwrap());
+        let mut progress = Progress::new(1);
+        progress.begin_snapshot(snapshot);
+        let mut sizes = Vec::new();
+        while let Some(Body::Snapshot { offset, chunk, .. }) =
+            progress.take_chunk(raft.chunk_bytes())
+            && let size @ 1.. = chunk.as_bytes().len()
+        {
+            sizes.push(size);
+            progress.received(last, offset + size as u64);
+        }
+        sizes
+    }
+
+    #[test]
+    fn a_snapshot_is_sent_in_as_many_chunks_as_asked_for_and_none_is_too_large() {
+        assert_eq!(sizes(100, 1), [100]);
+        assert_eq!(sizes(100, 3), [34, 34, 32]);
+        assert_eq!(sizes(2, 3), [1, 1]);
+        assert_eq!(sizes(3 << 16, 2), [1 << 16; 3]);
+    }
+}

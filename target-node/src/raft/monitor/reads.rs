@@ -21,6 +21,8 @@ pub(super) struct RoundRules {
     confirmed: u64,
     /// Until when nobody else can lead.
     safe_until: Moment,
+    /// It was the only voter after the last input.
+    was_alone: bool,
     /// Who was asked to take over.
     heir: Option<NodeId>,
     questions: BTreeMap<NodeId, BTreeMap<u64, ReadQuestion>>,
@@ -47,10 +49,13 @@ impl RoundRules {
         self.take_note(step);
         self.confirmed = self.confirmed.max(self.answered_by_quorum(step));
         let is_alone = step.by_quorum(true, |_| false);
+        // The only voter confirms the round of a turn before it applies a change in that turn.
+        let confirms_alone = is_alone || self.was_alone && step.output().is_some();
+        self.was_alone = is_alone;
         let confirmed = self.sent_at.extract_if(..=self.confirmed, |_, _| true);
         if let Some(sent) = confirmed
             .map(|(_, sent)| sent)
-            .chain(is_alone.then_some(step.now))
+            .chain(confirms_alone.then_some(step.now))
             .max()
         {
             self.safe_until = self.safe_until.max(sent + step.timeout() * 1000);
