@@ -186,11 +186,11 @@ impl PrimaryBackup {
                 offset,
                 chunk,
             } => self.handle_snapshot(last, total, offset, &chunk),
-            Body::Accepted { matched } => self.handle_accepted(from, matched),
-            Body::Rejected { at, hint } => self.handle_rejected(from, at, hint),
-            Body::Diverged => self.handle_diverged(from),
-            Body::Received { last, received } => self.handle_received(from, last, received),
-            Body::HeartbeatAnswer { round } => self.handle_heartbeat_answer(from, round),
+            Body::Accepted { .. }
+            | Body::Rejected { .. }
+            | Body::Diverged
+            | Body::Received { .. }
+            | Body::HeartbeatAnswer { .. } => self.handle_answer(from, &message.body),
             Body::ReadIndex { read } => self.handle_read_index(from, read),
             Body::ReadIndexAnswer { read, index } => self.reads.answered(read, index),
             Body::Fenced => {}
@@ -235,11 +235,7 @@ impl PrimaryBackup {
         if owner != id {
             return Err(EpochRefused::NotOurs { asked, owner, next });
         }
-        let was_primary = self.primary.is_some();
         self.enter(asked, self.config.id);
-        if was_primary {
-            self.record(Event::BecameFollower { term: asked });
-        }
         let last = self.log.last();
         self.record(Event::BecameLeader { term: asked, last });
         // The first entry of the epoch: a snapshot that holds it is newer than any of before.
@@ -304,11 +300,7 @@ impl PrimaryBackup {
 
     /// Someone speaks for a later epoch.
     fn follow(&mut self, epoch: Term, primary: NodeId) {
-        let was_primary = self.primary.is_some();
         self.enter(epoch, primary);
-        if was_primary {
-            self.record(Event::BecameFollower { term: epoch });
-        }
         self.record(Event::Follows {
             term: epoch,
             leader: primary,
@@ -321,7 +313,9 @@ impl PrimaryBackup {
             term: epoch,
             vote: Some(primary),
         };
-        self.primary = None;
+        if self.primary.take().is_some() {
+            self.record(Event::BecameFollower { term: epoch });
+        }
         self.partial_snapshot = PartialSnapshot::default();
         self.verified = 0;
         self.silent_ticks = 0;

@@ -126,13 +126,8 @@ impl Quorum {
     }
 
     fn dispatch(&mut self, message: Message) {
-        let Message {
-            from,
-            operation,
-            body,
-            ..
-        } = message;
-        match body {
+        let (from, operation) = (message.from, message.operation);
+        match message.body {
             Body::Query { key } => self.handle_query(from, operation, &key),
             Body::Store { key, register } => self.handle_store(from, operation, key, register),
             Body::Value { register } => self.handle_value(from, operation, register),
@@ -143,15 +138,8 @@ impl Quorum {
     /// All batches up to this one are durable.
     pub fn persisted(&mut self, batch: BatchId) {
         self.durable = batch;
-        while self
-            .own_promises
-            .front()
-            .is_some_and(|&(barrier, _)| barrier <= batch)
-        {
-            let (_, message) = self
-                .own_promises
-                .pop_front()
-                .expect("a front was just seen");
+        let is_due = |(barrier, _): &mut (BatchId, Message)| *barrier <= batch;
+        while let Some((_, message)) = self.own_promises.pop_front_if(is_due) {
             self.dispatch(message);
         }
     }

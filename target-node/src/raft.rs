@@ -156,7 +156,7 @@ impl Raft {
         )
         .restored(config.defects);
         let mut raft = Self {
-            quorum: Quorum::new(membership.current_members()),
+            quorum: Quorum::new(membership.current().1),
             membership,
             hard_state,
             state: State::Follower,

@@ -2,8 +2,8 @@
 //!
 //! The driver knows no rule of any mode of replication: when an entry is committed, who leads and
 //! what a read must wait for is the core's business. So a mode is a core with this face, and not a
-//! branch in the driver. Elections, members and leases are Raft's alone: for those the driver asks
-//! for [`ReplicatedLog::raft`].
+//! branch in the driver. What only one mode has, such as members and leases, the driver asks of
+//! that core itself: [`ReplicatedLog::raft`], [`ReplicatedLog::primary_backup`].
 
 use super::order::{Refusal, unsupported};
 use crate::peer::{Envelope, Parcel};

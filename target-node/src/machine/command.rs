@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::protocol::{Guard, MicroOp};
+use crate::protocol::{Guard, MicroOp, is_false};
 use crate::raft::{LogId, Opaque};
 
 /// A session's name: the index of the entry that opened it.
@@ -130,9 +130,6 @@ pub(crate) enum Expect {
     clippy::trivially_copy_pass_by_ref,
     reason = "serde calls it with a reference"
 )]
-fn is_false(flag: &bool) -> bool {
-    !flag
-}
 
 impl Command {
     /// The key that it is about; none where it is about several, or about none.
@@ -153,18 +150,7 @@ impl Command {
 
     /// True where neither what it does nor what it answers depends on what the key holds.
     pub(crate) fn is_blind(&self) -> bool {
-        match self {
-            Self::Put { prev, .. } => !prev,
-            Self::Delete { .. }
-            | Self::Cas { .. }
-            | Self::Append { .. }
-            | Self::Add { .. }
-            | Self::Transaction { .. }
-            | Self::OpenSession { .. }
-            | Self::KeepSession { .. }
-            | Self::CloseSession { .. }
-            | Self::ExpireSessions => false,
-        }
+        matches!(self, Self::Put { prev: false, .. })
     }
 
     fn is_about_sessions(&self) -> bool {

@@ -3,6 +3,7 @@
 //! One message at a time is in flight to each backup, with everything that it lacks: what comes in
 //! meanwhile travels together in the next.
 
+use super::message::Body;
 use crate::raft::{Index, LogId, Snapshot};
 
 /// A primary's view of one backup.
@@ -25,14 +26,6 @@ pub(super) struct Follower {
 struct Sending {
     snapshot: Snapshot,
     offset: usize,
-}
-
-/// A part of a snapshot, to be sent.
-pub(super) struct Chunk<'a> {
-    pub(super) last: LogId,
-    pub(super) total: u64,
-    pub(super) offset: u64,
-    pub(super) bytes: &'a [u8],
 }
 
 impl Follower {
@@ -85,13 +78,8 @@ impl Follower {
     pub(super) fn accepted(&mut self, matched: Index) {
         self.in_flight = None;
         self.is_diverged = false;
-        if self
-            .sending
-            .as_ref()
-            .is_some_and(|sending| sending.snapshot.last.index <= matched)
-        {
-            self.sending = None;
-        }
+        self.sending
+            .take_if(|sending| sending.snapshot.last.index <= matched);
         self.match_index = self.match_index.max(matched);
         self.next_index = self.match_index + 1;
     }
@@ -124,7 +112,7 @@ impl Follower {
 
     /// The next part of the snapshot on its way, where there is one and no part waits for its
     /// answer.
-    pub(super) fn chunk(&mut self, bytes_max: usize) -> Option<Chunk<'_>> {
+    pub(super) fn chunk(&mut self, bytes_max: usize) -> Option<Body> {
         if self.in_flight.is_some() {
             return None;
         }
@@ -132,11 +120,11 @@ impl Follower {
         self.in_flight = Some(0);
         let state = sending.snapshot.state.as_bytes();
         let end = state.len().min(sending.offset + bytes_max);
-        Some(Chunk {
+        Some(Body::Snapshot {
             last: sending.snapshot.last,
             total: state.len() as u64,
             offset: sending.offset as u64,
-            bytes: &state[sending.offset..end],
+            chunk: state[sending.offset..end].into(),
         })
     }
 

@@ -164,15 +164,7 @@ impl Message {
                 let is_whole = end.is_some_and(|end| end <= *total);
                 is_whole && last.term <= self.epoch && last.index > 0
             }
-            Body::Append { prev, entries, .. } => {
-                let mut before = *prev;
-                entries.iter().all(|entry| {
-                    let follows = Some(entry.id.index) == before.index.checked_add(1)
-                        && (before.term..=self.epoch).contains(&entry.id.term);
-                    before = entry.id;
-                    follows
-                })
-            }
+            Body::Append { prev, entries, .. } => Entry::are_behind(entries, *prev, self.epoch),
             _ => true,
         }
     }

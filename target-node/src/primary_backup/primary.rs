@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use super::PrimaryBackup;
 use super::config::Acknowledge;
-use super::follower::{Chunk, Follower};
+use super::follower::Follower;
 use super::message::Body;
 use crate::raft::read_round::ReadRounds;
-use crate::raft::{Event, Index, LogId, NodeId, Opaque};
+use crate::raft::{Event, Index, LogId, NodeId};
 
 /// What a primary keeps.
 #[derive(Debug)]
@@ -190,18 +190,7 @@ impl PrimaryBackup {
                 return None;
             }
             follower.begin_snapshot(snapshot);
-            let Chunk {
-                last,
-                total,
-                offset,
-                bytes,
-            } = follower.chunk(self.config.chunk_bytes_max)?;
-            return Some(Body::Snapshot {
-                last,
-                total,
-                offset,
-                chunk: Opaque::from(bytes),
-            });
+            return follower.chunk(self.config.chunk_bytes_max);
         }
         if !follower.is_due(own, commit) {
             return None;
@@ -234,43 +223,26 @@ impl PrimaryBackup {
         newest != Some(term) && is_applied && backups.any(Follower::is_diverged)
     }
 
-    fn follower(&mut self, peer: NodeId) -> Option<&mut Follower> {
-        self.primary.as_mut()?.backups.get_mut(&peer)
-    }
-
-    pub(super) fn handle_accepted(&mut self, peer: NodeId, matched: Index) {
-        // No backup holds more of this epoch's log than was ever sent.
-        if matched > self.log.durability.durable() {
+    pub(super) fn handle_answer(&mut self, peer: NodeId, answer: &Body) {
+        let Some(primary) = &mut self.primary else {
             return;
-        }
-        if let Some(follower) = self.follower(peer) {
-            follower.accepted(matched);
-            self.advance_commit();
-        }
-    }
-
-    pub(super) fn handle_rejected(&mut self, peer: NodeId, at: Index, hint: LogId) {
-        let hint = self.log.last_possible_match(hint).index;
-        if let Some(follower) = self.follower(peer) {
-            follower.rejected(at, hint);
-        }
-    }
-
-    pub(super) fn handle_diverged(&mut self, peer: NodeId) {
-        if let Some(follower) = self.follower(peer) {
-            follower.diverge();
-        }
-    }
-
-    pub(super) fn handle_received(&mut self, peer: NodeId, last: LogId, received: u64) {
-        if let Some(follower) = self.follower(peer) {
-            follower.received(last, received);
-        }
-    }
-
-    pub(super) fn handle_heartbeat_answer(&mut self, peer: NodeId, round: u64) {
-        if let Some(primary) = &mut self.primary {
-            primary.rounds.answer(peer, round);
+        };
+        let Some(follower) = primary.backups.get_mut(&peer) else {
+            return;
+        };
+        match *answer {
+            // No backup holds more of this epoch's log than was ever sent.
+            Body::Accepted { matched } if matched <= self.log.durability.durable() => {
+                follower.accepted(matched);
+                self.advance_commit();
+            }
+            Body::Rejected { at, hint } => {
+                follower.rejected(at, self.log.last_possible_match(hint).index);
+            }
+            Body::Diverged => follower.diverge(),
+            Body::Received { last, received } => follower.received(last, received),
+            Body::HeartbeatAnswer { round } => primary.rounds.answer(peer, round),
+            _ => {}
         }
     }
 }

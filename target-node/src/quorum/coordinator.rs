@@ -62,21 +62,18 @@ impl Quorum {
     fn begin(&mut self, key: &str, is_write: bool) -> u64 {
         let operation = self.next_operation;
         self.next_operation += 1;
-        let replicas = self.config.replicas_of(key);
+
         self.operations.insert(
             operation,
             Operation {
                 key: key.to_owned(),
                 is_write,
-                replicas: replicas.clone(),
+                replicas: self.config.replicas_of(key),
                 phase: Phase::Query(BTreeMap::new()),
                 age: 0,
             },
         );
-        for replica in replicas {
-            let key = key.to_owned();
-            self.say(replica, operation, Body::Query { key });
-        }
+        self.ask_silent(operation);
         operation
     }
 
@@ -135,47 +132,23 @@ impl Quorum {
         let Some(register) = newest.clone().filter(|_| repair != Repair::None) else {
             return self.answer(operation, Answer::Read(newest));
         };
-        let stamp = Some(register.stamp);
-        let current = answers
-            .iter()
-            .filter(|(_, held)| held.as_ref().map(|held| held.stamp) == stamp);
-        let current: BTreeSet<NodeId> = current.map(|(&replica, _)| replica).collect();
-        match repair {
-            Repair::Abd => self.store(operation, &register, current),
-            Repair::Async | Repair::None => {
-                let behind = answers
-                    .into_keys()
-                    .filter(|replica| !current.contains(replica));
-                self.answer_and_repair(operation, &register, behind.collect(), current);
-            }
+        if repair == Repair::Abd {
+            let current = answers
+                .iter()
+                .filter(|(_, held)| stamp(held) == Some(register.stamp));
+            let current = current.map(|(&replica, _)| replica).collect();
+            return self.store(operation, register, current);
+        }
+        // The read is answered now, and stays to tell the replicas that are behind.
+        let answered = BTreeSet::new();
+        asked.phase = Phase::Repair { register, answered };
+        self.output.answers.push((operation, Answer::Read(newest)));
+        for (replica, held) in answers {
+            self.repair(replica, operation, held.as_ref());
         }
     }
 
-    /// Answers a read, tells those who are behind, and stays for those who answer later.
-    fn answer_and_repair(
-        &mut self,
-        operation: u64,
-        register: &Register,
-        behind: Vec<NodeId>,
-        current: BTreeSet<NodeId>,
-    ) {
-        let answer = Answer::Read(Some(register.clone()));
-        self.output.answers.push((operation, answer));
-        let Some(asked) = self.operations.get_mut(&operation) else {
-            return;
-        };
-        let key = asked.key.clone();
-        asked.phase = Phase::Repair {
-            register: register.clone(),
-            answered: behind.iter().copied().chain(current).collect(),
-        };
-        for replica in behind {
-            let (key, register) = (key.clone(), register.clone());
-            self.say(replica, operation, Body::Store { key, register });
-        }
-        self.end_repair(operation);
-    }
-
+    /// Tells a replica what the read has found, if it holds less; ends once all have answered.
     fn repair(&mut self, from: NodeId, operation: u64, held: Option<&Register>) {
         let Some(asked) = self.operations.get_mut(&operation) else {
             return;
@@ -185,20 +158,12 @@ impl Quorum {
             return;
         };
         let is_behind = held.is_none_or(|held| held.stamp < register.stamp);
-        if answered.insert(from) && is_behind {
-            let register = register.clone();
-            self.say(from, operation, Body::Store { key, register });
-        }
-        self.end_repair(operation);
-    }
-
-    fn end_repair(&mut self, operation: u64) {
-        let is_over = self.operations.get(&operation).is_some_and(|asked| {
-            matches!(&asked.phase, Phase::Repair { answered, .. }
-                if answered.len() == asked.replicas.len())
-        });
-        if is_over {
+        let newer = (answered.insert(from) && is_behind).then(|| register.clone());
+        if answered.len() == asked.replicas.len() {
             self.operations.remove(&operation);
+        }
+        if let Some(register) = newer {
+            self.say(from, operation, Body::Store { key, register });
         }
     }
 
@@ -220,28 +185,19 @@ impl Quorum {
             node: self.config.id,
             life: self.config.life,
         };
-        self.store(operation, &Register { stamp, value }, BTreeSet::new());
+        self.store(operation, Register { stamp, value }, BTreeSet::new());
     }
 
     /// Has W replicas store a register, of which some have it already.
-    fn store(&mut self, operation: u64, register: &Register, stored: BTreeSet<NodeId>) {
+    fn store(&mut self, operation: u64, register: Register, stored: BTreeSet<NodeId>) {
         let Some(asked) = self.operations.get_mut(&operation) else {
             return;
         };
-        let others = asked.replicas.iter().copied();
-        let others: Vec<NodeId> = others.filter(|replica| !stored.contains(replica)).collect();
-        let key = asked.key.clone();
         let is_done = stored.len() >= self.config.writes;
-        asked.phase = Phase::Store {
-            register: register.clone(),
-            stored,
-        };
-        if is_done {
-            return self.end_store(operation);
-        }
-        for replica in others {
-            let (key, register) = (key.clone(), register.clone());
-            self.say(replica, operation, Body::Store { key, register });
+        asked.phase = Phase::Store { register, stored };
+        match is_done {
+            true => self.end_store(operation),
+            false => self.ask_silent(operation),
         }
     }
 
@@ -288,7 +244,7 @@ impl Quorum {
         for (operation, is_over) in due {
             match is_over {
                 true => self.give_up(operation),
-                false => self.resend(operation),
+                false => self.ask_silent(operation),
             }
         }
     }
@@ -306,7 +262,8 @@ impl Quorum {
         self.answer(operation, Answer::GivenUp(stage));
     }
 
-    fn resend(&mut self, operation: u64) {
+    /// Sends the request of its phase to the replicas that have not answered it.
+    fn ask_silent(&mut self, operation: u64) {
         let Some(asked) = self.operations.get(&operation) else {
             return;
         };

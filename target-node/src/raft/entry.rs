@@ -143,6 +143,18 @@ pub struct Entry {
     pub payload: Payload,
 }
 
+impl Entry {
+    /// Whether a leader of `term` can have these entries right behind `prev`.
+    pub(crate) fn are_behind(entries: &[Self], mut prev: LogId, term: Term) -> bool {
+        entries.iter().all(|entry| {
+            let follows = Some(entry.id.index) == prev.index.checked_add(1)
+                && (prev.term..=term).contains(&entry.id.term);
+            prev = entry.id;
+            follows
+        })
+    }
+}
+
 impl fmt::Display for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.payload {

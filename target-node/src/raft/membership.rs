@@ -96,15 +96,11 @@ impl Membership {
     }
 
     /// The configuration in effect, and its entry.
-    fn current(&self) -> (Index, &Members) {
+    pub(super) fn current(&self) -> (Index, &Members) {
         match self.count_in_effect().checked_sub(1) {
             Some(place) => (self.logged[place].0, &self.logged[place].1),
             None => (self.base_index, &self.base),
         }
-    }
-
-    pub(super) fn current_members(&self) -> &Members {
-        self.current().1
     }
 
     /// The entry of the last configuration in the log.

@@ -240,13 +240,7 @@ impl Message {
         let Body::Append { prev, entries, .. } = &self.body else {
             return true;
         };
-        let mut before = *prev;
-        entries.iter().all(|entry| {
-            let follows = Some(entry.id.index) == before.index.checked_add(1)
-                && (before.term..=self.term).contains(&entry.id.term);
-            before = entry.id;
-            follows
-        })
+        Entry::are_behind(entries, *prev, self.term)
     }
 }
 

@@ -136,12 +136,7 @@ impl Progress {
             }
             SendState::Replicate { in_flight } => {
                 self.next_index = self.next_index.max(self.match_index + 1);
-                while in_flight
-                    .front()
-                    .is_some_and(|&last| last <= self.match_index)
-                {
-                    in_flight.pop_front();
-                }
+                in_flight.drain(..in_flight.partition_point(|&last| last <= self.match_index));
             }
         }
     }

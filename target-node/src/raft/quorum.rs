@@ -87,15 +87,9 @@ impl Majority {
 
     /// How an election stands; votes of strangers do not count.
     fn tally(&self, votes: &BTreeMap<NodeId, bool>) -> Tally {
-        let count = |answer| {
-            votes
-                .iter()
-                .filter(|&(id, vote)| *vote == answer && self.voters.contains(id))
-                .count()
-        };
-        if count(true) >= self.threshold() {
+        if self.has(|id| votes.get(&id) == Some(&true)) {
             Tally::Won
-        } else if self.voters.len() - count(false) < self.threshold() {
+        } else if !self.has(|id| votes.get(&id) != Some(&false)) {
             Tally::Lost
         } else {
             Tally::Open

@@ -10,7 +10,7 @@ use rand::rngs::ChaCha8Rng;
 use serde_json::Value;
 
 use super::event_queue::TICK;
-use super::invariant::{holds, place};
+use super::invariant::{broken, holds, place};
 use super::summary::Count;
 use super::world::{ScheduledEvent, World};
 use super::{Broken, Invariant};
@@ -56,10 +56,6 @@ struct SessionClient {
     answers: BTreeMap<u64, Applied>,
     /// The entries in which its elements stand, for as long as logs may have them.
     sent: BTreeMap<LogId, u64>,
-}
-
-fn broken(invariant: Invariant, detail: String) -> Result<(), Broken> {
-    Err(Broken { invariant, detail })
 }
 
 impl Clients {

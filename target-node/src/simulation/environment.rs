@@ -30,20 +30,12 @@ pub(super) struct Environment {
     pub(super) faults: Vec<Fault>,
     pub(super) pre_vote: SwitchPolicy,
     pub(super) check_quorum: SwitchPolicy,
-    pub(super) jitter: Jitter,
     /// Raft promises to come back in this world once all is mended. Without jitter votes may split
     /// for ever; and who was removed and does not know it may disrupt the others without end,
     /// unless they stay with the leader that they hear.
     pub(super) is_live: bool,
-    /// Leaders answer some reads from their lease: everyone checks the quorum, and clocks are good.
-    pub(super) leases: bool,
-    pub(super) conf_change: ConfChange,
-    pub(super) conf_effective: Effect,
-    pub(super) election_ticks: u32,
-    pub(super) heartbeat_ticks: u32,
-    pub(super) append_bytes_max: usize,
-    pub(super) chunk_bytes_max: usize,
-    pub(super) in_flight_max: usize,
+    /// What all nodes share. With leases everyone checks the quorum, and clocks are good.
+    pub(super) raft: Config,
     /// How many entries are applied from one snapshot to the next; none: there are no snapshots.
     pub(super) snapshot_entries: Option<u64>,
 }
@@ -112,16 +104,21 @@ impl Environment {
             faults: faults(rng, is_changing),
             pre_vote: one_of(rng, &customs),
             check_quorum,
-            jitter,
             is_live: jitter != Jitter::None && (is_sticky || !is_changing),
-            leases: plan.clocks_drift || check_quorum == SwitchPolicy::On && rng.random_bool(0.7),
-            conf_change: one_of(rng, &[ConfChange::Joint, ConfChange::Single]),
-            conf_effective: one_of(rng, &[Effect::Append, Effect::Apply]),
-            election_ticks: 10,
-            heartbeat_ticks: one_of(rng, &[1, 1, 2]),
-            append_bytes_max: one_of(rng, &[300, 1000, 4096]),
-            chunk_bytes_max: one_of(rng, &[300, 700, 4096]),
-            in_flight_max: one_of(rng, &[2, 4, 32]),
+            raft: Config {
+                jitter,
+                leases: plan.clocks_drift
+                    || check_quorum == SwitchPolicy::On && rng.random_bool(0.7),
+                conf_change: one_of(rng, &[ConfChange::Joint, ConfChange::Single]),
+                conf_effective: one_of(rng, &[Effect::Append, Effect::Apply]),
+                election_ticks: 10,
+                heartbeat_ticks: one_of(rng, &[1, 1, 2]),
+                append_bytes_max: one_of(rng, &[300, 1000, 4096]),
+                chunk_bytes_max: one_of(rng, &[300, 700, 4096]),
+                in_flight_max: one_of(rng, &[2, 4, 32]),
+                defects: plan.defects,
+                ..Config::new(0, BTreeSet::new())
+            },
             snapshot_entries: match rng.random_range(0..4) {
                 // A defect that overwrites what was committed can cut a log below its snapshot.
                 _ if !plan.defects.is_empty() => None,
@@ -133,32 +130,20 @@ impl Environment {
         }
     }
 
-    /// Who votes at first.
-    pub(super) fn initial(&self) -> BTreeSet<NodeId> {
-        (1..=self.size).collect()
-    }
-
     /// What a node is told at a start.
-    pub(super) fn config(&self, plan: &Plan, id: NodeId, rng: &mut ChaCha8Rng) -> Config {
+    pub(super) fn config(&self, id: NodeId, rng: &mut ChaCha8Rng) -> Config {
         let voters = match id <= self.size {
-            true => self.initial(),
+            true => (1..=self.size).collect(),
             false => BTreeSet::new(),
         };
         Config {
             pre_vote: self.pre_vote.draw(rng),
             check_quorum: self.check_quorum.draw(rng),
-            leases: self.leases,
-            conf_change: self.conf_change,
-            conf_effective: self.conf_effective,
-            jitter: self.jitter,
-            election_ticks: self.election_ticks,
-            heartbeat_ticks: self.heartbeat_ticks,
-            append_bytes_max: self.append_bytes_max,
-            chunk_bytes_max: self.chunk_bytes_max,
-            in_flight_max: self.in_flight_max,
+
             trailing_entries: rng.random_range(0..4),
-            defects: plan.defects,
-            ..Config::new(id, voters)
+            id,
+            voters,
+            ..self.raft.clone()
         }
     }
 }

@@ -8,7 +8,7 @@ use rand::{RngExt, SeedableRng};
 use super::client::PendingRequest;
 use super::disk::Disk;
 use super::event_queue::Time;
-use super::invariant::{AppliedState, is_quorum, place};
+use super::invariant::{AppliedState, broken, is_quorum, place};
 use super::summary::Count;
 use super::world::{ScheduledEvent, World};
 use super::{Broken, Disks, Invariant};
@@ -18,6 +18,7 @@ use crate::raft::{
 };
 use crate::storage::End;
 
+#[derive(Default)]
 pub(super) struct Host {
     pub(super) raft: Option<Raft>,
     pub(super) disk: Disk,
@@ -53,27 +54,12 @@ impl Host {
     /// A node that was never started, with an empty disk, in a cluster of so many.
     pub(super) fn new(tick: Time, count: u64) -> Self {
         Self {
-            raft: None,
-            disk: Disk::default(),
-            held_messages: VecDeque::new(),
-            durable: 0,
-            life: 0,
             tick,
-            pending_requests: BTreeMap::new(),
-            reads: BTreeMap::new(),
-            last_sync: 0,
-            machine: Machine::default(),
-            ticks: 0,
             heard: (0..count).map(|_| (0, 0)).collect(),
-            leads_since: 0,
-            check_quorum: false,
-            paused_until: 0,
-            backlog: Vec::new(),
+            ..Self::default()
         }
     }
-}
 
-impl Host {
     /// Also where it could go on, but has not yet taken in what came before.
     pub(super) fn is_stopped(&self, now: Time) -> bool {
         self.paused_until > now || !self.backlog.is_empty()
@@ -96,7 +82,7 @@ impl World {
         let now = self.now();
         let seed = self.rng.random();
         let is_purged = self.rng.random();
-        let mut config = self.environment.config(&self.plan, id, &mut self.rng);
+        let mut config = self.environment.config(id, &mut self.rng);
         let (disks, is_monitored) = (self.plan.disks, self.lapses.is_some());
         let node = self.node(id);
         node.life += 1;
@@ -301,7 +287,7 @@ impl World {
         let Some(raft) = &node.raft else {
             return Ok(());
         };
-        let horizon = 2 * u64::from(self.environment.election_ticks);
+        let horizon = 2 * u64::from(self.environment.raft.election_ticks);
         let is_fresh = |since: u64| node.ticks.saturating_sub(since) <= horizon;
         if raft.role() != Role::Leader || !node.check_quorum || is_fresh(node.leads_since) {
             return Ok(());
@@ -316,10 +302,7 @@ impl World {
             raft.term(),
             raft.members()
         );
-        Err(Broken {
-            invariant: Invariant::LeaderInContact,
-            detail,
-        })
+        broken(Invariant::LeaderInContact, detail)
     }
 
     fn send(&mut self, id: NodeId, messages: Vec<Message>) -> Result<(), Broken> {
@@ -346,6 +329,11 @@ impl World {
 
     fn take_events(&mut self, id: NodeId, events: &[Event]) {
         for event in events {
+            // The contact with new members begins with them.
+            if matches!(event, Event::BecameLeader { .. } | Event::Configured { .. }) {
+                let node = self.node(id);
+                node.leads_since = node.ticks;
+            }
             let count = match event {
                 Event::LostQuorum { .. } => Count::QuorumsLost,
                 Event::TransferBegan { .. } => Count::Transfers,
@@ -353,19 +341,10 @@ impl World {
                 Event::Installed { .. } => Count::Installed,
                 Event::Truncated { .. } => Count::Truncations,
                 Event::BecameLeader { .. } => Count::Leaders,
-                Event::Configured { .. } => {
-                    // The contact with new members begins with them.
-                    let node = self.node(id);
-                    node.leads_since = node.ticks;
-                    continue;
-                }
+
                 _ => continue,
             };
             self.summary.add(count, 1);
-            if count == Count::Leaders {
-                let node = self.node(id);
-                node.leads_since = node.ticks;
-            }
         }
     }
 

@@ -101,7 +101,7 @@ pub(super) struct AppliedState {
 /// What is synced on a node's disk.
 pub(super) type Synced<'a> = dyn Fn(NodeId) -> &'a Recovered + 'a;
 
-fn broken<T>(invariant: Invariant, detail: String) -> Result<T, Broken> {
+pub(super) fn broken<T>(invariant: Invariant, detail: String) -> Result<T, Broken> {
     Err(Broken { invariant, detail })
 }
 
