@@ -126,11 +126,6 @@ pub(crate) enum Expect {
     Version(u64),
 }
 
-#[allow(
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde calls it with a reference"
-)]
-
 impl Command {
     /// The key that it is about; none where it is about several, or about none.
     pub(crate) fn key(&self) -> Option<&str> {
