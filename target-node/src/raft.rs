@@ -156,7 +156,7 @@ impl Raft {
         )
         .restored(config.defects);
         let mut raft = Self {
-            quorum: Quorum::new(membership.current_members()),
+            quorum: Quorum::new(membership.current().1),
             membership,
             hard_state,
             state: State::Follower,
@@ -200,7 +200,7 @@ impl Raft {
         if is_ours && message.is_well_formed() {
             match self.monitor {
                 Some(_) => self.monitored(Input::Message(&message.clone()), |raft| {
-                    raft.receive(message)
+                    raft.receive(message);
                 }),
                 None => self.receive(message),
             }
