@@ -177,7 +177,7 @@ pub(crate) struct RunArgs {
     pub(crate) runs: Option<u64>,
     /// How these are done; a run alone has no use for it.
     #[command(flatten)]
-    pub(crate) course: CampaignOptions,
+    pub(crate) campaign: CampaignOptions,
     /// End with this process, which started this one
     #[arg(long, value_name = "PID", hide = true)]
     pub(crate) with_parent: Option<u32>,

@@ -27,3 +27,13 @@ impl Clock {
         Time(u64::try_from(self.elapsed().as_nanos()).expect("a run is shorter than 584 years"))
     }
 }
+
+/// Whole nanoseconds, as many as fit.
+pub(crate) fn nanos(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
+}
+
+/// Whole milliseconds, as many as fit.
+pub(crate) fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}

@@ -6,18 +6,19 @@
 //!        └──────────────────────────────┴──▶ Evidence ──▶ judge ──▶ Verdict ──▶ report
 //! ```
 
-mod burden;
-mod course;
 mod legacy;
 mod lines;
+mod machine_load;
+mod record;
 
-pub(crate) use burden::{Account, Burden};
-pub(crate) use course::{COURSE, Course, Milestones, NodeDeath, NodeStatus, Rerun};
 pub(crate) use lines::{ClockReading, FaultLine, Observation};
+pub(crate) use machine_load::{CpuTime, MachineLoad};
+pub(crate) use record::{Milestones, NodeDeath, NodeStatus, RECORD_FILE, Rerun, RunRecord};
 
-use crate::plan::{Plan, PlanError};
+use crate::failure::Failure;
+use crate::plan::Plan;
 use crate::printable;
-use crate::store::{HistoryError, HistoryFile, RunFolder};
+use crate::store::{HistoryFile, RunFolder};
 use crate::verdict::Verdict;
 use ordeal_nemesis::scenario::StepEvent;
 use std::fs;
@@ -38,7 +39,7 @@ pub(crate) struct Evidence {
     /// How wrong wall clocks were when, where faults made them wrong.
     pub(crate) clocks: Vec<ClockReading>,
     /// Everything else.
-    pub(crate) course: Course,
+    pub(crate) record: RunRecord,
 }
 
 /// A run's folder, read back.
@@ -52,43 +53,6 @@ pub(crate) struct StoredRun {
     pub(crate) verdict: Option<Verdict>,
     /// Whether everything is there that a verdict rests on: earlier versions left less.
     pub(crate) is_whole: bool,
-}
-
-/// A folder that cannot be read back.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum OpenError {
-    /// A file is missing, or cannot be read.
-    #[error("cannot read {path}: {source}", path = printable::path(path))]
-    Unread {
-        /// Which.
-        path: PathBuf,
-        /// Why not.
-        source: io::Error,
-    },
-    /// A file is not what a run leaves.
-    #[error("{path}: {why}", path = printable::path(path))]
-    Malformed {
-        /// Which.
-        path: PathBuf,
-        /// What is wrong with it, and where.
-        why: String,
-    },
-    /// The plan is none.
-    #[error(transparent)]
-    Plan(#[from] PlanError),
-    /// The history is not there.
-    #[error(transparent)]
-    History(#[from] HistoryError),
-    /// Somebody is at it still, or it was killed.
-    #[error(
-        "{path} has neither {COURSE} nor verdict.json: the run goes on still, or was ended before \
-         its time; `ordeal check` judges the history that it left",
-        path = printable::path(.0)
-    )]
-    Unfinished(PathBuf),
-    /// It is no run's folder.
-    #[error("{path} is no run's folder: it has no plan.toml", path = printable::path(.0))]
-    NoRun(PathBuf),
 }
 
 /// Where a run may be that is meant by a folder: in this one, or the last one in a folder of runs,
@@ -120,7 +84,7 @@ pub(crate) fn plan_in(path: &Path) -> PathBuf {
 
 /// Whether a run has ended there, and left what there is to judge.
 pub(crate) fn is_finished(run: &Path) -> bool {
-    [COURSE, "verdict.json"]
+    [RECORD_FILE, "verdict.json"]
         .iter()
         .any(|name| run.join(name).is_file())
 }
@@ -130,29 +94,42 @@ impl Evidence {
     ///
     /// # Errors
     /// If it is none, if the run has not ended, or if a file is not what a run leaves.
-    pub(crate) fn open(path: &Path) -> Result<StoredRun, OpenError> {
-        let path = run_in(path).ok_or_else(|| OpenError::NoRun(path.to_owned()))?;
+    pub(crate) fn open(path: &Path) -> Result<StoredRun, Failure> {
+        let no_run = || {
+            let path = printable::path(path);
+            Failure::usage(format!("{path} is no run's folder: it has no plan.toml"))
+        };
+        let path = run_in(path).ok_or_else(no_run)?;
+        let unfinished = || {
+            Failure::usage(format!(
+                "{} has neither {RECORD_FILE} nor verdict.json: the run goes on still, or was \
+                 ended before its time; `ordeal check` judges the history that it left",
+                printable::path(&path)
+            ))
+        };
         if !is_finished(&path) {
-            return Err(OpenError::Unfinished(path));
+            return Err(unfinished());
         }
         let folder = RunFolder::existing(path.clone());
         let plan = Plan::stored(&path.join("plan.toml"))?;
-        let (faults, steps) = lines::of_faults(&path.join("faults.jsonl"))?;
+        let (faults, steps) = FaultLine::split(lines::all(&path.join("faults.jsonl"))?);
         let verdict: Option<Verdict> = json(&path.join("verdict.json"))?;
-        let course: Option<Course> = json(&path.join(COURSE))?;
-        let is_whole = course.is_some();
-        let course = match (course, &verdict) {
-            (Some(course), _) => course.known(&path)?,
-            (None, Some(verdict)) => legacy::course(&plan, &faults, verdict, &path)?,
-            (None, None) => return Err(OpenError::Unfinished(path)),
+        let record: Option<RunRecord> = json(&path.join(RECORD_FILE))?;
+        let is_whole = record.is_some();
+        let record = match (record, &verdict) {
+            (Some(record), _) => record.known(&path)?,
+            (None, Some(verdict)) => {
+                legacy::record(&plan, &faults, verdict, &path).map_err(Failure::usage)?
+            }
+            (None, None) => return Err(unfinished()),
         };
         let evidence = Evidence {
-            history: HistoryFile::of(&folder, course.events),
+            history: HistoryFile::of(&folder, record.events),
             steps,
             cluster: lines::all(&path.join("cluster.jsonl"))?,
             clocks: lines::all(&path.join("clocks.jsonl"))?,
             plan,
-            course,
+            record,
         };
         Ok(StoredRun {
             folder,
@@ -164,34 +141,31 @@ impl Evidence {
 }
 
 /// The text of a file; none where there is no such file.
-fn text(path: &Path) -> Result<Option<String>, OpenError> {
+fn text(path: &Path) -> Result<Option<String>, Failure> {
     match fs::read_to_string(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        read => read.map(Some).map_err(|source| OpenError::Unread {
-            path: path.to_owned(),
-            source,
+        read => read.map(Some).map_err(|source| {
+            Failure::usage(format!("cannot read {}: {source}", printable::path(path)))
         }),
     }
 }
 
 /// The whole file as one value, if it is there.
-fn json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Option<T>, OpenError> {
+fn json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Option<T>, Failure> {
     let read = text(path)?.map(|text| serde_json::from_str(&text));
-    read.transpose().map_err(|error| OpenError::Malformed {
-        path: path.to_owned(),
-        why: error.to_string(),
-    })
+    read.transpose()
+        .map_err(|error| Failure::in_file(path, error))
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
 
-    /// A violated run of an earlier version, with the course that this one would have left; without
+    /// A violated run of an earlier version, with the record that this one would have left; without
     /// the verdict, as where that found no room.
     pub(crate) fn unjudged(run: &Path) {
         let left = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
-        let course = Evidence::open(&left).unwrap().evidence.course;
+        let record = Evidence::open(&left).unwrap().evidence.record;
         fs::create_dir_all(run).unwrap();
         for name in [
             "plan.toml",
@@ -201,7 +175,7 @@ pub(crate) mod tests {
         ] {
             fs::copy(left.join(name), run.join(name)).unwrap();
         }
-        fs::write(run.join(COURSE), course.to_json()).unwrap();
+        fs::write(run.join(RECORD_FILE), record.to_json()).unwrap();
     }
 
     #[test]
@@ -215,7 +189,7 @@ pub(crate) mod tests {
         assert_eq!(run_in(&case), Some(case.clone()));
         fs::write(run.join("plan.toml"), "").unwrap();
         assert_eq!(run_in(&case), Some(run.clone()), "it goes on");
-        fs::write(run.join(COURSE), "").unwrap();
+        fs::write(run.join(RECORD_FILE), "").unwrap();
         assert_eq!(run_in(&case), Some(run.clone()));
         assert_eq!(run_in(&case.join("runs")), Some(run.clone()));
         // It may have been drawn again there.

@@ -12,6 +12,7 @@ mod clock;
 mod command;
 mod console;
 mod evidence;
+mod failure;
 #[cfg(test)]
 mod fuzz;
 mod latencies;
@@ -28,6 +29,7 @@ mod verdict;
 use args::{Cli, Command};
 use clap::Parser;
 use clap::error::ErrorKind;
+use failure::Failure;
 use std::ffi::OsString;
 use std::process::ExitCode;
 use target::Targets;
@@ -43,34 +45,33 @@ pub fn main_with(targets: &Targets) -> ExitCode {
         Err(error) => return untried(&error).code().into(),
     };
     if let Err(unknown) = command.complete(targets) {
-        console::say(format_args!("ordeal: {unknown}"));
-        return Exit::Usage.code().into();
+        return Failure::from(unknown).report().code().into();
     }
     let exit = match command {
         Command::Run(args) => match args.runs {
-            None => command::run(&args, targets),
+            None => Ok(command::run(&args, targets)),
             Some(runs) => command::many(&args, runs, targets),
         },
         Command::Campaign(args) => command::campaign(&args, targets),
         Command::Replay(args) => command::replay(&args),
         Command::Shrink(args) => command::shrink(&args, targets),
         Command::Merge(args) => command::merge(&args),
-        Command::Scenario(args) => command::scenario(&args, targets),
+        Command::Scenario(args) => Ok(command::scenario(&args, targets)),
         Command::Mutants(args) => command::mutants(&args, targets),
-        Command::Doctor => command::doctor(),
-        Command::Target(command) => command::target(&command, targets),
-        Command::Check(args) => command::check(&args),
-        Command::Report(args) => command::report(&args),
+        Command::Doctor => Ok(command::doctor()),
+        Command::Target(command) => Ok(command::target(&command, targets)),
+        Command::Check(args) => Ok(command::check(&args)),
+        Command::Report(args) => Ok(command::report(&args)),
         Command::Serve(args) => command::serve(&args),
         Command::Export(args) => command::export(&args),
-        Command::Clean(args) => command::clean(&args),
-        Command::List => command::list(targets),
-        Command::Completions(args) => command::completions(&args, targets),
+        Command::Clean(args) => Ok(command::clean(&args)),
+        Command::List => Ok(command::list(targets)),
+        Command::Completions(args) => Ok(command::completions(&args, targets)),
         Command::Man(args) => command::man(&args),
         Command::Node(args) => return target_node::run(args),
         Command::Launch(args) => return target::system::launch(&args.json),
     };
-    exit.code().into()
+    exit.unwrap_or_else(Failure::report).code().into()
 }
 
 /// Tells what clap has to say: help that was asked for, or what is wrong with the command line.

@@ -15,7 +15,7 @@
 mod administration;
 mod audit;
 mod backoff;
-mod clock_reader;
+
 mod coverage;
 mod error;
 mod finished;
@@ -42,10 +42,10 @@ mod worker;
 
 pub(crate) use crate::evidence::{ClockReading, Observation};
 pub(crate) use error::RunError;
-pub(crate) use finished::{EvidenceError, open_judged};
+pub(crate) use finished::open_judged;
 pub(crate) use inspection::{InspectionResult, inspect};
 pub(crate) use interrupt::{Interrupt, on_signals};
-pub(crate) use judge::{JudgeError, Judged, judge};
+pub(crate) use judge::judge;
 pub(crate) use watch::Violation;
 
 use crate::clock::Clock;
@@ -85,7 +85,7 @@ pub(crate) struct Setting {
     pub(crate) rerun: Rerun,
 }
 
-/// Runs the plan; what happened is on disk when it returns, but for its course.
+/// Runs the plan; what happened is on disk when it returns, but for its record.
 ///
 /// # Errors
 /// Only if the harness failed: whatever the target does is evidence.
@@ -106,6 +106,6 @@ async fn phases(plan: Plan, setting: &Setting) -> Result<Evidence, RunError> {
     if let Err(error) = phases.await {
         return Err(trial.abandon(error).await);
     }
-    let (plan, course) = trial.stop().await?;
-    Ok(recordings.finish(plan, course)?)
+    let (plan, record) = trial.stop().await?;
+    Ok(recordings.finish(plan, record)?)
 }

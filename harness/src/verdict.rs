@@ -1,7 +1,8 @@
 //! The verdict: four axes, each with its findings, and the exit code that follows.
 
-use ordeal_checker::verdict::{Finding, Validity};
+use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::fmt;
 
 /// What a run amounts to. Plain data: `verdict.json` is this and nothing else.
@@ -67,18 +68,12 @@ pub(crate) struct AxisVerdict {
 impl AxisVerdict {
     /// The axis as its findings have it; `nothing` is said where there are none.
     pub(crate) fn of(findings: Vec<Finding>, nothing: (Validity, &str)) -> Self {
-        let worst = findings.iter().max_by_key(|finding| finding.validity);
+        let worst = findings.iter().map(|finding| finding.validity).max();
+        let alike = findings.iter().filter(|one| Some(one.validity) == worst);
+        let says: Vec<&str> = alike.map(|one| one.summary.as_str()).collect();
         let (validity, summary) = match worst {
             None => (nothing.0, nothing.1.to_owned()),
-            Some(worst) => {
-                let validity = worst.validity;
-                let says: Vec<&str> = findings
-                    .iter()
-                    .filter(|finding| finding.validity == validity)
-                    .map(|finding| finding.summary.as_str())
-                    .collect();
-                (validity, says.join("; "))
-            }
+            Some(validity) => (validity, says.join("; ")),
         };
         AxisVerdict {
             validity,
@@ -267,6 +262,32 @@ impl fmt::Display for Exit {
             Exit::Harness => "the harness failed",
             Exit::Interrupted(_) => "interrupted",
         })
+    }
+}
+
+/// A finding of one of the harness's own checks, without anomalies.
+pub(crate) fn new_finding<'a>(
+    check: &str,
+    validity: Validity,
+    summary: String,
+    statistics: impl IntoIterator<Item = (&'a str, Value)>,
+) -> Finding {
+    let named = |(name, value): (&str, Value)| (name.to_owned(), value);
+    Finding {
+        check: check.to_owned(),
+        validity,
+        summary,
+        anomalies: Vec::new(),
+        statistics: statistics.into_iter().map(named).collect(),
+    }
+}
+
+/// An anomaly that no operation of the history witnesses.
+pub(crate) fn new_anomaly(kind: &str, message: String) -> Anomaly {
+    Anomaly {
+        kind: kind.to_owned(),
+        message,
+        ..Anomaly::default()
     }
 }
 

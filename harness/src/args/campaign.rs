@@ -39,7 +39,7 @@ pub(crate) struct CampaignArgs {
     #[arg(long, value_name = "DIR", default_value = RESULTS)]
     pub(crate) results: PathBuf,
     #[command(flatten)]
-    pub(crate) course: CampaignOptions,
+    pub(crate) campaign: CampaignOptions,
 }
 
 /// Flags of `ordeal merge`.

@@ -2,14 +2,15 @@
 
 use super::pool::RunPool;
 use crate::evidence::StoredRun;
+use crate::failure::Failure;
 use crate::printable;
 use crate::run::open_judged;
 use crate::store::{hold, last_lines};
 use crate::verdict::{Exit, Verdict};
+use std::fmt::Display;
 use std::fs::{self, File};
-use std::io;
 use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
 /// What a run came to.
@@ -23,37 +24,6 @@ pub(crate) enum ChildRun {
     Failed(String, u8),
 }
 
-/// The harness of many runs failed.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
-    /// Another command does its runs there.
-    #[error(
-        "another ordeal is at work in {path}: wait for its end, or choose another folder with \
-         --results",
-        path = printable::path(.0)
-    )]
-    Held(PathBuf),
-    /// Something cannot be written.
-    #[error("cannot write {path}: {1}", path = printable::path(.0))]
-    Written(PathBuf, io::Error),
-    /// A process cannot be started.
-    #[error("cannot start a run: {0}")]
-    Started(io::Error),
-    /// A run ended without a verdict.
-    #[error("a run ended without a verdict ({0}); see {path}", path = printable::path(.1))]
-    NoVerdict(String, PathBuf),
-}
-
-impl Failure {
-    /// What it means for whoever asked for the runs.
-    pub(crate) fn exit(&self) -> Exit {
-        match self {
-            Failure::Held(_) => Exit::Usage,
-            _ => Exit::Harness,
-        }
-    }
-}
-
 /// Makes the folder for many runs, and has it until the file is dropped: two commands would remove
 /// each other's.
 ///
@@ -61,8 +31,14 @@ impl Failure {
 /// If it cannot be made, or somebody has it.
 pub(crate) fn claim(folder: &Path) -> Result<File, Failure> {
     let held = fs::create_dir_all(folder).and_then(|()| hold(folder));
-    let held = held.map_err(|error| Failure::Written(folder.to_owned(), error))?;
-    held.ok_or_else(|| Failure::Held(folder.to_owned()))
+    let held = held.map_err(Failure::writing(folder))?;
+    held.ok_or_else(|| {
+        Failure::usage(format!(
+            "another ordeal is at work in {}: wait for its end, or choose another folder with \
+             --results",
+            printable::path(folder)
+        ))
+    })
 }
 
 /// Runs that plan in a folder of its own, which gets `plan.toml`, `log.txt` with all that was said,
@@ -87,13 +63,13 @@ pub(crate) fn run(
         fs::write(&path, plan)?;
         File::create(&log)
     };
-    let out = write().map_err(|error| Failure::Written(folder.to_owned(), error))?;
-    let again = out.try_clone().map_err(Failure::Started)?;
+    let out = write().map_err(Failure::writing(folder))?;
+    let again = out.try_clone().map_err(not_started)?;
     let mut command = command(&path, is_drawn, folder);
     command.stdin(Stdio::null()).stdout(out).stderr(again);
     // A terminal's Ctrl-C reaches this process alone, which passes it on.
     let ended = pool.run(command.process_group(0));
-    let ended = ended.map_err(Failure::Started)?;
+    let ended = ended.map_err(not_started)?;
     Ok(match ended {
         Some(status) => judged(status, pool.has_ended(), &runs, &log),
         None => ChildRun::Interrupted,
@@ -146,6 +122,17 @@ pub(crate) fn convicted(folder: &Path) -> Option<ChildRun> {
     let found = open_judged(&folder.join("runs")).ok()?;
     let is_convicted = matches!(found.1.exit(), Exit::Violated | Exit::NoProgress);
     is_convicted.then(|| ChildRun::Judged(Box::new(found)))
+}
+
+/// A run's process cannot be started.
+pub(crate) fn not_started(error: impl Display) -> Failure {
+    Failure::harness(format!("cannot start a run: {error}"))
+}
+
+/// The run in that folder ended without a verdict.
+pub(crate) fn no_verdict(says: &str, folder: &Path) -> Failure {
+    let log = printable::path(&folder.join("log.txt"));
+    Failure::harness(format!("a run ended without a verdict ({says}); see {log}"))
 }
 
 #[cfg(test)]
@@ -204,7 +191,7 @@ mod tests {
         let folder = results.path().join("replays/x");
         let held = claim(&folder).unwrap();
         let refused = claim(&folder).unwrap_err();
-        assert_eq!(refused.exit(), Exit::Usage, "{refused}");
+        assert_eq!(refused.exit, Exit::Usage, "{refused}");
         drop(held);
         claim(&folder).unwrap();
     }

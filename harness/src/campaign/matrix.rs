@@ -1,5 +1,6 @@
 //! A campaign: seeds × targets × workloads × nemeses × defects, each a plan of its own.
 
+use crate::failure::Failure;
 use crate::names;
 use crate::plan::{self, Draft, Plan, PlanError};
 use crate::printable;
@@ -66,32 +67,6 @@ const BYTES_MAX: u64 = 1 << 20;
 /// More runs than anybody waits for.
 const CASES_MAX: u64 = 1_000_000;
 
-/// A campaign that cannot be run. Nothing was started.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum CampaignError {
-    /// The file cannot be read.
-    #[error("cannot read the campaign {path}: {1}", path = printable::path(.0))]
-    Unread(PathBuf, io::Error),
-    /// The file is none.
-    #[error("{path} is no campaign: {1}", path = printable::path(.0))]
-    Malformed(PathBuf, Box<toml::de::Error>),
-    /// It has no runs, or too many.
-    #[error("a campaign has 1 to {CASES_MAX} runs, and this one {0}; change `seeds`")]
-    Count(u64),
-    /// Something is said in two ways.
-    #[error("`run.{0}` and `{1}` both say what every run has; leave one of them out")]
-    Twice(&'static str, &'static str),
-    /// Two runs could not be told apart, and one of them would not be done.
-    #[error(
-        "two different runs are called {0}: two of `targets` are {1} both; give one of them \
-         another `name` in its target.toml"
-    )]
-    Alike(String, String),
-    /// One of the plans cannot be run.
-    #[error("run {0}: {1}")]
-    Plan(String, Box<PlanError>),
-}
-
 /// One run of a campaign.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Case {
@@ -140,14 +115,16 @@ impl Campaign {
     ///
     /// # Errors
     /// If it cannot be read, or is none.
-    pub(crate) fn read(path: &Path) -> Result<Self, CampaignError> {
-        let unread = |error| CampaignError::Unread(path.to_owned(), error);
+    pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
+        let shown = printable::path(path);
+        let unread =
+            |error: io::Error| Failure::usage(format!("cannot read the campaign {shown}: {error}"));
         let length = fs::metadata(path).map_err(unread)?.len();
         if length > BYTES_MAX {
             return Err(unread(io::ErrorKind::FileTooLarge.into()));
         }
         let text = fs::read_to_string(path).map_err(unread)?;
-        let malformed = |error| CampaignError::Malformed(path.to_owned(), Box::new(error));
+        let malformed = |error| Failure::usage(format!("{shown} is no campaign: {error}"));
         let mut campaign: Campaign = toml::from_str(&text).map_err(malformed)?;
         let folder = path.parent().unwrap_or(Path::new(""));
         campaign.plan = campaign.plan.map(|plan| absolute(&folder.join(plan)));
@@ -170,32 +147,37 @@ impl Campaign {
     ///
     /// # Errors
     /// The first plan that cannot be.
-    pub(crate) fn cases(&self, targets: &Targets) -> Result<Vec<Case>, CampaignError> {
+    pub(crate) fn cases(&self, targets: &Targets) -> Result<Vec<Case>, Failure> {
         self.check()?;
         let file = self.plan.as_deref().map(plan::read).transpose();
-        let wrong = |name: &str| {
-            let name = name.to_owned();
-            move |error| CampaignError::Plan(name, Box::new(error))
-        };
-        let file = file.map_err(wrong("file"))?.unwrap_or_default();
+        let wrong = |name: &str, error| Failure::usage(format!("run {name}: {error}"));
+        let file = file
+            .map_err(|error| wrong("file", error))?
+            .unwrap_or_default();
         let mut cases = Vec::new();
         for seed in self.first_seed..self.first_seed.saturating_add(self.seeds) {
             for choice in self.choices() {
                 let name = name_of(&choice, seed);
-                let flags = self.flags(&choice, seed).map_err(wrong(&name))?;
-                let made = plan::over(flags, file.clone(), targets, || seed);
-                let (plan, is_drawn) = made.map_err(wrong(&name))?;
+                let flags = self.flags(&choice, seed);
+                let made =
+                    flags.and_then(|flags| plan::over(flags, file.clone(), targets, || seed));
+                let (plan, is_drawn) = made.map_err(|error| wrong(&name, error))?;
                 cases.push(Case::new(plan, is_drawn, &choice));
             }
         }
         once(cases)
     }
 
-    fn check(&self) -> Result<(), CampaignError> {
+    fn check(&self) -> Result<(), Failure> {
         let run = &self.run;
         let rows = self.rows();
+        let twice = |key: &str, other: &str| {
+            Failure::usage(format!(
+                "`run.{key}` and `{other}` both say what every run has; leave one of them out"
+            ))
+        };
         if run.seed.is_some() {
-            return Err(CampaignError::Twice("seed", "first_seed"));
+            return Err(twice("seed", "first_seed"));
         }
         let keys = [
             (run.target.is_some(), "target", "targets"),
@@ -205,14 +187,16 @@ impl Campaign {
         ];
         for ((is_set, key, other), row) in keys.into_iter().zip(rows) {
             if is_set && !row.is_empty() {
-                return Err(CampaignError::Twice(key, other));
+                return Err(twice(key, other));
             }
         }
         let sizes = rows.map(|row| row.len().max(1) as u64);
         let count = sizes.into_iter().fold(self.seeds, u64::saturating_mul);
         match (1..=CASES_MAX).contains(&count) {
             true => Ok(()),
-            false => Err(CampaignError::Count(count)),
+            false => Err(Failure::usage(format!(
+                "a campaign has 1 to {CASES_MAX} runs, and this one {count}; change `seeds`"
+            ))),
         }
     }
 
@@ -255,7 +239,7 @@ impl Campaign {
 }
 
 /// Each run once, where something was said twice.
-fn once(cases: Vec<Case>) -> Result<Vec<Case>, CampaignError> {
+fn once(cases: Vec<Case>) -> Result<Vec<Case>, Failure> {
     let (mut plans, mut different) = (BTreeMap::new(), Vec::new());
     for case in cases {
         let CaseEntry {
@@ -270,7 +254,12 @@ fn once(cases: Vec<Case>) -> Result<Vec<Case>, CampaignError> {
                 different.push(case);
             }
             Entry::Occupied(known) if known.get() == plan => {}
-            Entry::Occupied(_) => return Err(CampaignError::Alike(name.clone(), target.clone())),
+            Entry::Occupied(_) => {
+                return Err(Failure::usage(format!(
+                    "two different runs are called {name}: two of `targets` are {target} both; \
+                     give one of them another `name` in its target.toml"
+                )));
+            }
         }
     }
     Ok(different)

@@ -147,11 +147,11 @@ pub(crate) fn violated_at(verdict: &Verdict, evidence: &Evidence) -> Result<Time
     let anomaly = worst(verdict).and_then(|worst| worst.anomaly);
     let events = anomaly.map_or(&[][..], |anomaly| &anomaly.events);
     let at = last_of(events, evidence)?;
-    let mut deaths = evidence.course.deaths.iter().map(|death| death.time);
+    let mut deaths = evidence.record.deaths.iter().map(|death| death.time);
     let died = anomaly.filter(|anomaly| anomaly.kind == "unplanned_death");
     // Others may have ended with a reason.
     let died = died.and_then(|died| deaths.find(|at| died.message.contains(&format!(" {at} "))));
-    Ok(at.or(died).unwrap_or(evidence.course.phases.last_heal))
+    Ok(at.or(died).unwrap_or(evidence.record.phases.last_heal))
 }
 
 /// The finding that counts most.
@@ -212,8 +212,8 @@ impl Worst<'_> {
             anomaly => {
                 let events = anomaly.map_or(&[][..], |anomaly| &anomaly.events);
                 let at = last_of(events, evidence)?;
-                let heal = evidence.course.phases.last_heal;
-                cause(&evidence.course.faults, at.unwrap_or(heal))
+                let heal = evidence.record.phases.last_heal;
+                cause(&evidence.record.faults, at.unwrap_or(heal))
             }
         };
         Ok(Signature {
@@ -311,9 +311,10 @@ mod tests {
             "pid": 9, "status": "exit status: 65",
             "log_tail": ["/cases/a-1-0fe3/runs/a-1/nodes/n2/data/7.wal is corrupt"],
         });
-        opened.evidence.course.deaths = vec![serde_json::from_value(death).unwrap()];
-        opened.verdict = None;
-        let mut verdict = opened.judged().unwrap().into_owned();
+        opened.evidence.record.deaths = vec![serde_json::from_value(death).unwrap()];
+        let (load, effort) = (opened.evidence.plan.load(), Default::default());
+        let judged = crate::run::judge("earlier", &opened.evidence, &*load, &effort);
+        let mut verdict = judged.unwrap().verdict;
         verdict.consistency.validity = Validity::Valid;
         verdict.progress.findings[0].validity = Validity::Invalid;
         let signature = Signature::of(&verdict, &opened.evidence).unwrap().unwrap();

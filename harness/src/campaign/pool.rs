@@ -1,6 +1,6 @@
 //! Does many runs, several at once, until all are done or there is a reason to end.
 
-use super::pace::Pace;
+use super::parallelism::Parallelism;
 use crate::run::{Interrupt, on_signals};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{Id, WaitPidFlag, waitid};
@@ -16,7 +16,7 @@ use std::time::Instant;
 
 /// What came of one of them.
 #[derive(Debug)]
-pub(crate) struct Done<T> {
+pub(crate) struct JobResult<T> {
     /// How much the machine held it up; 1 is too much.
     pub(crate) strain: Option<f64>,
     /// What is to be done once more, later.
@@ -25,9 +25,9 @@ pub(crate) struct Done<T> {
     pub(crate) is_last: bool,
 }
 
-impl<T> Default for Done<T> {
+impl<T> Default for JobResult<T> {
     fn default() -> Self {
-        Done {
+        JobResult {
             strain: None,
             again: None,
             is_last: false,
@@ -48,7 +48,7 @@ pub(crate) struct RunPool {
 struct Queue<T, E> {
     open: VecDeque<T>,
     running: u16,
-    pace: Pace,
+    parallelism: Parallelism,
     failure: Option<E>,
 }
 
@@ -86,23 +86,23 @@ impl RunPool {
     pub(crate) fn work<T: Send, E: Send>(
         &self,
         open: Vec<T>,
-        pace: Pace,
-        work: impl Fn(T) -> Result<Done<T>, E> + Sync,
+        parallelism: Parallelism,
+        work: impl Fn(T) -> Result<JobResult<T>, E> + Sync,
     ) -> Result<(), E> {
         // That others were ended before says nothing of these. A signal is known by itself.
         self.is_ended.store(false, Relaxed);
-        let most = usize::from(pace.most()).min(open.len());
+        let most = usize::from(parallelism.most()).min(open.len());
         let queue = Mutex::new(Queue {
             open: open.into(),
             running: 0,
-            pace,
+            parallelism,
             failure: None,
         });
         let turn = Condvar::new();
         let next = || -> Option<T> {
             let waits = |queue: &mut Queue<T, E>| {
                 // Who runs may yet want it done again.
-                let is_full = queue.running >= queue.pace.jobs();
+                let is_full = queue.running >= queue.parallelism.jobs();
                 let is_idle = queue.open.is_empty() && queue.running > 0;
                 !self.is_over() && queue.failure.is_none() && (is_full || is_idle)
             };
@@ -123,7 +123,9 @@ impl RunPool {
                 match done {
                     Err(failure) => queue.failure = queue.failure.take().or(Some(failure)),
                     Ok(done) => {
-                        queue.pace = done.strain.map_or(queue.pace, |it| queue.pace.after(it));
+                        queue.parallelism = done
+                            .strain
+                            .map_or(queue.parallelism, |it| queue.parallelism.after(it));
                         let again = done.again.filter(|_| !self.has_ended());
                         queue.open.extend(again);
                         if done.is_last {
@@ -217,12 +219,13 @@ mod tests {
             at_once.fetch_sub(1, Relaxed);
             done.lock().push(one);
             let again = (one == 3).then_some(30);
-            Ok::<_, ()>(Done {
+            Ok::<_, ()>(JobResult {
                 again,
-                ..Done::default()
+                ..JobResult::default()
             })
         };
-        pool.work((0..20).collect(), Pace::Fixed(3), work).unwrap();
+        pool.work((0..20).collect(), Parallelism::Fixed(3), work)
+            .unwrap();
         let mut done = done.into_inner();
         done.sort_unstable();
         let all: Vec<u32> = (0..20).chain([30]).collect();
@@ -237,23 +240,28 @@ mod tests {
             count.fetch_add(1, Relaxed);
             match one {
                 2 => Err("no"),
-                _ => Ok(Done::default()),
+                _ => Ok(JobResult::default()),
             }
         };
         let pool = RunPool::new(None);
-        assert_eq!(pool.work((0..9).collect(), Pace::Fixed(1), work), Err("no"));
+        assert_eq!(
+            pool.work((0..9).collect(), Parallelism::Fixed(1), work),
+            Err("no")
+        );
         assert_eq!(count.swap(0, Relaxed), 3);
         let last = |one: u32| {
             count.fetch_add(1, Relaxed);
-            Ok::<_, ()>(Done {
+            Ok::<_, ()>(JobResult {
                 is_last: one == 4,
-                ..Done::default()
+                ..JobResult::default()
             })
         };
-        pool.work((0..9).collect(), Pace::Fixed(1), last).unwrap();
+        pool.work((0..9).collect(), Parallelism::Fixed(1), last)
+            .unwrap();
         assert_eq!(count.swap(0, Relaxed), 5);
         let late = RunPool::new(Some(Instant::now()));
-        late.work((0..9).collect(), Pace::Fixed(2), last).unwrap();
+        late.work((0..9).collect(), Parallelism::Fixed(2), last)
+            .unwrap();
         assert_eq!(count.into_inner(), 0);
     }
 
@@ -272,19 +280,19 @@ mod tests {
                 thread::yield_now();
             }
             done.lock().push((one, begins()));
-            Ok::<_, ()>(Done {
+            Ok::<_, ()>(JobResult {
                 again: (one == 2).then_some(3),
                 is_last,
-                ..Done::default()
+                ..JobResult::default()
             })
         };
-        pool.work(vec![1, 2], Pace::Fixed(2), work).unwrap();
+        pool.work(vec![1, 2], Parallelism::Fixed(2), work).unwrap();
         assert_eq!(done.into_inner(), [(1, true), (2, false)]);
         // Others may follow.
         let next = |_| {
             assert!(!pool.has_ended() && begins());
-            Ok::<_, ()>(Done::default())
+            Ok::<_, ()>(JobResult::default())
         };
-        pool.work(vec![1], Pace::Fixed(1), next).unwrap();
+        pool.work(vec![1], Parallelism::Fixed(1), next).unwrap();
     }
 }

@@ -1,11 +1,12 @@
 //! The same plan over and over: how often does the same violation come back?
 
-use super::child::{ChildRun, Failure, run};
+use super::child::{ChildRun, no_verdict, run};
 use super::outcome::Signature;
-use super::pace::Pace;
-use super::pool::{Done, RunPool};
+use super::parallelism::Parallelism;
+use super::pool::{JobResult, RunPool};
 use super::rate::Rate;
 use crate::console::say;
+use crate::failure::Failure;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::verdict::Validity;
 use parking_lot::Mutex;
@@ -21,7 +22,7 @@ pub(crate) struct Replays<'a> {
     /// What is looked for.
     pub(crate) signature: Signature,
     /// How many at once.
-    pub(crate) pace: Pace,
+    pub(crate) parallelism: Parallelism,
 }
 
 impl Replays<'_> {
@@ -47,24 +48,26 @@ impl Replays<'_> {
         tell: impl Fn(Rate) + Sync,
     ) -> (Rate, Result<(), Failure>) {
         let seen = Mutex::new(Rate::default());
-        let work = |number: u32| -> Result<Done<u32>, Failure> {
+        let work = |number: u32| -> Result<JobResult<u32>, Failure> {
             let Some(is_hit) = once(number)? else {
-                return Ok(Done::default());
+                return Ok(JobResult::default());
             };
             let mut seen = seen.lock();
             if enough(*seen) {
                 // It was ended before its time, and says nothing.
-                return Ok(Done::default());
+                return Ok(JobResult::default());
             }
             seen.add(is_hit.0);
             tell(*seen);
-            Ok(Done {
+            Ok(JobResult {
                 strain: Some(is_hit.1),
                 again: None,
                 is_last: enough(*seen),
             })
         };
-        let worked = self.pool.work((1..=times).collect(), self.pace, work);
+        let worked = self
+            .pool
+            .work((1..=times).collect(), self.parallelism, work);
         let seen = seen.into_inner();
         (seen, worked)
     }
@@ -74,9 +77,7 @@ impl Replays<'_> {
         // Other faults would be another plan.
         let judged = match run(self.pool, plan, false, folder)? {
             ChildRun::Interrupted => return Ok(None),
-            ChildRun::Failed(says, _) => {
-                return Err(Failure::NoVerdict(says, folder.join("log.txt")));
-            }
+            ChildRun::Failed(says, _) => return Err(no_verdict(&says, folder)),
             ChildRun::Judged(judged) => judged,
         };
         let (opened, verdict) = &*judged;
@@ -88,10 +89,7 @@ impl Replays<'_> {
             say("one run is undecided: it does not count");
             return Ok(None);
         }
-        let course = &opened.evidence.course;
-        let strain = course
-            .burden
-            .strain(course.phases.main, course.phases.recovered);
+        let strain = opened.evidence.record.strain();
         if !is_hit {
             // What did not bring it back is of no use.
             drop(fs::remove_dir_all(folder));
@@ -139,14 +137,14 @@ mod tests {
                 kind: String::new(),
                 cause: String::new(),
             },
-            pace: Pace::Fixed(1),
+            parallelism: Parallelism::Fixed(1),
         };
         let once = |number| match number {
-            4 => Err(Failure::NoVerdict("no room".into(), PathBuf::new())),
+            4 => Err(Failure::harness("no room")),
             _ => Ok(Some((number != 2, 0.0))),
         };
         let (seen, worked) = replays.count(9, once, |_| false, |_| {});
         assert_eq!(seen, Rate { hits: 2, runs: 3 });
-        assert!(matches!(worked, Err(Failure::NoVerdict(..))));
+        assert_eq!(worked.unwrap_err().to_string(), "no room");
     }
 }

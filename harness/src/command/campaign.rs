@@ -5,12 +5,13 @@ use super::run::fresh_seed;
 use super::tell::quoted;
 use crate::args::{CampaignArgs, CampaignOptions, RunArgs};
 use crate::campaign::{
-    self, Campaign, CampaignError, Case, CaseEntry, ChildRun, Done, Journal, Outcome, Pace,
-    RunPool, Shard, ShardError, Summary,
+    self, Campaign, Case, CaseEntry, ChildRun, JobResult, Journal, Outcome, Parallelism, RunPool,
+    Shard, Summary,
 };
 use crate::console::{end, print, say};
 use crate::evidence::StoredRun;
-use crate::plan::{self, PlanError};
+use crate::failure::Failure;
+use crate::plan;
 use crate::printable;
 use crate::report::campaign::{self as report, CampaignView};
 use crate::span::Span;
@@ -20,7 +21,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Instant;
 
 /// The file that a campaign's folder has of it.
@@ -32,54 +33,8 @@ pub(super) const JOURNAL: &str = "journal.jsonl";
 /// So often is a run done whose verdict the machine has spoilt.
 const ATTEMPTS_MAX: u32 = 3;
 
-/// Why a campaign has no summary, or not all of it.
-#[derive(Debug, thiserror::Error)]
-enum Failure {
-    #[error(transparent)]
-    Campaign(#[from] CampaignError),
-    #[error(transparent)]
-    Plan(Box<PlanError>),
-    #[error(transparent)]
-    Shard(#[from] ShardError),
-    #[error("--runs does not go with {0}; leave one of them out")]
-    Runs(&'static str),
-    #[error(
-        "every machine draws a first seed of its own, and shard {0} would be one of another \
-         campaign: say the same --seed for all, or --shard 1/1 for all runs on this one"
-    )]
-    Seedless(Shard),
-    #[error(
-        "cannot write {path}: {1}; choose another folder with --results, or with --into where \
-         parts are merged",
-        path = printable::path(.0)
-    )]
-    Written(PathBuf, io::Error),
-    #[error(transparent)]
-    Run(#[from] campaign::Failure),
-}
-
-impl Failure {
-    fn exit(&self) -> Exit {
-        match self {
-            Failure::Written(..) => Exit::Harness,
-            Failure::Run(failure) => failure.exit(),
-            _ => Exit::Usage,
-        }
-    }
-}
-
-fn told(done: Result<Exit, Failure>) -> Exit {
-    done.unwrap_or_else(|failure| told_too(Exit::Valid, &failure))
-}
-
-/// Tells what failed beside what was found; that stays, where it is worse.
-fn told_too(found: Exit, failure: &Failure) -> Exit {
-    say(format_args!("ordeal: {failure}"));
-    found.worse(failure.exit())
-}
-
 /// Does the campaign of a file, or goes on with one.
-pub(crate) fn campaign(args: &CampaignArgs, targets: &Targets) -> Exit {
+pub(crate) fn campaign(args: &CampaignArgs, targets: &Targets) -> Result<Exit, Failure> {
     let (file, folder) = match args.file.is_dir() {
         true => (args.file.join(FILE), args.file.clone()),
         false => {
@@ -87,48 +42,45 @@ pub(crate) fn campaign(args: &CampaignArgs, targets: &Targets) -> Exit {
             (args.file.clone(), args.results.join("campaigns").join(name))
         }
     };
-    told(
-        Campaign::read(&file)
-            .map_err(Failure::from)
-            .and_then(|campaign| {
-                let shard = part(&args.course)?;
-                done(&campaign, &folder, &args.course, shard, targets)
-            }),
-    )
+    let campaign = Campaign::read(&file)?;
+    let shard = part(&args.campaign)?;
+    done(&campaign, &folder, &args.campaign, shard, targets)
 }
 
 /// Which part of a campaign is done here.
-fn part(course: &CampaignOptions) -> Result<Shard, ShardError> {
-    match course.shard {
+fn part(options: &CampaignOptions) -> Result<Shard, Failure> {
+    match options.shard {
         Some(shard) => Ok(shard),
         None => {
-            let shard = Shard::of_surroundings(|name| std::env::var(name).ok())?;
-            Ok(shard.unwrap_or(Shard::ALL))
+            let shard = Shard::of_surroundings(|name| std::env::var(name).ok());
+            Ok(shard.map_err(Failure::usage)?.unwrap_or(Shard::ALL))
         }
     }
 }
 
 /// Does the run that these flags describe with many seeds.
-pub(crate) fn many(args: &RunArgs, runs: u64, targets: &Targets) -> Exit {
-    told(part(&args.course).map_err(Failure::from).and_then(|shard| {
-        let campaign = with_seeds(args, runs, shard)?;
-        let name = format!("campaigns/seeds-{}", campaign.first_seed);
-        let folder = args.results.join(name);
-        done(&campaign, &folder, &args.course, shard, targets)
-    }))
+pub(crate) fn many(args: &RunArgs, runs: u64, targets: &Targets) -> Result<Exit, Failure> {
+    let shard = part(&args.campaign)?;
+    let campaign = with_seeds(args, runs, shard)?;
+    let name = format!("campaigns/seeds-{}", campaign.first_seed);
+    let folder = args.results.join(name);
+    done(&campaign, &folder, &args.campaign, shard, targets)
 }
 
 fn with_seeds(args: &RunArgs, seeds: u64, shard: Shard) -> Result<Campaign, Failure> {
     if args.dry_run {
-        return Err(Failure::Runs("--dry-run"));
+        let why = "--runs does not go with --dry-run; leave one of them out";
+        return Err(Failure::usage(why));
     }
-    let wrong = |error| Failure::Plan(Box::new(error));
     let file = args.plan.as_deref().map(plan::read).transpose();
-    let planned = file.map_err(wrong)?.and_then(|file| file.seed);
-    let mut run = args.draft().map_err(wrong)?;
+    let planned = file?.and_then(|file| file.seed);
+    let mut run = args.draft()?;
     let seed = run.seed.take().or(planned);
     if seed.is_none() && shard != Shard::ALL {
-        return Err(Failure::Seedless(shard));
+        return Err(Failure::usage(format!(
+            "every machine draws a first seed of its own, and shard {shard} would be one of \
+             another campaign: say the same --seed for all, or --shard 1/1 for all runs on this one"
+        )));
     }
     let first_seed = seed.unwrap_or_else(fresh_seed);
     Ok(Campaign {
@@ -159,49 +111,45 @@ struct CampaignRunner<'a> {
 fn done(
     campaign: &Campaign,
     folder: &Path,
-    course: &CampaignOptions,
+    options: &CampaignOptions,
     shard: Shard,
     targets: &Targets,
 ) -> Result<Exit, Failure> {
     let begun = Instant::now();
     let all = campaign.cases(targets)?;
-    let written = |path: &Path| {
-        let path = path.to_owned();
-        move |error| Failure::Written(path, error)
-    };
     let _held = campaign::claim(folder)?;
-    let folder = &folder.canonicalize().map_err(written(folder))?;
-    begin(folder, campaign, &all).map_err(written(folder))?;
+    let folder = &folder.canonicalize().map_err(writing(folder))?;
+    begin(folder, campaign, &all).map_err(writing(folder))?;
     let places = all.into_iter().enumerate();
     let own = places.filter(|(place, _)| shard.has(*place));
     let own: Vec<Case> = own.map(|(_, case)| case).collect();
     let entries: Vec<CaseEntry> = own.iter().map(|case| case.entry.clone()).collect();
-    let journal = Journal::open(folder.join(JOURNAL)).map_err(written(folder))?;
+    let journal = Journal::open(folder.join(JOURNAL)).map_err(writing(folder))?;
     let open = open_cases(own, &journal.done());
-    let budget = course.budget.or(campaign.budget);
+    let budget = options.budget.or(campaign.budget);
     let until = budget.and_then(|budget| begun.checked_add(budget.0));
     let (planned, left) = (entries.len(), open.len());
     say(format_args!(
         "ordeal: {planned} runs, {} of them done; shard {shard}\n\
          ordeal: to go on after a stop: {}",
         planned - left,
-        resume_command(folder, course, shard)
+        resume_command(folder, options, shard)
     ));
     let runner = CampaignRunner {
         folder,
         pool: RunPool::new(until),
         journal,
         count: Mutex::new((planned, planned - left)),
-        stop_at_first: course.stop_at_first || campaign.stop_at_first,
+        stop_at_first: options.stop_at_first || campaign.stop_at_first,
     };
-    let pace = Pace::new(course.jobs.or(campaign.jobs));
-    let work = || runner.pool.work(open, pace, |one| runner.run(one));
-    let worked = runner.pool.listening(work).map_err(written(folder))?;
+    let parallelism = Parallelism::new(options.jobs.or(campaign.jobs));
+    let work = || runner.pool.work(open, parallelism, |one| runner.run(one));
+    let worked = runner.pool.listening(work).map_err(writing(folder))?;
     let summary = Summary::of(&entries, &runner.journal.done());
     let left = runner.left(worked.is_err(), budget);
     let mut exit = tell(folder, &name_of(folder), &summary, left.as_deref(), []);
-    if let Err(failure) = &worked {
-        exit = told_too(exit, failure);
+    if let Err(failure) = worked {
+        exit = exit.worse(failure.report());
     }
     Ok(match (runner.pool.signal(), exit) {
         (Some(signal), Exit::Valid | Exit::Undecided) => Exit::Interrupted(signal),
@@ -210,15 +158,15 @@ fn done(
 }
 
 /// The command that goes on in that folder, which does not know what flags have said.
-fn resume_command(folder: &Path, course: &CampaignOptions, shard: Shard) -> String {
-    let is_said = shard != Shard::ALL || course.shard.is_some();
+fn resume_command(folder: &Path, options: &CampaignOptions, shard: Shard) -> String {
+    let is_said = shard != Shard::ALL || options.shard.is_some();
     let flags = [
         is_said.then(|| format!(" --shard {shard}")),
-        course.jobs.map(|jobs| format!(" --jobs {jobs}")),
-        course
+        options.jobs.map(|jobs| format!(" --jobs {jobs}")),
+        options
             .budget
             .map(|budget| format!(" --budget {}", quoted(&budget.to_string()))),
-        course.stop_at_first.then(|| " --stop-at-first".to_owned()),
+        options.stop_at_first.then(|| " --stop-at-first".to_owned()),
     ];
     let flags: String = flags.into_iter().flatten().collect();
     format!(
@@ -274,19 +222,22 @@ pub(super) fn tell(
     ];
     let write = |(name, text): (&str, String)| {
         let path = folder.join(name);
-        fs::write(&path, text).map_err(|error| Failure::Written(path, error))
+        fs::write(&path, text).map_err(writing(&path))
     };
     // What finds room is written, whatever does not.
     let written: Vec<_> = forms.into_iter().chain(more).map(write).collect();
     match written.into_iter().collect::<Result<(), _>>() {
         Ok(()) => exit,
-        Err(failure) => told_too(exit, &failure),
+        Err(failure) => exit.worse(failure.report()),
     }
 }
 
 impl CampaignRunner<'_> {
     /// Does one run and takes it down; of a valid one nothing else is kept.
-    fn run(&self, CaseAttempt { case, number }: CaseAttempt) -> Result<Done<CaseAttempt>, Failure> {
+    fn run(
+        &self,
+        CaseAttempt { case, number }: CaseAttempt,
+    ) -> Result<JobResult<CaseAttempt>, Failure> {
         let entry = &case.entry;
         let place = entry.place();
         let folder = self.folder.join(&place);
@@ -296,7 +247,7 @@ impl CampaignRunner<'_> {
             None => campaign::run(&self.pool, &plan, case.is_drawn, &folder)?,
         };
         let (mut outcome, strain) = match ran {
-            ChildRun::Interrupted => return Ok(Done::default()),
+            ChildRun::Interrupted => return Ok(JobResult::default()),
             ChildRun::Failed(says, exit) => {
                 let mut outcome = Outcome::failed(entry, says, exit);
                 outcome.kept = Some(place);
@@ -305,14 +256,12 @@ impl CampaignRunner<'_> {
             ChildRun::Judged(judged) => {
                 let (opened, verdict) = &*judged;
                 if matches!(verdict.ends_with(), Exit::Interrupted(_)) {
-                    return Ok(Done::default());
+                    return Ok(JobResult::default());
                 }
-                let course = &opened.evidence.course;
-                let at = &course.phases;
-                let strain = course.burden.strain(at.main, at.recovered);
+                let strain = opened.evidence.record.strain();
                 if is_spoilt(verdict.exit(), strain) && number < ATTEMPTS_MAX {
                     let number = number + 1;
-                    return Ok(Done {
+                    return Ok(JobResult {
                         strain: Some(strain),
                         again: Some(CaseAttempt { case, number }),
                         is_last: false,
@@ -330,7 +279,7 @@ impl CampaignRunner<'_> {
             // It is in the journal: what is left of it is only in the way.
             drop(fs::remove_dir_all(&folder));
         }
-        Ok(Done {
+        Ok(JobResult {
             strain,
             again: None,
             is_last: self.stop_at_first && exit == Exit::Violated,
@@ -360,7 +309,7 @@ impl CampaignRunner<'_> {
         count.1 += 1;
         say(report::line(&outcome, count.1, count.0));
         let noted = self.journal.note(outcome);
-        noted.map_err(|error| Failure::Written(self.journal.path().to_owned(), error))
+        noted.map_err(writing(self.journal.path()))
     }
 
     /// Why not everything is done, where that is so.
@@ -380,6 +329,12 @@ impl CampaignRunner<'_> {
 /// spite of that: the judge holds nothing against a target that the machine has done.
 fn is_spoilt(exit: Exit, strain: f64) -> bool {
     strain >= 1.0 && exit == Exit::Undecided
+}
+
+/// [`Failure::writing`], with advice.
+fn writing(path: &Path) -> impl Fn(io::Error) -> Failure {
+    let advice = "choose another folder with --results, or with --into where parts are merged";
+    move |error| Failure::harness(format!("{}; {advice}", Failure::writing(path)(error)))
 }
 
 #[cfg(test)]
@@ -428,7 +383,8 @@ mod tests {
             };
             with_seeds(&args, 9, shard.parse().unwrap())
         };
-        assert!(matches!(asked(&[], "2/8"), Err(Failure::Seedless(_))));
+        let refused = asked(&[], "2/8").unwrap_err().to_string();
+        assert!(refused.contains("say the same --seed"), "{refused}");
         assert_eq!(asked(&["--seed", "5"], "2/8").unwrap().first_seed, 5);
         assert!(asked(&[], "1/1").is_ok());
     }

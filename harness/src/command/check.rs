@@ -6,23 +6,22 @@
 mod run;
 mod text;
 
-use super::source::{NoHistory, UnknownFormat, history_in, without_verdict};
+use super::source::{history_in, unknown_format, without_verdict};
 use crate::args::{CheckArgs, Limit};
-use crate::console::{end, print, say};
+use crate::console::{end, print};
+use crate::failure::Failure;
 use crate::plan::Plan;
-use crate::printable;
-use crate::run::EvidenceError;
 use crate::verdict::{Exit, Verdict};
-use ordeal_checker::format::{Format, FormatError, Reading};
+use ordeal_checker::format::{Format, Reading};
 use ordeal_checker::history::Event;
 use ordeal_checker::judge::{JudgeError, NotJudged, judge_file};
 use ordeal_checker::verdict::{Finding, Validity};
 use ordeal_nemesis::allocator::release_free_memory;
-use ordeal_workloads::check::{Check, Effort, Judgement, Unjudgeable, together};
+use ordeal_workloads::check::{Check, Effort, Judgement, together};
 use ordeal_workloads::{Load, WorkloadName};
 use serde::Serialize;
 use std::fs::{File, Metadata};
-use std::io::{self, BufReader};
+use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
 /// What became of one file that could be judged.
@@ -73,35 +72,33 @@ enum FileOutcome {
     Refused(RefusedFile),
 }
 
-/// Why a file cannot be judged.
-#[derive(Debug, thiserror::Error)]
-enum Failure {
-    #[error(transparent)]
-    NotJudged(#[from] NotJudged),
-    #[error(transparent)]
-    NoHistory(#[from] NoHistory),
-    #[error(transparent)]
-    UnknownFormat(#[from] UnknownFormat),
-    #[error(transparent)]
-    Run(#[from] EvidenceError),
-    #[error("{path}: {source}", path = printable::path(path))]
-    Io { path: PathBuf, source: io::Error },
-    #[error("{path}: {source}", path = printable::path(path))]
-    Format { path: PathBuf, source: FormatError },
-    #[error("{path}: as a history of {workload}: {source}", path = printable::path(path))]
-    Workload {
-        path: PathBuf,
-        workload: WorkloadName,
-        source: Unjudgeable,
-    },
+impl From<NotJudged> for Failure {
+    fn from(error: NotJudged) -> Self {
+        match &error {
+            NotJudged::File(JudgeError::UnknownFormat(path)) => unknown_format(path),
+            NotJudged::File(JudgeError::Empty(..)) => Failure::new(Exit::Undecided, error),
+            _ => Failure::usage(error),
+        }
+    }
 }
 
-impl Failure {
-    /// A history in which no client did anything says nothing against its system, nor for it.
-    fn exit(&self) -> Exit {
-        match self {
-            Failure::NotJudged(NotJudged::File(JudgeError::Empty(..))) => Exit::Undecided,
-            _ => Exit::Usage,
+impl CheckedFile {
+    /// A run's history, with what the checks of its workload found.
+    fn of_run(path: PathBuf, workload: &str, events: usize, findings: Vec<Finding>) -> Self {
+        CheckedFile {
+            path,
+            validity: Validity::worst(findings.iter().map(|finding| finding.validity)),
+            format: Format::Jsonl.to_string(),
+            judged_as: format!("a run's {workload} workload"),
+            guessed: Vec::new(),
+            events,
+            torn_line: None,
+            note: None,
+            notes: Vec::new(),
+            findings,
+            explanation: None,
+            verdict: None,
+            words: None,
         }
     }
 }
@@ -113,14 +110,11 @@ pub(crate) fn check(args: &CheckArgs) -> Exit {
     for path in &args.files {
         let outcome = match judge_one(path, args) {
             Ok(judged) => FileOutcome::Judged(Box::new(judged)),
-            Err(failure) => {
-                say(format_args!("ordeal: {failure}"));
-                FileOutcome::Refused(RefusedFile {
-                    path: path.clone(),
-                    error: failure.to_string(),
-                    exit: failure.exit(),
-                })
-            }
+            Err(failure) => FileOutcome::Refused(RefusedFile {
+                path: path.clone(),
+                error: failure.to_string(),
+                exit: failure.report(),
+            }),
         };
         if !args.json {
             printed = printed.and_then(|()| print(&outcome.told(args.explain)));
@@ -147,18 +141,13 @@ pub(super) fn torn(line: usize) -> String {
 
 fn judge_one(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
     if let Some(run) = run::asked(path, args) {
-        return judge_whole(&run, args);
+        return run::judge(&run, args);
     }
     let path = history_in(path)?;
     if let Some(workload) = RunWorkload::of(&path, args)? {
         return judge_run(&path, &workload, args);
     }
-    let answer = match judge_file(&path, &args.question()) {
-        Err(NotJudged::File(JudgeError::UnknownFormat(path))) => {
-            return Err(UnknownFormat::of(&path).into());
-        }
-        answer => answer?,
-    };
+    let answer = judge_file(&path, &args.question())?;
     let guesses = [
         (args.format.is_none(), "format"),
         (args.model.is_none(), "model"),
@@ -180,30 +169,6 @@ fn judge_one(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
     })
 }
 
-/// A run's folder. What is told of its history is the same as of that file alone.
-fn judge_whole(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
-    let told = run::judge(run, args)?;
-    let verdict = told.verdict;
-    let axes = [&verdict.consistency, &verdict.durability];
-    let findings = axes.into_iter().flat_map(|axis| axis.findings.clone());
-    let findings: Vec<Finding> = findings.collect();
-    Ok(CheckedFile {
-        path: run.join("history.jsonl"),
-        validity: Validity::worst(findings.iter().map(|finding| finding.validity)),
-        format: Format::Jsonl.to_string(),
-        judged_as: format!("a run's {} workload", verdict.workload),
-        guessed: Vec::new(),
-        events: usize::try_from(told.events).unwrap_or(usize::MAX),
-        torn_line: None,
-        note: told.note,
-        notes: Vec::new(),
-        findings,
-        explanation: told.explanation,
-        verdict: Some(verdict),
-        words: Some(told.words),
-    })
-}
-
 /// A run records in which phase an operation was done, from the very first one.
 fn is_of_a_run(path: &Path, args: &CheckArgs) -> Result<bool, Failure> {
     // What comes through a pipe can be read once only, and a run leaves a file.
@@ -218,20 +183,10 @@ fn is_of_a_run(path: &Path, args: &CheckArgs) -> Result<bool, Failure> {
 
 /// The events of a run's own history, one by one, with their lines.
 fn reading(path: &Path) -> Result<Reading, Failure> {
-    let io = |source| Failure::Io {
-        path: path.to_owned(),
-        source,
-    };
+    let io = |source| Failure::in_file(path, source);
     let file = BufReader::new(File::open(path).map_err(io)?);
     let reading = Reading::open(file, Some(Format::Jsonl)).map_err(io)?;
     Ok(reading.expect("its format is known"))
-}
-
-fn unread(path: &Path, source: FormatError) -> Failure {
-    Failure::Format {
-        path: path.to_owned(),
-        source,
-    }
 }
 
 /// So many events of a run have every kind of operation among them.
@@ -280,7 +235,7 @@ fn guessed_by_operations(history: &Path) -> Result<Option<WorkloadName>, Failure
     let Some(first) = events.next() else {
         return Ok(None);
     };
-    let (_, first) = first.map_err(|source| unread(history, source))?;
+    let (_, first) = first.map_err(|source| Failure::in_file(history, source))?;
     // What is wrong further on is told by whoever judges it.
     let others = events.flatten().take(FIRST).map(|(_, event)| event);
     let first: Vec<Event> = [first].into_iter().chain(others).collect();
@@ -321,22 +276,18 @@ fn judge_together(
     let mut count = 0;
     let mut lines = reading(path)?;
     for event in lines.by_ref() {
-        let (line, event) = event.map_err(|source| unread(path, source))?;
+        let (line, event) = event.map_err(|source| Failure::in_file(path, source))?;
         for judge in &mut judges {
-            judge
-                .see(line, &event)
-                .map_err(|source| Failure::Workload {
-                    path: path.to_owned(),
-                    workload,
-                    source,
-                })?;
+            let seen = judge.see(line, &event);
+            let seen = seen.map_err(|why| format!("as a history of {workload}: {why}"));
+            seen.map_err(|why| Failure::in_file(path, why))?;
         }
         count += 1;
     }
     let torn_line = lines.torn();
     if count == 0 {
         return Err(match lines.into_torn() {
-            Some(torn) => unread(path, torn),
+            Some(torn) => Failure::in_file(path, torn),
             None => NotJudged::from(JudgeError::Empty(path.to_owned(), Format::Jsonl)).into(),
         });
     }
@@ -364,23 +315,11 @@ fn judge_run(
     let explanation = explanations.reduce(|all, next| format!("{all}\n{next}"));
     let findings: Vec<Finding> = judgements.into_iter().map(|told| told.finding).collect();
     Ok(CheckedFile {
-        path: path.to_owned(),
         note: without_verdict(path),
-        notes: Vec::new(),
-        validity: Validity::worst(findings.iter().map(|finding| finding.validity)),
-        format: Format::Jsonl.to_string(),
-        judged_as: format!("a run's {} workload", workload.name),
-        guessed: workload
-            .is_guessed
-            .then_some("workload")
-            .into_iter()
-            .collect(),
-        events,
+        guessed: Vec::from_iter(workload.is_guessed.then_some("workload")),
         torn_line,
         explanation,
-        findings,
-        verdict: None,
-        words: None,
+        ..CheckedFile::of_run(path.to_owned(), workload.name.as_str(), events, findings)
     })
 }
 

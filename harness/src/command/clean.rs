@@ -22,8 +22,8 @@ use std::path::{Path, PathBuf};
 /// Removes what is left of the runs in the results folder, and says what.
 pub(crate) fn clean(args: &CleanArgs) -> Exit {
     let (runs, checks) = (args.results.join("runs"), abandoned());
-    let entries = match fs::read_dir(&runs) {
-        Ok(entries) => Some(entries),
+    let mut folders: Vec<PathBuf> = match fs::read_dir(&runs) {
+        Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             say(format_args!(
                 "there are no runs in {}",
@@ -32,7 +32,7 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
             if checks.is_empty() {
                 return Exit::Valid;
             }
-            None
+            Vec::new()
         }
         Err(error) => {
             let runs = printable::path(&runs);
@@ -40,12 +40,6 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
             return Exit::Usage;
         }
     };
-    let mut folders: Vec<PathBuf> = entries
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| entry.path())
-        .collect();
     folders.sort();
     let mut tally = Tally {
         is_dry: args.dry_run,

@@ -9,7 +9,7 @@ use ordeal_checker::format::Format;
 use ordeal_checker::judge::ModelName;
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_workloads::WorkloadName;
-use std::borrow::Cow;
+use std::fmt::Display;
 
 /// Prints targets, workloads, nemeses and defects, and what `ordeal check` knows.
 pub(crate) fn list(targets: &Targets) -> Exit {
@@ -17,35 +17,28 @@ pub(crate) fn list(targets: &Targets) -> Exit {
 }
 
 fn all(targets: &Targets) -> String {
-    let mut out = String::new();
-    section(
-        &mut out,
-        "targets",
-        targets.iter().map(|t| (t.name(), t.summary())),
+    let mut out = section("targets", targets.iter().map(|t| (t.name(), t.summary())));
+    let systems: Vec<Description> = described(targets).collect();
+    let needs = systems.iter().map(|one| (&one.name, one.in_words()));
+    out += &section(
+        "targets that are described already, with what they need",
+        needs,
     );
-    described(&mut out, targets);
+    for system in systems.iter().filter(|system| !system.options.is_empty()) {
+        let options = system.options.iter();
+        let options = options.map(|(name, choice)| (name, choice.in_words()));
+        out += &section(&format!("options of {}", system.name), options);
+    }
     let workloads = WorkloadName::all();
     let workloads = workloads.map(|w| (w.as_str(), format!("{} ({})", w.summary(), w.functions())));
-    section(
-        &mut out,
-        "workloads, with what a target has to serve",
-        workloads,
-    );
-    served(&mut out, targets);
-    let nemeses = Nemesis::ALL;
-    section(
-        &mut out,
-        "nemeses",
-        nemeses.iter().map(|n| (n.name(), n.description())),
-    );
-    let scenarios = plan::summaries();
-    section(
-        &mut out,
-        "scenarios",
-        scenarios
-            .iter()
-            .map(|(name, words)| (*name, words.as_str())),
-    );
+    out += &section("workloads, with what a target has to serve", workloads);
+    let served = served_by_each(targets).into_iter().map(|(name, served)| {
+        let names: Vec<&str> = served.into_iter().map(WorkloadName::as_str).collect();
+        (name, names.join(", "))
+    });
+    out += &section("workloads that each target serves", served);
+    out += &section("nemeses", Nemesis::ALL.map(|n| (n.name(), n.description())));
+    out += &section("scenarios", plan::summaries());
     for target in targets.iter() {
         let orders = target.orders(&[]).into_iter();
         let orders: Vec<String> = orders.map(|kind| kind.to_string()).collect();
@@ -53,43 +46,20 @@ fn all(targets: &Targets) -> String {
             true => "none: no fault can be about its members, leaders or logs".to_owned(),
             false => orders.join(", "),
         };
-        section(
-            &mut out,
-            &format!("orders of an administrator that {} takes", target.name()),
-            [("", takes.as_str())],
-        );
-        section(
-            &mut out,
-            &format!("defects of {}", target.name()),
-            target.defects(),
-        );
+        let title = format!("orders of an administrator that {} takes", target.name());
+        out += &section(&title, [("", takes)]);
+        out += &section(&format!("defects of {}", target.name()), target.defects());
     }
-    section(
-        &mut out,
-        "models that check knows",
-        ModelName::ALL
-            .iter()
-            .map(|(name, model)| (*name, model.summary())),
-    );
-    section(
-        &mut out,
-        "formats that check reads",
-        Format::ALL.map(|(name, format)| (name, format.summary())),
-    );
-    out
+    let models = ModelName::ALL.iter().map(|(name, m)| (name, m.summary()));
+    out += &section("models that check knows", models);
+    let formats = Format::ALL.map(|(name, format)| (name, format.summary()));
+    out + &section("formats that check reads", formats)
 }
 
-/// Which target serves which workload.
-fn served(out: &mut String, targets: &Targets) {
-    let each = served_by_each(targets);
-    let words = |served: &[WorkloadName]| {
-        let names: Vec<&str> = served.iter().map(|workload| workload.as_str()).collect();
-        names.join(", ")
-    };
-    let lines = each
-        .iter()
-        .map(|(name, served)| (name.as_str(), words(served)));
-    section(out, "workloads that each target serves", lines);
+/// The ready-made descriptions whose name no target has taken.
+fn described(targets: &Targets) -> impl Iterator<Item = Description> {
+    let free = ready_made_names().filter(|name| targets.get(name).is_none());
+    free.filter_map(ready_made)
 }
 
 /// Every target with the workloads that it serves.
@@ -97,10 +67,7 @@ fn served_by_each(targets: &Targets) -> Vec<(String, Vec<WorkloadName>)> {
     let own = targets
         .iter()
         .map(|target| (target.name().to_owned(), target.serves()));
-    let free = ready_made_names().filter(|name| targets.get(name).is_none());
-    let described = free
-        .filter_map(ready_made)
-        .map(|system| (system.name, system.workloads));
+    let described = described(targets).map(|system| (system.name, system.workloads));
     let all = own.chain(described).map(|(name, served)| {
         let workloads = WorkloadName::all().filter(|workload| workload.is_served(&served));
         (name, workloads.collect())
@@ -108,43 +75,18 @@ fn served_by_each(targets: &Targets) -> Vec<(String, Vec<WorkloadName>)> {
     all.collect()
 }
 
-/// The targets that a file describes, but for names that a target in Rust has taken.
-fn described(out: &mut String, targets: &Targets) {
-    let free = ready_made_names().filter(|name| targets.get(name).is_none());
-    let described: Vec<Description> = free.filter_map(ready_made).collect();
-    section(
-        out,
-        "targets that are described already, with what they need",
-        described
-            .iter()
-            .map(|system| (system.name.as_str(), system.in_words())),
-    );
-    for system in described.iter().filter(|system| !system.options.is_empty()) {
-        section(
-            out,
-            &format!("options of {}", system.name),
-            system
-                .options
-                .iter()
-                .map(|(name, choice)| (name.as_str(), choice.in_words())),
-        );
-    }
-}
-
-fn section<'a, W: Into<Cow<'a, str>>>(
-    out: &mut String,
+fn section(
     title: &str,
-    lines: impl IntoIterator<Item = (&'a str, W)>,
-) {
-    out.push_str(&format!("{title}\n"));
-    let lines = lines.into_iter().map(|(name, words)| (name, words.into()));
-    let lines: Vec<(&str, Cow<'_, str>)> = lines.collect();
-    let longest = lines.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
-    let width = longest.max(22);
+    lines: impl IntoIterator<Item = (impl AsRef<str>, impl Display)>,
+) -> String {
+    let lines: Vec<_> = lines.into_iter().collect();
+    let lengths = lines.iter().map(|(name, _)| name.as_ref().len());
+    let width = lengths.fold(22, usize::max);
+    let mut out = format!("{title}\n");
     for (name, summary) in lines {
-        out.push_str(&format!("  {name:<width$} {summary}\n"));
+        out += &format!("  {:<width$} {summary}\n", name.as_ref());
     }
-    out.push('\n');
+    out + "\n"
 }
 
 #[cfg(test)]

@@ -2,7 +2,8 @@
 //! of a shell and of `man`.
 
 use crate::args::{Cli, CompletionsArgs, ManArgs};
-use crate::console::{end, print, say};
+use crate::console::{end, print};
+use crate::failure::Failure;
 use crate::target::{Targets, system};
 use crate::verdict::Exit;
 use crate::{names, plan, printable};
@@ -24,20 +25,12 @@ pub(crate) fn completions(args: &CompletionsArgs, targets: &Targets) -> Exit {
 }
 
 /// Writes a page for the program and one for each command.
-pub(crate) fn man(args: &ManArgs) -> Exit {
-    let dir = &args.dir;
-    let written =
-        fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(Cli::command(), dir));
-    match written {
-        Ok(()) => Exit::Valid,
-        Err(error) => {
-            let dir = printable::path(dir);
-            say(format_args!(
-                "ordeal: cannot write man pages to {dir}: {error}"
-            ));
-            Exit::Harness
-        }
-    }
+pub(crate) fn man(args: &ManArgs) -> Result<Exit, Failure> {
+    let (dir, shown) = (&args.dir, printable::path(&args.dir));
+    let unwritten = |error| Failure::harness(format!("cannot write man pages to {shown}: {error}"));
+    fs::create_dir_all(dir).map_err(unwritten)?;
+    clap_mangen::generate_to(Cli::command(), dir).map_err(unwritten)?;
+    Ok(Exit::Valid)
 }
 
 /// The names that a flag takes which clap knows as any text: a beginning of one is enough there.

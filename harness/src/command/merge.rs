@@ -3,46 +3,31 @@
 use super::campaign::{CASES, JOURNAL, name_of, tell};
 use crate::args::MergeArgs;
 use crate::campaign::{CaseEntry, Outcome, Summary, absolute, lines, to_lines};
-use crate::console::say;
+use crate::failure::Failure;
 use crate::printable;
 use crate::verdict::Exit;
 use std::fs;
-use std::io;
 use std::path::{Component, Path, PathBuf};
 
-/// Why there is no whole.
-#[derive(Debug, thiserror::Error)]
-enum Failure {
-    #[error("{path} is no campaign's folder: {1}", path = printable::path(.0))]
-    NoPart(PathBuf, io::Error),
-    #[error("{} lists no runs: do that part again", printable::path(.0))]
-    Empty(PathBuf),
-    #[error(
-        "{} and {} are of different campaigns: their lists of runs differ",
-        printable::path(.0),
-        printable::path(.1)
-    )]
-    Different(PathBuf, PathBuf),
-}
-
 /// Merges the parts, and tells the whole.
-pub(crate) fn merge(args: &MergeArgs) -> Exit {
-    merged(args).unwrap_or_else(|failure| {
-        say(format_args!("ordeal: {failure}"));
-        Exit::Usage
-    })
-}
-
-fn merged(args: &MergeArgs) -> Result<Exit, Failure> {
+pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     let (mut cases, mut outcomes) = (None::<Vec<CaseEntry>>, Vec::<Outcome>::new());
     let mut parts = Vec::new();
     for part in &args.parts {
-        let no_part = |error| Failure::NoPart(part.clone(), error);
+        let shown = printable::path(part);
+        let no_part = |error| Failure::usage(format!("{shown} is no campaign's folder: {error}"));
         let own = lines(&part.join(CASES)).map_err(no_part)?;
         match &cases {
-            _ if own.is_empty() => return Err(Failure::Empty(part.join(CASES))),
+            _ if own.is_empty() => {
+                let list = printable::path(&part.join(CASES));
+                let why = format!("{list} lists no runs: do that part again");
+                return Err(Failure::usage(why));
+            }
             Some(cases) if *cases != own => {
-                return Err(Failure::Different(args.parts[0].clone(), part.clone()));
+                let first = printable::path(&args.parts[0]);
+                return Err(Failure::usage(format!(
+                    "{first} and {shown} are of different campaigns: their lists of runs differ"
+                )));
             }
             _ => cases = Some(own),
         }
@@ -117,6 +102,7 @@ mod tests {
             parts: vec![part.path().to_owned()],
             into: part.path().join("merged"),
         };
-        assert!(matches!(merged(&args), Err(Failure::Empty(_))));
+        let refused = merge(&args).unwrap_err().to_string();
+        assert!(refused.contains("lists no runs"), "{refused}");
     }
 }

@@ -12,10 +12,11 @@
 mod table;
 
 use crate::args::MutantsArgs;
-use crate::campaign::{self, ChildRun, Done, Journal, Pace, RunPool};
+use crate::campaign::{self, ChildRun, JobResult, Journal, Parallelism, RunPool};
 use crate::console::{end, print, say};
+use crate::failure::Failure;
 use crate::names;
-use crate::plan::{self, Draft, PlanError};
+use crate::plan::{self, Draft};
 use crate::target::{DefectNotes, Targets};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::verdict::Validity;
@@ -60,62 +61,25 @@ struct MutantRun {
     seed: u64,
 }
 
-/// Why there is no table.
-#[derive(Debug, thiserror::Error)]
-enum Failure {
-    #[error(transparent)]
-    Name(#[from] names::UnknownName),
-    #[error("target {0} has no seeded defects; `ordeal list` tells which has")]
-    Sound(String),
-    #[error("cannot put the table into {}: {}", .0.display(), .1)]
-    Page(PathBuf, String),
-    #[error(transparent)]
-    Plan(#[from] PlanError),
-    #[error(transparent)]
-    Run(#[from] campaign::Failure),
-    #[error("interrupted; the same command goes on")]
-    Interrupted(u8),
-}
-
-impl Failure {
-    fn exit(&self) -> Exit {
-        match self {
-            Failure::Name(_) | Failure::Sound(_) | Failure::Page(..) | Failure::Plan(_) => {
-                Exit::Usage
-            }
-            Failure::Interrupted(signal) => Exit::Interrupted(*signal),
-            Failure::Run(failure) => failure.exit(),
-        }
-    }
-}
-
 /// Runs every defect with every seed, and prints what was found.
-pub(crate) fn mutants(args: &MutantsArgs, targets: &Targets) -> Exit {
-    match tabled(args, targets) {
-        Ok(table) => {
-            let told = print(&table.text);
-            match table.is_enough {
-                true => end(told, Exit::Valid),
-                false => Exit::Violated,
-            }
-        }
-        Err(failure) => {
-            say(format_args!("ordeal: {failure}"));
-            failure.exit()
-        }
-    }
+pub(crate) fn mutants(args: &MutantsArgs, targets: &Targets) -> Result<Exit, Failure> {
+    let table = tabled(args, targets)?;
+    let printed = print(&table.text);
+    Ok(match table.is_enough {
+        true => end(printed, Exit::Valid),
+        false => Exit::Violated,
+    })
 }
 
 /// The table, written where it was asked for.
 fn tabled(args: &MutantsArgs, targets: &Targets) -> Result<table::Table, Failure> {
     let page_with = |path: &Path, table: &str| {
-        let unfit = |why| Failure::Page(path.to_owned(), why);
+        let shown = path.display();
+        let unfit = |why| Failure::usage(format!("cannot put the table into {shown}: {why}"));
         let page = fs::read_to_string(path).map_err(|error| unfit(error.to_string()))?;
         table::placed(&page, table).map_err(unfit)
     };
-    let write = |path: &Path, text: &str| {
-        fs::write(path, text).map_err(|error| campaign::Failure::Written(path.to_owned(), error))
-    };
+    let write = |path: &Path, text: &str| fs::write(path, text).map_err(Failure::writing(path));
     if let Some(path) = &args.update {
         // Before the runs, which take long.
         page_with(path, "")?;
@@ -143,37 +107,34 @@ fn measured(
 ) -> Result<(Vec<MutantOutcome>, Vec<Mutant>), Failure> {
     names::exact("target", &args.target, targets.names())?;
     let target = targets.get(&args.target);
-    let all = target
-        .as_ref()
-        .map_or_else(Vec::new, |target| target.defects());
-    if all.is_empty() {
-        return Err(Failure::Sound(args.target.clone()));
-    }
+    let Some(target) = target.filter(|target| !target.defects().is_empty()) else {
+        let name = &args.target;
+        let why = format!("target {name} has no seeded defects; `ordeal list` tells which has");
+        return Err(Failure::usage(why));
+    };
+    let all = target.defects();
     for name in &args.defects {
         names::exact("defect", name, all.iter().map(|(name, _)| *name))?;
     }
     let is_asked =
         |name: &str| args.defects.is_empty() || args.defects.iter().any(|asked| asked == name);
     let defects = all.into_iter().filter(|(name, _)| is_asked(name));
-    let notes = |name| target.as_ref().map(|target| target.defect_notes(name));
     let defects: Vec<Mutant> = defects
         .map(|(name, summary)| Mutant {
             name,
             summary,
-            notes: notes(name).unwrap_or_default(),
+            notes: target.defect_notes(name),
         })
         .collect();
     let seeds = args.first_seed..args.first_seed.saturating_add(args.seeds);
-    let controls = seeds.clone().map(|seed| MutantRun { defect: None, seed });
-    let of = |mutant: &Mutant| {
-        let defect = Some(mutant.name.to_owned());
-        seeds.clone().map(move |seed| MutantRun {
-            defect: defect.clone(),
-            seed,
-        })
-    };
-    let runs = controls.chain(defects.iter().flat_map(of));
-    let runs: Vec<MutantRun> = runs.collect();
+    let seeded = defects.iter().map(|mutant| Some(mutant.name));
+    let mut runs = Vec::new();
+    for name in [None].into_iter().chain(seeded) {
+        for seed in seeds.clone() {
+            let defect = name.map(str::to_owned);
+            runs.push(MutantRun { defect, seed });
+        }
+    }
     let runner = MutantRunner::new(args, targets)?;
     runner.work(&runs)?;
     let mut outcomes = runner.journal.done();
@@ -206,7 +167,7 @@ impl<'a> MutantRunner<'a> {
             folder,
             _held: held,
             pool: RunPool::new(None),
-            journal: journal.map_err(|error| campaign::Failure::Written(path, error))?,
+            journal: journal.map_err(Failure::writing(&path))?,
         })
     }
 
@@ -216,12 +177,15 @@ impl<'a> MutantRunner<'a> {
         let is_open =
             |run: &&MutantRun| !done.iter().any(|outcome| outcome.is_of(run, self.time_ms));
         let open: Vec<MutantRun> = runs.iter().filter(is_open).cloned().collect();
-        let pace = Pace::Fixed(self.args.jobs);
-        let work = || self.pool.work(open, pace, |run| self.run(&run));
+        let parallelism = Parallelism::Fixed(self.args.jobs);
+        let work = || self.pool.work(open, parallelism, |run| self.run(&run));
         let worked = self.pool.listening(work);
-        worked.map_err(campaign::Failure::Started)??;
+        worked.map_err(campaign::not_started)??;
         match self.pool.signal() {
-            Some(signal) => Err(Failure::Interrupted(signal)),
+            Some(signal) => Err(Failure::new(
+                Exit::Interrupted(signal),
+                "interrupted; the same command goes on",
+            )),
             None => Ok(()),
         }
     }
@@ -242,7 +206,7 @@ impl<'a> MutantRunner<'a> {
         Ok((plan.to_toml(), is_drawn))
     }
 
-    fn run(&self, run: &MutantRun) -> Result<Done<MutantRun>, Failure> {
+    fn run(&self, run: &MutantRun) -> Result<JobResult<MutantRun>, Failure> {
         let name = run.defect.as_deref().unwrap_or("none");
         // What was kept of shorter or longer runs stays.
         let folder = format!("{name}-{}-{}ms", run.seed, self.time_ms);
@@ -250,44 +214,36 @@ impl<'a> MutantRunner<'a> {
         let (plan, is_drawn) = self.plan(run)?;
         let verdict = match campaign::run(&self.pool, &plan, is_drawn, &folder)? {
             ChildRun::Judged(judged) => judged.1,
-            ChildRun::Interrupted => return Ok(Done::default()),
-            ChildRun::Failed(says, _) => {
-                let log = folder.join("log.txt");
-                return Err(campaign::Failure::NoVerdict(says, log).into());
-            }
+            ChildRun::Interrupted => return Ok(JobResult::default()),
+            ChildRun::Failed(says, _) => return Err(campaign::no_verdict(&says, &folder)),
         };
         if verdict.signal.is_some() {
-            return Ok(Done::default());
+            return Ok(JobResult::default());
         }
         if !self.args.keep {
             // What it left can be had again by its plan.
             drop(fs::remove_dir_all(folder.join("runs")));
         }
+        let (by, says): (_, Vec<_>) = found_by(&verdict).unzip();
         let outcome = MutantOutcome {
             defect: run.defect.clone(),
             seed: run.seed,
             time_ms: self.time_ms,
             exit: verdict.exit().code(),
-            by: found_by(&verdict)
-                .map(|(axis, _)| axis.to_owned())
-                .collect(),
+            by,
             took_ms: verdict.timing.main_ms,
-            says: found_by(&verdict)
-                .next()
-                .map(|(_, says)| says.to_owned())
-                .unwrap_or_default(),
+            says: says.into_iter().next().unwrap_or_default(),
         };
         say(table::line(&outcome));
         let noted = self.journal.note(outcome);
-        let path = || self.journal.path().to_owned();
-        noted.map_err(|error| campaign::Failure::Written(path(), error))?;
-        Ok(Done::default())
+        noted.map_err(Failure::writing(self.journal.path()))?;
+        Ok(JobResult::default())
     }
 }
 
 /// What convicts the target, or says that it does not serve.
-fn found_by(verdict: &Verdict) -> impl Iterator<Item = (&'static str, &str)> {
+fn found_by(verdict: &Verdict) -> impl Iterator<Item = (String, String)> {
     let told = verdict.answers().filter(|(axis, _)| *axis != "coverage");
     let invalid = told.filter(|(_, answer)| answer.validity == Validity::Invalid);
-    invalid.map(|(axis, answer)| (axis, answer.summary.as_str()))
+    invalid.map(|(axis, answer)| (axis.to_owned(), answer.summary.clone()))
 }

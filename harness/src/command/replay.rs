@@ -6,42 +6,15 @@ mod shrink;
 pub(crate) use shrink::shrink;
 
 use crate::args::{ReplayArgs, RerunArgs};
-use crate::campaign::{self, Pace, Rate, Replays, RunPool, Signature};
+use crate::campaign::{self, Parallelism, Rate, Replays, RunPool, Signature};
 use crate::console::{end, print, say};
 use crate::evidence::StoredRun;
-use crate::run::{EvidenceError, open_judged};
-use crate::store::HistoryError;
+use crate::failure::Failure;
+use crate::run::open_judged;
 use crate::verdict::{Exit, Verdict};
+use std::fmt::Display;
 use std::fs::File;
-use std::io;
 use std::path::Path;
-
-/// Why it is not known.
-#[derive(Debug, thiserror::Error)]
-enum Failure {
-    #[error(transparent)]
-    Evidence(#[from] EvidenceError),
-    #[error(transparent)]
-    History(#[from] HistoryError),
-    #[error("nothing is wrong with {0}: there is nothing to come back")]
-    Valid(String),
-    #[error(transparent)]
-    Run(#[from] campaign::Failure),
-    #[error("cannot listen to signals: {0}")]
-    Signals(io::Error),
-}
-
-impl Failure {
-    fn tell(&self) -> Exit {
-        say(format_args!("ordeal: {self}"));
-        match self {
-            Failure::Evidence(error) => error.exit(),
-            Failure::Valid(_) => Exit::Usage,
-            Failure::Run(failure) => failure.exit(),
-            _ => Exit::Harness,
-        }
-    }
-}
 
 /// The run, its verdict, and what is wrong with it.
 fn sought(run: &Path) -> Result<(StoredRun, Verdict, Signature), Failure> {
@@ -50,7 +23,10 @@ fn sought(run: &Path) -> Result<(StoredRun, Verdict, Signature), Failure> {
         system.find_beside(opened.folder.path());
     }
     match Signature::of(&verdict, &opened.evidence)? {
-        None => Err(Failure::Valid(opened.folder.name())),
+        None => Err(Failure::usage(format!(
+            "nothing is wrong with {}: there is nothing to come back",
+            opened.folder.name()
+        ))),
         Some(signature) => Ok((opened, verdict, signature)),
     }
 }
@@ -69,17 +45,13 @@ fn replays<'a>(
         pool,
         folder,
         signature,
-        pace: Pace::new(args.jobs),
+        parallelism: Parallelism::new(args.jobs),
     };
     Ok((replays, held))
 }
 
 /// Runs a plan many times, and tells how often the violation came back.
-pub(crate) fn replay(args: &ReplayArgs) -> Exit {
-    replayed(args).unwrap_or_else(|failure| failure.tell())
-}
-
-fn replayed(args: &ReplayArgs) -> Result<Exit, Failure> {
+pub(crate) fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
     let (opened, _, signature) = sought(&args.rerun.run)?;
     let pool = RunPool::new(None);
     let what = format!("{}: {}", signature.axis, signature.kind.replace('_', " "));
@@ -92,13 +64,13 @@ fn replayed(args: &ReplayArgs) -> Result<Exit, Failure> {
         ));
     };
     let measure = || replays.measure(&plan, args.times, |_| false, tell);
-    let (rate, worked) = pool.listening(measure).map_err(Failure::Signals)?;
+    let (rate, worked) = pool.listening(measure).map_err(no_signals)?;
     let mut text = format!("{what} came back in {rate}\n");
     if rate.hits > 0 {
         text += &format!("they are kept in {}\n", replays.folder.display());
     }
     let exit = end(print(&text), ended(rate, pool.signal()));
-    let failed = worked.err().map(|failure| Failure::from(failure).tell());
+    let failed = worked.err().map(Failure::report);
     Ok(failed.map_or(exit, |failed| exit.worse(failed)))
 }
 
@@ -111,6 +83,10 @@ fn ended(rate: Rate, signal: Option<u8>) -> Exit {
         (0, None) if rate.runs == 0 => Exit::Undecided,
         (0, None) => Exit::Valid,
     }
+}
+
+fn no_signals(error: impl Display) -> Failure {
+    Failure::harness(format!("cannot listen to signals: {error}"))
 }
 
 #[cfg(test)]

@@ -2,9 +2,10 @@
 
 use super::tell::{store, viewed};
 use crate::args::ReportArgs;
-use crate::console::{end, print, say};
+use crate::console::{end, print};
+use crate::failure::Failure;
 use crate::report;
-use crate::run::{EvidenceError, open_judged};
+use crate::run::open_judged;
 use crate::verdict::Exit;
 use std::path::Path;
 
@@ -14,10 +15,7 @@ pub(crate) fn report(args: &ReportArgs) -> Exit {
     for path in &args.runs {
         let exit = match rendered(path) {
             Ok(text) => end(print(&text), Exit::Valid),
-            Err(failure) => {
-                say(format_args!("ordeal: {failure}"));
-                failure.exit()
-            }
+            Err(failure) => failure.report(),
         };
         worst = worst.worse(exit);
     }
@@ -25,11 +23,11 @@ pub(crate) fn report(args: &ReportArgs) -> Exit {
 }
 
 /// The run in words; its verdict stands as it was given, if it was.
-pub(super) fn rendered(path: &Path) -> Result<String, EvidenceError> {
+pub(super) fn rendered(path: &Path) -> Result<String, Failure> {
     let (opened, verdict) = open_judged(path)?;
     let (folder, evidence) = (&opened.folder, &opened.evidence);
     let told = viewed(folder, evidence, &verdict, |view| {
         store(folder, view).map(|()| report::text(view))
     });
-    Ok(told??)
+    told?.map_err(Failure::harness)
 }

@@ -5,11 +5,10 @@ use super::tell::{rerun, tell};
 use crate::args::{RunArgs, ScenarioArgs};
 use crate::clock::Clock;
 use crate::console::{end, print, say};
-use crate::evidence::{COURSE, Evidence, Rerun};
+use crate::evidence::{Evidence, RECORD_FILE, Rerun};
+use crate::failure::Failure;
 use crate::plan::{self, Plan, PlanError};
-use crate::run::{
-    self, EvidenceError, Interrupt, JudgeError, RunError, Setting, Violation, on_signals,
-};
+use crate::run::{self, Interrupt, RunError, Setting, Violation, on_signals};
 use crate::store::{PROCESSES_FILE, ProcessIdentity, RunFolder, RunProcesses, StoreError};
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
@@ -24,64 +23,32 @@ use ordeal_workloads::Load;
 use ordeal_workloads::check::Effort;
 use rand::TryRng;
 use rand::rngs::SysRng;
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 use std::io;
 use std::path::Path;
 
-/// Why there is no verdict.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum Failure {
-    #[error(transparent)]
-    Plan(#[from] PlanError),
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    #[error("the run is over, but {0}")]
-    Tell(EvidenceError),
-    #[error(transparent)]
-    Sandbox(#[from] SandboxError),
-    #[error(transparent)]
-    Run(#[from] RunError),
-    #[error("{0}")]
-    Interrupted(RunError, u8),
-    #[error(transparent)]
-    Judge(#[from] JudgeError),
-    #[error("this plan cannot be run here; `ordeal doctor` tells what can\n{0}")]
-    Unavailable(String),
-    #[error("target {0} cannot be tried here: {1}")]
-    NoTarget(String, String),
-    #[error("cannot start the runtime: {0}")]
-    Runtime(#[from] io::Error),
+impl From<RunError> for Failure {
+    fn from(error: RunError) -> Self {
+        let mut failure = Failure::harness(&error);
+        match error {
+            RunError::Unfit(_) => failure.exit = Exit::Usage,
+            RunError::DiedAtStart { .. }
+            | RunError::NeverServed { .. }
+            | RunError::NotSetUp { .. } => {
+                failure.meaning = Some("a cluster has to serve before anything is done to it");
+            }
+            RunError::Client(_) => {
+                failure.meaning = Some("what a client does wrong says nothing about the target");
+            }
+            _ => {}
+        }
+        failure
+    }
 }
 
-impl Failure {
-    /// What it means that there is no verdict.
-    fn meaning(&self) -> &'static str {
-        match self {
-            Failure::Run(
-                RunError::DiedAtStart { .. }
-                | RunError::NeverServed { .. }
-                | RunError::NotSetUp { .. },
-            ) => "there is no verdict: a cluster has to serve before anything is done to it",
-            Failure::Run(RunError::Client(_)) => {
-                "there is no verdict: what a client does wrong says nothing about the target"
-            }
-            _ => "the harness failed, which says nothing about the target",
-        }
-    }
-
-    pub(super) fn exit(&self) -> Exit {
-        match self {
-            Failure::Store(error) if error.is_full() => Exit::Harness,
-            Failure::Plan(_)
-            | Failure::Store(_)
-            | Failure::Run(RunError::Unfit(_))
-            | Failure::Unavailable(_)
-            | Failure::NoTarget(..) => Exit::Usage,
-            // Whoever interrupts a run does not get to know how it would have ended.
-            Failure::Interrupted(_, signal) => Exit::Interrupted(*signal),
-            _ => Exit::Harness,
-        }
-    }
+/// The runtime cannot be made, or cannot listen to signals.
+pub(super) fn no_runtime(error: impl Display) -> Failure {
+    Failure::harness(format!("cannot start the runtime: {error}"))
 }
 
 /// Does one run and tells what it found.
@@ -112,17 +79,15 @@ type Make = fn(&RunArgs, &Targets) -> Result<(Plan, bool), PlanError>;
 
 fn tried(args: &RunArgs, targets: &Targets, make: Make) -> Exit {
     let clock = Clock::start();
-    match attempt(args, targets, clock, make) {
-        Ok(exit) => exit,
-        Err(failure) => {
-            let exit = failure.exit();
-            say(format_args!("ordeal: {failure}"));
-            if exit == Exit::Harness {
-                say(format_args!("ordeal: {}", failure.meaning()));
-            }
-            exit
+    attempt(args, targets, clock, make).unwrap_or_else(|failure| {
+        let (meaning, exit) = (failure.meaning, failure.report());
+        if let Some(why) = meaning {
+            say(format_args!("ordeal: there is no verdict: {why}"));
+        } else if exit == Exit::Harness {
+            say("ordeal: the harness failed, which says nothing about the target");
         }
-    }
+        exit
+    })
 }
 
 fn attempt(args: &RunArgs, targets: &Targets, clock: Clock, make: Make) -> Result<Exit, Failure> {
@@ -146,17 +111,12 @@ fn attempt(args: &RunArgs, targets: &Targets, clock: Clock, make: Make) -> Resul
         "ordeal {}\n{plan}  results   {path}\n",
         setting.folder.name()
     ));
-    let runtime = tokio::runtime::Runtime::new()?;
-    let judged = runtime.block_on(async {
-        listen(&setting.interrupt)?;
-        let evidence = ran(plan, &setting, args.keep_data).await?;
-        judged(evidence, &setting)
+    let runtime = tokio::runtime::Runtime::new().map_err(no_runtime)?;
+    let mut evidence = runtime.block_on(async {
+        listen(&setting.interrupt).map_err(no_runtime)?;
+        ran(plan, &setting, args.keep_data).await
     })?;
-    let JudgedRun {
-        evidence,
-        verdict,
-        stored,
-    } = judged;
+    let (verdict, stored) = judged(&mut evidence, &setting)?;
     if let Some(scenario) = &evidence.plan.scenario
         && verdict.signal.is_none()
         && scenario.exit != verdict.exit().code()
@@ -169,12 +129,13 @@ fn attempt(args: &RunArgs, targets: &Targets, clock: Clock, make: Make) -> Resul
         ));
     }
     let told = tell(&setting.folder, &evidence, &verdict, args.keep_data);
-    match stored.map_err(EvidenceError::from).and(told) {
+    if let Err(error) = stored.map_err(Failure::from).and(told) {
+        let failure = Failure::harness(format!("the run is over, but {error}"));
         // A violation outranks everything, a full disk too.
-        Err(error) if verdict.exit() == Exit::Violated => {
-            say(format_args!("ordeal: {}", Failure::Tell(error)));
+        if verdict.exit() != Exit::Violated {
+            return Err(failure);
         }
-        told => told.map_err(Failure::Tell)?,
+        failure.report();
     }
     Ok(verdict.ends_with())
 }
@@ -242,11 +203,12 @@ pub(super) fn set(
 ) -> Result<Setting, Failure> {
     let target = plan.on_trial(targets);
     if let Some(why) = target.unavailable() {
-        return Err(Failure::NoTarget(plan.target.clone(), why));
+        let why = format!("target {} cannot be tried here: {why}", plan.target);
+        return Err(Failure::usage(why));
     }
     // Inside, nobody can be seen who is outside.
     let outer = ProcessIdentity::of(std::process::id());
-    let sandbox = enter()?;
+    let sandbox = enter().map_err(Failure::harness)?;
     let (backend, disks) = choose_means(plan, is_drawn, &sandbox)?;
     let name = format!("{}-{}-{}", plan.target, plan.workload, plan.seed);
     let folder = RunFolder::create(results, &name)?;
@@ -299,7 +261,10 @@ fn choose_means(
                 .into_iter()
                 .map(|row| RowText(row).to_string())
                 .collect();
-            return Err(Failure::Unavailable(missing.join("\n")));
+            return Err(Failure::usage(format!(
+                "this plan cannot be run here; `ordeal doctor` tells what can\n{}",
+                missing.join("\n")
+            )));
         }
     }
 }
@@ -328,38 +293,34 @@ async fn ran(plan: Plan, setting: &Setting, keep_data: bool) -> Result<Evidence,
             if !keep_data {
                 setting.folder.drop_node_data()?;
             }
-            Err(Failure::Interrupted(error, signal))
+            Err(Failure::new(Exit::Interrupted(signal), error))
         }
         _ => Err(error.into()),
     }
 }
 
-/// What was taken down, and its verdict; and whether all that this rests on is on disk, which is
-/// told after a violation.
-struct JudgedRun {
-    evidence: Evidence,
-    verdict: Verdict,
-    stored: Result<(), StoreError>,
-}
-
 /// Judges what was taken down, once it is stored.
-fn judged(mut evidence: Evidence, setting: &Setting) -> Result<JudgedRun, Failure> {
-    let store = |evidence: &Evidence| setting.folder.write(COURSE, &evidence.course.to_json());
-    let mut stored = store(&evidence);
+/// Beside the verdict: whether `course.json` could be written.
+fn judged(
+    evidence: &mut Evidence,
+    setting: &Setting,
+) -> Result<(Verdict, Result<(), StoreError>), Failure> {
+    let store = |evidence: &Evidence| {
+        setting
+            .folder
+            .write(RECORD_FILE, &evidence.record.to_json())
+    };
+    let mut stored = store(evidence);
     say(format_args!("checking {} events …", evidence.history.len()));
     let (name, workload) = (setting.folder.name(), &*setting.workload);
-    let mut verdict = run::judge(&name, &evidence, workload, &Effort::default())?.verdict;
+    let mut verdict = run::judge(&name, evidence, workload, &Effort::default())?.verdict;
     // Also one that came after the main phase asks for no further run.
     let signal = setting.interrupt.signal();
-    if signal != evidence.course.signal {
-        (evidence.course.signal, verdict.signal) = (signal, signal);
-        stored = store(&evidence);
+    if signal != evidence.record.signal {
+        (evidence.record.signal, verdict.signal) = (signal, signal);
+        stored = store(evidence);
     }
-    Ok(JudgedRun {
-        evidence,
-        verdict,
-        stored,
-    })
+    Ok((verdict, stored))
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ mod results;
 
 use crate::args::ServeArgs;
 use crate::console::{print, say};
+use crate::failure::Failure;
 use crate::printable;
 use crate::report::{Filter, comparison, run_list_page};
 use crate::verdict::Exit;
@@ -38,29 +39,17 @@ const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 
 type Refusal = (StatusCode, String);
 
 /// Answers until it is ended.
-pub(crate) fn serve(args: &ServeArgs) -> Exit {
-    let results = match args.results.canonicalize() {
-        Ok(results) => results,
-        Err(error) => {
-            let path = printable::path(&args.results);
-            say(format_args!(
-                "ordeal: cannot read {path}: {error}; see --results"
-            ));
-            return Exit::Usage;
-        }
-    };
+pub(crate) fn serve(args: &ServeArgs) -> Result<Exit, Failure> {
+    let (path, port) = (printable::path(&args.results), args.port);
+    let unread = |error| Failure::usage(format!("cannot read {path}: {error}; see --results"));
+    let results = args.results.canonicalize().map_err(unread)?;
     let runtime = tokio::runtime::Runtime::new();
-    let served = runtime.and_then(|runtime| runtime.block_on(answer(results, args.port)));
-    match served {
-        Ok(()) => Exit::Valid,
-        Err(error) => {
-            let port = args.port;
-            say(format_args!(
-                "ordeal: cannot listen on 127.0.0.1:{port}: {error}; --port 0 takes a free one"
-            ));
-            Exit::Usage
-        }
-    }
+    let served = runtime.and_then(|runtime| runtime.block_on(answer(results, port)));
+    served.map(|()| Exit::Valid).map_err(|error| {
+        Failure::usage(format!(
+            "cannot listen on 127.0.0.1:{port}: {error}; --port 0 takes a free one"
+        ))
+    })
 }
 
 async fn answer(results: PathBuf, port: u16) -> io::Result<()> {

@@ -1,6 +1,7 @@
 //! Which file is meant by a path, for whoever reads histories, and what is said where that is none.
 
 use crate::evidence::{is_finished, places};
+use crate::failure::Failure;
 use crate::printable;
 use std::fs::{self, File};
 use std::io::Read;
@@ -11,20 +12,11 @@ const HISTORIES: [&str; 4] = ["history.jsonl", "history.edn", "history.txt", "je
 /// Each may be packed.
 const PACKINGS: [&str; 3] = ["", ".gz", ".zst"];
 
-/// A folder without one.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "{path}: there is no history in this folder, as {names}: name the folder of a run, or a file",
-    path = printable::path(.0),
-    names = HISTORIES.join(", ")
-)]
-pub(super) struct NoHistory(PathBuf);
-
 /// The file, or that of the folder of a run; `-` is what comes in.
 ///
 /// # Errors
 /// If the folder has none.
-pub(super) fn history_in(path: &Path) -> Result<PathBuf, NoHistory> {
+pub(super) fn history_in(path: &Path) -> Result<PathBuf, Failure> {
     if path == Path::new("-") {
         return Ok(PathBuf::from("/dev/stdin"));
     }
@@ -43,7 +35,13 @@ pub(super) fn history_in(path: &Path) -> Result<PathBuf, NoHistory> {
     };
     let found = folders.iter().find_map(inside);
     let found = found.or_else(|| dated_folders(path).iter().find_map(inside));
-    found.ok_or_else(|| NoHistory(path.to_owned()))
+    found.ok_or_else(|| {
+        let names = HISTORIES.join(", ");
+        let why = format!(
+            "there is no history in this folder, as {names}: name the folder of a run, or a file"
+        );
+        Failure::in_file(path, why)
+    })
 }
 
 /// The folders in this one that are called by a date, the latest first: copies and archives lose
@@ -73,37 +71,26 @@ pub(super) fn without_verdict(history: &Path) -> Option<&'static str> {
     )
 }
 
-/// A file that begins like no history.
-#[derive(Debug, thiserror::Error)]
-#[error("{path}: cannot tell the format: {beginning}; say --format jsonl, edn, json or console",
-    path = printable::path(path))]
-pub(super) struct UnknownFormat {
-    path: PathBuf,
-    beginning: String,
-}
-
 /// So many bytes are read to show how a file begins, and so many characters are shown.
 const BEGINNING: (u64, usize) = (400, 40);
 
-impl UnknownFormat {
-    pub(super) fn of(path: &Path) -> Self {
-        let mut bytes = Vec::new();
-        // What came through a pipe is gone.
-        let file = File::open(path).ok().filter(|_| path.is_file());
-        let read = file.and_then(|file| file.take(BEGINNING.0).read_to_end(&mut bytes).ok());
-        let text = String::from_utf8_lossy(&bytes);
-        let shown: String = text.trim().chars().take(BEGINNING.1).collect();
-        let beginning = match read {
-            None => "it is empty, or begins like none of them".to_owned(),
-            Some(_) if shown.is_empty() => "it is empty".to_owned(),
-            Some(_) if text.contains(['\0', '\u{fffd}']) => "it is no text".to_owned(),
-            Some(_) => format!("none of them begins with `{}`", printable::line(&shown)),
-        };
-        UnknownFormat {
-            path: path.to_owned(),
-            beginning,
-        }
-    }
+/// The failure for a file in none of the formats; it says how the file begins.
+pub(super) fn unknown_format(path: &Path) -> Failure {
+    let mut bytes = Vec::new();
+    // What came through a pipe is gone.
+    let file = File::open(path).ok().filter(|_| path.is_file());
+    let read = file.and_then(|file| file.take(BEGINNING.0).read_to_end(&mut bytes).ok());
+    let text = String::from_utf8_lossy(&bytes);
+    let shown: String = text.trim().chars().take(BEGINNING.1).collect();
+    let beginning = match read {
+        None => "it is empty, or begins like none of them".to_owned(),
+        Some(_) if shown.is_empty() => "it is empty".to_owned(),
+        Some(_) if text.contains(['\0', '\u{fffd}']) => "it is no text".to_owned(),
+        Some(_) => format!("none of them begins with `{}`", printable::line(&shown)),
+    };
+    let why =
+        format!("cannot tell the format: {beginning}; say --format jsonl, edn, json or console");
+    Failure::in_file(path, why)
 }
 
 #[cfg(test)]
@@ -156,7 +143,7 @@ mod tests {
         ] {
             let path = folder.path().join("file");
             fs::write(&path, text).unwrap();
-            let told = UnknownFormat::of(&path).to_string();
+            let told = unknown_format(&path).to_string();
             assert!(told.contains(words), "{told}");
         }
     }

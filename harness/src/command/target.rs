@@ -1,10 +1,11 @@
 //! `ordeal target`: a description and a client to begin with, and whether they are right.
 
-use super::run::{Failure, set};
+use super::run::{no_runtime, set};
 use super::tell::quoted;
 use crate::args::{Language, NewArgs, TargetCheckArgs, TargetCommand};
 use crate::clock::Clock;
 use crate::console::{end, print, say};
+use crate::failure::Failure;
 use crate::names;
 use crate::plan::Draft;
 use crate::run::{InspectionResult, inspect};
@@ -36,11 +37,11 @@ pub(crate) fn target(command: &TargetCommand, targets: &Targets) -> Exit {
         TargetCommand::Check(args) => match check(args, targets) {
             Ok(exit) => exit,
             Err(failure) => {
-                say(format_args!("ordeal: {failure}"));
-                if failure.exit() == Exit::Harness && args.results.is_none() {
+                let exit = failure.report();
+                if exit == Exit::Harness && args.results.is_none() {
                     say("ordeal: nothing of the check is kept; --results DIR keeps its logs");
                 }
-                failure.exit()
+                exit
             }
         },
     }
@@ -137,7 +138,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     let remove = || drop(passing.map(fs::remove_dir_all));
     let enter = || sandbox::enter_until(remove);
     let setting = set(&mut plan, false, results, Clock::start(), targets, enter)?;
-    let runtime = tokio::runtime::Runtime::new()?;
+    let runtime = tokio::runtime::Runtime::new().map_err(no_runtime)?;
     let mut wrong = 0;
     let mut tell = |InspectionResult { what, result }: InspectionResult| {
         wrong += usize::from(result.is_err());

@@ -2,10 +2,10 @@
 
 use crate::args::{RESULTS, RunArgs};
 use crate::console::{print, say};
-use crate::evidence::{Course, Evidence, Rerun};
+use crate::evidence::{Evidence, Rerun, RunRecord};
+use crate::failure::Failure;
 use crate::printable;
 use crate::report::{self, Clients, FaultView, NodeView, RunView};
-use crate::run::EvidenceError;
 use crate::store::{HistoryError, RunFolder, StoreError, last_lines};
 use crate::verdict::{Exit, Verdict};
 use ordeal_nemesis::process::Death;
@@ -25,7 +25,7 @@ pub(crate) fn tell(
     evidence: &Evidence,
     verdict: &Verdict,
     keep_data: bool,
-) -> Result<(), EvidenceError> {
+) -> Result<(), Failure> {
     viewed(folder, evidence, verdict, |view| {
         // Before anything is written: it may make the room for that.
         folder.pack_node_data();
@@ -54,12 +54,12 @@ pub(super) fn viewed<T>(
     verdict: &Verdict,
     show: impl FnOnce(&RunView<'_>) -> T,
 ) -> Result<T, HistoryError> {
-    let course = &evidence.course;
-    let faults = course.faults.iter();
-    let faults = faults.map(|record| FaultView::of(record, course.phases.main));
+    let record = &evidence.record;
+    let faults = record.faults.iter();
+    let faults = faults.map(|fault| FaultView::of(fault, record.phases.main));
     let faults: Vec<FaultView> = faults.collect();
     let nodes: Vec<NodeView> = Node::first(evidence.plan.processes())
-        .map(|node| node_view(node, folder, course))
+        .map(|node| node_view(node, folder, record))
         .collect();
     let path = for_a_person(folder.path());
     let until = report::last_instant(&faults, &evidence.cluster);
@@ -72,9 +72,9 @@ pub(super) fn viewed<T>(
         clocks: &evidence.clocks,
         nodes: &nodes,
         plan: &evidence.plan.to_toml(),
-        facts: &course.facts,
+        facts: &record.facts,
         folder: &path,
-        reproduce: &reproduce(&path, &course.rerun),
+        reproduce: &reproduce(&path, &record.rerun),
         steps: &evidence.steps,
     }))
 }
@@ -150,12 +150,12 @@ fn for_a_person(path: &Path) -> String {
     below.as_deref().unwrap_or(path).display().to_string()
 }
 
-fn node_view(node: Node, folder: &RunFolder, course: &Course) -> NodeView {
+fn node_view(node: Node, folder: &RunFolder, record: &RunRecord) -> NodeView {
     let name = node.to_string();
     let log = folder.file("nodes").join(&name).join("log.txt");
-    let deaths = course.deaths.iter();
+    let deaths = record.deaths.iter();
     NodeView {
-        restarts: restarts(node, course),
+        restarts: restarts(node, record),
         unplanned_deaths: deaths
             .filter(|ended| ended.death.node == node)
             .map(|ended| (ended.time, how(&ended.death)))
@@ -174,14 +174,11 @@ fn how(death: &Death) -> String {
 }
 
 /// How often a fault ended the node and another process took its place.
-fn restarts(node: Node, course: &Course) -> u64 {
-    let restarted = course
-        .faults
-        .iter()
-        .flat_map(|record| match &record.effect {
-            Effect::Installed(proof) => proof.restarted(),
-            _ => Vec::new(),
-        });
+fn restarts(node: Node, record: &RunRecord) -> u64 {
+    let restarted = record.faults.iter().flat_map(|fault| match &fault.effect {
+        Effect::Installed(proof) => proof.restarted(),
+        _ => Vec::new(),
+    });
     restarted.filter(|restarted| *restarted == node).count() as u64
 }
 

@@ -1,9 +1,9 @@
-//! The course of a run that an earlier version left without a `course.json`: as much of it as can
+//! The record of a run that an earlier version left without a `course.json`: as much of it as can
 //! be told from the other files.
 //!
 //! It is enough for a report. What a verdict on progress and coverage rests on is not there.
 
-use super::{Course, Milestones, OpenError};
+use super::{Milestones, RunRecord};
 use crate::plan::Plan;
 use crate::store::{HistoryError, HistoryFile, RunFolder};
 use crate::verdict::Verdict;
@@ -13,12 +13,12 @@ use ordeal_nemesis::{Effect, PlannedFault};
 use std::path::Path;
 
 /// What nobody wrote down is left out.
-pub(super) fn course(
+pub(super) fn record(
     plan: &Plan,
     faults: &[FaultEvent],
     verdict: &Verdict,
     run: &Path,
-) -> Result<Course, OpenError> {
+) -> Result<RunRecord, HistoryError> {
     let faults = records(&plan.faults().faults, faults);
     let history = HistoryFile::of(&RunFolder::existing(run.to_owned()), u64::MAX);
     let span = span(history.events()?)?;
@@ -30,7 +30,7 @@ pub(super) fn course(
     for (name, used) in [("network", &plan.network_used), ("disks", &plan.disk_used)] {
         facts.extend(used.clone().map(|used| (name.to_owned(), used)));
     }
-    Ok(Course {
+    Ok(RunRecord {
         events: span.events,
         phases: Milestones {
             first_write: Time(ms(timing.first_write_ms)),
@@ -46,7 +46,7 @@ pub(super) fn course(
         signal: verdict.signal,
         facts,
         commit: None,
-        ..Course::begun()
+        ..RunRecord::begun()
     })
 }
 

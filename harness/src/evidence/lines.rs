@@ -1,6 +1,6 @@
 //! Files of one object a line, as a run takes them down.
 
-use super::OpenError;
+use crate::failure::Failure;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::injector::FaultEvent;
 use ordeal_nemesis::scenario::StepEvent;
@@ -55,29 +55,29 @@ pub(crate) struct ClockReading {
 
 /// Every line of a file; none where there is no such file. A last line that was cut off is left
 /// out.
-pub(super) fn all<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, OpenError> {
+pub(super) fn all<T: DeserializeOwned>(path: &Path) -> Result<Vec<T>, Failure> {
     let text = super::text(path)?.unwrap_or_default();
     let whole = text.rfind('\n').map_or("", |end| &text[..end]);
     let lines = (1..).zip(whole.lines());
     let read = lines.map(|(number, line)| {
-        serde_json::from_str(line).map_err(|error| OpenError::Malformed {
-            path: path.to_owned(),
-            why: format!("line {number}: {error}"),
-        })
+        serde_json::from_str(line)
+            .map_err(|error| Failure::in_file(path, format!("line {number}: {error}")))
     });
     read.collect()
 }
 
-/// What was done to the cluster, and what became of the steps of a scenario.
-pub(super) fn of_faults(path: &Path) -> Result<(Vec<FaultEvent>, Vec<StepEvent>), OpenError> {
-    let (mut faults, mut steps) = (Vec::new(), Vec::new());
-    for line in all(path)? {
-        match line {
-            FaultLine::Fault(event) => faults.push(event),
-            FaultLine::Step(event) => steps.push(event),
+impl FaultLine {
+    /// The events of faults, and those of steps.
+    pub(crate) fn split(lines: Vec<Self>) -> (Vec<FaultEvent>, Vec<StepEvent>) {
+        let (mut faults, mut steps) = (Vec::new(), Vec::new());
+        for line in lines {
+            match line {
+                FaultLine::Fault(event) => faults.push(event),
+                FaultLine::Step(event) => steps.push(event),
+            }
         }
+        (faults, steps)
     }
-    Ok((faults, steps))
 }
 
 #[cfg(test)]

@@ -68,12 +68,10 @@ pub(super) fn attacked(mut draft: Draft, defects: &[String]) -> Result<Draft, Pl
         Some(Attack::Scripted(name)) if !has_faults => {
             let script = scenario(Path::new(name))?;
             match (draft.nodes, script.nodes) {
-                (Some(nodes), Some(needed)) if nodes != needed => Err(PlanError::Scripted {
-                    defect: defect.clone(),
-                    scenario: name,
-                    needed,
-                    nodes,
-                }),
+                (Some(nodes), Some(needed)) if nodes != needed => Err(PlanError::Invalid(format!(
+                    "what finds {defect} is a script for certain nodes: scenario {name} has \
+                     {needed} nodes, not {nodes}; leave out --nodes, or choose a --nemesis"
+                ))),
                 _ => Ok(draft.or(script)),
             }
         }

@@ -182,7 +182,10 @@ where
 pub(crate) fn read(path: &Path) -> Result<Draft, PlanError> {
     let folder = path.parent().unwrap_or(path);
     if !path.exists() && folder.join("target.toml").is_file() {
-        return Err(PlanError::IsTarget(folder.to_owned()));
+        return Err(PlanError::Invalid(format!(
+            "{0} describes a target: write `ordeal run --target {0}`",
+            folder.display()
+        )));
     }
     let mut draft = parse(&text(path)?, path)?;
     if let Some(system) = &mut draft.system {
@@ -333,17 +336,15 @@ impl Draft {
                 Some(target) => match options.keys().next().cloned() {
                     None => return Ok(target.clone()),
                     Some(option) => {
-                        let target = name;
-                        return Err(PlanError::NoOptions { target, option });
+                        let why = format!("target {name} has no options; leave out {option}");
+                        return Err(PlanError::Invalid(why));
                     }
                 },
             };
         }
         let system = self.system.clone().expect("it is described");
-        let system = System::new(system, &options).map_err(|source| PlanError::System {
-            target: name,
-            source,
-        })?;
+        let system = System::new(system, &options)
+            .map_err(|source| PlanError::Invalid(format!("target {name}: {source}")))?;
         Ok(Arc::new(system))
     }
 
@@ -388,10 +389,11 @@ fn obeyed(plan: Plan, target: &dyn Target) -> Result<Plan, PlanError> {
     let needed = plan.faults().orders().into_iter();
     match needed.filter(|kind| !taken.contains(kind)).min() {
         None => Ok(plan),
-        Some(kind) => Err(PlanError::Disobeyed {
-            target: plan.target,
-            kind,
-        }),
+        Some(kind) => Err(PlanError::Invalid(format!(
+            "target {} takes no orders of the kind `{kind}` with the flags of this plan; leave \
+             out the faults that need it, or change node_flags",
+            plan.target
+        ))),
     }
 }
 
@@ -431,12 +433,10 @@ pub(super) fn within<T: PartialOrd + Display + Copy>(
     if bounds.contains(&value) {
         return Ok(value);
     }
-    Err(PlanError::Bounds {
-        key,
-        value: value.to_string(),
-        least: bounds.start().to_string(),
-        most: bounds.end().to_string(),
-    })
+    let (least, most) = bounds.into_inner();
+    Err(PlanError::Invalid(format!(
+        "{key} = {value} is out of bounds: it must be from {least} to {most}"
+    )))
 }
 
 /// The program with its whole path: nodes are started elsewhere.

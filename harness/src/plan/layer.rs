@@ -52,12 +52,14 @@ impl FileFaults {
         }
     }
 
-    fn contradicted(&self, flag: String, why: String) -> PlanError {
+    fn contradicted(&self, flag: &str, why: &str) -> PlanError {
         let or = match self {
             FileFaults::Faults(_) => "remove the plan's [[fault]] tables to have others drawn",
             FileFaults::Steps => "change the plan's steps",
         };
-        PlanError::Contradicted { flag, why, or }
+        PlanError::Invalid(format!(
+            "{flag} contradicts the plan: {why}; leave it out, or {or}"
+        ))
     }
 
     fn check_nemesis(&self, flags: &Draft, file: &Draft) -> Result<(), PlanError> {
@@ -72,7 +74,7 @@ impl FileFaults {
             Some(asked) if matches!(self, FileFaults::Steps) && asked == usual => Ok(()),
             // Who asks for no fault does not get some because the file has no name for them.
             Some(asked) if file.nemesis.as_ref() == Some(asked) && asked != usual => Ok(()),
-            Some(asked) => Err(self.contradicted(format!("--nemesis {asked}"), why)),
+            Some(asked) => Err(self.contradicted(&format!("--nemesis {asked}"), &why)),
         }
     }
 
@@ -88,9 +90,9 @@ impl FileFaults {
         rest.clone().validate(targets, || 0).ok()?;
         let (mut with_nodes, mut with_time) = (rest.clone(), rest);
         (with_nodes.nodes, with_time.time) = (flags.nodes, flags.time);
-        let blamed = |flag, with: Draft| {
+        let blamed = |flag: String, with: Draft| {
             let why = with.validate(targets, || 0).err()?;
-            Some(self.contradicted(flag, why.to_string()))
+            Some(self.contradicted(&flag, &why.to_string()))
         };
         let nodes = flags
             .nodes

@@ -59,7 +59,9 @@ pub(crate) fn scenario(name: &Path) -> Result<Draft, PlanError> {
         None => draft::read(name)?,
     };
     if draft.scenario.is_none() {
-        return Err(PlanError::NoSteps(name.to_owned()));
+        return Err(PlanError::Invalid(format!(
+            "{word} has no [scenario] in it; `ordeal run` runs plans"
+        )));
     }
     Ok(draft)
 }

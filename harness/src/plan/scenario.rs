@@ -52,15 +52,6 @@ pub(crate) struct ScenarioDraft {
     origin: (String, Vec<usize>),
 }
 
-/// Something wrong with a scenario, and where.
-#[derive(Debug, thiserror::Error)]
-#[error("{file}, line {line}: {why}")]
-pub(crate) struct ScenarioError {
-    file: String,
-    line: usize,
-    why: String,
-}
-
 /// How many steps are enough for anything that is looked at from beginning to end.
 const STEPS_MAX: usize = 1000;
 
@@ -91,11 +82,7 @@ impl ScenarioDraft {
         let (file, lines) = self.origin;
         let error = |step: usize, why: String| {
             let line = lines.get(step.saturating_sub(1)).copied().unwrap_or(1);
-            PlanError::Scenario(ScenarioError {
-                file: file.clone(),
-                line,
-                why,
-            })
+            PlanError::Invalid(format!("{file}, line {line}: {why}"))
         };
         if self.exit > Exit::NoProgress.code() {
             let why = format!("exit = {}: a run ends with 0, 1, 2 or 3", self.exit);

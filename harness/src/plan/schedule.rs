@@ -43,11 +43,10 @@ pub(super) fn give(
     let mut classes = faults.map(|planned| planned.fault.class());
     match classes.find_map(|class| senseless.get(&class)) {
         None => Ok(()),
-        Some(why) => Err(PlanError::Senseless {
-            nemesis: plan.nemesis.to_string(),
-            target: plan.target.clone(),
-            why: why.clone(),
-        }),
+        Some(why) => Err(PlanError::Invalid(format!(
+            "nemesis {} makes no sense for target {}: {why}",
+            plan.nemesis, plan.target
+        ))),
     }
 }
 
@@ -128,38 +127,32 @@ fn checked(plan: &Plan, schedule: Schedule) -> Result<Schedule, PlanError> {
             most,
         });
     }
+    let seconds = atlas::CATCH_UP_MS / 1000;
     match atlas::too_close(&schedule, plan.nodes) {
         None => Ok(schedule),
-        Some((one, other)) => Err(PlanError::TooClose {
-            forgets: format!("{} (`{}`)", one.id, one.fault),
-            other: format!("{} (`{}`)", other.id, other.fault),
-        }),
+        Some((one, other)) => Err(PlanError::Invalid(format!(
+            "fault {} (`{}`) makes a node forget what it acknowledged, and fault {} (`{}`) may \
+             keep others from having it: nothing that stops, slows or separates nodes may be in \
+             force from {seconds} s before until {seconds} s after; move them apart, or add \
+             --unsurvivable (in a plan: `unsurvivable = true`)",
+            one.id, one.fault, other.id, other.fault
+        ))),
     }
 }
 
 /// What the target takes no orders for.
 fn not_offered(plan: &Plan, target: &dyn Target) -> LeftOut {
-    let taken = target.orders(&plan.node_flags);
-    let needed = |class| match class {
-        FaultClass::Membership => vec![OrderKind::Membership],
-        FaultClass::Admin => {
-            let mut kinds = OrderKind::ALL.to_vec();
-            kinds.retain(|kind| *kind != OrderKind::Membership);
-            kinds
-        }
-        _ => Vec::new(),
-    };
-    let classes = FaultClass::ALL.into_iter().filter_map(|class| {
-        let missing = needed(class)
-            .into_iter()
-            .find(|kind| !taken.contains(kind))?;
-        let why = format!(
-            "target {} takes no orders of the kind `{missing}`",
-            plan.target
-        );
-        Some((class, why))
-    });
-    classes.collect()
+    let (taken, name) = (target.orders(&plan.node_flags), &plan.target);
+    let mut left_out = LeftOut::new();
+    for kind in OrderKind::ALL.iter().filter(|kind| !taken.contains(kind)) {
+        let class = match kind {
+            OrderKind::Membership => FaultClass::Membership,
+            _ => FaultClass::Admin,
+        };
+        let why = format!("target {name} takes no orders of the kind `{kind}`");
+        left_out.entry(class).or_insert(why);
+    }
+    left_out
 }
 
 impl Plan {

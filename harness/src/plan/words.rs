@@ -74,28 +74,21 @@ impl Plan {
         if let Some(scenario) = &self.scenario {
             lines.insert(3, ("scenario", scenario.to_string()));
         }
-        if !self.node_flags.is_empty() {
-            lines.push(("flags", self.node_flags.join(" ")));
-        }
-        if let Some(after) = self.promote_after {
-            let rule = format!("after {after} in which a majority do not hear their primary");
-            lines.push(("promote", rule));
-        }
-        if self.stop_on_violation {
-            let when = "as soon as a violation is certain".to_owned();
-            lines.push(("stop", when));
-        }
-        if let Some(words) = self.left_out_in_words() {
-            lines.push(("left out", words));
-        }
-        if let Some(words) = self.stand_in(self.tells_leader()) {
-            lines.push(("leader", words));
-        }
-        if let Some(disk) = &self.disk_used {
-            lines.push(("disks", disk.clone()));
-        }
-        if let Some(binary) = &self.node_binary {
-            lines.push(("binary", binary.display().to_string()));
+        let flags = (!self.node_flags.is_empty()).then(|| self.node_flags.join(" "));
+        let rule = |after| format!("after {after} in which a majority do not hear their primary");
+        let when = || "as soon as a violation is certain".to_owned();
+        let binary = self.node_binary.as_ref();
+        let unusual = [
+            ("flags", flags),
+            ("promote", self.promote_after.map(rule)),
+            ("stop", self.stop_on_violation.then(when)),
+            ("left out", self.left_out_in_words()),
+            ("leader", self.stand_in(self.tells_leader())),
+            ("disks", self.disk_used.clone()),
+            ("binary", binary.map(|path| path.display().to_string())),
+        ];
+        for (what, how) in unusual {
+            lines.extend(how.map(|how| (what, how)));
         }
     }
 

@@ -252,7 +252,9 @@ impl Draft {
         let usual = if reads { usual.min(*more.end()) } else { 0 };
         let readers = within("readers", self.readers.unwrap_or(usual), more)?;
         match readers {
-            1.. if !reads => Err(PlanError::Unread(workload)),
+            1.. if !reads => Err(PlanError::Invalid(format!(
+                "workload {workload} reads nothing while clients work; leave out readers"
+            ))),
             _ => Ok([concurrency, patient, readers]),
         }
     }

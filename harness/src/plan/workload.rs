@@ -29,7 +29,10 @@ impl Draft {
             .map_or(Ok(usual), names::workload)?;
         let unserved = match &self.mix {
             Some(_) if self.workload.is_some() && workload != WorkloadName::MIXED => {
-                return Err(PlanError::Unmixed(workload));
+                return Err(PlanError::Invalid(format!(
+                    "a [mix] goes with workload mixed, and this plan has workload {workload}: \
+                     leave out one"
+                )));
             }
             Some(mix) => mix.parts().into_iter().find(|part| !served.contains(part)),
             None => (!workload.is_served(&served)).then_some(workload),
@@ -39,11 +42,10 @@ impl Draft {
             false => format!("{} with {}", target.name(), flags.join(" ")),
         };
         match unserved {
-            Some(workload) => Err(PlanError::Unserved {
-                target,
-                workload,
-                served: in_words(&served),
-            }),
+            Some(workload) => Err(PlanError::Invalid(format!(
+                "target {target} cannot serve workload {workload}; it serves {}",
+                in_words(&served)
+            ))),
             None => Ok(match &self.mix {
                 Some(mix) => (WorkloadName::MIXED, mix.load(1)),
                 None if workload == WorkloadName::MIXED => {
@@ -71,12 +73,13 @@ impl Draft {
             return Ok(());
         };
         let path = PathBuf::from(path);
-        self.mix = Some(
-            toml::from_str(&text(&path)?).map_err(|source| PlanError::BadMix {
-                path,
-                source: Box::new(source),
-            })?,
-        );
+        let mix = toml::from_str(&text(&path)?).map_err(|source| {
+            PlanError::Invalid(format!(
+                "{} is no mix of workloads, as `shares = {{ register = 3, queue = 1 }}`: {source}",
+                path.display()
+            ))
+        });
+        self.mix = Some(mix?);
         self.workload = Some(WorkloadName::MIXED.to_string());
         Ok(())
     }
@@ -97,7 +100,10 @@ pub(super) fn watched(
     load: &dyn Load,
 ) -> Result<bool, PlanError> {
     match load.watch() {
-        None if is_asked => Err(PlanError::Unwatched(workload)),
+        None if is_asked => Err(PlanError::Invalid(format!(
+            "workload {workload} is judged only at the end, so a run with it cannot stop on a \
+             violation; leave out stop_on_violation"
+        ))),
         _ => Ok(is_asked),
     }
 }

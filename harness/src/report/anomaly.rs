@@ -13,7 +13,6 @@ use super::order::Order;
 use super::sentence::{anomalies, heading};
 use super::table::{Row, figure, table};
 use maud::{Markup, html};
-use ordeal_checker::history::Time;
 use ordeal_checker::verdict::{Anomaly, Validity};
 use ordeal_workloads::pairing::Operation;
 use std::collections::BTreeSet;
@@ -272,8 +271,12 @@ fn as_table(operations: &[DrawnOperation<'_>]) -> Markup {
                 html! { (operation.process()) },
                 html! { (operation.asked()) },
                 html! { (operation.answered()) },
-                figure(precise(operation.invoked())),
-                figure(operation.completed().map_or("–".into(), precise)),
+                figure(operation.invoked().to_string()),
+                figure(
+                    operation
+                        .completed()
+                        .map_or("–".into(), |to| to.to_string()),
+                ),
                 html! { (operation.node().unwrap_or("–")) },
                 figure(operation.term().map_or("–".into(), |term| term.to_string())),
             ],
@@ -291,15 +294,11 @@ fn line(operation: &Operation) -> u64 {
     operation.invocation.index + 1
 }
 
-/// To the microsecond: in the table order must be readable from the figures.
-fn precise(time: Time) -> String {
-    time.to_string()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::report::sample::Sample;
+    use ordeal_checker::history::Time;
 
     #[test]
     fn a_page_begins_with_an_anomaly_that_a_fault_explains() {

@@ -146,11 +146,7 @@ pub(super) fn levels(bands: &[Band<'_>]) -> usize {
 /// Who led is not in the plan; whoever was isolated is at one end of every edge that was cut.
 fn hit(record: &FaultRecord) -> Vec<Node> {
     let smaller = |left: &BTreeSet<Node>, right: &BTreeSet<Node>| {
-        let side = if left.len() <= right.len() {
-            left
-        } else {
-            right
-        };
+        let side = std::cmp::min_by_key(left, right, |side| side.len());
         side.iter().copied().collect()
     };
     let shape = match &record.planned.fault {

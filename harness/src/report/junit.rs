@@ -45,23 +45,9 @@ pub(crate) fn junit(run: &RunView<'_>) -> String {
     out.push_str("    </properties>\n");
     let class = escaped(&format!("ordeal.{}.{}", verdict.target, verdict.workload));
     for (axis, answer) in verdict.answers() {
-        let _ = write!(out, "    <testcase classname=\"{class}\" name=\"{axis}\"");
-        let element = match answer.validity {
-            Validity::Valid => {
-                out.push_str("/>\n");
-                continue;
-            }
-            Validity::Unknown => "error",
-            Validity::Invalid => "failure",
-        };
-        let summary = escaped(&answer.summary);
-        let details = escaped(&details(run, axis));
-        let validity = answer.validity;
-        let _ = write!(
-            out,
-            ">\n      <{element} type=\"{validity}\" message=\"{summary}\">"
-        );
-        let _ = write!(out, "{details}</{element}>\n    </testcase>\n");
+        let case = format!("classname=\"{class}\" name=\"{axis}\"");
+        let (kind, details) = (answer.validity.to_string(), details(run, axis));
+        out += &testcase(&case, answer.validity, [&kind, &answer.summary, &details]);
     }
     let mut words = story(run);
     words.extend(defects(verdict));
@@ -102,6 +88,18 @@ pub(super) fn escaped(text: &str) -> String {
         }
     }
     out
+}
+
+/// A test case with these attributes. Unless it is valid it has a type, a message and details.
+pub(super) fn testcase(attributes: &str, validity: Validity, texts: [&str; 3]) -> String {
+    let element = match validity {
+        Validity::Valid => return format!("    <testcase {attributes}/>\n"),
+        Validity::Unknown => "error",
+        Validity::Invalid => "failure",
+    };
+    let [kind, message, details] = texts.map(escaped);
+    let inner = format!("<{element} type=\"{kind}\" message=\"{message}\">{details}</{element}>");
+    format!("    <testcase {attributes}>\n      {inner}\n    </testcase>\n")
 }
 
 #[cfg(test)]

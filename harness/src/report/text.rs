@@ -5,7 +5,7 @@ use super::anomaly::explained;
 use super::figure::thousands;
 use super::sentence::{anomalies, defects, heading, headline, outcomes, proven, recovery};
 use crate::printable;
-use ordeal_checker::verdict::{Finding, Validity};
+use ordeal_checker::verdict::Validity;
 use std::fmt::Write as _;
 
 /// Columns of text; a terminal may be wider, a log is not.
@@ -57,34 +57,20 @@ pub(crate) fn text(run: &RunView<'_>) -> String {
     paragraph(&mut out, "recovery", &recovery(run));
     out.push('\n');
     // Paths and commands are never wrapped: they are there to be copied.
-    let _ = writeln!(
-        out,
-        "{:<INDENT$}{}/report.html",
-        "report",
-        printable::line(run.folder)
-    );
+    // These lines are pasted, so they are not wrapped.
+    let mut line = |name: &str, words: &str| {
+        let _ = writeln!(out, "{name:<INDENT$}{}", printable::line(words));
+    };
+    let folder = run.folder;
+    line("report", &format!("{folder}/report.html"));
     let mut findings = verdict.consistency.findings.iter();
     if let Some((program, _)) = run.reproduce.split_once(" run ")
-        && findings.any(|finding| finding.check == "linearizability" && is_invalid(finding))
+        && findings.any(|one| one.check == "linearizability" && one.validity == Validity::Invalid)
     {
-        let (program, folder) = (printable::line(program), printable::line(run.folder));
-        let _ = writeln!(
-            out,
-            "{:<INDENT$}{program} check {folder} --explain",
-            "explain"
-        );
+        line("explain", &format!("{program} check {folder} --explain"));
     }
-    let _ = writeln!(
-        out,
-        "{:<INDENT$}{}",
-        "reproduce",
-        printable::line(run.reproduce)
-    );
+    line("reproduce", run.reproduce);
     out
-}
-
-fn is_invalid(finding: &Finding) -> bool {
-    finding.validity == Validity::Invalid
 }
 
 fn tell_anomalies(out: &mut String, run: &RunView<'_>) {

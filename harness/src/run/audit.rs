@@ -35,7 +35,7 @@ impl Audit {
             while is_over.recv_timeout(EVERY) == Err(RecvTimeoutError::Timeout) {
                 auditor.read_on();
                 if let Some(words) = stops.then(|| auditor.first_violation()).flatten() {
-                    violation.tell(words);
+                    drop(violation.set(words));
                 }
             }
             auditor.conclude()

@@ -9,7 +9,7 @@ mod service;
 use super::steps;
 use super::unhealed::not_healed;
 use crate::evidence::Evidence;
-use crate::verdict::AxisVerdict;
+use crate::verdict::{AxisVerdict, new_anomaly};
 use activity::Activity;
 use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 use ordeal_nemesis::injector::FaultRecord;
@@ -45,7 +45,7 @@ impl<'a> Coverage<'a> {
     /// Takes note of an operation, in whatever order they come. Probes and final reads, which are
     /// the harness's own, do not count.
     pub(super) fn see(&mut self, operation: &Operation) {
-        let (plan, end) = (&self.evidence.plan, self.evidence.course.phases.healed.0);
+        let (plan, end) = (&self.evidence.plan, self.evidence.record.phases.healed.0);
         let workers = u64::from(plan.workers());
         let stride = workers + u64::from(plan.nodes);
         let worker = operation.invocation.process.0 % stride;
@@ -67,18 +67,15 @@ impl<'a> Coverage<'a> {
     }
 
     pub(super) fn finish(self) -> AxisVerdict {
-        let Coverage {
-            evidence,
-            service,
-            request_rate,
-            activity,
-            ..
-        } = self;
-        let mut findings = vec![faults(evidence), service.finding()];
+        let (evidence, record) = (self.evidence, &self.evidence.record);
+        let (interrupted, left) = (record.interrupted.is_some(), record.not_asked.as_deref());
+        let has_orders = evidence.plan.orders_between;
+        let faults = faults_of(&record.faults, interrupted, left, has_orders);
+        let mut findings = vec![faults, self.service.finding()];
         findings.extend(steps::finding(evidence));
-        let rate = request_rate.finding(evidence);
+        let rate = self.request_rate.finding(evidence);
         findings.extend(rate.clone());
-        findings.extend(activity.finding());
+        findings.extend(self.activity.finding());
         let axis = AxisVerdict::of(findings, (Validity::Unknown, ""));
         match rate {
             // It is told whatever else there is to say.
@@ -89,15 +86,6 @@ impl<'a> Coverage<'a> {
             _ => axis,
         }
     }
-}
-
-fn faults(evidence: &Evidence) -> Finding {
-    let (records, interrupted) = (
-        &evidence.course.faults,
-        evidence.course.interrupted.is_some(),
-    );
-    let left = evidence.course.not_asked.as_deref();
-    faults_of(records, interrupted, left, evidence.plan.orders_between)
 }
 
 /// A run in which something is `left` in force is not the one that was planned, whatever else was
@@ -190,13 +178,8 @@ fn unproven(record: &FaultRecord) -> Anomaly {
     } else {
         "; it could not be healed"
     };
-    Anomaly {
-        kind: kind.into(),
-        key: None,
-        message: format!("fault {} ({}): {effect}{left}", planned.id, planned.fault),
-        events: Vec::new(),
-        lines: Vec::new(),
-    }
+    let message = format!("fault {} ({}): {effect}{left}", planned.id, planned.fault);
+    new_anomaly(kind, message)
 }
 
 #[cfg(test)]
@@ -307,9 +290,9 @@ mod tests {
         const SECOND: u64 = 1_000_000_000;
         let mut evidence = evidence();
         evidence.plan.rate = rate;
-        let at = &mut evidence.course.phases;
+        let at = &mut evidence.record.phases;
         (at.main, at.stopped, at.healed) = (Time(0), Time(20 * SECOND), Time(20 * SECOND));
-        evidence.course.faults = vec![record("isolate n2", (5 * SECOND, 15 * SECOND))];
+        evidence.record.faults = vec![record("isolate n2", (5 * SECOND, 15 * SECOND))];
         let mixed = WorkloadName::MIXED.load(4);
         let mut streams: Vec<_> = (0..4).map(|worker| mixed.requests(1, worker)).collect();
         let mut coverage = Coverage::new(&evidence, &*mixed);

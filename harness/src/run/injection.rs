@@ -12,37 +12,11 @@ use crate::evidence::FaultLine;
 use crate::plan::Plan;
 use crate::target::Times;
 use ordeal_nemesis::injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts};
-use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
-
-/// The faults that are installed now, by id, in words.
-#[derive(Clone, Debug, Default)]
-pub(super) struct ActiveFaults(Arc<Mutex<BTreeMap<u32, String>>>);
-
-impl ActiveFaults {
-    /// In the order of their injection.
-    pub(super) fn in_words(&self) -> Vec<String> {
-        self.0.lock().values().cloned().collect()
-    }
-
-    fn follow(&self, event: &FaultEvent, fault: &str) {
-        match event.what {
-            FaultPhase::Injecting | FaultPhase::Installed | FaultPhase::Healing => {
-                self.0.lock().insert(event.fault, fault.to_owned());
-            }
-            FaultPhase::Healed
-            | FaultPhase::Skipped
-            | FaultPhase::NoEffect
-            | FaultPhase::Indeterminate => {
-                self.0.lock().remove(&event.fault);
-            }
-        }
-    }
-}
 
 /// A cluster may need a while to find a leader, and a node to come back.
 fn patience(times: Times) -> Timeouts {
@@ -67,7 +41,6 @@ pub(super) struct InjectionContext {
     pub(super) cluster: Arc<ClusterView>,
     pub(super) clock: Clock,
     pub(super) lines: Recorder<FaultLine>,
-    pub(super) active: ActiveFaults,
     pub(super) live: Arc<Live>,
     pub(super) counters: Arc<Counters>,
     pub(super) gate: Gate,
@@ -98,7 +71,6 @@ impl Injection {
                 let scripted = fault_states.words(event.fault);
                 let fault = scripted.as_ref().or_else(|| in_words.get(&event.fault));
                 let fault = fault.map_or("", String::as_str);
-                context.active.follow(&event, fault);
                 context.live.announce(&event, fault);
                 if event.what == FaultPhase::Installed {
                     fault_states.installed(event.fault);

@@ -40,7 +40,7 @@ pub(crate) async fn inspect(
     tell: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), RunError> {
     let (recorders, _recordings) = record_run(&setting.folder, &plan)?;
-    let (began, swaps) = (setting.clock.now(), plan.has_cas());
+    let (began, has_cas) = (setting.clock.now(), plan.has_cas());
     let mut trial = Trial::start(plan, setting, recorders)?;
     if let Err(error) = trial.first_write().await {
         return Err(trial.abandon(error).await);
@@ -51,67 +51,57 @@ pub(crate) async fn inspect(
         what: "start".to_owned(),
         result: Ok(format!("the first write was acknowledged after {ms} ms")),
     });
-    let inspection = Inspection {
-        target: &*setting.target,
-        node,
-        swaps,
-    };
-    inspection.all(tell).await?;
-    broken::inspect(setting.target.clone(), node, swaps, &*network, tell).await?;
+    try_examples(&*setting.target, node, has_cas, tell).await?;
+    broken::inspect(setting.target.clone(), node, has_cas, &*network, tell).await?;
     trial.stop().await?;
     Ok(())
 }
 
-struct Inspection<'a> {
-    target: &'a dyn Target,
+/// Tries the examples of every workload that the target serves.
+async fn try_examples(
+    target: &dyn Target,
     node: SocketAddr,
-    /// Whether it has compare-and-set.
-    swaps: bool,
+    has_cas: bool,
+    tell: &mut (dyn FnMut(InspectionResult) + Send),
+) -> Result<(), ClientError> {
+    let served = target.serves().into_iter();
+    let examples = served.flat_map(|workload| workload.load(WORKERS).examples());
+    for (request, wanted) in examples.filter(|(request, _)| has_cas || request.f != "cas") {
+        let result = does(target, node, &request, &wanted).await?;
+        let what = request.to_string();
+        tell(InspectionResult { what, result });
+    }
+    let leader = match target.tells_leader() {
+        true => "the node says whether it leads",
+        false => "nobody says who leads: in faults about the leader another node stands for it",
+    };
+    tell(InspectionResult {
+        what: "look".to_owned(),
+        result: Ok(leader.to_owned()),
+    });
+    Ok(())
 }
 
-impl Inspection<'_> {
-    async fn all(
-        &self,
-        tell: &mut (dyn FnMut(InspectionResult) + Send),
-    ) -> Result<(), ClientError> {
-        let served = self.target.serves().into_iter();
-        let examples = served.flat_map(|workload| workload.load(WORKERS).examples());
-        for (request, wanted) in examples.filter(|(request, _)| self.swaps || request.f != "cas") {
-            let result = self.does(&request, &wanted).await?;
-            let what = request.to_string();
-            tell(InspectionResult { what, result });
-        }
-        let leader = match self.target.tells_leader() {
-            true => "the node says whether it leads",
-            false => "nobody says who leads: in faults about the leader another node stands for it",
-        };
-        tell(InspectionResult {
-            what: "look".to_owned(),
-            result: Ok(leader.to_owned()),
-        });
-        Ok(())
-    }
-
-    /// Does one operation, whose result is known.
-    async fn does(
-        &self,
-        request: &Request,
-        wanted: &Value,
-    ) -> Result<Result<String, String>, ClientError> {
-        let mut client = self.target.connect(self.node, WITHIN).await?;
-        let outcome = asked(&mut *client, request, WITHIN).await.outcome;
-        // The next client is refused if this one said what no client says.
-        self.target.connect(self.node, WITHIN).await?;
-        let is_right = matches!(&outcome, Outcome::Ok(result) if is_as(result, wanted));
-        Ok(match is_right {
-            true => Ok(in_words(&outcome)),
-            false => Err(format!(
-                "{}, where {} is right",
-                in_words(&outcome),
-                in_words(&Outcome::Ok(wanted.clone()))
-            )),
-        })
-    }
+/// Does one operation, whose result is known.
+async fn does(
+    target: &dyn Target,
+    node: SocketAddr,
+    request: &Request,
+    wanted: &Value,
+) -> Result<Result<String, String>, ClientError> {
+    let mut client = target.connect(node, WITHIN).await?;
+    let outcome = asked(&mut *client, request, WITHIN).await.outcome;
+    // The next client is refused if this one said what no client says.
+    target.connect(node, WITHIN).await?;
+    let is_right = matches!(&outcome, Outcome::Ok(result) if is_as(result, wanted));
+    Ok(match is_right {
+        true => Ok(in_words(&outcome)),
+        false => Err(format!(
+            "{}, where {} is right",
+            in_words(&outcome),
+            in_words(&Outcome::Ok(wanted.clone()))
+        )),
+    })
 }
 
 /// What a client says that was made for answers within that time. It may give up by itself, and say

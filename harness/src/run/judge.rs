@@ -8,14 +8,14 @@
 //!              └─▶ trace         what the nodes' own records prove, as it was found
 //! ```
 
-mod consistency;
 mod durability;
 mod progress;
 
 use super::coverage::Coverage;
 use super::page_cache;
+use crate::clock::millis;
 use crate::evidence::Evidence;
-use crate::store::HistoryError;
+use crate::failure::Failure;
 use crate::verdict::{AxisVerdict, FORMAT, OperationCounts, Timing, Verdict};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_checker::verdict::{Finding, Validity};
@@ -27,51 +27,35 @@ use progress::Progress;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-/// Why a run has no verdict: a failure of the harness.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum JudgeError {
-    /// The history is not one that our own workers could have recorded.
-    #[error("the recorded history is malformed, which is a defect of the harness: {0}")]
-    Unjudgeable(#[from] Unjudgeable),
-    /// It is not there any more.
-    #[error(transparent)]
-    Unread(#[from] HistoryError),
-}
-
-/// A history, seen by all who have something to say of any workload's.
-struct Observed<'a> {
-    outcomes: Outcomes,
-    coverage: Coverage<'a>,
-    progress: Progress<'a>,
-}
-
-impl<'a> Observed<'a> {
-    /// Reads it once.
-    fn of(
-        evidence: &'a Evidence,
-        workload: &'a dyn Load,
-        probe: &'a [Request; 2],
-    ) -> Result<Self, JudgeError> {
-        let mut outcomes = Outcomes::default();
-        let mut coverage = Coverage::new(evidence, workload);
-        let mut progress = Progress::new(evidence, probe);
-        let mut see = |operation: &Operation| {
-            coverage.see(operation);
-            progress.see(operation);
-        };
-        let mut pairing = Pairing::default();
-        for event in evidence.history.events()? {
-            let event = event?;
-            outcomes.count(&event);
-            pairing.see(event).iter().for_each(&mut see);
-        }
-        pairing.into_pending().for_each(|operation| see(&operation));
-        Ok(Observed {
-            outcomes,
-            coverage,
-            progress,
-        })
+impl From<Unjudgeable> for Failure {
+    fn from(error: Unjudgeable) -> Self {
+        Failure::harness(format!(
+            "the recorded history is malformed, which is a defect of the harness: {error}"
+        ))
     }
+}
+
+/// One pass over the history, for all that the harness judges itself.
+fn observe<'a>(
+    evidence: &'a Evidence,
+    workload: &'a dyn Load,
+    probe: &'a [Request; 2],
+) -> Result<(Outcomes, Coverage<'a>, Progress<'a>), Failure> {
+    let mut outcomes = Outcomes::default();
+    let mut coverage = Coverage::new(evidence, workload);
+    let mut progress = Progress::new(evidence, probe);
+    let mut see = |operation: &Operation| {
+        coverage.see(operation);
+        progress.see(operation);
+    };
+    let mut pairing = Pairing::default();
+    for event in evidence.history.events()? {
+        let event = event?;
+        outcomes.count(&event);
+        pairing.see(event).iter().for_each(&mut see);
+    }
+    pairing.into_pending().for_each(|operation| see(&operation));
+    Ok((outcomes, coverage, progress))
 }
 
 /// What a run amounts to, and why that is so.
@@ -91,20 +75,16 @@ pub(crate) fn judge(
     evidence: &Evidence,
     workload: &dyn Load,
     effort: &Effort,
-) -> Result<Judged, JudgeError> {
+) -> Result<Judged, Failure> {
     let (begun, probe) = (Instant::now(), workload.probes(0));
-    let Observed {
-        outcomes,
-        coverage,
-        progress,
-    } = Observed::of(evidence, workload, &probe)?;
+    let (outcomes, coverage, progress) = observe(evidence, workload, &probe)?;
     let mut findings: BTreeMap<Axis, Vec<Finding>> = BTreeMap::new();
     let mut explanations = Vec::new();
     let (history, checks) = (&evidence.history, workload.checks());
     let events = || {
         // Of a long history, what the checks before took note of.
         release_free_memory();
-        Ok::<_, JudgeError>(history.events()?.map(|event| Ok(event?)))
+        Ok::<_, Failure>(history.events()?.map(|event| Ok(event?)))
     };
     let judgements = judge_all(&checks, effort, history.len(), events)?;
     for (check, told) in checks.iter().zip(judgements) {
@@ -112,7 +92,7 @@ pub(crate) fn judge(
         explanations.extend(told.explanation);
     }
     let mut found = |axis: Axis| findings.remove(&axis).unwrap_or_default();
-    let (plan, course) = (&evidence.plan, &evidence.course);
+    let (plan, record) = (&evidence.plan, &evidence.record);
     let (progress, served_after) = progress.finish();
     let verdict = Verdict {
         format: FORMAT,
@@ -123,7 +103,7 @@ pub(crate) fn judge(
         workload: plan.workload.to_string(),
         nemesis: plan.nemesis_name(),
         defects: plan.defects.clone(),
-        consistency: consistency::axis(found(Axis::Consistency), evidence),
+        consistency: promised(found(Axis::Consistency), evidence),
         durability: durability::axis(found(Axis::Durability), evidence, &outcomes),
         progress,
         operations: OperationCounts {
@@ -131,28 +111,26 @@ pub(crate) fn judge(
             ..outcomes.all
         },
         coverage: coverage.finish(),
-        trace: course.trace.clone().map(AxisVerdict::from),
-        interrupted: course.interrupted.clone(),
-        signal: course.signal,
+        trace: record.trace.clone().map(AxisVerdict::from),
+        interrupted: record.interrupted.clone(),
+        signal: record.signal,
         timing: Timing {
-            first_write_ms: millis(course.phases.first_write.0.into()),
-            main_ms: main_ms(evidence),
-            recovery_ms: served_after.map(|after| millis(after.as_nanos())),
-            checking_ms: millis(begun.elapsed().as_nanos()),
+            first_write_ms: record.phases.first_write.0 / 1_000_000,
+            main_ms: record.phases.healed.0.saturating_sub(record.phases.main.0) / 1_000_000,
+            recovery_ms: served_after.map(millis),
+            checking_ms: millis(begun.elapsed()),
         },
     };
     Ok(Judged {
         verdict,
-        explanation: explanations
-            .into_iter()
-            .reduce(|all, next| format!("{all}\n{next}")),
+        explanation: (!explanations.is_empty()).then(|| explanations.join("\n")),
     })
 }
 
 /// An axis that rests on what the workload promises: its own checks, and beside a violation what
 /// may have brought it about.
 fn promised(mut found: Vec<Finding>, evidence: &Evidence) -> AxisVerdict {
-    found.extend(page_cache::finding(&found, &evidence.course.faults));
+    found.extend(page_cache::finding(&found, &evidence.record.faults));
     AxisVerdict::of(
         found,
         (Validity::Unknown, "this workload has no check for it"),
@@ -181,13 +159,4 @@ impl Outcomes {
             self.last.1 += u64::from(!is_ok);
         }
     }
-}
-
-fn millis(nanos: u128) -> u64 {
-    u64::try_from(nanos / 1_000_000).unwrap_or(u64::MAX)
-}
-
-fn main_ms(evidence: &Evidence) -> u64 {
-    let at = &evidence.course.phases;
-    millis(at.healed.0.saturating_sub(at.main.0).into())
 }

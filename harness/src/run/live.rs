@@ -3,7 +3,6 @@
 //! On a terminal one line that is drawn again and again, with the steps of each fault above it;
 //! elsewhere a plain line every few seconds, so that a log stays readable.
 
-use super::injection::ActiveFaults;
 use super::observer::ClusterView;
 use super::recorder::Counters;
 use crate::clock::Clock;
@@ -15,6 +14,7 @@ use ordeal_nemesis::injector::{FaultEvent, FaultPhase};
 use ordeal_nemesis::process::Death;
 use ordeal_nemesis::scenario::{StepEvent, StepStatus};
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::io::{IsTerminal, stderr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,13 +28,14 @@ pub(super) struct Live {
     clock: Clock,
     counters: Arc<Counters>,
     cluster: Arc<ClusterView>,
-    active: ActiveFaults,
     bar: ProgressBar,
     terminal: bool,
     state: Mutex<State>,
 }
 
 struct State {
+    /// The faults in force, in words, by their id.
+    faults: BTreeMap<u32, String>,
     begun: Instant,
     planned: Duration,
     phase: &'static str,
@@ -43,12 +44,7 @@ struct State {
 }
 
 impl Live {
-    pub(super) fn new(
-        clock: Clock,
-        counters: Arc<Counters>,
-        cluster: Arc<ClusterView>,
-        active: ActiveFaults,
-    ) -> Self {
+    pub(super) fn new(clock: Clock, counters: Arc<Counters>, cluster: Arc<ClusterView>) -> Self {
         let terminal = stderr().is_terminal();
         let target = if terminal {
             ProgressDrawTarget::stderr()
@@ -60,6 +56,7 @@ impl Live {
         bar.set_style(style.expect("the template is well formed"));
         let now = Instant::now();
         let state = State {
+            faults: BTreeMap::new(),
             begun: now,
             planned: Duration::ZERO,
             phase: "starting",
@@ -70,7 +67,6 @@ impl Live {
             clock,
             counters,
             cluster,
-            active,
             bar,
             terminal,
             state: Mutex::new(state),
@@ -115,6 +111,14 @@ impl Live {
 
     /// Tells of a step of a fault.
     pub(super) fn announce(&self, event: &FaultEvent, fault: &str) {
+        match event.what {
+            FaultPhase::Injecting | FaultPhase::Installed | FaultPhase::Healing => self
+                .state
+                .lock()
+                .faults
+                .insert(event.fault, fault.to_owned()),
+            _ => self.state.lock().faults.remove(&event.fault),
+        };
         let step = match event.what {
             FaultPhase::Injecting | FaultPhase::Healing => return,
             FaultPhase::Installed => "installed",
@@ -126,8 +130,7 @@ impl Live {
         // What proved a pause says the opposite of what is true once it is healed.
         let paused = event.class == FaultClass::Pause && event.what == FaultPhase::Healed;
         let message = if paused { "" } else { event.message.as_str() };
-        let at = self.clock.elapsed().as_secs_f64();
-        self.tell(&format!("{at:6.1}s  {step:<9} {fault:<26} {message}"));
+        self.tell_now(&format!("{step:<9} {fault:<26} {message}"));
     }
 
     /// Tells of a step of a scenario.
@@ -138,27 +141,16 @@ impl Live {
             StepStatus::Missed => "MISSED",
             StepStatus::Failed => "FAILED",
         };
-        let at = self.clock.elapsed().as_secs_f64();
-        let StepEvent {
-            step,
-            text,
-            message,
-            ..
-        } = event;
-        self.tell(&format!(
-            "{at:6.1}s  step {step:<3} {what:<6} {text:<40} {message}"
-        ));
+        let (step, text, message) = (event.step, &event.text, &event.message);
+        self.tell_now(&format!("step {step:<3} {what:<6} {text:<40} {message}"));
     }
 
     /// Tells of a node that ended without having been told to.
     pub(super) fn tell_death(&self, death: &Death) {
-        let at = self.clock.elapsed().as_secs_f64();
         let Death { node, status, .. } = death;
         let words = death.last_words().unwrap_or("it said nothing");
         let what = "ended on its own";
-        self.tell(&format!(
-            "{at:6.1}s  DEATH     {node} {what} ({status}): {words}"
-        ));
+        self.tell_now(&format!("DEATH     {node} {what} ({status}): {words}"));
     }
 
     /// Tells something that stays to be seen.
@@ -174,6 +166,12 @@ impl Live {
     pub(super) fn end(&self) {
         self.state.lock().ended = true;
         self.bar.finish_and_clear();
+    }
+
+    /// A line that stays, after the time of the run.
+    fn tell_now(&self, line: &str) {
+        let at = self.clock.elapsed().as_secs_f64();
+        self.tell(&format!("{at:6.1}s  {line}"));
     }
 
     fn line(&self) -> Option<String> {
@@ -195,7 +193,7 @@ impl Live {
             None if self.cluster.names_leaders() => " │ no leader".to_owned(),
             None => String::new(),
         };
-        let faults = self.active.in_words();
+        let faults: Vec<&str> = state.faults.values().map(String::as_str).collect();
         let doing = match (state.phase, faults.is_empty()) {
             ("", true) => "no fault".to_owned(),
             ("", false) => faults.join(" · "),

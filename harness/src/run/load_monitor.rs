@@ -6,7 +6,7 @@
 //! processor. Other programs that keep all of them busy show in the second one alone.
 
 use crate::clock::Clock;
-use crate::evidence::{Account, Burden};
+use crate::evidence::{CpuTime, MachineLoad};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ const LOOKS_PER_ACCOUNT: u32 = 20;
 /// Looks, over and over, until told to stop.
 pub(super) struct LoadMonitor {
     stop: CancellationToken,
-    looks: JoinHandle<Burden>,
+    looks: JoinHandle<MachineLoad>,
 }
 
 impl LoadMonitor {
@@ -38,20 +38,20 @@ impl LoadMonitor {
     ///
     /// # Errors
     /// If the task has panicked.
-    pub(super) async fn stop(self) -> Result<Burden, JoinError> {
+    pub(super) async fn stop(self) -> Result<MachineLoad, JoinError> {
         self.stop.cancel();
         self.looks.await
     }
 }
 
-async fn look(clock: Clock, stop: CancellationToken) -> Burden {
-    let (mut burden, mut threads) = (Burden::default(), Threads::default());
+async fn look(clock: Clock, stop: CancellationToken) -> MachineLoad {
+    let (mut load, mut threads) = (MachineLoad::default(), Threads::default());
     let mut looks = 0;
     while !stop.is_cancelled() {
         let begun = clock.now();
         sleep(EVERY).await;
         let slept = Duration::from_nanos(clock.now().0.saturating_sub(begun.0));
-        burden.late(begun, slept.saturating_sub(EVERY));
+        load.late(begun, slept.saturating_sub(EVERY));
         looks += 1;
         if looks % LOOKS_PER_ACCOUNT == 0 {
             let asked = spawn_blocking(move || {
@@ -63,21 +63,21 @@ async fn look(clock: Clock, stop: CancellationToken) -> Burden {
                 break;
             };
             threads = known;
-            burden.account(clock.now(), account);
+            load.account(clock.now(), account);
         }
     }
-    burden
+    load
 }
 
 /// What the kernel said last of each thread.
 #[derive(Debug, Default)]
-struct Threads(BTreeMap<PathBuf, Account>);
+struct Threads(BTreeMap<PathBuf, CpuTime>);
 
 impl Threads {
     /// What came to the account of all processes below `proc` since the last time. In a sandbox
     /// these are the run's own; a kernel that keeps no account has nothing to tell.
-    fn account(&mut self, proc: &Path) -> Account {
-        let mut all = Account::default();
+    fn account(&mut self, proc: &Path) -> CpuTime {
+        let mut all = CpuTime::default();
         let mut known = BTreeMap::new();
         for process in entries(proc).filter(|path| is_number(path)) {
             for thread in entries(&process.join("task")) {
@@ -108,11 +108,11 @@ fn is_number(path: &Path) -> bool {
 }
 
 /// Two numbers of nanoseconds: on a processor, and waiting for one.
-fn parse(schedstat: &str) -> Option<Account> {
+fn parse(schedstat: &str) -> Option<CpuTime> {
     let mut numbers = schedstat.split_whitespace().map(str::parse);
     let mut next = || Some(Duration::from_nanos(numbers.next()?.ok()?));
     let (ran, waited) = (next()?, next()?);
-    Some(Account { ran, waited })
+    Some(CpuTime { ran, waited })
 }
 
 #[cfg(test)]
@@ -132,7 +132,7 @@ mod tests {
         thread("7/task/8", "1 1 1\n");
         thread("self/task/7", "9999 9999 9\n");
         let mut threads = Threads::default();
-        let nanos = |ran, waited| Account {
+        let nanos = |ran, waited| CpuTime {
             ran: Duration::from_nanos(ran),
             waited: Duration::from_nanos(waited),
         };
@@ -141,7 +141,7 @@ mod tests {
         thread("9/task/9", "5 5 5\n");
         thread("9/task/10", "no numbers\n");
         assert_eq!(threads.account(proc.path()), nanos(505, 15));
-        assert_eq!(threads.account(Path::new("/nowhere")), Account::default());
+        assert_eq!(threads.account(Path::new("/nowhere")), CpuTime::default());
     }
 
     #[tokio::test]
@@ -152,8 +152,8 @@ mod tests {
         // Nobody else gets to run on this thread.
         std::thread::sleep(Duration::from_millis(400));
         sleep(EVERY).await;
-        let burden = load_monitor.stop().await.unwrap();
-        let why = burden.too_much(Time(0), clock.now()).unwrap();
+        let load = load_monitor.stop().await.unwrap();
+        let why = load.too_much(Time(0), clock.now()).unwrap();
         assert!(why.contains("did not get to run"), "{why}");
     }
 }

@@ -5,7 +5,6 @@
 //! operator of a target whose leaders are promoted from outside ([`ClusterView::is_successor`]).
 
 use super::Setting;
-use super::clock_reader::ClockReader;
 use super::error::RunError;
 use super::recorder::Recorder;
 use super::rig::Rig;
@@ -15,6 +14,7 @@ use crate::plan::Plan;
 use crate::target::{ClockOffset, Probe, View};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
+use ordeal_nemesis::clock::{Clocks, VdsoClocks};
 use ordeal_nemesis::lever::{ClockReport, Observer};
 use ordeal_nemesis::network::Namespace;
 use ordeal_workloads::seed;
@@ -72,18 +72,6 @@ impl ClusterView {
         }
     }
 
-    /// The same, of a target whose nodes do not say who leads; perhaps only one ever does.
-    pub(crate) fn without_leaders(self, primary: Option<Node>, seed: u64) -> Self {
-        ClusterView {
-            stand_ins: Some(StandIns {
-                primary,
-                seed,
-                since: Instant::now(),
-            }),
-            ..self
-        }
-    }
-
     /// Whether nodes say who leads.
     pub(super) fn names_leaders(&self) -> bool {
         self.stand_ins.is_none()
@@ -133,21 +121,6 @@ impl ClusterView {
     fn take(&self, place: usize, begun: Instant, view: Option<View>) {
         self.views.lock()[place] = view;
         self.begun.lock()[place] = Some(begun);
-    }
-
-    fn take_clock_report(
-        &self,
-        place: usize,
-        (asked, answered): (Time, Time),
-        ahead: Option<ClockOffset>,
-    ) {
-        let told = ahead.map(|ahead| ClockReport {
-            asked_ns: asked.0,
-            answered_ns: answered.0,
-            ahead_ns: ahead.ns,
-            within_ns: ahead.within_ns,
-        });
-        self.clock_reports.lock()[place] = told;
     }
 
     /// The leader of the highest term, counted from 0, with that term.
@@ -230,12 +203,13 @@ impl ClusterObservers {
         lines: &Recorder<Observation>,
         readings: Option<&Recorder<ClockReading>>,
     ) -> Result<Self, RunError> {
-        let (nodes, seed) = (rig.network.nodes(), plan.seed);
-        let promote_after = plan.promote_after.map(|after| after.0);
-        let cluster = match setting.target.tells_leader() {
-            true => ClusterView::new(nodes),
-            false => ClusterView::new(nodes).without_leaders(plan.only_primary(), seed),
-        };
+        let nodes = rig.network.nodes();
+        let mut cluster = ClusterView::new(nodes);
+        cluster.stand_ins = (!setting.target.tells_leader()).then(|| StandIns {
+            primary: plan.only_primary(),
+            seed: plan.seed,
+            since: Instant::now(),
+        });
         let mut observers = ClusterObservers {
             cluster: Arc::new(cluster),
             stop: CancellationToken::new(),
@@ -246,9 +220,18 @@ impl ClusterObservers {
             let probe = setting
                 .target
                 .probe(rig.client_addresses[place], setting.target.times().look)?;
-            let (cluster, stop) = (observers.cluster.clone(), observers.stop.clone());
-            let (clock, lines) = (setting.clock, lines.clone());
-            let every = setting.target.times().every;
+            let inside = rig.network.namespace(node);
+            let observer = NodeObserver {
+                node,
+                probe,
+                namespace: inside.clone(),
+                every: setting.target.times().every,
+                promote_after: plan.promote_after.map(|after| after.0),
+                cluster: observers.cluster.clone(),
+                clock: setting.clock,
+                lines: lines.clone(),
+                clocks: rig.clocks.clone().zip(readings.cloned()),
+            };
             let name = format!("observer {node}");
             let fails = |source| RunError::Thread {
                 name: name.clone(),
@@ -259,26 +242,9 @@ impl ClusterObservers {
                 .enable_all()
                 .build()
                 .map_err(fails)?;
-            let inside = rig.network.namespace(node).clone();
-            let reader = rig.clocks.clone().zip(readings.cloned());
-            let reader = reader.map(|(clocks, lines)| ClockReader::new(node, clocks, lines));
-            let look = move || {
-                let enter = NamespaceTracker::of(inside);
-                let observed = ObservedNode {
-                    place,
-                    every,
-                    promote_after,
-                    reader,
-                };
-                runtime.block_on(observe(
-                    probe, observed, &cluster, clock, &lines, &stop, enter,
-                ));
-            };
-            let thread = rig
-                .network
-                .namespace(node)
-                .spawn(&name, look)
-                .map_err(fails)?;
+            let stop = observers.stop.clone();
+            let look = move || runtime.block_on(observer.run(&stop));
+            let thread = inside.spawn(&name, look).map_err(fails)?;
             observers.threads.push(thread);
         }
         Ok(observers)
@@ -294,92 +260,86 @@ impl ClusterObservers {
     }
 }
 
-/// Keeps a thread in a namespace, also when that is replaced by a fresh one after a power loss.
-pub(crate) struct NamespaceTracker {
+/// Looks at one node, from a thread inside its namespace.
+struct NodeObserver {
+    node: Node,
+    probe: Box<dyn Probe>,
     namespace: Namespace,
-    renewals: u64,
-}
-
-impl NamespaceTracker {
-    /// For a thread that is inside already.
-    fn of(namespace: Namespace) -> Self {
-        NamespaceTracker {
-            renewals: namespace.renewals(),
-            namespace,
-        }
-    }
-
-    fn keep_inside(&mut self) {
-        let namespace = &self.namespace;
-        let renewals = namespace.renewals();
-        // Where that fails the node stays silent to us, and the next look tries again.
-        if renewals != self.renewals && namespace.enter().is_ok() {
-            self.renewals = renewals;
-        }
-    }
-}
-
-/// The node that an observer looks at.
-struct ObservedNode {
-    /// Counted from 0.
-    place: usize,
     /// Between two looks.
     every: Duration,
     /// When to promote it; never, where the target elects its leaders.
     promote_after: Option<Duration>,
-    /// Takes its wall clock down, where faults make that wrong.
-    reader: Option<ClockReader>,
+    cluster: Arc<ClusterView>,
+    clock: Clock,
+    lines: Recorder<Observation>,
+    /// The wall clocks and their record, where faults make them wrong.
+    clocks: Option<(Arc<VdsoClocks>, Recorder<ClockReading>)>,
 }
 
-/// Looks at one node until told to stop.
-async fn observe(
-    mut probe: Box<dyn Probe>,
-    observed: ObservedNode,
-    cluster: &ClusterView,
-    clock: Clock,
-    lines: &Recorder<Observation>,
-    stop: &CancellationToken,
-    mut tracker: NamespaceTracker,
-) {
-    let node = observed.place;
-    let record = |role, term| {
-        lines.record(Observation {
-            time: clock.now(),
-            node: node_at(node).to_string(),
+impl NodeObserver {
+    async fn run(mut self, stop: &CancellationToken) {
+        let place = usize::from(self.node.0) - 1;
+        let (mut last, mut entered) = (None, self.namespace.renewals());
+        while !stop.is_cancelled() {
+            // A power loss replaces the namespace. If entering fails, the next look tries again.
+            let renewals = self.namespace.renewals();
+            if renewals != entered && self.namespace.enter().is_ok() {
+                entered = renewals;
+            }
+            let (begun, asked) = (Instant::now(), self.clock.now());
+            let view = self.probe.look().await;
+            self.record_clock(place, asked, view.as_ref().and_then(|view| view.ahead));
+            let seen = view.as_ref().map(|view| (view.role.clone(), view.term));
+            if last.as_ref() != Some(&seen) {
+                let (role, term) = seen.clone().unzip();
+                self.record(role.unwrap_or_else(|| "silent".to_owned()), term);
+                last = Some(seen);
+            }
+            self.cluster.take(place, begun, view);
+            if let Some(after) = self.promote_after
+                && self.cluster.is_successor(place, after)
+            {
+                // A node that cannot be promoted is asked again at the next look.
+                let role = match self.probe.promote().await {
+                    Ok(epoch) => format!("promoted to epoch {epoch}"),
+                    Err(why) => format!("not promoted: {why}"),
+                };
+                self.record(role, None);
+            }
+            let _ = tokio::time::timeout(self.every, stop.cancelled()).await;
+        }
+    }
+
+    fn record(&self, role: String, term: Option<u64>) {
+        self.lines.record(Observation {
+            time: self.clock.now(),
+            node: self.node.to_string(),
             role,
             term,
         });
-    };
-    let mut last = None;
-    while !stop.is_cancelled() {
-        tracker.keep_inside();
-        let (begun, asked) = (Instant::now(), clock.now());
-        let view = probe.look().await;
-        let ahead = view.as_ref().and_then(|view| view.ahead);
-        cluster.take_clock_report(node, (asked, clock.now()), ahead);
-        if let Some(reader) = &observed.reader {
-            reader.read(asked, ahead.map(|ahead| ahead.ns));
-        }
-        let seen = view.as_ref().map(|view| (view.role.clone(), view.term));
-        if last.as_ref() != Some(&seen) {
-            let (role, term) = seen.clone().unzip();
-            record(role.unwrap_or_else(|| "silent".to_owned()), term);
-            last = Some(seen);
-        }
-        cluster.take(node, begun, view);
-        if let Some(after) = observed.promote_after
-            && cluster.is_successor(node, after)
-        {
-            // A node that cannot be promoted is asked again at the next look.
-            let role = match probe.promote().await {
-                Ok(epoch) => format!("promoted to epoch {epoch}"),
-                Err(why) => format!("not promoted: {why}"),
-            };
-            record(role, None);
-        }
-        tokio::select! {
-            () = stop.cancelled() => {}
-            () = tokio::time::sleep(observed.every) => {}
+    }
+
+    /// Records what the node said of its wall clock, and what stands in its memory now.
+    fn record_clock(&self, place: usize, asked: Time, ahead: Option<ClockOffset>) {
+        self.cluster.clock_reports.lock()[place] = ahead.map(|ahead| ClockReport {
+            asked_ns: asked.0,
+            answered_ns: self.clock.now().0,
+            ahead_ns: ahead.ns,
+            within_ns: ahead.within_ns,
+        });
+        let Some((clocks, lines)) = &self.clocks else {
+            return;
+        };
+        // What cannot be read is the injector's to tell of; here it is a gap.
+        let set = clocks.read(self.node).ok().flatten();
+        if set.is_some() || ahead.is_some() {
+            lines.record(ClockReading {
+                time: asked,
+                node: self.node.to_string(),
+                pid: set.map(|reading| reading.pid),
+                set_ns: set.map(|reading| reading.ahead_ns),
+                told_ns: ahead.map(|ahead| ahead.ns),
+            });
         }
     }
 }

@@ -1,8 +1,8 @@
 //! What a cluster may have lost because it trusted its page cache.
 
+use crate::verdict::new_finding;
 use ordeal_checker::verdict::{Finding, Validity};
 use ordeal_nemesis::injector::{FaultRecord, trusted_caches};
-use std::collections::BTreeMap;
 
 /// Beside a violation: who lost power after an fsync had failed, and what that means.
 pub(super) fn finding(found: &[Finding], faults: &[FaultRecord]) -> Option<Finding> {
@@ -10,19 +10,14 @@ pub(super) fn finding(found: &[Finding], faults: &[FaultRecord]) -> Option<Findi
         .iter()
         .any(|finding| finding.validity == Validity::Invalid);
     let summary = trusted_caches(faults).filter(|_| is_violated)?;
-    Some(Finding {
-        check: "failed_fsyncs".into(),
-        validity: Validity::Invalid,
-        summary,
-        anomalies: Vec::new(),
-        statistics: BTreeMap::new(),
-    })
+    Some(new_finding("failed_fsyncs", Validity::Invalid, summary, []))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use ordeal_nemesis::{Effect, Node, PlannedFault};
+    use std::collections::BTreeMap;
 
     fn record(id: u32, fault: &str) -> FaultRecord {
         FaultRecord {

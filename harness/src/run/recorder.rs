@@ -1,7 +1,7 @@
 //! Takes down what happens, line by line, as it happens: a killed harness leaves what it has seen,
 //! and one that cannot write raises the alarm at once.
 
-use crate::store::{HistoryFile, RunFolder, StoreError};
+use crate::store::{RunFolder, StoreError};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_nemesis::Node;
 use parking_lot::Mutex;
@@ -28,16 +28,9 @@ pub(crate) struct Recording<K> {
 }
 
 /// A handle that workers write through; cheap to clone, never blocks.
+#[derive(Clone)]
 pub(crate) struct Recorder<T> {
     lines: Sender<T>,
-}
-
-impl<T> Clone for Recorder<T> {
-    fn clone(&self) -> Self {
-        Recorder {
-            lines: self.lines.clone(),
-        }
-    }
 }
 
 impl<T> Recorder<T> {
@@ -198,23 +191,17 @@ impl HistoryRecorder {
     ///
     /// # Errors
     /// If the file cannot be made.
-    pub(crate) fn create(folder: &RunFolder) -> Result<(Self, HistoryRecording), StoreError> {
+    pub(crate) fn create(folder: &RunFolder) -> Result<(Self, Recording<u64>), StoreError> {
         let number = |event: &mut Event, index| event.index = index;
         // Nobody has room for hours of them.
         let count = |len: &mut u64, _| *len += 1;
         let (lines, recording) = start(folder, "history.jsonl", number, count)?;
-        let recording = HistoryRecording {
-            recording,
-            folder: folder.clone(),
+        let recorder = HistoryRecorder {
+            lines,
+            counters: Arc::default(),
+            watch: None,
         };
-        Ok((
-            HistoryRecorder {
-                lines,
-                counters: Arc::default(),
-                watch: None,
-            },
-            recording,
-        ))
+        Ok((recorder, recording))
     }
 
     /// From now on also shows every event to that one.
@@ -235,23 +222,6 @@ impl HistoryRecorder {
     /// The counters, for the live line.
     pub(crate) fn counters(&self) -> Arc<Counters> {
         self.counters.clone()
-    }
-}
-
-/// Writes the history.
-pub(crate) struct HistoryRecording {
-    recording: Recording<u64>,
-    folder: RunFolder,
-}
-
-impl HistoryRecording {
-    /// Waits until every event is on disk. Every handle must be gone.
-    ///
-    /// # Errors
-    /// If any could not be written; why, the folder's alarm knows.
-    pub(crate) fn finish(self) -> Result<HistoryFile, NotWhole> {
-        let len = self.recording.finish()?;
-        Ok(HistoryFile::of(&self.folder, len))
     }
 }
 
@@ -289,7 +259,7 @@ mod tests {
         assert_eq!(recorder.counters().ok_at(Node(1)), 1);
         assert_eq!(recorder.counters().under_way(), 0);
         drop(recorder);
-        let history = recording.finish().unwrap();
+        let history = crate::store::HistoryFile::of(&folder, recording.finish().unwrap());
         assert_eq!(history.len(), 2);
         let read: Vec<Event> = history.events().unwrap().map(Result::unwrap).collect();
         let mut written = [event(EventKind::Invoke), event(EventKind::Ok)];

@@ -1,10 +1,9 @@
 //! The files that a run writes while it goes on, and the evidence that they make.
 
-use super::recorder::{HistoryRecorder, HistoryRecording, NotWhole, Recorder, Recording, record};
-use crate::evidence::{ClockReading, Course, Evidence, FaultLine, Observation};
+use super::recorder::{HistoryRecorder, NotWhole, Recorder, Recording, record};
+use crate::evidence::{ClockReading, Evidence, FaultLine, Observation, RunRecord};
 use crate::plan::Plan;
-use crate::store::{RunFolder, StoreError};
-use ordeal_nemesis::scenario::StepEvent;
+use crate::store::{HistoryFile, RunFolder, StoreError};
 
 /// What a run is taken down through.
 pub(super) struct Recorders {
@@ -20,7 +19,9 @@ pub(super) struct Recorders {
 
 /// What writes it.
 pub(super) struct Recordings {
-    history: HistoryRecording,
+    folder: RunFolder,
+    /// Counts the events.
+    history: Recording<u64>,
     faults: Recording<Vec<FaultLine>>,
     cluster: Recording<Vec<Observation>>,
     clocks: Option<Recording<Vec<ClockReading>>>,
@@ -46,6 +47,7 @@ pub(super) fn record_run(
         clocks,
     };
     let recordings = Recordings {
+        folder: folder.clone(),
         history: history_recording,
         faults: faults_recording,
         cluster: cluster_recording,
@@ -59,28 +61,17 @@ impl Recordings {
     ///
     /// # Errors
     /// If any of it could not be written.
-    pub(super) fn finish(self, plan: Plan, course: Course) -> Result<Evidence, NotWhole> {
-        let history = self.history.finish()?;
+    pub(super) fn finish(self, plan: Plan, mut record: RunRecord) -> Result<Evidence, NotWhole> {
+        record.events = self.history.finish()?;
+        let history = HistoryFile::of(&self.folder, record.events);
         let clocks = self.clocks.map(Recording::finish).transpose()?;
         Ok(Evidence {
             plan,
-            course: Course {
-                events: history.len(),
-                ..course
-            },
+            record,
             history,
-            steps: steps(self.faults.finish()?),
+            steps: FaultLine::split(self.faults.finish()?).1,
             cluster: self.cluster.finish()?,
             clocks: clocks.unwrap_or_default(),
         })
     }
-}
-
-/// The steps among what was recorded of faults.
-fn steps(lines: Vec<FaultLine>) -> Vec<StepEvent> {
-    let steps = lines.into_iter().filter_map(|line| match line {
-        FaultLine::Step(event) => Some(event),
-        FaultLine::Fault(_) => None,
-    });
-    steps.collect()
 }

@@ -13,14 +13,14 @@ mod diagnosis;
 mod returns;
 
 pub(crate) use diagnosis::Diagnosis;
-pub(crate) use returns::{ProbedKind, RecoveryJudge, nanos};
+pub(crate) use returns::{ProbedKind, RecoveryJudge};
 
-use crate::verdict::RECOVERY;
+use crate::clock::millis;
+use crate::verdict::{RECOVERY, new_anomaly, new_finding};
 use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 use ordeal_nemesis::injector::FaultRecord;
 use ordeal_nemesis::{Effect, Proof};
 use serde_json::json;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Who serves in this part of the bound is not slowed down by its machine.
@@ -135,13 +135,7 @@ impl Recovery {
             .filter_map(|(place, node)| {
                 let mut lines = vec![format!("n{place} {}", node.complaint(bound)?)];
                 lines.extend(self.diagnoses.get(place - 1).into_iter().flatten().cloned());
-                Some(Anomaly {
-                    kind: "no_recovery".into(),
-                    key: None,
-                    message: lines.join("\n"),
-                    events: Vec::new(),
-                    lines: Vec::new(),
-                })
+                Some(new_anomaly("no_recovery", lines.join("\n")))
             })
             .collect();
         let (validity, summary) = self.summary(anomalies.len());
@@ -153,19 +147,14 @@ impl Recovery {
                     .collect::<Vec<_>>()
             )
         };
+        let statistics = [
+            ("bound_ms", json!(bound.as_millis())),
+            ("asked_after_ms", millis(|node| node.asked_after)),
+            ("served_after_ms", millis(|node| node.served_after)),
+        ];
         Finding {
-            check: RECOVERY.into(),
-            validity,
-            summary,
             anomalies,
-            statistics: BTreeMap::from([
-                ("bound_ms".to_owned(), json!(bound.as_millis())),
-                ("asked_after_ms".to_owned(), millis(|node| node.asked_after)),
-                (
-                    "served_after_ms".to_owned(),
-                    millis(|node| node.served_after),
-                ),
-            ]),
+            ..new_finding(RECOVERY, validity, summary, statistics)
         }
     }
 
@@ -212,7 +201,7 @@ impl Recovery {
 impl NodeRecovery {
     /// What is wrong with it, if anything is.
     fn complaint(&self, bound: Duration) -> Option<String> {
-        let after = rounded(self.served_after.unwrap_or_default());
+        let after = Duration::from_millis(self.served_after.map_or(0, millis));
         match self.promptness {
             Promptness::InTime | Promptness::Unasked => None,
             Promptness::Late => Some(format!(
@@ -232,10 +221,6 @@ impl NodeRecovery {
             ),
         }
     }
-}
-
-fn rounded(time: Duration) -> Duration {
-    Duration::from_millis(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
 }
 
 #[cfg(test)]

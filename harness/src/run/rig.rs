@@ -7,9 +7,9 @@ use super::error::RunError;
 use super::guard::of_no_room;
 use super::live::Live;
 use super::unhealed::InForce;
+use crate::evidence::NodeDeath;
 use crate::plan::Plan;
-use crate::target::{NodeSpec, Target};
-use ordeal_checker::history::Time;
+use crate::target::NodeSpec;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
 use ordeal_nemesis::disk::{DiskBackend, Disks, FuseDisks, SeccompDisks};
@@ -33,7 +33,7 @@ use std::time::Duration;
 const STOP_WITHIN: Duration = Duration::from_secs(3);
 
 /// Who died when, without having been told to.
-type Deaths = Arc<Mutex<Vec<(Time, Death)>>>;
+type Deaths = Arc<Mutex<Vec<NodeDeath>>>;
 
 /// The cluster under trial.
 pub(super) struct Rig {
@@ -41,8 +41,6 @@ pub(super) struct Rig {
     pub(super) processes: Arc<Processes>,
     /// Under the nodes' data, where the plan has faults that need them.
     disks: Option<Arc<dyn Disks>>,
-    /// What they are.
-    means: Option<DiskBackend>,
     /// Of the nodes, where the plan has faults that make them wrong.
     pub(super) clocks: Option<Arc<VdsoClocks>>,
     /// Where the target takes orders of an administrator.
@@ -81,7 +79,8 @@ impl Rig {
             if let Some(live) = told.get() {
                 live.tell_death(&death);
             }
-            died.lock().push((clock.now(), death));
+            let time = clock.now();
+            died.lock().push(NodeDeath { time, death });
         };
         let fittings = SpawnOptions {
             prepare: backoff::prepared(plan, &network, prepare),
@@ -104,7 +103,6 @@ impl Rig {
             network,
             processes,
             disks,
-            means: setting.disks,
             clocks,
             admin,
             deaths,
@@ -115,7 +113,8 @@ impl Rig {
 
     /// What is to be known of the machine, of the target, and of the means by which faults are
     /// injected here.
-    pub(super) fn facts(&self, plan: &Plan, target: &dyn Target) -> Vec<(String, String)> {
+    pub(super) fn facts(&self, plan: &Plan, setting: &Setting) -> Vec<(String, String)> {
+        let target = &setting.target;
         let kernel = fs::read_to_string("/proc/sys/kernel/osrelease");
         let kernel = kernel.map_or("unknown".to_owned(), |text| text.trim().to_owned());
         let backoff = if self.network.bounds_tcp_backoff() {
@@ -124,7 +123,7 @@ impl Rig {
             let why = "old connections may need as long as a cut lasted, which is measured";
             format!("not bounded: {why}")
         };
-        let disks = match self.means {
+        let disks = match setting.disks {
             Some(DiskBackend::Fuse) => "ours, served through FUSE",
             Some(DiskBackend::Seccomp) => "the machine's own, behind a seccomp filter",
             None => "the machine's own",
@@ -133,29 +132,21 @@ impl Rig {
             Some(_) => "code of ours in the vdso of each process",
             None => "the machine's own",
         };
-        let machine = [
-            ("ordeal", env!("CARGO_PKG_VERSION").to_owned()),
-            ("kernel", kernel),
-        ];
-        let version = target.version().map(|version| ("version", version));
-        let means = [
-            ("network", self.network.mechanism()),
-            ("TCP back-off", backoff),
-            ("processes", "signals, held by pidfd".to_owned()),
-            ("disks", disks.to_owned()),
-            ("clocks", clocks.to_owned()),
-        ];
-        let leader = plan.stand_in(target.tells_leader());
-        let leader = leader.map(|words| ("leader", words));
         let flags = &plan.node_flags;
-        let flags = (!flags.is_empty()).then(|| ("node flags", flags.join(" ")));
-        let all = machine
-            .into_iter()
-            .chain(version)
-            .chain(flags)
-            .chain(means)
-            .chain(leader);
-        all.map(|(name, value)| (name.to_owned(), value)).collect()
+        let all = [
+            ("ordeal", Some(env!("CARGO_PKG_VERSION").to_owned())),
+            ("kernel", Some(kernel)),
+            ("version", target.version()),
+            ("node flags", (!flags.is_empty()).then(|| flags.join(" "))),
+            ("network", Some(self.network.mechanism())),
+            ("TCP back-off", Some(backoff)),
+            ("processes", Some("signals, held by pidfd".to_owned())),
+            ("disks", Some(disks.to_owned())),
+            ("clocks", Some(clocks.to_owned())),
+            ("leader", plan.stand_in(target.tells_leader())),
+        ];
+        let known = |(name, value): (&str, Option<String>)| Some((name.to_owned(), value?));
+        all.into_iter().filter_map(known).collect()
     }
 
     /// What faults are injected with.
@@ -184,7 +175,7 @@ impl Rig {
     }
 
     /// The deaths so far.
-    pub(super) fn deaths(&self) -> Vec<(Time, Death)> {
+    pub(super) fn deaths(&self) -> Vec<NodeDeath> {
         self.deaths.lock().clone()
     }
 

@@ -4,6 +4,7 @@
 //! workers' gate.
 
 use super::injection::InjectionContext;
+use crate::clock::millis;
 use crate::evidence::FaultLine;
 use ordeal_nemesis::injector::{FaultRecord, Injector, Stop};
 use ordeal_nemesis::lever::Observer as _;
@@ -226,8 +227,4 @@ fn end(fault: Running<'_>) -> FaultRecord {
         record.planned.for_ms = (to.saturating_sub(from) / 1_000_000).max(1);
     }
     record
-}
-
-fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

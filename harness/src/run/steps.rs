@@ -4,19 +4,16 @@
 //! says something about the target: lost progress.
 
 use crate::evidence::Evidence;
+use crate::verdict::{new_anomaly, new_finding};
 use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 use ordeal_nemesis::scenario::{Step, StepEvent, StepStatus};
 use serde_json::json;
-use std::collections::BTreeMap;
 
 fn anomalies(steps: &[StepEvent], what: StepStatus, kind: &str) -> Vec<Anomaly> {
     let told = steps.iter().filter(|event| event.what == what);
-    told.map(|event| Anomaly {
-        kind: kind.into(),
-        key: None,
-        message: format!("step {} ({}): {}", event.step, event.text, event.message),
-        events: Vec::new(),
-        lines: Vec::new(),
+    told.map(|event| {
+        let message = format!("step {} ({}): {}", event.step, event.text, event.message);
+        new_anomaly(kind, message)
     })
     .collect()
 }
@@ -27,7 +24,7 @@ pub(super) fn finding(evidence: &Evidence) -> Option<Finding> {
     Some(coverage(
         scenario.script.steps.len(),
         &evidence.steps,
-        evidence.course.interrupted.is_some(),
+        evidence.record.interrupted.is_some(),
     ))
 }
 
@@ -47,15 +44,10 @@ fn coverage(planned: usize, steps: &[StepEvent], interrupted: bool) -> Finding {
         ),
         Some(missed) => (Validity::Invalid, format!("missed {}", missed.message)),
     };
+    let statistics = [("steps", json!(planned)), ("done", json!(done))];
     Finding {
-        check: "scenario".into(),
-        validity,
-        summary,
         anomalies,
-        statistics: BTreeMap::from([
-            ("steps".to_owned(), json!(planned)),
-            ("done".to_owned(), json!(done)),
-        ]),
+        ..new_finding("scenario", validity, summary, statistics)
     }
 }
 
@@ -78,12 +70,10 @@ fn progress(expected: usize, steps: &[StepEvent]) -> Finding {
         ),
         Some(first) => (Validity::Invalid, format!("failed: {}", first.message)),
     };
+    let statistics = [("expected", json!(expected))];
     Finding {
-        check: "expectations".into(),
-        validity,
-        summary,
         anomalies,
-        statistics: BTreeMap::from([("expected".to_owned(), json!(expected))]),
+        ..new_finding("expectations", validity, summary, statistics)
     }
 }
 

@@ -10,7 +10,6 @@ use super::Setting;
 use super::audit::Audit;
 use super::error::RunError;
 use super::gate::Gate;
-use super::injection::ActiveFaults;
 use super::live::Live;
 use super::load_monitor::LoadMonitor;
 use super::observer::ClusterObservers;
@@ -19,7 +18,7 @@ use super::recording::Recorders;
 use super::rig::Rig;
 use super::watch::watch;
 use super::worker::{Deadlines, FinishedWorker, Session, WorkerContext};
-use crate::evidence::{Course, FaultLine, NodeDeath};
+use crate::evidence::{FaultLine, RunRecord};
 use crate::plan::Plan;
 use crate::target::ClientError;
 use ordeal_checker::history::Process;
@@ -41,7 +40,6 @@ pub(super) struct Trial<'a> {
     live: Arc<Live>,
     context: WorkerContext,
     faults: Recorder<FaultLine>,
-    active: ActiveFaults,
     gate: Gate,
     workers: JoinSet<Result<FinishedWorker, ClientError>>,
     main_begun: CancellationToken,
@@ -55,7 +53,7 @@ pub(super) struct Trial<'a> {
     stride: u64,
     probes: Arc<AtomicU64>,
     /// How it went so far.
-    course: Course,
+    record: RunRecord,
 }
 
 impl<'a> Trial<'a> {
@@ -71,25 +69,14 @@ impl<'a> Trial<'a> {
         let load_monitor = LoadMonitor::start(setting.clock);
         let rig = Rig::start(&plan, setting)?;
         let audit = Audit::start(setting, &plan);
-        let course = Course {
-            facts: rig.facts(&plan, &*setting.target),
+        let record = RunRecord {
+            facts: rig.facts(&plan, setting),
             rerun: setting.rerun.clone(),
-            ..Course::begun()
+            ..RunRecord::begun()
         };
-        let Recorders {
-            mut history,
-            faults,
-            cluster,
-            clocks,
-        } = recorders;
-        let observers = ClusterObservers::start(&rig, setting, &plan, &cluster, clocks.as_ref())?;
-        let active = ActiveFaults::default();
-        let live = Live::new(
-            setting.clock,
-            history.counters(),
-            observers.cluster.clone(),
-            active.clone(),
-        );
+        let (mut history, clocks) = (recorders.history, recorders.clocks.as_ref());
+        let observers = ClusterObservers::start(&rig, setting, &plan, &recorders.cluster, clocks)?;
+        let live = Live::new(setting.clock, history.counters(), observers.cluster.clone());
         let live = Arc::new(live);
         rig.announce_deaths(live.clone());
         if plan.stop_on_violation
@@ -113,8 +100,7 @@ impl<'a> Trial<'a> {
             load_monitor,
             live,
             context,
-            faults,
-            active,
+            faults: recorders.faults,
             gate: Gate::default(),
             workers: JoinSet::new(),
             main_begun: CancellationToken::new(),
@@ -123,7 +109,7 @@ impl<'a> Trial<'a> {
             to_settle: VecDeque::new(),
             stride,
             probes: Arc::default(),
-            course,
+            record,
         })
     }
 
@@ -137,16 +123,16 @@ impl<'a> Trial<'a> {
     ///
     /// # Errors
     /// If anything cannot be ended, or a client has done what none does.
-    pub(super) async fn stop(self) -> Result<(Plan, Course), RunError> {
+    pub(super) async fn stop(self) -> Result<(Plan, RunRecord), RunError> {
         let setting = self.setting;
-        let (plan, course, audit) = self.end_processes().await?;
+        let (plan, record, audit) = self.end_processes().await?;
         setting.target.finish().await?;
-        let course = Course {
+        let record = RunRecord {
             signal: setting.interrupt.signal(),
             trace: audit.end(&plan).await?,
-            ..course
+            ..record
         };
-        Ok((plan, course))
+        Ok((plan, record))
     }
 
     /// After an error, which it gives back. Who was interrupted leaves the cluster stopped; any
@@ -167,7 +153,7 @@ impl<'a> Trial<'a> {
     }
 
     /// Ends the nodes and all clients.
-    async fn end_processes(self) -> Result<(Plan, Course, Audit), RunError> {
+    async fn end_processes(self) -> Result<(Plan, RunRecord, Audit), RunError> {
         self.live.end();
         let Trial {
             plan,
@@ -175,11 +161,11 @@ impl<'a> Trial<'a> {
             observers,
             audit,
             load_monitor,
-            mut course,
+            mut record,
             ..
         } = self;
-        course.burden = load_monitor.stop().await?;
-        course.facts.extend(rig.unasked_losses());
+        record.machine_load = load_monitor.stop().await?;
+        record.facts.extend(rig.unasked_losses());
         let nodes = plan.processes();
         let deaths = tokio::task::spawn_blocking(move || {
             observers.stop();
@@ -187,8 +173,8 @@ impl<'a> Trial<'a> {
             rig.unload_disks().map(|()| rig.deaths())
         });
         // Be it at this very end.
-        course.deaths = deaths.await??.into_iter().map(NodeDeath::from).collect();
-        Ok((plan, course, audit))
+        record.deaths = deaths.await??;
+        Ok((plan, record, audit))
     }
 }
 

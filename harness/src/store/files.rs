@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// A file, a link or whatever else is no folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Stored {
+pub(crate) struct StoredFile {
     /// Where.
     pub(crate) path: PathBuf,
     /// How much of the disk it takes, which is not its length.
@@ -18,7 +18,7 @@ pub(crate) struct Stored {
 
 /// Everything in a folder and those in it; what cannot be looked at is passed over, and a file with
 /// two names is told once.
-pub(crate) fn files(folder: &Path) -> Vec<Stored> {
+pub(crate) fn files(folder: &Path) -> Vec<StoredFile> {
     let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
     let mut folders = vec![folder.to_owned()];
     while let Some(folder) = folders.pop() {
@@ -30,7 +30,7 @@ pub(crate) fn files(folder: &Path) -> Vec<Stored> {
             if metadata.is_dir() {
                 folders.push(entry.path());
             } else if seen.insert((metadata.dev(), metadata.ino())) {
-                found.push(Stored {
+                found.push(StoredFile {
                     path: entry.path(),
                     bytes: metadata.blocks() * 512,
                     is_file: metadata.is_file(),

@@ -10,13 +10,13 @@ mod trace;
 
 use super::http::{client as http, innermost, unanswered};
 use super::{
-    Administrator, Ahead, Auditor, Boxed, Client, ClientError, Completion, DefectNotes,
+    Administrator, Auditor, Boxed, Client, ClientError, ClockOffset, Completion, DefectNotes,
     NodeProgram, NodeSpec, Probe, Reply, Target, View,
 };
 use administrator::RaftAdministrator;
 use ordeal_nemesis::lever::OrderKind;
 use ordeal_workloads::{Name, Op, Request, Ret, WorkloadName};
-use requests::Means;
+use requests::Capability;
 use reqwest::{Response, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -60,16 +60,16 @@ impl Target for Raft {
     }
 
     fn serves(&self) -> Vec<WorkloadName> {
-        serves(Means::Order)
+        serves(Capability::Order)
     }
 
     /// Without a leader there are registers only, or what else can be done to one key at a time.
     fn serves_with(&self, flags: &[String]) -> Vec<WorkloadName> {
         let told = |flag| administrator::told(flags, flag);
         serves(match (told("--replication"), told("--conditional")) {
-            (Some("quorum"), Some("unsafe")) => Means::Conditions,
-            (Some("quorum"), _) => Means::Registers,
-            _ => Means::Order,
+            (Some("quorum"), Some("unsafe")) => Capability::Conditions,
+            (Some("quorum"), _) => Capability::Registers,
+            _ => Capability::Order,
         })
     }
 
@@ -196,17 +196,20 @@ impl Target for Raft {
         _node: Ipv4Addr,
         deadline: Duration,
     ) -> Result<Option<Box<dyn Administrator>>, ClientError> {
-        let (http, base) = (http(deadline)?, format!("http://{ADMIN}/v1"));
-        Ok(Some(Box::new(RaftAdministrator::new(http, base, deadline))))
+        Ok(Some(Box::new(RaftAdministrator {
+            http: http(deadline)?,
+            base: format!("http://{ADMIN}/v1"),
+            deadline,
+        })))
     }
 }
 
 /// The workloads all of whose requests a node serves that has these means.
-fn serves(means: Means) -> Vec<WorkloadName> {
+fn serves(offered: Capability) -> Vec<WorkloadName> {
     let is_served = |workload: &WorkloadName| {
         let requests = workload.load(1).examples().into_iter();
-        let mut needed = requests.map(|(request, _)| Means::for_request(&request));
-        needed.all(|needed| needed.is_some_and(|needed| needed <= means))
+        let mut needed = requests.map(|(request, _)| Capability::for_request(&request));
+        needed.all(|needed| needed.is_some_and(|needed| needed <= offered))
     };
     WorkloadName::all()
         .filter(|workload| !workload.is_mix())
@@ -273,10 +276,7 @@ fn read_elements(value: Option<Value>) -> Option<Ret> {
 
 impl RaftClient {
     async fn read_set(&self) -> Completion {
-        let request = GetRequest {
-            key: SET.to_owned(),
-            consistency: None,
-        };
+        let request = get(SET);
         let done = |answer: GetResponse| Some((read_elements(answer.value)?, answer.meta));
         self.done("get", &request, done).await
     }
@@ -354,7 +354,7 @@ async fn refused(response: Response) -> Completion {
 }
 
 /// How far a clock was ahead that said this at some time between question and answer.
-fn ahead(told_ns: u64, asked: SystemTime, answered: SystemTime) -> Option<Ahead> {
+fn ahead(told_ns: u64, asked: SystemTime, answered: SystemTime) -> Option<ClockOffset> {
     let nanos = |time: SystemTime| {
         let since = time.duration_since(UNIX_EPOCH).ok()?;
         i64::try_from(since.as_nanos()).ok()
@@ -363,7 +363,7 @@ fn ahead(told_ns: u64, asked: SystemTime, answered: SystemTime) -> Option<Ahead>
     let (asked, answered) = (nanos(asked)?, nanos(answered)?);
     // None where this machine's own clock was set back meanwhile.
     let took = u64::try_from(answered - asked).ok()?;
-    Some(Ahead {
+    Some(ClockOffset {
         ns: told_ns - asked - (answered - asked) / 2,
         within_ns: took.div_ceil(2),
     })
@@ -413,6 +413,14 @@ impl Probe for RaftProbe {
             let body = response.json::<ErrorBody>().await;
             Err(body.map_or_else(|error| innermost(&error), |body| body.error.message))
         })
+    }
+}
+
+/// A read of that key, as consistent as the node is set to be.
+fn get(key: impl Into<String>) -> GetRequest {
+    GetRequest {
+        key: key.into(),
+        consistency: None,
     }
 }
 

@@ -311,9 +311,9 @@ impl Target for System {
 
     fn probe(&self, node: SocketAddr, deadline: Duration) -> Result<Box<dyn Probe>, ClientError> {
         if !self.description.client.tells_leader {
-            return Ok(Box::new(ConnectionProbe::new(node, deadline)));
+            return Ok(Box::new(ConnectionProbe { node, deadline }));
         }
-        let (command, log) = (self.client_command(node), self.pool.log());
+        let (command, log) = (self.client_command(node), self.pool.log.clone());
         Ok(Box::new(ProgramProbe::new(command, log, deadline)))
     }
 
@@ -330,7 +330,7 @@ impl Target for System {
             let what = format!("cannot lay out the files of {}: {error}", self.name());
             ClientError::new(what)
         })?;
-        self.pool.keep_log(folder.join("clients.log"));
+        self.pool.log.keep(folder.join("clients.log"));
         let deployment = Deployment {
             folder: folder.to_owned(),
             dir,

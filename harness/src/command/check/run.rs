@@ -1,23 +1,13 @@
 //! The folder of a run, judged on every axis as the run was.
 
 use super::super::tell::viewed;
+use super::CheckedFile;
 use crate::args::CheckArgs;
 use crate::evidence::{Evidence, is_finished, run_in};
+use crate::failure::Failure;
 use crate::report;
-use crate::run::{self, EvidenceError, Judged};
-use crate::verdict::Verdict;
+use crate::run;
 use std::path::{Path, PathBuf};
-
-/// What a run amounts to, judged anew.
-pub(super) struct RejudgedRun {
-    pub(super) verdict: Verdict,
-    pub(super) explanation: Option<String>,
-    pub(super) events: u64,
-    /// As the run told it at its end.
-    pub(super) words: String,
-    /// What could not be judged anew.
-    pub(super) note: Option<&'static str>,
-}
 
 /// The run whose verdict is asked for, if it is one: of a history alone, or with other questions,
 /// only what is asked can be said.
@@ -29,27 +19,27 @@ pub(super) fn asked(path: &Path, args: &CheckArgs) -> Option<PathBuf> {
 }
 
 /// Judges the run again, from all that it left.
-pub(super) fn judge(run: &Path, args: &CheckArgs) -> Result<RejudgedRun, EvidenceError> {
+pub(super) fn judge(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
     let opened = Evidence::open(run)?;
     let (folder, evidence) = (&opened.folder, &opened.evidence);
     let plan = &evidence.plan;
     let workload = plan.load();
     let judged = run::judge(&folder.name(), evidence, &*workload, &super::effort(args))?;
-    let Judged {
-        verdict,
-        explanation,
-    } = judged;
     let (verdict, note) = match opened.verdict {
-        Some(before) if !opened.is_whole => (verdict.over(before), Some(EARLIER)),
-        _ => (verdict, None),
+        Some(before) if !opened.is_whole => (judged.verdict.over(before), Some(EARLIER)),
+        _ => (judged.verdict, None),
     };
     let words = viewed(folder, evidence, &verdict, report::text)?;
-    Ok(RejudgedRun {
-        verdict,
-        explanation,
-        events: evidence.history.len(),
-        words,
+    let findings = [&verdict.consistency, &verdict.durability].map(|axis| &axis.findings[..]);
+    let events = usize::try_from(evidence.history.len()).unwrap_or(usize::MAX);
+    let path = run.join("history.jsonl");
+    let file = CheckedFile::of_run(path, &verdict.workload, events, findings.concat());
+    Ok(CheckedFile {
         note,
+        explanation: judged.explanation,
+        verdict: Some(verdict),
+        words: Some(words),
+        ..file
     })
 }
 

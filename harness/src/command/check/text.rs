@@ -40,54 +40,52 @@ impl FileOutcome {
 
 impl CheckedFile {
     fn told(&self, explain: bool) -> String {
-        let judged = self;
-        let explanation = judged.explanation.as_ref().filter(|_| explain);
-        if let Some(words) = &judged.words {
-            let mut text = words.clone();
-            if let Some(note) = judged.note {
-                let _ = writeln!(text, "\n{note}");
-            }
-            if let Some(explanation) = explanation {
-                let _ = write!(text, "\n{explanation}");
-            }
-            return text;
+        let mut text = match (&self.words, self.note) {
+            (Some(words), Some(note)) => format!("{words}\n{note}\n"),
+            (Some(words), None) => words.clone(),
+            (None, _) => self.findings_in_words(explain),
+        };
+        if let Some(explanation) = self.explanation.as_ref().filter(|_| explain) {
+            let _ = write!(text, "\n{explanation}");
         }
-        let guessed = match judged.guessed.as_slice() {
+        text
+    }
+
+    fn findings_in_words(&self, explain: bool) -> String {
+        let guessed = match self.guessed.as_slice() {
             [] => String::new(),
             guessed => format!(" ({} guessed)", guessed.join(" and ")),
         };
         let mut text = format!(
             "{}: {}\n  judged as {}, read as {}{guessed}, {}\n",
-            printable::path(&judged.path),
-            judged.validity.to_string().to_uppercase(),
-            judged.judged_as,
-            judged.format,
-            counted(judged.events, "event"),
+            printable::path(&self.path),
+            self.validity.to_string().to_uppercase(),
+            self.judged_as,
+            self.format,
+            counted(self.events, "event"),
         );
-        if let Some(line) = judged.torn_line {
+        if let Some(line) = self.torn_line {
             let _ = writeln!(text, "  {}", torn(line));
         }
-        if let Some(note) = judged.note {
+        if let Some(note) = self.note {
             let _ = writeln!(text, "  {note}");
         }
-        for note in &judged.notes {
+        for note in &self.notes {
             let _ = writeln!(text, "  {}", printable::line(note));
         }
-        for finding in &judged.findings {
+        for finding in &self.findings {
             let summary = printable::line(&finding.summary);
             let _ = writeln!(text, "  {:<8} {summary}", finding.validity);
             let is_drawn = explain
-                && judged.explanation.is_some()
-                && (judged.findings.len() == 1 || finding.check == "linearizability");
+                && self.explanation.is_some()
+                && (self.findings.len() == 1 || finding.check == "linearizability");
             let told = finding.anomalies.iter().take(ANOMALIES_MAX);
             for anomaly in told.filter(|_| !is_drawn) {
                 let lines = anomaly.message.lines();
                 lines.for_each(|line| text.push_str(&format!("           {line}\n")));
             }
         }
-        if let Some(explanation) = explanation {
-            let _ = write!(text, "\n{explanation}");
-        }
+
         text
     }
 }

@@ -30,20 +30,11 @@ enum RunState {
 /// Removes runs until only those are left that are to be kept, and says which, and how much room
 /// that gave.
 pub(super) fn thin(runs: &Path, folders: &[PathBuf], args: &CleanArgs, tally: &mut Tally) {
-    let all: Vec<(&Path, RunState)> = folders
-        .iter()
-        .filter(|folder| is_run(folder))
-        .map(|folder| (folder.as_path(), state(folder)))
-        .collect();
-    let states: Vec<RunState> = all.iter().map(|(_, state)| *state).collect();
+    let all: Vec<&PathBuf> = folders.iter().filter(|folder| is_run(folder)).collect();
+    let states: Vec<RunState> = all.iter().map(|run| state(run)).collect();
     let goes = to_remove(&states, args.keep, args.violated);
     let (mut removed, mut room) = (0_usize, 0);
-    for (run, _) in all
-        .iter()
-        .zip(&goes)
-        .filter(|(_, goes)| **goes)
-        .map(|(run, _)| run)
-    {
+    for (run, _) in all.iter().zip(goes).filter(|(_, goes)| *goes) {
         let bytes: u64 = files(run).iter().map(|file| file.bytes).sum();
         let told = format!("{} ({})", printable::path(run), size(bytes));
         match if tally.is_dry { Ok(true) } else { remove(run) } {

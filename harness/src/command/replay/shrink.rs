@@ -1,11 +1,12 @@
 //! Runs what [`Shrink`] proposes, and keeps the smallest plan that holds.
 
 use super::super::check::counted;
-use super::{Failure, replays, sought};
+use super::{no_signals, replays, sought};
 use crate::args::ShrinkArgs;
 use crate::campaign::{self, Rate, RunPool, Shrink};
 use crate::console::{end, print, say};
 use crate::evidence::Evidence;
+use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
@@ -16,28 +17,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// Looks for the smallest plan that brings a violation back, and tells it.
-pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Exit {
-    shrunk(args, targets).unwrap_or_else(|failure| failure.tell())
-}
-
-/// The faults that had begun when the violation came about, in their order.
-fn before(evidence: &Evidence, at_ns: u64) -> Vec<u32> {
-    let from = |record: &FaultRecord| Some((record.window_ns?.0, record.planned.id));
-    let mut begun: Vec<_> = evidence.course.faults.iter().filter_map(from).collect();
-    begun.retain(|(from, _)| *from <= at_ns);
-    begun.sort_unstable();
-    begun.into_iter().map(|(_, id)| id).collect()
-}
-
-/// Whether a run that ends with its first violation ends with the one on that axis. A trace shows
-/// its own before any client sees one, and progress is judged in the end.
-fn can_stop(verdict: &Verdict, axis: &str) -> bool {
-    let mut answers = verdict.answers();
-    let is_traced = answers.any(|(axis, one)| axis == "trace" && one.validity == Validity::Invalid);
-    axis == "trace" || axis != "progress" && !is_traced
-}
-
-fn shrunk(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failure> {
+pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failure> {
     let (opened, verdict, signature) = sought(&args.rerun.run)?;
     let evidence = &opened.evidence;
     let at = campaign::violated_at(&verdict, evidence)?;
@@ -60,7 +40,7 @@ fn shrunk(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failure> {
         is_found: false,
     };
     let searched = pool.listening(|| search.run(targets));
-    let searched = searched.map_err(Failure::Signals)?;
+    let searched = searched.map_err(no_signals)?;
     let printed = match search.is_found {
         true => print(&format!(
             "from  {}\nto    {}\nit came back in {}\n\nordeal run {}\n",
@@ -72,12 +52,29 @@ fn shrunk(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failure> {
         false => Ok(()),
     };
     let exit = match (searched, pool.signal()) {
-        (Err(failure), _) => failure.tell(),
+        (Err(failure), _) => failure.report(),
         (Ok(()), Some(signal)) => Exit::Interrupted(signal),
         (Ok(()), None) if search.is_found => Exit::Valid,
         (Ok(()), None) => Exit::Undecided,
     };
     Ok(end(printed, exit))
+}
+
+/// The faults that had begun when the violation came about, in their order.
+fn before(evidence: &Evidence, at_ns: u64) -> Vec<u32> {
+    let from = |record: &FaultRecord| Some((record.window_ns?.0, record.planned.id));
+    let mut begun: Vec<_> = evidence.record.faults.iter().filter_map(from).collect();
+    begun.retain(|(from, _)| *from <= at_ns);
+    begun.sort_unstable();
+    begun.into_iter().map(|(_, id)| id).collect()
+}
+
+/// Whether a run that ends with its first violation ends with the one on that axis. A trace shows
+/// its own before any client sees one, and progress is judged in the end.
+fn can_stop(verdict: &Verdict, axis: &str) -> bool {
+    let mut answers = verdict.answers();
+    let is_traced = answers.any(|(axis, one)| axis == "trace" && one.validity == Validity::Invalid);
+    axis == "trace" || axis != "progress" && !is_traced
 }
 
 /// `7 faults, 30s, 20 clients, 5 nodes`.
@@ -89,8 +86,7 @@ fn in_words(plan: &Plan) -> String {
 }
 
 /// Runs a plan many times, until what was seen is enough.
-type Measure<'a> =
-    dyn Fn(&Plan, &(dyn Fn(Rate) -> bool + Sync)) -> Result<Rate, campaign::Failure> + 'a;
+type Measure<'a> = dyn Fn(&Plan, &(dyn Fn(Rate) -> bool + Sync)) -> Result<Rate, Failure> + 'a;
 
 struct Search<'a> {
     args: &'a ShrinkArgs,
@@ -174,7 +170,7 @@ impl Search<'_> {
 
     fn keep(&self) -> Result<(), Failure> {
         let written = write(self.shrink.best().clone(), &self.path);
-        Ok(written.map_err(|error| campaign::Failure::Written(self.path.clone(), error))?)
+        written.map_err(Failure::writing(&self.path))
     }
 }
 
@@ -198,7 +194,7 @@ mod tests {
     /// Searches with what each measurement of a plan sees, until an interrupt comes in the one with
     /// that number; what is found, how often it came back, and what is kept.
     fn searched(
-        sees: impl Fn(u32) -> Result<u32, campaign::Failure>,
+        sees: impl Fn(u32) -> Result<u32, Failure>,
         interrupted: u32,
     ) -> (Result<(), Failure>, String, Rate, String) {
         let words = ["ordeal", "shrink", "run", "--times", "4"];
@@ -278,14 +274,11 @@ mod tests {
     #[test]
     fn what_was_found_stands_when_a_later_run_has_no_verdict() {
         let sees = |number| match number {
-            3 => Err(campaign::Failure::NoVerdict(
-                "no room".into(),
-                PathBuf::new(),
-            )),
+            3 => Err(Failure::harness("no room")),
             _ => Ok(4),
         };
         let (ended, best, rate, kept) = searched(sees, u32::MAX);
-        assert!(matches!(ended, Err(Failure::Run(_))));
+        assert_eq!(ended.unwrap_err().to_string(), "no room");
         assert!(kept == best && best.contains("stop_on_violation = true"));
         assert_eq!(rate, Rate { hits: 4, runs: 4 });
     }

@@ -1,7 +1,7 @@
 //! The runs in a results folder, as they are found each time somebody asks.
 
 use super::Refusal;
-use crate::evidence::COURSE;
+use crate::evidence::RECORD_FILE;
 use crate::report::ListedRun;
 use axum::http::StatusCode;
 use serde::Deserialize;
@@ -14,7 +14,7 @@ pub(super) struct ResultsFolder {
     path: PathBuf,
 }
 
-/// What of a run's course is told beside its verdict.
+/// What of a run's record is told beside its verdict.
 #[derive(Default, Deserialize)]
 struct Facts {
     facts: Vec<(String, String)>,
@@ -73,7 +73,7 @@ impl ResultsFolder {
         if !run.join("plan.toml").is_file() {
             return None;
         }
-        let Facts { mut facts, commit } = read(&run.join(COURSE)).unwrap_or_default();
+        let Facts { mut facts, commit } = read(&run.join(RECORD_FILE)).unwrap_or_default();
         facts.extend(commit.map(|commit| ("commit".to_owned(), commit)));
         Some(ListedRun {
             id,
@@ -127,17 +127,17 @@ impl ResultsFolder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::evidence::Course;
+    use crate::evidence::RunRecord;
 
     #[test]
     fn a_runs_commit_is_among_what_it_is_found_by() {
         let run = tempfile::tempdir().unwrap();
-        let course = Course {
+        let record = RunRecord {
             commit: Some("c0ffee".into()),
-            ..Course::begun()
+            ..RunRecord::begun()
         };
         fs::write(run.path().join("plan.toml"), "").unwrap();
-        fs::write(run.path().join(COURSE), course.to_json()).unwrap();
+        fs::write(run.path().join(RECORD_FILE), record.to_json()).unwrap();
         let found = ResultsFolder::new(run.path().to_owned()).indexed(run.path());
         assert_eq!(found.unwrap().facts, [("commit".into(), "c0ffee".into())]);
     }

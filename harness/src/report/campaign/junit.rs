@@ -2,8 +2,7 @@
 //! errors.
 
 use super::{CampaignView, report_of, word};
-use crate::report::junit::{escaped, seconds};
-use crate::verdict::Exit;
+use crate::report::junit::{escaped, seconds, testcase};
 use std::fmt::Write as _;
 
 /// The campaign as a JUnit report.
@@ -27,25 +26,9 @@ pub(crate) fn junit(view: &CampaignView<'_>) -> String {
     );
     for run in runs {
         let (case, time) = (escaped(&run.case), seconds(run.took_ms));
-        let _ = write!(
-            out,
-            "    <testcase classname=\"ordeal.{name}\" name=\"{case}\" time=\"{time}\""
-        );
-        let element = match run.ended() {
-            Exit::Valid => {
-                out.push_str("/>\n");
-                continue;
-            }
-            Exit::Violated | Exit::NoProgress => "failure",
-            _ => "error",
-        };
-        let (kind, says) = (word(run.ended()), escaped(&run.says));
-        let report = escaped(&report_of(run).unwrap_or_default());
-        let _ = write!(
-            out,
-            ">\n      <{element} type=\"{kind}\" message=\"{says}\">{report}</{element}>\n    \
-             </testcase>\n"
-        );
+        let case = format!("classname=\"ordeal.{name}\" name=\"{case}\" time=\"{time}\"");
+        let (exit, report) = (run.ended(), report_of(run).unwrap_or_default());
+        out += &testcase(&case, exit.validity(), [word(exit), &run.says, &report]);
     }
     out.push_str("  </testsuite>\n</testsuites>\n");
     out

@@ -3,6 +3,7 @@
 //! It rests on what nodes say of themselves, so it is told and never judged.
 
 use crate::evidence::{Evidence, Observation};
+use crate::verdict::new_finding;
 use ordeal_checker::history::{Event, Time};
 use ordeal_checker::verdict::{Finding, Validity};
 use ordeal_workloads::Kind;
@@ -51,9 +52,9 @@ pub(super) struct Activity<'a> {
 
 impl<'a> Activity<'a> {
     pub(super) fn new(evidence: &'a Evidence) -> Self {
-        let all = leaderships(&evidence.cluster, evidence.course.phases.recovered);
+        let all = leaderships(&evidence.cluster, evidence.record.phases.recovered);
         Activity {
-            trace: evidence.course.trace.as_ref(),
+            trace: evidence.record.trace.as_ref(),
             elections: elections(&all),
             overlaps: overlaps(&all),
             reads_at_old_leader: 0,
@@ -112,16 +113,14 @@ impl<'a> Activity<'a> {
                 words.extend((count > 0).then(|| counted(count, one, many)));
             }
         }
-        let statistics = statistics.into_iter();
-        Some(Finding {
-            check: "activity".into(),
-            validity: Validity::Valid,
-            summary: format!("seen: {}", words.join(", ")),
-            anomalies: Vec::new(),
-            statistics: statistics
-                .map(|(key, count)| (key.to_owned(), json!(count)))
-                .collect(),
-        })
+        let statistics = statistics.iter().map(|(key, count)| (*key, json!(count)));
+        let summary = format!("seen: {}", words.join(", "));
+        Some(new_finding(
+            "activity",
+            Validity::Valid,
+            summary,
+            statistics,
+        ))
     }
 }
 
@@ -199,7 +198,7 @@ mod tests {
     /// A run of 10 s in which this was seen: millisecond, node, role, term.
     fn observed(lines: &[(u64, &str, &str, u64)]) -> Evidence {
         let mut evidence = evidence();
-        evidence.course.phases.recovered = Time(10_000 * MS);
+        evidence.record.phases.recovered = Time(10_000 * MS);
         let lines = lines.iter().map(|&(ms, node, role, term)| Observation {
             time: Time(ms * MS),
             node: node.into(),
@@ -285,7 +284,7 @@ mod tests {
     fn what_the_trace_has_counted_is_told() {
         let mut evidence = observed(&[(0, "n1", "leader", 1)]);
         let counts = [("snapshots", 4), ("log_turns", 0), ("member_changes", 1)];
-        evidence.course.trace = Some(Finding {
+        evidence.record.trace = Some(Finding {
             statistics: counts
                 .map(|(key, count)| (key.to_owned(), json!(count)))
                 .into(),

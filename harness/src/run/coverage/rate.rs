@@ -15,10 +15,10 @@ use super::majority::{Window, disturbing};
 use super::request::Request;
 use crate::evidence::Evidence;
 use crate::latencies::Latencies;
+use crate::verdict::new_finding;
 use ordeal_checker::verdict::{Finding, Validity};
 use ordeal_nemesis::scenario::{Step, StepWhat, Workload};
 use serde_json::json;
-use std::collections::BTreeMap;
 
 /// Fewer operations a second than this show little of a system.
 const RATE_LEAST: u64 = 30;
@@ -60,12 +60,12 @@ struct Reached {
 
 impl RequestRate {
     pub(super) fn new(evidence: &Evidence) -> Self {
-        let (plan, at) = (&evidence.plan, &evidence.course.phases);
+        let (plan, at) = (&evidence.plan, &evidence.record.phases);
         // A cluster may need a while until it serves as before; one that needs all the time that
         // it is given to recover misses the rate.
         let after = plan.recovery_bound.0 / SOON_PER_BOUND;
         let bound_ns = u64::try_from(after.as_nanos()).unwrap_or(u64::MAX);
-        let faults = disturbing(&evidence.course.faults).filter_map(|record| record.window_ns);
+        let faults = disturbing(&evidence.record.faults).filter_map(|record| record.window_ns);
         let disturbed = faults.map(|(from, to)| (from, to.saturating_add(bound_ns)));
         RequestRate::within((at.main.0, at.stopped.0), disturbed.collect())
     }
@@ -121,7 +121,7 @@ impl RequestRate {
 
     /// A finding where the rate was missed by far.
     pub(super) fn finding(&self, evidence: &Evidence) -> Option<Finding> {
-        let (plan, at) = (&evidence.plan, &evidence.course.phases);
+        let (plan, at) = (&evidence.plan, &evidence.record.phases);
         let main_ns = self.main.1.saturating_sub(self.main.0);
         let free_ns = main_ns.saturating_sub(held_ns(evidence));
         let reached = self.reached(free_ns, (plan.workers(), f64::from(plan.rate)));
@@ -135,7 +135,7 @@ impl RequestRate {
         }
         let rate = plan.rate;
         let per_second = per_second(rate, share);
-        let busy = evidence.course.burden.too_much(at.main, at.stopped);
+        let busy = evidence.record.machine_load.too_much(at.main, at.stopped);
         let lower = per_second.max(RATE_LEAST);
         let why = busy.map(|busy| format!("{busy}; `--rate {lower}` may do"));
         let why = why.unwrap_or_else(|| {
@@ -165,16 +165,12 @@ fn per_second(rate: u32, share: f64) -> u64 {
 
 fn missed(rate: u32, share: f64, validity: Validity, why: &str) -> Finding {
     let per_second = per_second(rate, share);
-    Finding {
-        check: "rate".into(),
-        validity,
-        summary: format!("only {per_second} of {rate} operations/s were asked for: {why}"),
-        anomalies: Vec::new(),
-        statistics: BTreeMap::from([
-            ("planned_per_s".to_owned(), json!(rate)),
-            ("asked_per_s".to_owned(), json!(per_second)),
-        ]),
-    }
+    let summary = format!("only {per_second} of {rate} operations/s were asked for: {why}");
+    let statistics = [
+        ("planned_per_s", json!(rate)),
+        ("asked_per_s", json!(per_second)),
+    ];
+    new_finding("rate", validity, summary, statistics)
 }
 
 #[allow(clippy::cast_precision_loss, reason = "nanoseconds more or less")]
@@ -203,7 +199,7 @@ fn held_ns(evidence: &Evidence) -> u64 {
             _ => {}
         }
     }
-    let end = evidence.course.phases.stopped.0;
+    let end = evidence.record.phases.stopped.0;
     held + since.map_or(0, |since| end.saturating_sub(since))
 }
 
@@ -273,7 +269,7 @@ mod tests {
     fn what_faults_left_of_a_rate_is_told_below_half_of_it() {
         let mut evidence = evidence();
         (evidence.plan.concurrency, evidence.plan.rate) = (2, 200);
-        let at = &mut evidence.course.phases;
+        let at = &mut evidence.record.phases;
         (at.main, at.stopped) = (Time(0), Time(1000 * MS));
         let told = |stuck: usize| {
             let mut request_rate = RequestRate::within((0, 1000 * MS), vec![(100 * MS, 1000 * MS)]);
@@ -295,7 +291,7 @@ mod tests {
     fn a_rate_below_three_quarters_is_told_and_below_half_of_it_nothing_is_known() {
         let mut evidence = evidence();
         (evidence.plan.concurrency, evidence.plan.rate) = (2, 200);
-        let at = &mut evidence.course.phases;
+        let at = &mut evidence.record.phases;
         (at.main, at.stopped) = (Time(0), Time(1000 * MS));
         let told = |every_ms| {
             let mut request_rate = RequestRate::within((0, 1000 * MS), Vec::new());

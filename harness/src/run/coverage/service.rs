@@ -11,6 +11,7 @@ use super::request::Request;
 use crate::evidence::Evidence;
 use crate::plan::Plan;
 use crate::run::unhealed::named;
+use crate::verdict::new_finding;
 use ordeal_checker::history::Time;
 use ordeal_checker::verdict::{Finding, Validity};
 use ordeal_nemesis::injector::FaultRecord;
@@ -242,12 +243,12 @@ impl<'a> ServiceCoverage<'a> {
     pub(super) fn new(evidence: &'a Evidence, kinds: &BTreeSet<Kind>) -> Self {
         let kinds = kinds.iter().map(|kind| (*kind, RequestCount::default()));
         let served: BTreeMap<Kind, RequestCount> = kinds.collect();
-        let stopped = evidence.course.phases.stopped;
+        let stopped = evidence.record.phases.stopped;
         let cluster = ClusterShape {
             nodes: evidence.plan.nodes,
             primary: evidence.plan.only_primary(),
         };
-        let faults = &evidence.course.faults;
+        let faults = &evidence.record.faults;
         let period = match first_heal(faults).filter(|_| expects_outage(&evidence.plan)) {
             Some(healed) => RequiredPeriod::After(healed),
             None => RequiredPeriod::of(faults, cluster, stopped),
@@ -303,24 +304,13 @@ impl<'a> ServiceCoverage<'a> {
     }
 
     pub(super) fn finding(self) -> Finding {
-        let ServiceCoverage {
-            evidence,
-            period,
-            of_kinds,
-            served,
-            parts,
-            each,
-            begun,
-            ok,
-            during,
-            after,
-            ..
-        } = self;
-        let at = &evidence.course.phases;
+        let (evidence, served) = (self.evidence, &self.served);
+        let (ok, during, after) = (self.ok, self.during, self.after);
+        let at = &evidence.record.phases;
         let main_s = at.healed.0.saturating_sub(at.main.0) / 1_000_000_000;
-        let needed = needed(main_s, evidence.plan.rate, begun);
+        let needed = needed(main_s, evidence.plan.rate, self.begun);
         let needed_during = OK_DURING_FAULTS.min(needed / 2);
-        let (tested, summary) = match &period {
+        let (tested, summary) = match &self.period {
             RequiredPeriod::Anywhere => (ok, format!("{ok} operations succeeded")),
             RequiredPeriod::Inside(_) => (
                 during,
@@ -335,14 +325,14 @@ impl<'a> ServiceCoverage<'a> {
             let summary =
                 format!("only {ok} operations succeeded in {main_s} s: {needed} are needed");
             (Validity::Unknown, summary)
-        } else if let Some(lacking) = lacking(&served).or_else(|| unserved_parts(&parts)) {
-            let period = of_kinds.in_words(&evidence.course.faults);
+        } else if let Some(lacking) = lacking(served).or_else(|| unserved_parts(&self.parts)) {
+            let period = self.of_kinds.in_words(&evidence.record.faults);
             (
                 Validity::Unknown,
                 format!("{summary}, but {lacking} {period}"),
             )
-        } else if let Some((unserved, period)) = unserved(&each) {
-            let period = period.in_words(&evidence.course.faults);
+        } else if let Some((unserved, period)) = unserved(&self.each) {
+            let period = period.in_words(&evidence.record.faults);
             let summary = format!("{summary}, but {unserved} succeeded {period}");
             (Validity::Unknown, summary)
         } else if tested < needed_during {
@@ -355,16 +345,10 @@ impl<'a> ServiceCoverage<'a> {
             let counts = json!({ "asked": invoked, "ok": ok });
             (format!("{kind}s"), counts)
         });
-        let mut statistics: BTreeMap<_, _> = by_kind.collect();
-        statistics.insert("ok".to_owned(), json!(ok));
-        statistics.insert("ok_during_faults".to_owned(), json!(during));
-        Finding {
-            check: "operations".into(),
-            validity,
-            summary,
-            anomalies: Vec::new(),
-            statistics,
-        }
+        let statistics = [("ok", json!(ok)), ("ok_during_faults", json!(during))];
+        let mut finding = new_finding("operations", validity, summary, statistics);
+        finding.statistics.extend(by_kind);
+        finding
     }
 }
 
@@ -441,8 +425,8 @@ mod tests {
             let mut evidence = evidence();
             let draft = scenario(Path::new(script)).unwrap();
             evidence.plan = draft.validate(&Targets::default(), || 7).unwrap();
-            evidence.course.phases.stopped = Time(40 * SECOND);
-            evidence.course.faults = vec![record("pause n3", (10 * SECOND, 20 * SECOND))];
+            evidence.record.phases.stopped = Time(40 * SECOND);
+            evidence.record.faults = vec![record("pause n3", (10 * SECOND, 20 * SECOND))];
             ServiceCoverage::new(&evidence, &BTreeSet::new()).period
         };
         let outage = period("s24-full-sync-outage");

@@ -2,9 +2,8 @@
 
 use super::{Outcomes, promised};
 use crate::evidence::Evidence;
-use crate::verdict::AxisVerdict;
+use crate::verdict::{AxisVerdict, new_finding};
 use ordeal_checker::verdict::{Finding, Validity};
-use std::collections::BTreeMap;
 
 /// The axis, with what the workload's own checks have found.
 pub(super) fn axis(
@@ -19,7 +18,7 @@ pub(super) fn axis(
 /// What the final reads are worth where a fault was still in force while they were asked for: an
 /// answer is one all the same, and who got none knows nothing.
 fn final_reads(evidence: &Evidence, outcomes: &Outcomes) -> Option<Finding> {
-    let why = evidence.course.not_asked.as_ref()?;
+    let why = evidence.record.not_asked.as_ref()?;
     let (answered, unanswered) = outcomes.last;
     let (validity, words) = match answered {
         0 => (Validity::Unknown, "no final read was answered".to_owned()),
@@ -28,14 +27,10 @@ fn final_reads(evidence: &Evidence, outcomes: &Outcomes) -> Option<Finding> {
             format!("{answered} final reads were answered, {unanswered} not"),
         ),
     };
-    Some(Finding {
-        check: "final_reads".into(),
-        validity,
-        summary: format!("{words}, with a fault in force: {why}"),
-        anomalies: Vec::new(),
-        statistics: BTreeMap::from([
-            ("answered".to_owned(), answered.into()),
-            ("unanswered".to_owned(), unanswered.into()),
-        ]),
-    })
+    let summary = format!("{words}, with a fault in force: {why}");
+    let statistics = [
+        ("answered", answered.into()),
+        ("unanswered", unanswered.into()),
+    ];
+    Some(new_finding("final_reads", validity, summary, statistics))
 }

@@ -4,13 +4,12 @@ use crate::evidence::{Evidence, NodeDeath};
 use crate::run::page_cache;
 use crate::run::recovery::{self, Diagnosis, ProbedKind, Recovery, RecoveryJudge};
 use crate::run::steps;
-use crate::verdict::AxisVerdict;
+use crate::verdict::{AxisVerdict, new_anomaly, new_finding};
 use ordeal_checker::history::Time;
-use ordeal_checker::verdict::{Anomaly, Finding, Validity};
+use ordeal_checker::verdict::{Finding, Validity};
 use ordeal_nemesis::injector::FaultRecord;
 use ordeal_workloads::Request;
 use ordeal_workloads::pairing::Operation;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How each node came back, by whoever asked it, while a history is read.
@@ -27,11 +26,11 @@ impl<'a> Progress<'a> {
         let kinds = probe
             .each_ref()
             .map(|request| ProbedKind::of(request, plan));
-        let last_heal = evidence.course.phases.last_heal;
+        let last_heal = evidence.record.phases.last_heal;
         Progress {
             evidence,
             recovery: RecoveryJudge::after(last_heal, kinds, plan.recovery_bound.0),
-            diagnosis: Diagnosis::new(&evidence.course),
+            diagnosis: Diagnosis::new(&evidence.record),
         }
     }
 
@@ -42,22 +41,22 @@ impl<'a> Progress<'a> {
 
     /// The axis, and how long all nodes took to serve again.
     pub(super) fn finish(self) -> (AxisVerdict, Option<Duration>) {
-        let course = &self.evidence.course;
-        let at = &course.phases;
+        let record = &self.evidence.record;
+        let at = &record.phases;
         let asked_for = Duration::from_nanos(at.recovered.0.saturating_sub(at.last_heal.0));
-        let nodes = (1..=course.served.len()).map(|place| format!("n{place}"));
+        let nodes = (1..=record.served.len()).map(|place| format!("n{place}"));
         let recovery = Recovery {
             diagnoses: nodes.map(|node| self.diagnosis.lines(&node)).collect(),
-            backoff_ms: course.faults.iter().filter_map(recovery::backoff_ms).max(),
-            not_asked: course.not_asked.clone(),
-            ..self.recovery.finish(&course.served).asked_for(asked_for)
+            backoff_ms: record.faults.iter().filter_map(recovery::backoff_ms).max(),
+            not_asked: record.not_asked.clone(),
+            ..self.recovery.finish(&record.served).asked_for(asked_for)
         };
         (axis(self.evidence, &recovery), recovery.all_after())
     }
 }
 
 fn axis(evidence: &Evidence, recovery: &Recovery) -> AxisVerdict {
-    let (course, at) = (&evidence.course, &evidence.course.phases);
+    let (record, at) = (&evidence.record, &evidence.record.phases);
     let mut finding = recovery.finding();
     if !recovery.is_worse_than_late() {
         finding = in_time(finding, evidence, at.last_heal, at.recovered);
@@ -66,14 +65,14 @@ fn axis(evidence: &Evidence, recovery: &Recovery) -> AxisVerdict {
     findings.extend(deaths(&unexcused(evidence)));
     let expectations = steps::expectations(evidence);
     findings.extend(expectations.map(|found| in_time(found, evidence, at.main, at.stopped)));
-    findings.extend(page_cache::finding(&findings, &course.faults));
+    findings.extend(page_cache::finding(&findings, &record.faults));
     AxisVerdict::of(findings, (Validity::Unknown, ""))
 }
 
 /// What was to happen in time between these, and did not, is not known to be the target's fault
 /// where the machine was too busy to ask, and to answer.
 fn in_time(finding: Finding, evidence: &Evidence, from: Time, to: Time) -> Finding {
-    match evidence.course.burden.too_much(from, to) {
+    match evidence.record.machine_load.too_much(from, to) {
         Some(why) if finding.validity == Validity::Invalid => Finding {
             validity: Validity::Unknown,
             summary: format!("{}, but {why}", finding.summary),
@@ -104,10 +103,10 @@ fn unexcused(evidence: &Evidence) -> Vec<&NodeDeath> {
         during && record.explains(&node_death.death)
     };
     let is_excused = |node_death: &&NodeDeath| {
-        let mut faults = evidence.course.faults.iter();
+        let mut faults = evidence.record.faults.iter();
         faults.any(|record| excuses(record, node_death))
     };
-    let deaths = evidence.course.deaths.iter();
+    let deaths = evidence.record.deaths.iter();
     deaths
         .filter(|node_death| !is_excused(node_death))
         .collect()
@@ -125,27 +124,18 @@ fn deaths(deaths: &[&NodeDeath]) -> Option<Finding> {
             (None, Some(line)) => format!("its last words: {line}"),
             (None, None) => "it said nothing".to_owned(),
         };
-        Anomaly {
-            kind: "unplanned_death".into(),
-            key: None,
-            message: format!(
-                "{} ended on its own at {time} ({}); {words}",
-                death.node, death.status
-            ),
-            events: Vec::new(),
-            lines: Vec::new(),
-        }
+        let (node, status) = (death.node, &death.status);
+        let message = format!("{node} ended on its own at {time} ({status}); {words}");
+        new_anomaly("unplanned_death", message)
     };
     let nodes: Vec<String> = deaths
         .iter()
         .map(|node_death| node_death.death.node.to_string())
         .collect();
+    let summary = format!("{} ended without having been told to", nodes.join(", "));
     Some(Finding {
-        check: "unplanned_deaths".into(),
-        validity: Validity::Invalid,
-        summary: format!("{} ended without having been told to", nodes.join(", ")),
         anomalies: deaths.iter().map(anomaly).collect(),
-        statistics: BTreeMap::new(),
+        ..new_finding("unplanned_deaths", Validity::Invalid, summary, [])
     })
 }
 
@@ -162,13 +152,13 @@ mod tests {
         let earlier = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
         let mut evidence = Evidence::open(&earlier).unwrap().evidence;
         let second = |count: u64| Time(count * 1_000_000_000);
-        let at = &mut evidence.course.phases;
+        let at = &mut evidence.record.phases;
         (at.last_heal, at.recovered) = (second(10), second(25));
         let late = json!({ "time": second(11), "late_ns": late_ms * 1_000_000 });
-        let burden = json!({ "late": [late], "accounts": [] });
-        evidence.course.burden = serde_json::from_value(burden).unwrap();
+        let machine_load = json!({ "late": [late], "accounts": [] });
+        evidence.record.machine_load = serde_json::from_value(machine_load).unwrap();
         let statuses = json!([{ "node": "n2", "log_tail": "out of files" }]);
-        evidence.course.statuses = serde_json::from_value(statuses).unwrap();
+        evidence.record.statuses = serde_json::from_value(statuses).unwrap();
         let probe = WorkloadName::REGISTER.load(1).probes(0);
         Progress::new(&evidence, &probe).finish().0
     }

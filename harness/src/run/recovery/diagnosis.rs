@@ -1,21 +1,21 @@
 //! What is known of a node that did not recover: what failed there, its lag, and its log.
 
-use crate::evidence::{Course, NodeStatus};
+use crate::evidence::{NodeStatus, RunRecord};
 use ordeal_checker::history::Event;
 use ordeal_workloads::pairing::Operation;
 use std::collections::BTreeMap;
 
 /// Gathers it while a history is read.
 pub(crate) struct Diagnosis<'a> {
-    course: &'a Course,
+    record: &'a RunRecord,
     /// By node, the completion of the last operation that did not succeed.
     failures: BTreeMap<String, Event>,
 }
 
 impl<'a> Diagnosis<'a> {
-    pub(crate) fn new(course: &'a Course) -> Self {
+    pub(crate) fn new(record: &'a RunRecord) -> Self {
         Diagnosis {
-            course,
+            record,
             failures: BTreeMap::new(),
         }
     }
@@ -24,7 +24,7 @@ impl<'a> Diagnosis<'a> {
     /// by: from the last heal on, and before the final reads.
     pub(crate) fn see(&mut self, operation: &Operation) {
         let invoked = &operation.invocation;
-        if invoked.time >= self.course.phases.last_heal
+        if invoked.time >= self.record.phases.last_heal
             && !operation.is_final()
             && operation.success().is_none()
             && let (Some(node), Some(end)) = (&invoked.node, &operation.completion)
@@ -40,7 +40,7 @@ impl<'a> Diagnosis<'a> {
     /// Of that node, a line for each thing that is known.
     pub(crate) fn lines(&self, node: &str) -> Vec<String> {
         let mut lines = Vec::from_iter(self.failures.get(node).map(failure));
-        let all = &self.course.statuses;
+        let all = &self.record.statuses;
         if let Some(status) = all.iter().find(|status| status.node == node) {
             lines.push(standing(status, all));
             if !status.log_tail.is_empty() {
@@ -113,9 +113,9 @@ mod tests {
 
     #[test]
     fn the_last_failure_after_the_heal_is_told_also_of_a_run_without_statuses() {
-        let mut course = Course::begun();
-        course.phases.last_heal = Time(10);
-        let mut diagnosis = Diagnosis::new(&course);
+        let mut record = RunRecord::begun();
+        record.phases.last_heal = Time(10);
+        let mut diagnosis = Diagnosis::new(&record);
         diagnosis.see(&operation("n1", 9, "fail", "warm-up"));
         diagnosis.see(&operation("n2", 30, "info", "recovery"));
         diagnosis.see(&operation("n2", 20, "fail", "recovery"));
@@ -139,11 +139,11 @@ mod tests {
             { "node": "n3", "log_tail": "one\ntwo" },
             { "node": "n4", "role": "up" },
         ]);
-        let course = Course {
+        let record = RunRecord {
             statuses: serde_json::from_value(statuses).unwrap(),
-            ..Course::begun()
+            ..RunRecord::begun()
         };
-        let told = |node| Diagnosis::new(&course).lines(node).join("\n");
+        let told = |node| Diagnosis::new(&record).lines(node).join("\n");
         assert!(told("n1").ends_with("no node that answered had applied more"));
         assert_eq!(
             told("n2"),

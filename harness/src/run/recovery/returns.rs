@@ -1,5 +1,6 @@
 //! When each node served again, told from all that it was asked after the last heal.
 
+use crate::clock::nanos;
 use crate::plan::Plan;
 use ordeal_checker::history::Time;
 use ordeal_workloads::pairing::Operation;
@@ -164,10 +165,6 @@ fn node_recovery(
         served_after: both.into_iter().chain(probed).min().map(after),
         promptness,
     }
-}
-
-pub(crate) fn nanos(time: Duration) -> u64 {
-    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

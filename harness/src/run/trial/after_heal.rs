@@ -1,10 +1,9 @@
 //! What nodes are asked after the last heal: whether they serve again, and what they have.
 
 use super::{Trial, next};
-use crate::clock::Clock;
+use crate::clock::{Clock, nanos};
 use crate::evidence::NodeStatus;
 use crate::run::error::RunError;
-use crate::run::recovery::nanos;
 use crate::run::worker::{Phase, Session};
 use crate::store::last_lines;
 use crate::target::ClientError;
@@ -30,13 +29,13 @@ const LOG_LINES: usize = 3;
 impl Trial<'_> {
     /// Asks every node until it serves again, all at once; nobody, where a fault is still in force.
     pub(in crate::run) async fn recover(&mut self) -> Result<(), RunError> {
-        if self.course.not_asked.is_none() {
+        if self.record.not_asked.is_none() {
             self.live.phase("recovery");
-            self.course.served = self.served().await?;
+            self.record.served = self.served().await?;
             let nodes = Node::first(self.plan.nodes);
-            self.course.statuses = nodes.map(|node| self.status(node)).collect();
+            self.record.statuses = nodes.map(|node| self.status(node)).collect();
         }
-        self.course.phases.recovered = self.setting.clock.now();
+        self.record.phases.recovered = self.setting.clock.now();
         Ok(())
     }
 
@@ -60,7 +59,7 @@ impl Trial<'_> {
         let clock = self.setting.clock;
         // From the last heal or from now, whichever is later: every node is asked, however long ago
         // that heal was.
-        let begun = clock.now().max(self.course.phases.last_heal);
+        let begun = clock.now().max(self.record.phases.last_heal);
         let until = Time(begun.0.saturating_add(nanos(self.plan.recovery_bound.0)));
         let (workload, probes) = (self.setting.workload.clone(), self.probes.clone());
         self.of_every_node(move |mut session, has_died| {

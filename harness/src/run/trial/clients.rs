@@ -34,7 +34,7 @@ impl Trial<'_> {
             () = self.setting.interrupt.asked() => {}
         }
         self.main_begun.cancel();
-        self.course.phases.main = self.setting.clock.now();
+        self.record.phases.main = self.setting.clock.now();
         Ok(())
     }
 
@@ -66,7 +66,7 @@ impl Trial<'_> {
     pub(in crate::run) async fn main_phase(&mut self) -> Result<(), RunError> {
         let end = Instant::now() + self.plan.time.0;
         let injection = self.inject()?;
-        self.course.interrupted = tokio::select! {
+        self.record.interrupted = tokio::select! {
             () = sleep_until(end) => None,
             // They end when they are told to, or when no client can be made any more.
             Some(ended) = self.workers.join_next() => {
@@ -75,27 +75,27 @@ impl Trial<'_> {
             }
             () = injection.ended() => None,
             () = self.setting.interrupt.asked() => Some("interrupted by a signal".to_owned()),
-            words = self.setting.violation.certain() => {
+            words = self.setting.violation.wait() => {
                 self.live.tell(&format!("certainly violated: {words}"));
                 Some(format!("stopped on a violation: {words}"))
             }
         };
         let records = injection.heal().await?;
-        self.course.not_asked = left(&records, &self.rig.in_force(self.plan.processes()));
-        if let Some(why) = &self.course.not_asked {
+        self.record.not_asked = left(&records, &self.rig.in_force(self.plan.processes()));
+        if let Some(why) = &self.record.not_asked {
             self.live.tell(&format!(
                 "{why}: whether the cluster recovers is not asked; judging what there is"
             ));
         }
-        self.course.phases.stopped = self.setting.clock.now();
+        self.record.phases.stopped = self.setting.clock.now();
         self.clients_stop.cancel();
         while let Some(worker) = self.workers.join_next().await {
             self.collect(worker??);
         }
         let healed = self.setting.clock.now();
-        self.course.phases.healed = healed;
-        self.course.phases.last_heal = last_heal(&records).unwrap_or(healed);
-        self.course.faults = records;
+        self.record.phases.healed = healed;
+        self.record.phases.last_heal = last_heal(&records).unwrap_or(healed);
+        self.record.faults = records;
         match self.setting.folder.alarm().is_raised() {
             true => Err(RunError::InterruptedEarly),
             false => Ok(()),
@@ -107,7 +107,6 @@ impl Trial<'_> {
             cluster: self.observers.cluster.clone(),
             clock: self.setting.clock,
             lines: self.faults.clone(),
-            active: self.active.clone(),
             live: self.live.clone(),
             counters: self.context.recorder.counters(),
             gate: self.gate.clone(),

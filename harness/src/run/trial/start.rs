@@ -2,6 +2,7 @@
 //! done to it.
 
 use super::{Trial, next};
+use crate::evidence::NodeDeath;
 use crate::run::error::RunError;
 use crate::run::worker::Phase;
 use ordeal_checker::history::Outcome;
@@ -39,7 +40,7 @@ impl Trial<'_> {
             let outcome = self.probers[node].invoke(&write, Phase::WarmUp).await?;
             let (Outcome::Fail(why) | Outcome::Info(why)) = outcome else {
                 self.check_defects()?;
-                self.course.phases.first_write = self.setting.clock.now();
+                self.record.phases.first_write = self.setting.clock.now();
                 return Ok(());
             };
             last = format!("n{} did not take {write}: {}", node + 1, why.0);
@@ -80,7 +81,7 @@ impl Trial<'_> {
     }
 
     fn nobody_died(&self) -> Result<(), RunError> {
-        let Some((_, death)) = self.rig.deaths().into_iter().next() else {
+        let Some(NodeDeath { death, .. }) = self.rig.deaths().into_iter().next() else {
             return Ok(());
         };
         let nodes = self.setting.folder.file("nodes");

@@ -1,7 +1,7 @@
 //! Orders to the bundled node, over its port for administrators.
 
 use super::super::http::innermost;
-use super::super::{Administrator, Boxed, Disobedience};
+use super::super::{Administrator, Boxed, OrderFailure};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::lever::{Order, OrderKind, Standing};
 use reqwest::StatusCode;
@@ -29,23 +29,13 @@ pub(super) fn orders(flags: &[String]) -> BTreeSet<OrderKind> {
 }
 
 pub(super) struct RaftAdministrator {
-    http: reqwest::Client,
-    base: String,
-    deadline: Duration,
-}
-
-impl RaftAdministrator {
-    pub(super) fn new(http: reqwest::Client, base: String, deadline: Duration) -> Self {
-        Self {
-            http,
-            base,
-            deadline,
-        }
-    }
+    pub(super) http: reqwest::Client,
+    pub(super) base: String,
+    pub(super) deadline: Duration,
 }
 
 impl Administrator for RaftAdministrator {
-    fn order<'a>(&'a mut self, order: &'a Order) -> Boxed<'a, Result<(), Disobedience>> {
+    fn order<'a>(&'a mut self, order: &'a Order) -> Boxed<'a, Result<(), OrderFailure>> {
         Box::pin(async move {
             let (path, body) = request(order);
             let url = format!("{}/{path}", self.base);
@@ -53,17 +43,17 @@ impl Administrator for RaftAdministrator {
             let response = match request.send().await {
                 Ok(response) => response,
                 Err(error) if error.is_connect() => {
-                    return Err(Disobedience::Refused(innermost(&error)));
+                    return Err(OrderFailure::Refused(innermost(&error)));
                 }
-                Err(error) => return Err(Disobedience::Unclear(innermost(&error))),
+                Err(error) => return Err(OrderFailure::Unclear(innermost(&error))),
             };
             if response.status() == StatusCode::OK {
                 return Ok(());
             }
             match response.json::<ErrorBody>().await {
-                Ok(body) if body.error.definite => Err(Disobedience::Refused(body.error.message)),
-                Ok(body) => Err(Disobedience::Unclear(body.error.message)),
-                Err(error) => Err(Disobedience::Unclear(innermost(&error))),
+                Ok(body) if body.error.definite => Err(OrderFailure::Refused(body.error.message)),
+                Ok(body) => Err(OrderFailure::Unclear(body.error.message)),
+                Err(error) => Err(OrderFailure::Unclear(innermost(&error))),
             }
         })
     }

@@ -7,14 +7,12 @@
 //! ```
 
 use super::requests::{equal, ok, read};
-use super::{RaftClient, register};
+use super::{RaftClient, get, register};
 use crate::target::system::integer;
 use crate::target::{Completion, Reply};
 use ordeal_checker::history::Outcome;
 use serde_json::{Value, json};
-use target_node::protocol::{
-    AppendRequest, AppendResponse, GetRequest, GetResponse, GuardTarget, MicroOp,
-};
+use target_node::protocol::{AppendRequest, AppendResponse, GetResponse, GuardTarget, MicroOp};
 
 /// The key that holds the queue.
 const QUEUE: &str = "queue";
@@ -66,11 +64,7 @@ impl RaftClient {
         let in_answer = |elements| in_answer(elements, most);
         let (mut taken, mut tries) = (Vec::new(), 0);
         while tries < TRIES {
-            let request = GetRequest {
-                key: QUEUE.to_owned(),
-                consistency: None,
-            };
-            let seen: Result<GetResponse, Completion> = self.post("kv/get", &request).await;
+            let seen: Result<GetResponse, Completion> = self.post("kv/get", &get(QUEUE)).await;
             let seen = match seen {
                 Ok(seen) => seen,
                 Err(completion) => {

@@ -2,14 +2,12 @@
 //! are read.
 
 use super::super::system::integer;
-use super::RaftClient;
+use super::{RaftClient, get};
 use crate::target::Completion;
 use ordeal_workloads::text::number_in;
 use ordeal_workloads::{Key, Ret};
 use serde_json::Value;
-use target_node::protocol::{
-    CasRequest, CasResponse, GetRequest, GetResponse, PutRequest, PutResponse,
-};
+use target_node::protocol::{CasRequest, CasResponse, GetResponse, PutRequest, PutResponse};
 
 /// So much of a value that nobody wrote is shown.
 const SHOWN_MAX: usize = 80;
@@ -27,10 +25,6 @@ impl RaftClient {
     /// What nobody can have written is no failure: it is what the node said, and stands as a number
     /// that nobody writes.
     pub(super) async fn look(&self, key: Key) -> Completion {
-        let request = GetRequest {
-            key: name(key),
-            consistency: None,
-        };
         let mut foreign = String::new();
         let seen = |answer: GetResponse| {
             let value = answer.value.map(|held| {
@@ -43,7 +37,7 @@ impl RaftClient {
             });
             Some((Ret::Value(value), answer.meta))
         };
-        let completion = self.done("get", &request, seen).await;
+        let completion = self.done("get", &get(name(key)), seen).await;
         match foreign.is_empty() {
             true => completion,
             false => Completion {

@@ -83,7 +83,7 @@ impl<'a> NodeRequest<'a> {
 
 /// What a node must have to serve a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Means {
+pub(super) enum Capability {
     /// Registers that are read and written.
     Registers,
     /// What becomes of one key may depend on what it holds.
@@ -92,7 +92,7 @@ pub(super) enum Means {
     Order,
 }
 
-impl Means {
+impl Capability {
     /// Nothing where no node serves that.
     pub(super) fn for_request(request: &Request) -> Option<Self> {
         match request.op() {

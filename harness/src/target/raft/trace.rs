@@ -4,9 +4,7 @@ use crate::target::{Auditor, NodeSpec};
 use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use target_node::trace::audit::{
-    Activity, Audit, FINDINGS_MAX, Invariant, TraceError, Traces, Violation,
-};
+use target_node::trace::audit::{Audit, FINDINGS_MAX, Invariant, TraceError, Traces, Violation};
 
 /// Where a node writes its trace, in a folder of its own beside its data.
 const FILE: &str = "trace/trace.ndjson";
@@ -75,16 +73,12 @@ impl Auditor for TraceAuditor {
         if nodes == 0 {
             return None;
         }
-        let (audit, violations, activity, read) = match self.traces.and_then(Traces::conclude) {
-            Err(error) => (
-                Audit::default(),
-                Vec::new(),
-                Activity::default(),
-                Err(error.to_string()),
-            ),
-            Ok((audit, violations, activity)) => (audit, violations, activity, Ok(())),
+        let concluded = self.traces.and_then(Traces::conclude);
+        let judged = match &concluded {
+            Ok((audit, violations, _)) => judged(audit, violations, nodes),
+            Err(error) => Err(error.to_string()),
         };
-        let judged = read.and_then(|()| judged(&audit, &violations, nodes));
+        let (audit, violations, activity) = concluded.unwrap_or_default();
         let (validity, summary) = judged.unwrap_or_else(|why| (Validity::Unknown, why));
         // What is missing could explain whatever comes after it.
         let told = violations.iter().filter(|_| validity == Validity::Invalid);

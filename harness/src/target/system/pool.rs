@@ -20,7 +20,7 @@ pub(super) struct Pool {
     at_once: u32,
     programs: Mutex<Programs>,
     violation: ProtocolViolation,
-    log: Log,
+    pub(super) log: Log,
     /// An interpreter or a JVM takes its time to start on a busy machine.
     ready_within: Duration,
     /// Whether they store long texts in the place of some numbers.
@@ -31,6 +31,7 @@ pub(super) struct Pool {
 type Programs = BTreeMap<(Option<PathBuf>, SocketAddr), Vec<PooledProgram>>;
 
 /// A program, and how many use it: they hold what this one counts.
+#[derive(Clone)]
 struct PooledProgram {
     program: Program,
     users: Arc<()>,
@@ -51,14 +52,6 @@ impl Pool {
         }
     }
 
-    pub(super) fn keep_log(&self, path: PathBuf) {
-        self.log.keep(path);
-    }
-
-    pub(super) fn log(&self) -> Log {
-        self.log.clone()
-    }
-
     /// A program that has room, or a new one.
     ///
     /// # Errors
@@ -71,20 +64,17 @@ impl Pool {
     ) -> Result<PooledClient, ClientError> {
         self.violation.check(&self.log)?;
         let way = (network(), node);
-        let (program, users) = match self.idle(&way) {
+        let PooledProgram { program, users } = match self.idle(&way) {
             Some(idle) => idle,
             None => {
                 let command = command();
                 let (log, violation) = (&self.log, &self.violation);
                 let program = Program::start(&command, node, log, violation, self.ready_within);
-                let program = program.await?;
-                let pooled = PooledProgram {
-                    program: program.clone(),
-                    users: Arc::default(),
-                };
-                let users = pooled.users.clone();
-                self.programs.lock().entry(way).or_default().push(pooled);
-                (program, users)
+                let (program, users) = (program.await?, Arc::default());
+                let pooled = PooledProgram { program, users };
+                let mut programs = self.programs.lock();
+                programs.entry(way).or_default().push(pooled.clone());
+                pooled
             }
         };
         Ok(PooledClient {
@@ -110,14 +100,13 @@ impl Pool {
         self.violation.check(&self.log)
     }
 
-    fn idle(&self, way: &(Option<PathBuf>, SocketAddr)) -> Option<(Program, Arc<()>)> {
+    fn idle(&self, way: &(Option<PathBuf>, SocketAddr)) -> Option<PooledProgram> {
         let mut programs = self.programs.lock();
         let pooled_programs = programs.get_mut(way)?;
         pooled_programs.retain(|pooled| !pooled.program.has_ended());
         let has_room =
             |pooled: &&PooledProgram| Arc::strong_count(&pooled.users) <= self.at_once as usize;
-        let pooled = pooled_programs.iter().find(has_room)?;
-        Some((pooled.program.clone(), pooled.users.clone()))
+        pooled_programs.iter().find(has_room).cloned()
     }
 }
 
@@ -142,9 +131,7 @@ impl PooledClient {
             Err(_) => Err(format!("no answer within {within:?}")),
         }
     }
-}
 
-impl PooledClient {
     /// What the program says of a request; what is no such thing is its own mistake.
     async fn answered<T>(
         &self,

@@ -83,20 +83,14 @@ impl Probe for ProgramProbe {
 
 /// Sees whether a node takes connections, where nobody says more.
 pub(super) struct ConnectionProbe {
-    node: SocketAddr,
-    within: Duration,
-}
-
-impl ConnectionProbe {
-    pub(super) fn new(node: SocketAddr, within: Duration) -> Self {
-        ConnectionProbe { node, within }
-    }
+    pub(super) node: SocketAddr,
+    pub(super) deadline: Duration,
 }
 
 impl Probe for ConnectionProbe {
     fn look(&mut self) -> Boxed<'_, Option<View>> {
         Box::pin(async move {
-            let connected = timeout(self.within, TcpStream::connect(self.node)).await;
+            let connected = timeout(self.deadline, TcpStream::connect(self.node)).await;
             connected.ok()?.ok()?;
             Some(view("up", false, 0))
         })

@@ -110,26 +110,25 @@ impl Program {
             ))
         };
         let mut process = Process::start(words, log).map_err(fails)?;
-        let ready = timeout(ready_within, process.stdout.next()).await;
-        match ready {
-            Ok(Ok(Some(line))) if line.trim_ascii() == b"ready" => {}
-            Ok(Ok(Some(line))) => {
-                let line = String::from_utf8_lossy(&line).into_owned();
-                let why = format!("the client program `{named}` began with {line:?}, not `ready`");
-                return Err(ClientError::new(why));
+        let ready = timeout(ready_within, process.next_line()).await;
+        let wrong = match ready {
+            Ok(Some(line)) if line.trim_ascii() == b"ready" => None,
+            Ok(Some(line)) => {
+                let line = String::from_utf8_lossy(&line);
+                Some(format!("began with {line:?}, not `ready`"))
             }
-            Ok(_) => {
+            Ok(None) => {
                 let end = process.last_words().await;
-                let why = format!("the client program `{named}` ended before it was ready: {end}");
-                return Err(ClientError::new(why));
+                Some(format!("ended before it was ready: {end}"))
             }
-            Err(_) => {
-                let why = format!(
-                    "the client program `{named}` did not say `ready` within {ready_within:?}{}",
-                    busy()
-                );
-                return Err(ClientError::new(why));
-            }
+            Err(_) => Some(format!(
+                "did not say `ready` within {ready_within:?}{}",
+                busy()
+            )),
+        };
+        if let Some(wrong) = wrong {
+            let why = format!("the client program `{named}` {wrong}");
+            return Err(ClientError::new(why));
         }
         let (requests, queue) = mpsc::unbounded_channel();
         let (count_sender, pending_count) = watch::channel(0);
@@ -223,11 +222,11 @@ impl ProgramTask {
             };
             tokio::select! {
                 biased;
-                said = self.process.stdout.next() => match said {
-                    Ok(Some(line)) => if let Err(why) = self.hear(&line) {
+                said = self.process.next_line() => match said {
+                    Some(line) => if let Err(why) = self.hear(&line) {
                         return self.violation.tell(why);
                     },
-                    Ok(None) | Err(_) => return self.has_ended().await,
+                    None => return self.has_ended().await,
                 },
                 queued = requests.recv() => match queued {
                     Some(queued) => match self.say(queued).await {

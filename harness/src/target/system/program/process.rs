@@ -12,7 +12,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::time::Instant;
 
@@ -25,7 +25,9 @@ const LAST_WORDS_MAX: usize = 2_000;
 pub(super) struct Process {
     child: Child,
     pub(super) hears: pipe::Sender,
-    pub(super) stdout: PipeLines,
+    stdout: BufReader<pipe::Receiver>,
+    /// What has come of the next line.
+    line: Vec<u8>,
     /// Its stderr, collected by a thread that ends with it.
     stderr_tail: Arc<Mutex<Vec<u8>>>,
 }
@@ -60,10 +62,20 @@ impl Process {
             })?;
         Ok(Process {
             hears: pipe::Sender::from_owned_fd(OwnedFd::from(stdin))?,
-            stdout: PipeLines::new(pipe::Receiver::from_owned_fd(OwnedFd::from(stdout))?),
+            line: Vec::new(),
+            stdout: BufReader::new(pipe::Receiver::from_owned_fd(OwnedFd::from(stdout))?),
             stderr_tail: kept,
             child,
         })
+    }
+
+    /// Its next line; `None` if its output ends, or the line does not. Safe to cancel.
+    pub(super) async fn next_line(&mut self) -> Option<Vec<u8>> {
+        let room = LINE_BYTES_MAX + 1 - self.line.len();
+        let mut limited = (&mut self.stdout).take(room as u64);
+        limited.read_until(b'\n', &mut self.line).await.ok()?;
+        self.line.pop_if(|last| *last == b'\n')?;
+        Some(std::mem::take(&mut self.line))
     }
 
     /// How it ended, and the last line that it said on stderr.
@@ -93,48 +105,5 @@ impl Drop for Process {
         // Its group: an interpreter may have been started by a script. Gone already is as well.
         let _ = killpg(Pid::from_raw(pid), Signal::SIGKILL);
         let _ = self.child.wait();
-    }
-}
-
-/// Lines of a pipe; one that is begun stays begun when nobody waits for it.
-pub(super) struct PipeLines {
-    pipe: pipe::Receiver,
-    read: Vec<u8>,
-    /// So much of it has no end of a line.
-    searched: usize,
-}
-
-impl PipeLines {
-    fn new(pipe: pipe::Receiver) -> Self {
-        PipeLines {
-            pipe,
-            read: Vec::new(),
-            searched: 0,
-        }
-    }
-
-    pub(super) async fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
-        loop {
-            let end = self.read[self.searched..]
-                .iter()
-                .position(|byte| *byte == b'\n');
-            if let Some(end) = end {
-                let rest = self.read.split_off(self.searched + end + 1);
-                let mut line = std::mem::replace(&mut self.read, rest);
-                line.pop();
-                self.searched = 0;
-                return Ok(Some(line));
-            }
-            self.searched = self.read.len();
-            if self.read.len() > LINE_BYTES_MAX {
-                return Err(io::Error::new(
-                    io::ErrorKind::InvalidData,
-                    "a line without an end",
-                ));
-            }
-            if self.pipe.read_buf(&mut self.read).await? == 0 {
-                return Ok(None);
-            }
-        }
     }
 }

@@ -11,42 +11,42 @@ const FULL_ABOVE: f64 = 0.7;
 
 /// How many runs go on at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Pace {
+pub(crate) enum Parallelism {
     /// So many, whatever becomes of them.
     Fixed(u16),
     /// So many now, and no more than that.
     Measured(u16, u16),
 }
 
-impl Pace {
+impl Parallelism {
     /// What was asked for, or what is found out: from one run on, since nobody knows what else this
     /// machine has to do.
     pub(crate) fn new(jobs: Option<u16>) -> Self {
         // Nodes mostly wait, for disks and for each other.
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let most = u16::try_from(processors.saturating_mul(2)).unwrap_or(u16::MAX);
-        jobs.map_or(Pace::Measured(1, most), Pace::Fixed)
+        jobs.map_or(Parallelism::Measured(1, most), Parallelism::Fixed)
     }
 
     /// How many now.
     pub(crate) fn jobs(self) -> u16 {
         match self {
-            Pace::Fixed(jobs) | Pace::Measured(jobs, _) => jobs,
+            Parallelism::Fixed(jobs) | Parallelism::Measured(jobs, _) => jobs,
         }
     }
 
     /// How many there may ever be.
     pub(crate) fn most(self) -> u16 {
         match self {
-            Pace::Fixed(jobs) => jobs,
-            Pace::Measured(_, most) => most,
+            Parallelism::Fixed(jobs) => jobs,
+            Parallelism::Measured(_, most) => most,
         }
     }
 
     /// The same after a run with that strain; 1 is too much.
     #[must_use]
     pub(crate) fn after(self, strain: f64) -> Self {
-        let Pace::Measured(jobs, most) = self else {
+        let Parallelism::Measured(jobs, most) = self else {
             return self;
         };
         let jobs = match strain {
@@ -55,7 +55,7 @@ impl Pace {
             strain if strain < 1.0 => jobs - 1,
             _ => jobs / 2,
         };
-        Pace::Measured(jobs.clamp(1, most), most)
+        Parallelism::Measured(jobs.clamp(1, most), most)
     }
 }
 
@@ -66,10 +66,12 @@ mod tests {
     #[test]
     fn there_are_more_while_nobody_waits_and_fewer_before_it_does_harm() {
         let jobs = |strains: &[f64]| {
-            let pace = strains
+            let parallelism = strains
                 .iter()
-                .fold(Pace::Measured(1, 8), |pace, one| pace.after(*one));
-            pace.jobs()
+                .fold(Parallelism::Measured(1, 8), |parallelism, one| {
+                    parallelism.after(*one)
+                });
+            parallelism.jobs()
         };
         assert_eq!(jobs(&[]), 1);
         assert_eq!(jobs(&[0.1, 0.1, 0.2]), 4);
@@ -78,6 +80,6 @@ mod tests {
         assert_eq!(jobs(&[0.1, 0.1, 0.9]), 2);
         assert_eq!(jobs(&[0.1, 0.1, 0.1, 3.0]), 2);
         assert_eq!(jobs(&[9.0, 9.0]), 1);
-        assert_eq!(Pace::Fixed(5).after(9.0).jobs(), 5);
+        assert_eq!(Parallelism::Fixed(5).after(9.0).jobs(), 5);
     }
 }

@@ -13,7 +13,7 @@ const WAITS_PER_RUN_MAX: u32 = 3;
 
 /// How long threads ran, and were ready to and did not.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Account {
+pub(crate) struct CpuTime {
     /// On a processor.
     #[serde(rename = "ran_ns", with = "nanos")]
     pub(crate) ran: Duration,
@@ -38,16 +38,16 @@ mod nanos {
 
 /// What the machine made of a run, as time went by.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Burden {
+pub(crate) struct MachineLoad {
     /// Timers that were late.
-    late: Vec<Late>,
+    late: Vec<TimerDelay>,
     /// What the kernel told, each since the one before.
-    accounts: Vec<Accounted>,
+    accounts: Vec<CpuSample>,
 }
 
 /// A timer that was late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Late {
+struct TimerDelay {
     /// When it was begun.
     time: Time,
     #[serde(rename = "late_ns", with = "nanos")]
@@ -56,23 +56,23 @@ struct Late {
 
 /// An account, and when it was given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Accounted {
+struct CpuSample {
     time: Time,
     #[serde(flatten)]
-    account: Account,
+    account: CpuTime,
 }
 
-impl Burden {
+impl MachineLoad {
     /// A timer that was begun then was late by so much.
     pub(crate) fn late(&mut self, at: Time, by: Duration) {
         if by >= LATE {
-            self.late.push(Late { time: at, by });
+            self.late.push(TimerDelay { time: at, by });
         }
     }
 
     /// The kernel gave this account then.
-    pub(crate) fn account(&mut self, time: Time, account: Account) {
-        self.accounts.push(Accounted { time, account });
+    pub(crate) fn account(&mut self, time: Time, account: CpuTime) {
+        self.accounts.push(CpuSample { time, account });
     }
 
     /// Why nothing that was not done between these can be held against the target, if so.
@@ -118,10 +118,10 @@ impl Burden {
         late.map(|late| late.by).sum()
     }
 
-    fn account_within(&self, from: Time, to: Time) -> Account {
+    fn account_within(&self, from: Time, to: Time) -> CpuTime {
         let accounts = self.accounts.iter();
         let accounts = accounts.filter(|one| (from..=to).contains(&one.time));
-        accounts.fold(Account::default(), |all, one| Account {
+        accounts.fold(CpuTime::default(), |all, one| CpuTime {
             ran: all.ran + one.account.ran,
             waited: all.waited + one.account.waited,
         })
@@ -136,35 +136,35 @@ mod tests {
 
     #[test]
     fn what_was_late_in_a_time_counts_for_that_time_only() {
-        let mut burden = Burden::default();
-        burden.late(Time(SECOND), Duration::from_millis(5));
-        assert!(burden.late.is_empty(), "a timer is never quite exact");
+        let mut load = MachineLoad::default();
+        load.late(Time(SECOND), Duration::from_millis(5));
+        assert!(load.late.is_empty(), "a timer is never quite exact");
         for ms in [300, 900] {
-            burden.late(Time(2 * SECOND), Duration::from_millis(ms));
+            load.late(Time(2 * SECOND), Duration::from_millis(ms));
         }
-        let why = burden.too_much(Time(SECOND), Time(4 * SECOND)).unwrap();
+        let why = load.too_much(Time(SECOND), Time(4 * SECOND)).unwrap();
         assert!(why.ends_with("for 1.2 of 3.0 s"), "{why}");
-        assert_eq!(burden.too_much(Time(0), Time(9 * SECOND)), None);
-        assert_eq!(burden.too_much(Time(3 * SECOND), Time(4 * SECOND)), None);
+        assert_eq!(load.too_much(Time(0), Time(9 * SECOND)), None);
+        assert_eq!(load.too_much(Time(3 * SECOND), Time(4 * SECOND)), None);
     }
 
     #[test]
     fn who_waits_much_longer_than_it_runs_is_not_blamed() {
-        let account = |time, ran, waited| Accounted {
+        let account = |time, ran, waited| CpuSample {
             time: Time(time),
-            account: Account {
+            account: CpuTime {
                 ran: Duration::from_secs(ran),
                 waited: Duration::from_secs(waited),
             },
         };
-        let burden = |waited| Burden {
+        let load = |waited| MachineLoad {
             accounts: vec![account(1, 1, 0), account(5, 1, waited)],
-            ..Burden::default()
+            ..MachineLoad::default()
         };
-        assert_eq!(burden(6).too_much(Time(0), Time(SECOND)), None);
-        let strain = |waited| burden(waited).strain(Time(0), Time(SECOND));
+        assert_eq!(load(6).too_much(Time(0), Time(SECOND)), None);
+        let strain = |waited| load(waited).strain(Time(0), Time(SECOND));
         assert!((strain(3) - 0.5).abs() < 1e-9 && strain(7) > 1.0);
-        let why = burden(7).too_much(Time(0), Time(SECOND)).unwrap();
+        let why = load(7).too_much(Time(0), Time(SECOND)).unwrap();
         assert!(why.contains("ran for 2.0 s, and waited 7.0 s"), "{why}");
     }
 }

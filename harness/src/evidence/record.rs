@@ -1,6 +1,7 @@
 //! `course.json`: how a run went, as far as no other file has it line by line.
 
-use super::{Burden, OpenError};
+use super::MachineLoad;
+use crate::failure::Failure;
 use ordeal_checker::history::Time;
 use ordeal_checker::verdict::Finding;
 use ordeal_nemesis::injector::FaultRecord;
@@ -9,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::path::Path;
 
 /// The file's name.
-pub(crate) const COURSE: &str = "course.json";
+pub(crate) const RECORD_FILE: &str = "course.json";
 
 /// The format that this version writes.
 const FORMAT: u32 = 1;
@@ -19,7 +20,7 @@ const COMMIT_VARIABLES: [&str; 3] = ["ORDEAL_COMMIT", "GITHUB_SHA", "CI_COMMIT_S
 
 /// How a run went. Plain data: `course.json` is this and nothing else.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Course {
+pub(crate) struct RunRecord {
     /// Version of this format.
     pub(crate) format: u32,
     /// How many events `history.jsonl` has.
@@ -49,7 +50,8 @@ pub(crate) struct Course {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) trace: Option<Finding>,
     /// Whether harness and nodes got to run.
-    pub(crate) burden: Burden,
+    #[serde(rename = "burden")]
+    pub(crate) machine_load: MachineLoad,
     /// Versions, kernel, and by which means faults were injected: name and value, as they are told.
     pub(crate) facts: Vec<(String, String)>,
     /// The commit under test, where the environment tells it.
@@ -86,12 +88,6 @@ pub(crate) struct NodeDeath {
     pub(crate) death: Death,
 }
 
-impl From<(Time, Death)> for NodeDeath {
-    fn from((time, death): (Time, Death)) -> Self {
-        NodeDeath { time, death }
-    }
-}
-
 /// What a node said of itself, to its observer and in its log. It explains, and decides nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeStatus {
@@ -119,32 +115,38 @@ pub(crate) struct Rerun {
     pub(crate) flags: Vec<String>,
 }
 
-impl Course {
+impl RunRecord {
+    /// How busy the machine was from the main phase to recovery: from 1 on, too busy.
+    pub(crate) fn strain(&self) -> f64 {
+        self.machine_load
+            .strain(self.phases.main, self.phases.recovered)
+    }
+
     /// Of this version and of the commit under test, with nothing else in it.
     pub(crate) fn begun() -> Self {
         let mut commits = COMMIT_VARIABLES
             .iter()
             .filter_map(|name| std::env::var(name).ok());
-        Course {
+        RunRecord {
             format: FORMAT,
             commit: commits.find(|commit| !commit.is_empty()),
-            ..Course::default()
+            ..RunRecord::default()
         }
     }
 
     /// The file's text.
     pub(crate) fn to_json(&self) -> Vec<u8> {
-        serde_json::to_vec_pretty(self).expect("a course is plain data")
+        serde_json::to_vec_pretty(self).expect("a record is plain data")
     }
 
     /// Refuses what only a later version knows how to read.
-    pub(super) fn known(self, run: &Path) -> Result<Self, OpenError> {
+    pub(super) fn known(self, run: &Path) -> Result<Self, Failure> {
         match self.format {
             FORMAT => Ok(self),
-            other => Err(OpenError::Malformed {
-                path: run.join(COURSE),
-                why: format!("it has format {other}, but this ordeal reads format {FORMAT}"),
-            }),
+            other => {
+                let why = format!("it has format {other}, but this ordeal reads format {FORMAT}");
+                Err(Failure::in_file(&run.join(RECORD_FILE), why))
+            }
         }
     }
 }
