@@ -276,7 +276,7 @@ fn function_length(source: &Source) -> Vec<Offence> {
             .split(' ')
             .take_while(|word| is_modifier(word))
             .count();
-        if trimmed.split(' ').nth(heads) != Some("fn") || line.trim_end().ends_with(['}', ';']) {
+        if trimmed.split(' ').nth(heads) != Some("fn") || !opens_body(&lines[at..]) {
             continue;
         }
         let end = format!("{}}}", &line[..line.len() - trimmed.len()]);
@@ -290,6 +290,14 @@ fn function_length(source: &Source) -> Vec<Offence> {
         }
     }
     offences
+}
+
+/// False for a function on one line, and for one that a trait only declares.
+fn opens_body(lines: &[&str]) -> bool {
+    let mut ends = lines
+        .iter()
+        .filter_map(|line| line.trim_end().chars().last());
+    ends.find(|end| "{};".contains(*end)) == Some('{')
 }
 
 fn is_modifier(word: &str) -> bool {
