@@ -38,7 +38,7 @@ struct MutantOutcome {
     by: Vec<String>,
     /// How long the main phase lasted: it ends when a violation is certain.
     took_ms: u64,
-    /// What the first of them says.
+    /// What the first of them says, or why the run is undecided.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     says: String,
 }
@@ -177,6 +177,14 @@ impl<'a> MutantRunner<'a> {
         let is_open =
             |run: &&MutantRun| !done.iter().any(|outcome| outcome.is_of(run, self.time_ms));
         let open: Vec<MutantRun> = runs.iter().filter(is_open).cloned().collect();
+        if open.len() < runs.len() {
+            say(format_args!(
+                "ordeal: {} of {} runs are taken from {}; remove it to measure another build",
+                runs.len() - open.len(),
+                runs.len(),
+                self.journal.path().display()
+            ));
+        }
         let parallelism = Parallelism::Fixed(self.args.jobs);
         let work = || self.pool.work(open, parallelism, |run| self.run(&run));
         let worked = self.pool.listening(work);
@@ -220,11 +228,17 @@ impl<'a> MutantRunner<'a> {
         if verdict.signal.is_some() {
             return Ok(JobResult::default());
         }
-        if !self.args.keep {
+        // A false alarm may not come back.
+        let is_suspect = run.defect.is_none() && verdict.exit() != Exit::Valid;
+        if !self.args.keep && !is_suspect {
             // What it left can be had again by its plan.
             drop(fs::remove_dir_all(folder.join("runs")));
         }
         let (by, says): (_, Vec<_>) = found_by(&verdict).unzip();
+        let unknown = verdict
+            .answers()
+            .find(|(_, answer)| answer.validity == Validity::Unknown);
+        let doubt = unknown.map(|(_, answer)| answer.summary.clone());
         let outcome = MutantOutcome {
             defect: run.defect.clone(),
             seed: run.seed,
@@ -232,7 +246,7 @@ impl<'a> MutantRunner<'a> {
             exit: verdict.exit().code(),
             by,
             took_ms: verdict.timing.main_ms,
-            says: says.into_iter().next().unwrap_or_default(),
+            says: says.into_iter().next().or(doubt).unwrap_or_default(),
         };
         say(table::line(&outcome));
         let noted = self.journal.note(outcome);

@@ -17,7 +17,7 @@ pub(super) fn line(outcome: &MutantOutcome) -> String {
     let MutantOutcome { seed, by, says, .. } = outcome;
     match outcome.exit {
         0 => format!("{name:<28} seed {seed:<4} valid"),
-        2 => format!("{name:<28} seed {seed:<4} undecided"),
+        2 => format!("{name:<28} seed {seed:<4} undecided: {says}"),
         _ => format!(
             "{name:<28} seed {seed:<4} {} after {seconds} s: {says}",
             by.join(", ")
