@@ -82,7 +82,7 @@ pub(crate) struct Draft {
     /// are asked for [default: 10]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) concurrency: Option<u32>,
-    /// How many more do so, and wait six times as long for an answer [default: one a node]
+    /// How many more do so, and wait six times as long for an answer [default: five a node]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(crate) patient: Option<u32>,
     /// How many more only read, and wait a quarter as long for an answer [default: one a node,
@@ -272,8 +272,8 @@ impl Draft {
         let workers @ [concurrency, patient, readers] = self.workers(workload, &*load, nodes)?;
         let recovery = self.recovery_bound.unwrap_or_else(|| recovery_of(target));
         // Whoever wrote faults or steps knows what for.
-        let is_drawn = self.scenario.is_none() && self.fault.is_none();
-        let drawn = schedule::flags(target, seed, is_drawn && node_binary.is_none());
+        let is_drawn = self.scenario.is_none() && self.fault.is_none() && node_binary.is_none();
+        let drawn = schedule::flags(target, seed, is_drawn);
         let directories = || schedule::directories(target, is_drawn);
         let usual_time = self.scenario.as_ref().map_or(secs(30), |scenario| {
             Span(scenario.longest().min(TIME.end().0))

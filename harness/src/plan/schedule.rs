@@ -38,7 +38,8 @@ pub(super) fn give(
         plan.left_out.extend(senseless.clone());
     }
     plan.orders_between = has_orders(plan, target);
-    plan.schedule = draw(plan, target.distrusts_disks())?;
+    // What the target's own node promises, another program does not.
+    plan.schedule = draw(plan, target.distrusts_disks() && plan.node_binary.is_none())?;
     let faults = plan.schedule.faults.iter();
     let mut classes = faults.map(|planned| planned.fault.class());
     match classes.find_map(|class| senseless.get(&class)) {
