@@ -209,7 +209,13 @@ const COMPOSITIONS: &[Composition] = &[
             (2200, 200, "kill $e"),
             (3600, 600, "transfer $a"),
         ],
-        variant: &[],
+        // Or a leader misses two elections, and wakes while the newest leader is paused.
+        variant: &[
+            (0, 300, "transfer $a"),
+            (400, 2200, "pause $a"),
+            (1500, 600, "transfer $b"),
+            (2400, 1200, "pause $b"),
+        ],
     },
     // Nothing is left but the disks, right after an election and with short logs.
     Composition {
