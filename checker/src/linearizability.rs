@@ -156,8 +156,8 @@ pub struct Contradiction {
     /// Operations that would explain those at another time, but returned too early; grouped by what
     /// was asked. Whatever their results were, they do not help.
     pub early: Vec<Early>,
-    /// True where `minimal` is so: if any one operation in it may have taken effect at any time or
-    /// never, with any result, there is an order. False where that took too long to find out.
+    /// Whether every operation in `minimal` is needed: take away the result and the times of any
+    /// one, say the stale read, and there is an order. False where that took too long to find out.
     pub is_minimal: bool,
     /// False where the other operations were too many to say what they can do: those in `minimal`
     /// contradict each other where there are no others.

@@ -89,7 +89,7 @@ pub(super) struct ObjectKeys {
     /// `[a b]` is a key and a value.
     are_in_values: bool,
     /// What each process asks about, until it has an answer.
-    asked: BTreeMap<Process, Value>,
+    in_flight: BTreeMap<Process, Value>,
 }
 
 /// Operations whose answer is what was asked, or nothing.
@@ -99,7 +99,7 @@ impl ObjectKeys {
     pub(super) fn new(are_in_values: bool) -> Self {
         ObjectKeys {
             are_in_values,
-            asked: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
         }
     }
 
@@ -127,7 +127,7 @@ impl ObjectKeys {
             return false;
         };
         let is_versioned = model == ModelName::VersionedRegister;
-        match (event.kind, self.asked.get(&event.process)) {
+        match (event.kind, self.in_flight.get(&event.process)) {
             (EventKind::Invoke, _) => true,
             (_, Some(asked)) if asked == key => true,
             // Another key than was asked for, which is refused; or a list.
@@ -141,7 +141,7 @@ impl ObjectKeys {
     fn has_no_steps(&self, event: &Event) -> bool {
         match event.value.as_array().map(Vec::as_slice) {
             Some([_, Value::Array(steps)]) => steps.is_empty(),
-            Some([key, Value::Null]) => self.asked.get(&event.process) == Some(key),
+            Some([key, Value::Null]) => self.in_flight.get(&event.process) == Some(key),
             _ => false,
         }
     }
@@ -149,7 +149,7 @@ impl ObjectKeys {
     /// A transaction under a key is on objects of that key: `x` under `1` is `1/x`, and no other
     /// key has it.
     pub(super) fn qualify_names(&self, event: &mut Cow<'_, Event>) {
-        let asked = || self.asked.get(&event.process);
+        let asked = || self.in_flight.get(&event.process);
         let Some(key) = event.key.as_ref().or_else(asked).map(name_of) else {
             return;
         };
@@ -166,10 +166,10 @@ impl ObjectKeys {
     pub(super) fn follow(&mut self, event: &Event) {
         match &event.key {
             Some(key) if event.kind == EventKind::Invoke => {
-                self.asked.insert(event.process, key.clone());
+                self.in_flight.insert(event.process, key.clone());
             }
             _ => {
-                self.asked.remove(&event.process);
+                self.in_flight.remove(&event.process);
             }
         }
     }

@@ -34,7 +34,7 @@ const MOMENT_NS: u64 = 10_000;
 pub(super) struct Selection {
     /// Every n-th of those that succeeded, and of the others.
     every: [u64; 2],
-    seen: [u64; 2],
+    counted: [u64; 2],
     /// So many are.
     pub(super) taken: u64,
 }
@@ -60,8 +60,8 @@ impl Selection {
     /// Whether the next operation is one of them; who witnesses an anomaly always is.
     pub(super) fn takes(&mut self, ending: Ending, is_witness: bool) -> bool {
         let kind = usize::from(ending != Ending::Ok);
-        let is_next = self.seen[kind].is_multiple_of(self.every[kind]);
-        self.seen[kind] += 1;
+        let is_next = self.counted[kind].is_multiple_of(self.every[kind]);
+        self.counted[kind] += 1;
         self.taken += u64::from(is_next || is_witness);
         is_next || is_witness
     }

@@ -39,7 +39,7 @@ pub(super) struct RequestRate {
     /// When faults may have been in the way.
     disturbed: Vec<Window>,
     /// Operations that were begun.
-    asked: u64,
+    invocations: u64,
     /// What those took that were ok and that no fault was in the way of.
     undisturbed: Latencies,
     /// What all took that were ok.
@@ -51,7 +51,7 @@ pub(super) struct RequestRate {
 /// How many operations were begun, and by plan.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Reached {
-    asked: f64,
+    invocations: f64,
     /// In the time that there was.
     planned: f64,
     /// What an operation takes that no fault is in the way of.
@@ -74,7 +74,7 @@ impl RequestRate {
         RequestRate {
             main,
             disturbed,
-            asked: 0,
+            invocations: 0,
             undisturbed: Latencies::default(),
             ok: Latencies::default(),
             stuck: Latencies::default(),
@@ -93,7 +93,7 @@ impl RequestRate {
             }
         }
         if request.is_main && from < stopped {
-            self.asked += 1;
+            self.invocations += 1;
             if is_disturbed {
                 let took = to.min(stopped).saturating_sub(from.max(begun));
                 self.stuck.add(took);
@@ -113,7 +113,7 @@ impl RequestRate {
         });
         let free = seconds(free_ns) * f64::from(workers) - stuck.sum::<f64>();
         Reached {
-            asked: self.asked as f64,
+            invocations: self.invocations as f64,
             planned: free.max(0.0) * rate / f64::from(workers),
             usual_ns,
         }
@@ -125,10 +125,10 @@ impl RequestRate {
         let main_ns = self.main.1.saturating_sub(self.main.0);
         let free_ns = main_ns.saturating_sub(held_ns(evidence));
         let reached = self.reached(free_ns, (plan.workers(), f64::from(plan.rate)));
-        let share = reached.asked / reached.planned;
+        let share = reached.invocations / reached.planned;
         if reached.planned < PLANNED_MIN || share >= TOLD_BELOW {
             let whole = seconds(free_ns) * f64::from(plan.rate);
-            let of_all = reached.asked / whole;
+            let of_all = reached.invocations / whole;
             let is_told = whole >= PLANNED_MIN && of_all < UNKNOWN_BELOW;
             let why = "workers waited for answers inside faults";
             return is_told.then(|| missed(plan.rate, of_all, Validity::Valid, why));
@@ -237,7 +237,7 @@ mod tests {
             .iter()
             .for_each(|request| request_rate.see(request));
         let reached = request_rate.reached(second.1, (2, 200.0));
-        reached.asked / reached.planned
+        reached.invocations / reached.planned
     }
 
     #[test]
