@@ -194,20 +194,21 @@ const COMPOSITIONS: &[Composition] = &[
         steps: &[(0, 700, "disk $a: slow-fsync 200ms"), (500, 200, "kill $a")],
         variant: &[],
     },
-    // A node misses a change of the members and the log that has it, crashes twice while it catches
-    // up, and is to lead with what it has then.
+    // A node misses the removal of the leader and the log that has it, crashes twice while it
+    // catches up, and is to lead with what it has then.
     Composition {
         least: 5,
         takes_ms: 4500,
         steps: &[
-            (0, 900, "kill $a"),
-            (100, 2600, "shrink $b"),
-            (700, 100, "compact $c $d"),
-            (800, 1000, "packets $a: delay 30ms"),
-            (1300, 200, "kill $a"),
-            (2200, 200, "power-loss $a"),
-            (2200, 200, "kill $e"),
-            (3600, 600, "transfer $a"),
+            (0, 300, "transfer $b"),
+            (300, 900, "kill $a"),
+            (400, 2600, "shrink $b"),
+            (1000, 100, "compact $c $d"),
+            (1100, 1000, "packets $a: delay 30ms"),
+            (1600, 200, "kill $a"),
+            (2500, 200, "power-loss $a"),
+            (2500, 200, "kill $e"),
+            (3900, 600, "transfer $a"),
         ],
         // Or a leader misses two elections, and wakes while the newest leader is paused.
         variant: &[

@@ -111,7 +111,7 @@ impl Membership {
     }
 
     /// The configuration right after the entry at `index`.
-    fn at(&self, index: Index) -> &Members {
+    pub(super) fn at(&self, index: Index) -> &Members {
         let before = self.logged.iter().rev().find(|&&(at, _)| at <= index);
         before.map_or(&self.base, |(_, members)| members)
     }

@@ -30,7 +30,7 @@ fn hides(defect: SeededDefect) -> Option<&'static str> {
         D::ConfCampaignUnapplied => {
             "a candidate must be two changes behind: scenario `old-majority`"
         }
-        D::LogCheckIndexOnly => {
+        D::LogCheckIndexOnly | D::LogCheckEachPart => {
             "a deposed leader must campaign while its log is still the longer one"
         }
         D::StaleVoteCounted => "late votes must decide the same candidate's next election",
@@ -48,6 +48,10 @@ fn hides(defect: SeededDefect) -> Option<&'static str> {
             "a bit must flip in an entry behind the newest snapshot, and in no record's frame"
         }
         D::NoVotersAccepted => "no fault gives an order that makes no sense",
+        D::JointLostOnRestart => "a node must restart before a snapshot covers the change",
+        D::LeaderLeavesEarly => "a leader must remove itself where changes take effect at once",
+        D::CommitPriorTerm => "a majority must get an old entry without the new leader's first one",
+        D::ConfigNotRolledBack => "a change must be cut from the log of a node that stays up",
         _ => return None,
     })
 }

@@ -79,6 +79,15 @@ impl DiskRules {
         self.check_durable(step, output);
         let is_in_effect = self.in_effect(raft) == Some(raft.members());
         step.require(is_in_effect, ConfigurationNotInLog, 0, raft.members_index());
+        // A cut or a snapshot may bring any of the others into effect.
+        for (&index, logged) in &self.configurations {
+            step.require(
+                raft.membership.at(index) == logged,
+                ConfigurationNotInLog,
+                0,
+                index,
+            );
+        }
     }
 
     fn write(&mut self, step: &Transition<'_>, batch: &Batch) {

@@ -67,7 +67,7 @@ lapses! {
     CommittedUncompared "committed_uncompared"
         "commits up to INDEX in term TERM, further than node PEER has compared"
     ConfigurationNotInLog "configuration_not_in_log"
-        "has the configuration at INDEX in effect in term TERM, and its log says another"
+        "goes by a configuration at INDEX in term TERM that is not the one of its log"
     Disrupted "disrupted"
         "lets node PEER, which only asks or has no reason to campaign, move it to term TERM"
     FollowerNeglected "follower_neglected"
