@@ -132,8 +132,9 @@ const COMPOSITIONS: &[Composition] = &[
         least: 5,
         takes_ms: 4000,
         steps: &[
-            (0, 2000, "shrink $a $b: isolated"),
-            (250, 300, "kill leader"),
+            (0, 400, "transfer $c"),
+            (500, 2000, "shrink $a $b: isolated"),
+            (1000, 300, "kill $c"),
         ],
         variant: &[],
     },
