@@ -8,8 +8,8 @@
 //!
 //! Each round takes everything that waits, then carries out the core's output once: so requests
 //! that come together share an append, a write, a sync and a read round. The order is that of
-//! [`Output`]: hand the batch to the disk, send what may run ahead of it, hold back what is a
-//! promise until its batch is durable, apply, answer reads. Nothing in a round waits.
+//! [`Output`](crate::raft::Output): hand the batch to the disk, send what may run ahead of it, hold
+//! back what is a promise until its batch is durable, apply, answer reads. A round never waits.
 //!
 //! | file | what |
 //! |---|---|

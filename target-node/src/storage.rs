@@ -14,7 +14,7 @@
 //! | [`record`] | one record of the log as bytes: pure |
 //! | [`segment`] | the head of a log file: pure |
 //! | [`recover`] | bytes of all segments in, log and hard state or a refusal out: pure |
-//! | [`doubt`] | what was read back and may be on no disk, written anew |
+//! | [`rewrite`] | what was read back and may be on no disk, written anew |
 //! | [`wal`] | the files: append, sync, rotate, purge |
 //! | [`snapshot`] | snapshots: written whole or not at all |
 //! | [`mod@inspect`] | all of it told as JSON, changing nothing |
