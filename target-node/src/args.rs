@@ -114,7 +114,7 @@ pub struct NodeArgs {
     #[arg(long, value_name = "BYTES")]
     #[arg(value_parser = clap::value_parser!(u64).range(4096..=1 << 30))]
     pub(crate) log_file_bytes: Option<u64>,
-    /// Take some messages in late, or a second time, as a network may deliver them
+    /// Take some messages in late, a second time or never, as a network may deliver them
     #[arg(long)]
     pub(crate) redeliver: bool,
     #[command(flatten)]

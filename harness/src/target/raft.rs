@@ -163,17 +163,21 @@ impl Target for Raft {
     }
 
     /// Snapshots and files of the log that a short run fills; elections with and without what keeps
-    /// them quiet; messages that carry little of the log, or come twice; and reads of every
-    /// linearizable kind.
+    /// them quiet; messages that carry little of the log, come twice or never; and reads of
+    /// every linearizable kind.
     fn variations(&self) -> Vec<Vec<String>> {
         let lists: [&[&str]; 11] = [
             &[
-                "--snapshot-entries=200",
-                "--snapshot-entries=700",
+                "--snapshot-entries=100",
+                "--snapshot-entries=400",
                 "--snapshot-entries=2000",
             ],
-            &["--log-file-bytes=262144", "--log-file-bytes=524288"],
-            &["", "--snapshot-trailing=5"],
+            &[
+                "--log-file-bytes=8192",
+                "--log-file-bytes=32768",
+                "--log-file-bytes=524288",
+            ],
+            &["", "--snapshot-trailing=0", "--snapshot-trailing=20"],
             &["", "", "--pre-vote=off"],
             &["", "", "--check-quorum=off"],
             &["", "--election-jitter=sofa"],

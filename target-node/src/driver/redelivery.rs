@@ -1,7 +1,7 @@
-//! `--redeliver`: some messages arrive a second time, late; and some only late.
+//! `--redeliver`: some messages arrive a second time, late; some only late, and some never.
 //!
-//! Raft allows the network to double and reorder messages. TCP hides that but for the moment in
-//! which one connection follows another, so no fault of packets tries the code for it.
+//! Raft allows the network to double, reorder and lose messages. TCP hides that but for the moment
+//! in which one connection follows another, so faults of packets hardly try the code for it.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +12,10 @@ use crate::raft::Body;
 const ONE_IN: u64 = 23;
 /// Of so many messages of any kind one does not arrive the first time.
 const HELD_ONE_IN: u64 = 7 * ONE_IN;
+/// Of so many messages of the kinds that come all the time one never arrives, …
+const LOST_ONE_IN: u64 = 211;
+/// … and of so many of the others, or a short run would lose none.
+const RARE_LOST_ONE_IN: u64 = 11;
 
 /// Messages that are to arrive again.
 #[derive(Debug)]
@@ -40,14 +44,23 @@ impl Redelivery {
             return true;
         };
         self.arrived += 1;
-        let is_rare = matches!(
+        let is_rare = !matches!(
             message.body,
-            Body::Vote { .. }
-                | Body::VoteResponse { .. }
-                | Body::PreVote { .. }
-                | Body::PreVoteResponse { .. }
-                | Body::Snapshot { .. }
+            Body::Append { .. }
+                | Body::AppendResponse(_)
+                | Body::Heartbeat { .. }
+                | Body::HeartbeatResponse { .. }
+                | Body::ReadIndex { .. }
+                | Body::ReadIndexResponse { .. }
         );
+        let lost_one_in = if is_rare {
+            RARE_LOST_ONE_IN
+        } else {
+            LOST_ONE_IN
+        };
+        if self.arrived.is_multiple_of(lost_one_in) {
+            return false;
+        }
         if is_rare || self.arrived.is_multiple_of(ONE_IN) {
             self.waiting
                 .insert((now + self.delays[0], self.arrived), parcel.clone());
@@ -78,24 +91,33 @@ mod tests {
     }
 
     fn heartbeat_response(round: u64) -> Parcel {
-        let body = Body::HeartbeatResponse { round };
+        of_term(1, Body::HeartbeatResponse { round })
+    }
+
+    fn of_term(term: u64, body: Body) -> Parcel {
         Parcel::Raft(Message {
             from: 1,
             to: 2,
-            term: 1,
+            term,
             body,
         })
     }
 
-    #[test]
-    fn a_message_that_is_held_back_comes_later() {
+    /// Of so many parcels, each with its number: how many come only late, and how many never.
+    fn late_and_lost(count: u64, parcel: fn(u64) -> Parcel) -> (usize, usize) {
         let mut redelivery = Redelivery::new(true, 30);
-        let mut held: Vec<_> = (1..=3 * HELD_ONE_IN).map(heartbeat_response).collect();
+        let mut held: Vec<_> = (1..=count).map(parcel).collect();
         held.retain(|parcel| !redelivery.admit(parcel, 0));
-        assert_eq!(held.len(), 3);
-        assert_eq!(redelivery.take_due(0), None);
-        let late: Vec<_> = std::iter::from_fn(|| redelivery.take_due(120)).collect();
-        assert!(held.iter().all(|parcel| late.contains(parcel)));
+        let due: Vec<_> = std::iter::from_fn(|| redelivery.take_due(120)).collect();
+        let late = held.iter().filter(|parcel| due.contains(parcel)).count();
+        (late, held.len() - late)
+    }
+
+    #[test]
+    fn some_messages_come_only_late_and_some_never_of_rare_kinds_more() {
+        assert_eq!(late_and_lost(500, heartbeat_response), (3, 2));
+        let timeout_now = |term| of_term(term, Body::TimeoutNow);
+        assert_eq!(late_and_lost(500, timeout_now), (3, 45));
     }
 
     #[test]
