@@ -25,13 +25,13 @@
 //! *Before: [`format`](mod@crate::format) · [contents](crate) · next: while a run goes on,
 //! [`Monitor`](crate::linearizability::Monitor).*
 
-mod begin;
 mod case;
 mod checks;
 mod clients;
 mod clock;
 mod dispute;
 mod failed;
+mod feed;
 mod file;
 mod guess;
 mod initial;
@@ -46,7 +46,7 @@ mod packed;
 mod question;
 mod reading;
 mod sequential;
-mod session;
+mod sinks;
 mod source;
 mod subject;
 mod transactions;
@@ -60,19 +60,19 @@ use crate::budget::Budget;
 use crate::format::{Format, FormatError, steps};
 use crate::history::{Event, EventKind, MalformedHistory};
 use crate::verdict::{Finding, Validity};
-use begin::begin;
 use clients::SetBack;
 use clock::EventOrder;
 use keys::ObjectKeys;
 use object_record::JudgeSettings;
 use reading::{InputError, is_nil_read};
+use sinks::sink_for;
 use values::Values;
 
 pub use file::judge_file;
 pub use initial::{Initial, NoValue};
 pub use level::{Level, NoSuchLevel};
 pub use model_name::ModelName;
-pub use question::{Answer, NotJudged, Question, UnsupportedQuestion};
+pub use question::{FileVerdict, NotJudged, Question, UnsupportedQuestion};
 pub use subject::Subject;
 
 /// What to judge by, without what [`Question`] has beyond it.
@@ -283,7 +283,7 @@ impl Judge {
             keys: words,
             values: values.clone(),
         };
-        let mut sink = begin(model, terms)?;
+        let mut sink = sink_for(model, terms)?;
         let begun = sink.begin_with(&question.initial.numbered(model, &values));
         begun.map_err(|why| UnsupportedQuestion::first_value(model, &question.initial, &why))?;
         Ok(Judge {

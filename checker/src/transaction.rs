@@ -154,7 +154,7 @@ pub use elements::Elements;
 pub(crate) use initial_contents::InitialContents;
 pub use isolation::Isolation;
 pub use level::Level;
-pub(crate) use log::{Log, OutcomeKind};
+pub(crate) use log::{OutcomeKind, TransactionLog};
 pub use serializability::{Serializability, Violation};
 pub use step::{Name, Step};
 pub(crate) use step::{differs, is_bare_answer, steps_in, steps_of};
@@ -175,7 +175,7 @@ pub fn check(
     budget: &Budget,
 ) -> Serializability {
     judge(
-        &Log::of(kind, history),
+        &TransactionLog::of(kind, history),
         budget,
         &[Level::StrictSerializable],
     )
@@ -188,17 +188,17 @@ pub fn isolation(
     history: &History<Vec<Step>, Vec<Step>>,
     budget: &Budget,
 ) -> Isolation {
-    isolation_of(&Log::of(kind, history), budget)
+    isolation_of(&TransactionLog::of(kind, history), budget)
 }
 
 /// The same for transactions that were logged one by one.
-pub(crate) fn isolation_of(log: &Log, budget: &Budget) -> Isolation {
+pub(crate) fn isolation_of(log: &TransactionLog, budget: &Budget) -> Isolation {
     let levels = Level::ALL.map(|(_, level)| level);
     judge(log, budget, &levels)
 }
 
 /// The verdict on such transactions, at those levels that no violation rules out.
-fn judge(log: &Log, budget: &Budget, levels: &[Level]) -> Isolation {
+fn judge(log: &TransactionLog, budget: &Budget, levels: &[Level]) -> Isolation {
     let effort = Effort::new(*budget);
     let (mut isolation, objects) = judge_once(log, &effort, levels);
     if objects.all.iter().any(ObjectHistory::is_first_open) {
@@ -223,7 +223,7 @@ fn judge(log: &Log, budget: &Budget, levels: &[Level]) -> Isolation {
 
 /// The same, where what may be a first value or a later one condemns nothing.
 fn judge_once<'h>(
-    log: &'h Log,
+    log: &'h TransactionLog,
     effort: &Effort,
     levels: &[Level],
 ) -> (Isolation, ObjectHistories<'h>) {

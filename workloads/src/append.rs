@@ -1,7 +1,6 @@
 //! Transactions append to lists and read them: a list tells in which order its elements came, so
 //! that every anomaly of isolation shows, and every lost write.
 
-use crate::card::{Card, Finds, Manual, Share};
 use crate::check::Check;
 use crate::durability::lists::LIST_DURABILITY;
 use crate::load::{Load, Requests};
@@ -9,6 +8,7 @@ use crate::model_check::ModelCheck;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
+use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::steps::{self, last_reads, line};
 use crate::window::{FREE, Windows};
 use crate::worker::{PROBER, unique};
@@ -16,7 +16,7 @@ use ordeal_checker::judge::ModelName;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-pub(crate) const CARD: Card = Card {
+pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "append",
     summary: "transactions append to lists and read them; strictly serializable, is any lost?",
     functions: "txn of append and r",
@@ -27,7 +27,7 @@ pub(crate) const CARD: Card = Card {
          nothing was appended",
     )],
     share: Share::Always(2),
-    finds: Finds::INCONSISTENT,
+    detects: DetectionAxes::INCONSISTENT,
     manual: Manual {
         clients: "append to lists and read them, in transactions",
         promise: "strictly serializable",

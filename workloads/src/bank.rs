@@ -1,7 +1,6 @@
 //! Accounts between which money is moved: no transfer may be half done, none may be lost, and
 //! nobody may be in debt.
 
-use crate::card::{Card, Finds, Manual, Share};
 use crate::check::{Axis, Check};
 use crate::durability::sums::SumDurability;
 use crate::form::RequestForm;
@@ -10,8 +9,9 @@ use crate::model_check::ModelCheck;
 use crate::observable_write::ObservableWrite;
 use crate::operation::Key;
 use crate::request::Request;
-use crate::samples::Line;
+use crate::samples::SampleOperation;
 use crate::seed;
+use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use ordeal_checker::history::Event;
 use ordeal_checker::judge::ModelName;
 use rand::RngExt;
@@ -19,7 +19,7 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
-pub(crate) const CARD: Card = Card {
+pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "bank",
     summary: "money is moved between eight accounts; is the total the same in every read?",
     functions: "transfer, and read of all accounts",
@@ -44,7 +44,7 @@ pub(crate) const CARD: Card = Card {
         ),
     ],
     share: Share::None,
-    finds: Finds {
+    detects: DetectionAxes {
         old_answer: None,
         old_last_answer: Some(Axis::Durability),
         second_write: Some(Axis::Durability),
@@ -63,7 +63,7 @@ pub(crate) const CARD: Card = Card {
 };
 
 /// 5 are moved from the first account to the second, and that one holds this then.
-fn moved_and_read(second: i64) -> Vec<Line<'static>> {
+fn moved_and_read(second: i64) -> Vec<SampleOperation<'static>> {
     let held = balances_with(&[(0, 95), (1, second)]);
     vec![
         (1, transfer(0, 1, 5), Some(Value::Null), ""),

@@ -1,13 +1,13 @@
-//! The workloads by their names, and what follows from their cards: for each, for all, and for a
+//! The workloads by their names, and what follows from their specs: for each, for all, and for a
 //! request that one of them makes.
 
-use crate::CARDS;
-use crate::card::{Card, Share};
+use crate::SPECS;
 use crate::check::Axis;
 use crate::form::{self, RequestForm};
 use crate::load::Load;
 use crate::operation::Key;
 use crate::request::{Request, misspelt};
+use crate::spec::{Share, WorkloadSpec};
 use crate::typed_workload::Name;
 use crate::window::Windows;
 use ordeal_checker::history::Event;
@@ -32,7 +32,7 @@ pub enum Mistake {
 
 /// What each of them asks for, one after another.
 fn forms() -> impl Iterator<Item = &'static RequestForm> {
-    CARDS.iter().flat_map(|card| card.requests)
+    SPECS.iter().flat_map(|spec| spec.requests)
 }
 
 /// What the workload that makes a request says of it.
@@ -106,15 +106,15 @@ impl WorkloadName {
     /// A set that only grows.
     pub const SET: WorkloadName = WorkloadName(1);
     /// Several at once.
-    pub const MIXED: WorkloadName = WorkloadName(CARDS.len() - 1);
+    pub const MIXED: WorkloadName = WorkloadName(SPECS.len() - 1);
 
     /// All of them, in the order in which they are listed.
     pub fn all() -> impl Iterator<Item = WorkloadName> {
-        (0..CARDS.len()).map(WorkloadName)
+        (0..SPECS.len()).map(WorkloadName)
     }
 
-    pub(crate) fn card(self) -> &'static Card {
-        CARDS[self.0]
+    pub(crate) fn spec(self) -> &'static WorkloadSpec {
+        SPECS[self.0]
     }
 
     /// Whether it is made of others.
@@ -124,12 +124,12 @@ impl WorkloadName {
 
     /// The name on the command line and in a plan.
     pub fn as_str(self) -> &'static str {
-        self.card().name
+        self.spec().name
     }
 
     /// What it does and what it finds, in one line.
     pub fn summary(self) -> String {
-        let summary = self.card().summary;
+        let summary = self.spec().summary;
         match self.is_mix() {
             true => {
                 let [always, served] = [names(self.parts()), names(Self::optional_parts())];
@@ -141,30 +141,30 @@ impl WorkloadName {
 
     /// Which requests a target has to serve, in one line.
     pub fn functions(self) -> &'static str {
-        self.card().functions
+        self.spec().functions
     }
 
     /// On which axis its checks find that mistake; nothing where it is none to this workload. What
     /// is made of others finds what they do.
     pub fn finds(self, mistake: Mistake) -> Option<Axis> {
-        let finds = &self.card().finds;
+        let axes = &self.spec().detects;
         match mistake {
             Mistake::LostWrite => Some(Axis::Durability),
-            Mistake::OldAnswer => finds.old_answer,
-            Mistake::OldLastAnswer => finds.old_last_answer,
-            Mistake::SecondWrite => finds.second_write,
+            Mistake::OldAnswer => axes.old_answer,
+            Mistake::OldLastAnswer => axes.old_last_answer,
+            Mistake::SecondWrite => axes.second_write,
         }
     }
 
     /// The workloads that it is always made of, where it is none of its own.
     pub fn parts(self) -> impl Iterator<Item = WorkloadName> {
-        let parts = Self::all().filter(|part| matches!(part.card().share, Share::Always(_)));
+        let parts = Self::all().filter(|part| matches!(part.spec().share, Share::Always(_)));
         parts.filter(move |_| self.is_mix())
     }
 
     /// What a mix has besides, where a target serves that.
     fn optional_parts() -> impl Iterator<Item = WorkloadName> {
-        Self::all().filter(|part| matches!(part.card().share, Share::WhereServed(_)))
+        Self::all().filter(|part| matches!(part.spec().share, Share::WhereServed(_)))
     }
 
     /// Whether a target serves it that serves those: it does where it serves all parts.
@@ -179,7 +179,7 @@ impl WorkloadName {
             .flat_map(|event| form::names(&event.f, event.key.is_some(), &event.value));
         let names: BTreeSet<(String, bool)> = names.collect();
         Self::all().find(|workload| {
-            let requests = workload.card().requests.iter();
+            let requests = workload.spec().requests.iter();
             let own: BTreeSet<(String, bool)> = requests.flat_map(RequestForm::names).collect();
             names.is_subset(&own)
         })
@@ -192,7 +192,7 @@ impl WorkloadName {
 
     /// The workload on these keys.
     pub(crate) fn on(self, windows: Windows) -> Box<dyn Load> {
-        (self.card().begin)(windows)
+        (self.spec().begin)(windows)
     }
 
     /// Its place in the list.

@@ -1,16 +1,16 @@
 //! Counters that are added to: every read is the sum of some order, and in the end all of it.
 
-use crate::card::{Card, Finds, Manual, Share};
 use crate::check::Check;
 use crate::durability::sums::SumDurability;
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
 use crate::model_check::ModelCheck;
+use crate::normalization::normalized;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::Request;
-use crate::reworded::reworded;
-use crate::samples::Line;
+use crate::samples::SampleOperation;
+use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::window::{FREE, Windows};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_checker::judge::ModelName;
@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-pub(crate) const CARD: Card = Card {
+pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "counter",
     summary: "numbers are added to counters and read; linearizable, is any addition lost?",
     functions: "add to a key, and read of it",
@@ -32,7 +32,7 @@ pub(crate) const CARD: Card = Card {
         ),
     ],
     share: Share::None,
-    finds: Finds::INCONSISTENT,
+    detects: DetectionAxes::INCONSISTENT,
     manual: Manual {
         clients: "add to numbers",
         promise: "every read is a sum of the additions before it",
@@ -47,7 +47,7 @@ pub(crate) const CARD: Card = Card {
 };
 
 /// 5 and 2 are added, and that is read.
-fn added_and_read(sum: i64) -> Vec<Line<'static>> {
+fn added_and_read(sum: i64) -> Vec<SampleOperation<'static>> {
     let key = Key(1);
     let add = |delta: i64| (1, Request::of("add", key, delta), Some(Value::Null), "");
     vec![add(5), add(2), (2, read(key), Some(json!(sum)), "final")]
@@ -123,7 +123,7 @@ impl Load for CounterLoad {
             },
             reads: |event, seen| vec![(key_of(event), seen.as_i64().unwrap_or(0))],
         };
-        vec![reworded(linearizable, in_order), Box::new(sums)]
+        vec![normalized(linearizable, in_order), Box::new(sums)]
     }
 }
 

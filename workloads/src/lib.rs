@@ -12,20 +12,20 @@
 //! ```text
 //!   operation, intent, request     what clients ask
 //!   check, durability              what must hold, judged by the events
-//!   load, card                     what a workload is, and what it says of itself
+//!   load, spec                     what a workload is, and what it says of itself
 //!   register, set, …               the workloads
 //!   catalogue, manual              what follows from all of them
 //!   mix, mixed                     several at once
 //! ```
 
-/// The workloads there are, in the order in which they are listed: each is a file with its `CARD`.
+/// The workloads there are, in the order in which they are listed: each is a file with its `SPEC`.
 ///
 /// `cargo fmt` does not see these files: `rustfmt workloads/src/*.rs` does.
 macro_rules! workloads {
     ($($visibility:vis mod $name:ident;)*) => {
         $($visibility mod $name;)*
 
-        const CARDS: &[&card::Card] = &[$(&$name::CARD),*];
+        const SPECS: &[&spec::WorkloadSpec] = &[$(&$name::SPEC),*];
     };
 }
 
@@ -38,14 +38,13 @@ workloads! {
     mod counter;
     mod lock;
     mod queue;
-    mod ids;
+    mod unique_ids;
     mod session;
-    mod changes;
-    mod fork;
+    mod watch;
+    mod long_fork;
     mod mixed;
 }
 
-mod card;
 pub mod catalogue;
 pub mod check;
 mod durability;
@@ -55,13 +54,14 @@ pub mod load;
 pub mod manual;
 pub mod mix;
 mod model_check;
+mod normalization;
 mod observable_write;
 pub mod operation;
 pub mod pairing;
 pub mod request;
-mod reworded;
 mod samples;
 pub mod seed;
+mod spec;
 mod steps;
 pub mod text;
 mod typed_workload;

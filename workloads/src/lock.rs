@@ -11,7 +11,6 @@
 
 mod durability;
 
-use crate::card::{Card, Finds, Manual, Share};
 use crate::check::{Axis, Check, Effort, Judge, Judgement, Property, Unjudgeable};
 use crate::durability::were;
 use crate::form::RequestForm;
@@ -21,7 +20,8 @@ use crate::observable_write::{self, ObservableWrite};
 use crate::operation::{Foreign, Key};
 use crate::pairing::Pending;
 use crate::request::Request;
-use crate::window::{FREE, Window, Windows};
+use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
+use crate::window::{FREE, KeyWindow, Windows};
 use crate::worker::{PROBER, unique};
 use durability::LOCK_DURABILITY;
 use ordeal_checker::history::{Event, EventKind, Outcome, Process};
@@ -30,7 +30,7 @@ use ordeal_checker::verdict::{Anomaly, Validity};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) const CARD: Card = Card {
+pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "lock",
     summary: "locks are taken and released; one holder at a time, with a larger token each?",
     functions: "acquire, which returns a token, and release",
@@ -59,9 +59,9 @@ pub(crate) const CARD: Card = Card {
         ),
     ],
     share: Share::Always(1),
-    finds: Finds {
+    detects: DetectionAxes {
         second_write: None,
-        ..Finds::INCONSISTENT
+        ..DetectionAxes::INCONSISTENT
     },
     manual: Manual {
         clients: "acquire and release locks",
@@ -276,7 +276,7 @@ const RELEASES_MAX: u32 = 100;
 /// Takes a lock, each time under another name, and releases it next: again, where that surely
 /// failed.
 struct LockRequests {
-    window: Window,
+    window: KeyWindow,
     worker: u32,
     taken: u64,
     held: Option<(Key, Value)>,
@@ -338,7 +338,7 @@ mod tests {
 
     #[test]
     fn who_could_not_release_a_lock_has_it_still() {
-        let load = (CARD.begin)(Windows::for_workers(2));
+        let load = (SPEC.begin)(Windows::for_workers(2));
         let no = || Reason::default();
         for (outcome, is_held) in [
             (Outcome::Ok(Value::Null), false),

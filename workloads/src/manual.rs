@@ -1,11 +1,11 @@
 //! What the manuals say of each workload: `docs/workloads.md` and the table of requests in
 //! `results/PROTOCOL.md` have it from here.
 
-use crate::card::{Manual, Share};
 use crate::catalogue::{Mistake, WorkloadName};
 use crate::check::Axis;
 use crate::form::RequestForm;
-use crate::samples::{Line, events};
+use crate::samples::{SampleOperation, events};
+use crate::spec::{Manual, Share};
 use std::fmt::Write;
 
 /// All workloads at a glance.
@@ -14,7 +14,7 @@ pub fn overview() -> String {
     for name in WorkloadName::all() {
         let Manual {
             clients, promise, ..
-        } = name.card().manual;
+        } = name.spec().manual;
         let usual = if name.is_mix() { ", the usual one" } else { "" };
         _ = writeln!(
             out,
@@ -49,7 +49,7 @@ pub fn mistakes() -> String {
 /// A section for each workload, with its two histories.
 pub fn sections() -> String {
     let sections = WorkloadName::all().map(|name| {
-        let manual = &name.card().manual;
+        let manual = &name.spec().manual;
         let parts = if name.is_mix() {
             shares()
         } else {
@@ -66,7 +66,7 @@ pub fn sections() -> String {
 fn shares() -> String {
     let mut out = "| requests of | share |\n|---|---|\n".to_owned();
     for name in WorkloadName::all() {
-        _ = match name.card().share {
+        _ = match name.spec().share {
             Share::Always(share) => writeln!(out, "| `{name}` | {share} |"),
             Share::WhereServed(share) => {
                 writeln!(out, "| `{name}`, where the target serves it | {share} |")
@@ -77,7 +77,7 @@ fn shares() -> String {
     out + "\n"
 }
 
-fn json_lines(history: &[Line<'_>]) -> String {
+fn json_lines(history: &[SampleOperation<'_>]) -> String {
     let events = events(history).into_iter();
     let lines = events.map(|event| serde_json::to_string(&event).expect("text and numbers"));
     format!("```json\n{}\n```\n", lines.collect::<Vec<_>>().join("\n"))
@@ -87,7 +87,7 @@ fn json_lines(history: &[Line<'_>]) -> String {
 pub fn protocol() -> String {
     let mut rows: Vec<(RequestForm, Vec<String>)> = Vec::new();
     for name in WorkloadName::all() {
-        for form in name.card().requests {
+        for form in name.spec().requests {
             let name = format!("`{name}`");
             match rows.iter_mut().find(|(known, _)| known == form) {
                 Some((_, names)) => names.push(name),

@@ -121,7 +121,7 @@ impl TryFrom<MixFile> for Mix {
         }
         // Transactions have keys in their steps.
         let of_all = parts.iter().flat_map(|part| {
-            let forms = part.card().requests.iter();
+            let forms = part.spec().requests.iter();
             let of_all = forms.filter(|form| !form.has_key && form.f != "txn");
             of_all.map(|form| (form.f, *part))
         });

@@ -1,6 +1,5 @@
 //! Several workloads at once, each on objects of its own: one run asks more than one question.
 
-use crate::card::{Card, Finds, Manual, Share};
 use crate::catalogue::WorkloadName;
 use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable, Watch};
 use crate::load::{Load, Requests};
@@ -8,8 +7,9 @@ use crate::mix::Mix;
 use crate::operation::{Foreign, Key};
 use crate::pairing::Pending;
 use crate::request::{Request, steps_in};
-use crate::samples::Line;
+use crate::samples::SampleOperation;
 use crate::seed;
+use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::steps::line;
 use ordeal_checker::history::{Event, EventKind, Outcome};
 use ordeal_checker::verdict::Validity;
@@ -21,13 +21,13 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-pub(crate) const CARD: Card = Card {
+pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "mixed",
     summary: "several at once",
     functions: "all that those have",
     requests: &[],
     share: Share::None,
-    finds: Finds::INCONSISTENT,
+    detects: DetectionAxes::INCONSISTENT,
     manual: Manual {
         clients: "several of these at once",
         promise: "what each promises",
@@ -47,7 +47,7 @@ pub(crate) const CARD: Card = Card {
 };
 
 /// A register is written, a list is appended to, and the list is that at the end.
-fn written_and_appended(list: Option<[i64; 1]>) -> Vec<Line<'static>> {
+fn written_and_appended(list: Option<[i64; 1]>) -> Vec<SampleOperation<'static>> {
     let key = Key(1);
     let read = Request::of("read", key, Value::Null);
     vec![
@@ -61,7 +61,7 @@ fn written_and_appended(list: Option<[i64; 1]>) -> Vec<Line<'static>> {
 impl Mix {
     /// What `mixed` is for a target that serves those, where nobody says anything else.
     pub fn of_served(served: &[WorkloadName]) -> Self {
-        let shares = WorkloadName::all().filter_map(|name| match name.card().share {
+        let shares = WorkloadName::all().filter_map(|name| match name.spec().share {
             Share::Always(share) => Some((name, share)),
             Share::WhereServed(share) => served.contains(&name).then_some((name, share)),
             Share::None => None,
@@ -103,7 +103,7 @@ struct MixPart {
 
 impl MixPart {
     fn new(name: WorkloadName, keys: Range<u64>) -> Self {
-        let forms = name.card().requests.iter();
+        let forms = name.spec().requests.iter();
         MixPart {
             name,
             keys,
@@ -451,7 +451,7 @@ mod tests {
     /// What is said of the locks beside registers that are served, where each of so many requests
     /// for a lock ends so.
     fn of_locks(asked: u64, result: Option<i64>) -> Validity {
-        let mixed = (CARD.begin)(crate::window::Windows::for_workers(2));
+        let mixed = (SPEC.begin)(crate::window::Windows::for_workers(2));
         let key_of = |name: &str| {
             let name: WorkloadName = name.parse().unwrap();
             Key(name.place() * KEYS)
@@ -461,7 +461,7 @@ mod tests {
         let writes = (0..50).map(|value| (1, write(value), Some(Value::Null), ""));
         let locks =
             (0..asked).map(|holder| (100 + holder, acquire(holder), result.map(Value::from), ""));
-        let lines: Vec<Line<'_>> = writes.chain(locks).collect();
+        let lines: Vec<SampleOperation<'_>> = writes.chain(locks).collect();
         let events = history(&lines);
         let judged = mixed
             .checks()
@@ -486,7 +486,7 @@ mod tests {
 
     #[test]
     fn a_watch_of_a_key_that_is_another_workloads_is_refused() {
-        let mixed = (CARD.begin)(crate::window::Windows::for_workers(2));
+        let mixed = (SPEC.begin)(crate::window::Windows::for_workers(2));
         let watched = |key| {
             let events = history(&[
                 (1, Request::of("write", Key(key), 5), Some(Value::Null), ""),

@@ -1,6 +1,5 @@
 //! A queue, in whatever order: all that goes in comes out once it is drained, and nothing else.
 
-use crate::card::{Card, Finds, Manual, Share};
 use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable};
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
@@ -9,8 +8,9 @@ use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::pairing::Pairing;
 use crate::request::Request;
-use crate::samples::Line;
+use crate::samples::SampleOperation;
 use crate::seed;
+use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::text::LARGE;
 use crate::window::{LONGEST, Windows};
 use crate::worker::{PROBER, unique, unique_values};
@@ -21,7 +21,7 @@ use rand::RngExt;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) const CARD: Card = Card {
+pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "queue",
     summary: "elements go into a queue and come out, in whatever order; is any lost, or invented?",
     functions: "enqueue, dequeue, and drain of all that is left",
@@ -47,7 +47,7 @@ pub(crate) const CARD: Card = Card {
         },
     ],
     share: Share::WhereServed(1),
-    finds: Finds {
+    detects: DetectionAxes {
         old_answer: None,
         old_last_answer: None,
         second_write: Some(Axis::Durability),
@@ -67,7 +67,7 @@ pub(crate) const CARD: Card = Card {
 };
 
 /// Two elements go in, one comes out, and that is left.
-fn put_and_taken(left: Value) -> Vec<Line<'static>> {
+fn put_and_taken(left: Value) -> Vec<SampleOperation<'static>> {
     let put = |element: i64| (1, Request::whole("enqueue", element), Some(Value::Null), "");
     let take = |f| Request::whole(f, Value::Null);
     vec![

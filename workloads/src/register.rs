@@ -15,7 +15,6 @@
 mod linearizable;
 mod watch;
 
-use crate::card::{Card, Finds, Manual, Share};
 use crate::check::{Check, Watch};
 use crate::durability::registers::REGISTER_DURABILITY;
 use crate::form::RequestForm;
@@ -24,7 +23,8 @@ use crate::load::{Intents, Load, Requests};
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::{Key, Op};
 use crate::request::Request;
-use crate::samples::Line;
+use crate::samples::SampleOperation;
+use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::text::LARGE;
 use crate::typed_workload::{Name, Workload};
 use crate::window::{FREE, LONGEST, PROBED, Windows};
@@ -34,7 +34,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::iter::repeat_with;
 
-pub(crate) const CARD: Card = Card {
+pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "register",
     summary: "reads, unique writes and compare-and-set on independent keys; linearizable?",
     functions: "read, write and cas of a key",
@@ -53,7 +53,7 @@ pub(crate) const CARD: Card = Card {
         ),
     ],
     share: Share::Always(6),
-    finds: Finds::INCONSISTENT,
+    detects: DetectionAxes::INCONSISTENT,
     manual: Manual {
         clients: "read, write and compare-and-set numbers",
         promise: "linearizable",
@@ -70,7 +70,7 @@ pub(crate) const CARD: Card = Card {
 
 pub(crate) const WRITE: RequestForm = RequestForm::of_key("write", "17", "`null`");
 
-fn written() -> Line<'static> {
+fn written() -> SampleOperation<'static> {
     (1, Request::of("write", Key(1), 5), Some(Value::Null), "")
 }
 

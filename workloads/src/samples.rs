@@ -5,10 +5,10 @@ use ordeal_checker::history::{Event, EventKind, Process, Time};
 use serde_json::{Value, json};
 
 /// Who asks what, the result or nothing where nobody knows, and the phase.
-pub(crate) type Line<'a> = (u64, Request, Option<Value>, &'a str);
+pub(crate) type SampleOperation<'a> = (u64, Request, Option<Value>, &'a str);
 
 /// Their events, a nanosecond each.
-pub(crate) fn events(lines: &[Line<'_>]) -> Vec<Event> {
+pub(crate) fn events(lines: &[SampleOperation<'_>]) -> Vec<Event> {
     let mut events = Vec::new();
     for (process, request, result, phase) in lines {
         let end = result.as_ref().map_or(EventKind::Info, |_| EventKind::Ok);
@@ -36,7 +36,7 @@ pub(crate) fn events(lines: &[Line<'_>]) -> Vec<Event> {
 
 /// The same of one node in one term, a second each.
 #[cfg(test)]
-pub(crate) fn history(lines: &[Line<'_>]) -> Vec<Event> {
+pub(crate) fn history(lines: &[SampleOperation<'_>]) -> Vec<Event> {
     let events = events(lines).into_iter();
     let events = events.map(|event| Event {
         time: Time(event.time.0 * 1_000_000_000),

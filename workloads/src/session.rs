@@ -1,16 +1,16 @@
 //! Writes that are sent twice, and must happen once: what sessions are for, or idempotency keys.
 
-use crate::card::{Card, Finds, Manual, Share};
 use crate::check::Check;
 use crate::form::RequestForm;
-use crate::reworded::reworded;
+use crate::normalization::normalized;
 use crate::set::{READ_SET, Set, SetLoad, added, whole};
+use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::typed_workload::Workload;
 use ordeal_checker::history::Event;
 use serde_json::json;
 use std::borrow::Cow;
 
-pub(crate) const CARD: Card = Card {
+pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "session",
     summary: "each element is sent twice, as one write; is any there twice, or lost?",
     functions: "add-once, and read-set of all with repetitions",
@@ -24,9 +24,9 @@ pub(crate) const CARD: Card = Card {
         READ_SET,
     ],
     share: Share::WhereServed(1),
-    finds: Finds {
+    detects: DetectionAxes {
         old_answer: None,
-        ..Finds::INCONSISTENT
+        ..DetectionAxes::INCONSISTENT
     },
     manual: Manual {
         clients: "send each write twice",
@@ -54,7 +54,7 @@ pub(crate) const CARD: Card = Card {
 
 fn checks() -> Vec<Box<dyn Check>> {
     let checks = Set.checks().into_iter();
-    checks.map(|check| reworded(check, as_set)).collect()
+    checks.map(|check| normalized(check, as_set)).collect()
 }
 
 /// For the checks of a set it does not matter how elements came in.

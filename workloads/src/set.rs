@@ -7,7 +7,6 @@ mod elements;
 
 pub use crate::worker::WORKERS_MAX;
 
-use crate::card::{Card, Finds, Manual, Share};
 use crate::check::Check;
 use crate::form::RequestForm;
 use crate::intent::{Generator, Intent};
@@ -15,14 +14,15 @@ use crate::load::{Load, Requests};
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::{Key, Op};
 use crate::request::Request;
-use crate::samples::Line;
+use crate::samples::SampleOperation;
+use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::typed_workload::{Name, Workload};
 use crate::worker::{PROBER, unique, unique_values};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::iter::repeat_with;
 
-pub(crate) const CARD: Card = Card {
+pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "set",
     summary: "unique elements are added, every node is read at the end; any lost?",
     functions: "add, and read-set of all",
@@ -31,9 +31,9 @@ pub(crate) const CARD: Card = Card {
         READ_SET,
     ],
     share: Share::None,
-    finds: Finds {
+    detects: DetectionAxes {
         old_answer: None,
-        ..Finds::INCONSISTENT
+        ..DetectionAxes::INCONSISTENT
     },
     manual: Manual {
         clients: "add elements",
@@ -59,7 +59,7 @@ pub(crate) const READ_SET: RequestForm = RequestForm {
 };
 
 /// An element is put in so.
-pub(crate) fn added(f: &'static str) -> Line<'static> {
+pub(crate) fn added(f: &'static str) -> SampleOperation<'static> {
     (1, Request::whole(f, 5), Some(Value::Null), "")
 }
 

@@ -4,7 +4,7 @@ use crate::form::RequestForm;
 use crate::load::Requests;
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
-use crate::samples::Line;
+use crate::samples::SampleOperation;
 use crate::window::Windows;
 use crate::worker::unique_values;
 use rand::RngExt;
@@ -74,7 +74,7 @@ pub(crate) const fn form(argument: &'static str, answer: &'static str) -> Reques
 }
 
 /// A transaction of a history, whose reads have seen that.
-pub(crate) fn line(process: u64, done: Value, phase: &'static str) -> Line<'static> {
+pub(crate) fn line(process: u64, done: Value, phase: &'static str) -> SampleOperation<'static> {
     let steps = done.as_array().into_iter().flatten();
     let asked = transaction(steps.map(|step| match step[0] == "r" {
         true => json!(["r", step[1], null]),

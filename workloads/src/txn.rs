@@ -1,7 +1,6 @@
 //! Transactions write registers and read them: each value is written once, so that a read names the
 //! transaction that it saw.
 
-use crate::card::{Card, Finds, Manual, Share};
 use crate::check::Check;
 use crate::durability::transactions::TXN_REGISTER_DURABILITY;
 use crate::form::RequestForm;
@@ -10,6 +9,7 @@ use crate::model_check::ModelCheck;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
+use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::steps::{self, last_reads, line};
 use crate::window::{FREE, Windows};
 use crate::worker::{PROBER, unique};
@@ -17,13 +17,13 @@ use ordeal_checker::judge::ModelName;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-pub(crate) const CARD: Card = Card {
+pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "txn",
     summary: "transactions write registers and read them; strictly serializable, is any lost?",
     functions: "txn of w and r",
     requests: &[FORM],
     share: Share::None,
-    finds: Finds::INCONSISTENT,
+    detects: DetectionAxes::INCONSISTENT,
     manual: Manual {
         clients: "write and read registers, in transactions",
         promise: "strictly serializable",

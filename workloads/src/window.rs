@@ -58,8 +58,8 @@ impl Windows {
     }
 
     /// Of a worker that has made no request yet, with its generator for the choice of that name.
-    pub(crate) fn begin(self, seed: u64, name: &str, worker: u32) -> Window {
-        Window {
+    pub(crate) fn begin(self, seed: u64, name: &str, worker: u32) -> KeyWindow {
+        KeyWindow {
             windows: self,
             done: 0,
             first: self.first,
@@ -69,7 +69,7 @@ impl Windows {
 }
 
 /// Where one worker is.
-pub(crate) struct Window {
+pub(crate) struct KeyWindow {
     windows: Windows,
     done: u64,
     /// The first key that its latest request may be about.
@@ -77,7 +77,7 @@ pub(crate) struct Window {
     pub(crate) rng: ChaCha8Rng,
 }
 
-impl Window {
+impl KeyWindow {
     /// Counts a request.
     pub(crate) fn advance(&mut self) -> &mut Self {
         self.first = self.windows.first + self.done / self.windows.length * self.windows.keys;

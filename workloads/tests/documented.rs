@@ -40,8 +40,8 @@ fn the_manuals_say_of_each_workload_what_its_file_says() {
 /// What `ARCHITECTURE.md` shows of the smallest workload.
 #[test]
 fn the_smallest_workload_is_as_it_is_shown() {
-    let begin = "pub(crate) const CARD";
-    let file = include_str!("../src/ids.rs");
+    let begin = "pub(crate) const SPEC";
+    let file = include_str!("../src/unique_ids.rs");
     let (_, file) = file.split_once(begin).unwrap();
     let (shown, _) = file.split_once("\n/// Is an id").unwrap();
     let page = include_str!("../../ARCHITECTURE.md");

@@ -94,7 +94,7 @@ impl<M: FileModel> KeyCase<'_, M> {
     }
 
     /// Names what was recorded as failed, and would explain what was seen.
-    fn culprits(&self, all: &Ops<M>, contradiction: &Contradiction, told: &mut KeyReport) {
+    fn name_failures(&self, all: &Ops<M>, contradiction: &Contradiction, told: &mut KeyReport) {
         let is_in = |one: &&Operation<_, _>| {
             let mut minimal = contradiction.minimal.iter();
             minimal.any(|telling| telling.operation == one.id())
@@ -103,12 +103,12 @@ impl<M: FileModel> KeyCase<'_, M> {
         let history = if all.len() <= LONG { &all[..] } else { &[] };
         let timing = (self.by, delay(self.before()));
         let (failed, model) = (&self.object.failed, &self.object.model);
-        for culprit in failed.culprits(model, self.key, &needed, history, timing, &SUPPOSED) {
-            let span = self.object.source.span(&culprit.span);
+        for witness in failed.witnesses(model, self.key, &needed, history, timing, &SUPPOSED) {
+            let span = self.object.source.span(&witness.span);
             told.add(&format!(
                 "{}'s {} ({span}) was recorded as failed, and would explain it had it happened.",
-                culprit.process,
-                self.object.values.restored_text(culprit.what)
+                witness.process,
+                self.object.values.restored_text(witness.what)
             ));
         }
     }
@@ -167,7 +167,7 @@ pub(super) fn judge<M: FileModel>(
                 let mut firsts = firsts.lock().expect("nobody panics with it in hand");
                 firsts.insert(case.key.to_owned(), object.restored(first));
             }
-            case.culprits(&operations, contradiction, &mut told);
+            case.name_failures(&operations, contradiction, &mut told);
             told
         },
     );

@@ -1,9 +1,9 @@
 //! Histories that are judged without a search, each by a check for one kind of anomaly.
 
+mod anomalies;
 mod bank;
-mod found;
 mod long_fork;
-mod together;
+mod merge;
 mod total_queue;
 mod unique_ids;
 
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::clients::{Clients, SetBack};
+use super::clients::{ClientStates, SetBack};
 use super::initial::Initial;
 use super::lines::InvocationLines;
 use super::reading::{ANOTHER_KEY, InputError, event_error};
@@ -20,7 +20,7 @@ use super::{EventSink, Judged, Unjudgeable};
 use crate::budget::Budget;
 use crate::history::{Event, EventKind, Process, Time};
 use crate::verdict::Finding;
-use together::together;
+use merge::merged;
 
 pub(super) use bank::Bank;
 pub(super) use long_fork::LongFork;
@@ -58,7 +58,7 @@ pub(super) struct CheckSink {
     /// A map of first values is that of one object, and not of several by their keys.
     is_whole: bool,
     checks: BTreeMap<String, Box<dyn Check>>,
-    clients: Clients,
+    clients: ClientStates,
     open: BTreeMap<Process, (Event, u64)>,
     source: SourceFile,
     lines: InvocationLines,
@@ -76,7 +76,7 @@ impl CheckSink {
             initial: Initial::default(),
             is_whole: true,
             checks: BTreeMap::new(),
-            clients: Clients::default(),
+            clients: ClientStates::default(),
             open: BTreeMap::new(),
             source: SourceFile::default(),
             lines: InvocationLines::default(),
@@ -207,7 +207,7 @@ impl EventSink for CheckSink {
                 anomalies.for_each(|anomaly| anomaly.key = Some(key.clone()));
             }
         }
-        let finding = together(findings).unwrap_or_else(|| (self.begin)().finding());
+        let finding = merged(findings).unwrap_or_else(|| (self.begin)().finding());
         Judged {
             events: self.source.events(),
             finding,

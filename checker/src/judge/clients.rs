@@ -14,7 +14,7 @@ use crate::history::{MalformedHistory, Process, Processes, Time};
 
 /// Refuses what no client can do, and only notes what no clock should say.
 #[derive(Debug, Default)]
-pub(super) struct Clients {
+pub(super) struct ClientStates {
     processes: Processes,
     /// When those of unknown outcome were last heard of.
     retired: BTreeMap<Process, Time>,
@@ -62,7 +62,7 @@ impl LineOrder {
     }
 }
 
-impl Clients {
+impl ClientStates {
     /// Somebody asks for the operation that the caller knows by that index.
     pub(super) fn invoke(
         &mut self,

@@ -29,7 +29,7 @@ pub(super) enum EventOrder {
 
 /// What is known of a file's clock so far.
 #[derive(Debug, Default)]
-pub(super) struct Clock {
+pub(super) struct FileClock {
     events: usize,
     first: u64,
     is_timed: bool,
@@ -50,18 +50,18 @@ pub(super) struct Clock {
 /// A clock that ticks in larger steps is none.
 const GRAIN_MAX: u64 = 1_000_000_000;
 
-impl Clock {
+impl FileClock {
     /// Takes note of an event, which ends on that line.
     pub(super) fn see(&mut self, line: usize, event: &Event, stamp: Stamp) {
         let (time, is_first) = (event.time.0, self.events == 0);
         let index = stamp.index.unwrap_or(0);
         if is_first {
-            *self = Clock {
+            *self = FileClock {
                 first: time,
                 is_constant: true,
                 is_indexed: true,
                 grain: GRAIN_MAX,
-                ..Clock::default()
+                ..FileClock::default()
             };
         }
         self.is_indexed &= stamp.index.is_some() && (is_first || index > self.last_index);

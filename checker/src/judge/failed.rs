@@ -30,7 +30,7 @@ struct KeyFailures<M: Model> {
 }
 
 /// One that would explain it: who, what, and where that stands.
-pub(super) struct Culprit {
+pub(super) struct FailureWitness {
     pub(super) process: Process,
     pub(super) what: String,
     pub(super) span: SourceSpan,
@@ -71,7 +71,7 @@ impl<M: FileModel> FailedOperations<M> {
     /// Those that explain a contradiction, or else the one that explains all of `history` up to it:
     /// what a failure builds on, as a compare-and-set does on a write, may be no part of the
     /// contradiction. Events of both are `delay` later than they stand in the file.
-    pub(super) fn culprits(
+    pub(super) fn witnesses(
         &self,
         model: &M,
         key: &str,
@@ -79,7 +79,7 @@ impl<M: FileModel> FailedOperations<M> {
         history: &[Operation<M::Op, M::Ret>],
         (by, delay): (OrderBy, u64),
         budget: &Budget,
-    ) -> Vec<Culprit> {
+    ) -> Vec<FailureWitness> {
         let Some(failed) = self.keys.get(key) else {
             return Vec::new();
         };
@@ -112,7 +112,7 @@ impl<M: FileModel> KeyFailures<M> {
         model: &M,
         contradiction: &[Operation<M::Op, M::Ret>],
         budget: &Budget,
-    ) -> Vec<Culprit> {
+    ) -> Vec<FailureWitness> {
         if failures.is_empty() {
             return Vec::new();
         }
@@ -125,15 +125,15 @@ impl<M: FileModel> KeyFailures<M> {
             operation.renumber(OperationId(rank));
         }
         let order = order_of(model, &operations, budget).unwrap_or_default();
-        let culprits = order.into_iter().filter_map(|id| {
+        let witnesses = order.into_iter().filter_map(|id| {
             let began = all[id.0].1?;
             let span = *self.spans.iter().find(|span| span.begin.event == began)?;
-            Some(Culprit {
+            Some(FailureWitness {
                 process: operations[id.0].process(),
                 what: describe_op(model, operations[id.0].op()),
                 span,
             })
         });
-        culprits.take(TOLD_MAX).collect()
+        witnesses.take(TOLD_MAX).collect()
     }
 }

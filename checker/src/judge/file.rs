@@ -5,11 +5,11 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
 
+use super::feed::{EventFeed, LOOK_AHEAD, StampedEvent};
 use super::guess::{alike, guess, no_guess};
 use super::keys::{KeyDetection, ObjectKeys, under_key};
 use super::model_name::ModelName;
-use super::question::{Answer, NotJudged, Question};
-use super::session::{LOOK_AHEAD, Session, StampedEvent};
+use super::question::{FileVerdict, NotJudged, Question};
 use super::{Judge, JudgeError, Subject, Unjudgeable};
 use crate::format::{Format, FormatError, Reading};
 use crate::history::{Event, EventKind, Process, Time};
@@ -23,7 +23,7 @@ use crate::verdict::Validity;
 ///
 /// # Errors
 /// If it cannot be read, is not a history, what it is cannot be told, or that is not judged so.
-pub fn judge_file(path: &Path, question: &Question) -> Result<Answer, NotJudged> {
+pub fn judge_file(path: &Path, question: &Question) -> Result<FileVerdict, NotJudged> {
     let answer = judge_lines(path, question, open(path, question.format)?)?;
     match answer.torn {
         // A pipe can be read only once.
@@ -38,8 +38,8 @@ pub fn judge_file(path: &Path, question: &Question) -> Result<Answer, NotJudged>
 }
 
 /// The answer without that last line, where one with all of it is known, too.
-fn doubted(mut answer: Answer, line: usize, whole: Option<&Answer>) -> Answer {
-    let is_violation = |answer: &Answer| answer.finding.validity == Validity::Invalid;
+fn doubted(mut answer: FileVerdict, line: usize, whole: Option<&FileVerdict>) -> FileVerdict {
+    let is_violation = |answer: &FileVerdict| answer.finding.validity == Validity::Invalid;
     if whole.is_some_and(is_violation) && !is_violation(&answer) {
         answer.finding.validity = Validity::Unknown;
         answer.finding.summary = format!(
@@ -50,7 +50,11 @@ fn doubted(mut answer: Answer, line: usize, whole: Option<&Answer>) -> Answer {
     answer
 }
 
-fn judge_lines(path: &Path, question: &Question, mut lines: Reading) -> Result<Answer, NotJudged> {
+fn judge_lines(
+    path: &Path,
+    question: &Question,
+    mut lines: Reading,
+) -> Result<FileVerdict, NotJudged> {
     let unread = |source| JudgeError::Format {
         path: path.to_owned(),
         source,
@@ -83,7 +87,7 @@ fn judge_lines(path: &Path, question: &Question, mut lines: Reading) -> Result<A
     let judge = begin(path, model, question)?;
     let is_unasked = model.has_steps() && ahead.all().all(|event| event.kind != EventKind::Invoke);
     let keys = ObjectKeys::new(has_keys);
-    let mut session = Session::new(Judge { keys, ..judge }, is_unasked);
+    let mut feed = EventFeed::new(Judge { keys, ..judge }, is_unasked);
     let hint = question.model.is_none().then_some(model);
     let doubt = hint.and_then(|model| ahead.doubt(model));
     let unjudged = |error| match error {
@@ -95,12 +99,12 @@ fn judge_lines(path: &Path, question: &Question, mut lines: Reading) -> Result<A
         },
     };
     for stamped in &std::mem::take(&mut ahead.events) {
-        session.see(stamped).map_err(unjudged)?;
+        feed.see(stamped).map_err(unjudged)?;
     }
     while let Some(stamped) = &next(&mut lines).map_err(unread)? {
-        session.see(stamped).map_err(unjudged)?;
+        feed.see(stamped).map_err(unjudged)?;
     }
-    let finished = session.finish(&question.budget, lines.names());
+    let finished = feed.finish(&question.budget, lines.names());
     let (mut judged, mut notes) = finished.map_err(unjudged)?;
     if judged.finding.validity == Validity::Invalid {
         notes.extend(doubt.map(str::to_owned));
@@ -109,7 +113,7 @@ fn judge_lines(path: &Path, question: &Question, mut lines: Reading) -> Result<A
         judged.finding.validity = Validity::Unknown;
         UNREAD.clone_into(&mut judged.finding.summary);
     }
-    Ok(Answer {
+    Ok(FileVerdict {
         path: path.to_owned(),
         format: lines.format(),
         model,

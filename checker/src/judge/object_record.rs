@@ -1,6 +1,6 @@
 //! What a verdict on objects rests on beside the operations on them.
 
-use super::clients::Clients;
+use super::clients::ClientStates;
 use super::failed::FailedOperations;
 use super::initial::Initial;
 use super::initial_rules::InitialRules;
@@ -46,7 +46,7 @@ pub(super) struct ObjectRecord<M: Model> {
     pub(super) values: Values,
     pub(super) initial_rules: InitialRules<M::Op, M::Ret>,
     pub(super) initial: Initial,
-    pub(super) clients: Clients,
+    pub(super) clients: ClientStates,
     /// Of a lock, the names of clients that have one, in the order of their numbers.
     pub(super) holders: Vec<String>,
     pub(super) source: SourceFile,
@@ -66,7 +66,7 @@ impl<M: Model> ObjectRecord<M> {
             values: settings.values,
             initial_rules,
             initial: Initial::default(),
-            clients: Clients::default(),
+            clients: ClientStates::default(),
             holders: Vec::new(),
             source: SourceFile::default(),
             failed: FailedOperations::default(),

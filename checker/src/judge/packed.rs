@@ -74,7 +74,7 @@ struct InvocationPoint {
 
 impl InvocationPoint {
     /// When and where its operation ended, if that is known.
-    fn end<O, R>(&self, record: &Record<O, R>) -> Option<(Time, SourcePosition)> {
+    fn end<O, R>(&self, record: &PackedRecord<O, R>) -> Option<(Time, SourcePosition)> {
         let completion = record.completion.as_ref()?;
         let event = completion.event.wrapping_add(completion.line);
         let at = SourcePosition {
@@ -89,7 +89,7 @@ impl InvocationPoint {
 /// One operation as it is written. What is mostly equal to something else is written as the
 /// difference from it.
 #[derive(Serialize, Deserialize)]
-struct Record<O, R> {
+struct PackedRecord<O, R> {
     process: u64,
     op: O,
     invoked: i64,
@@ -123,7 +123,7 @@ impl<O: Serialize, R: Serialize> PackedOperations<O, R> {
     pub(super) fn push(&mut self, invocation: &Invocation<O>, completion: Option<&Completion<R>>) {
         let line = less(invocation.at.line, self.last.at.line);
         let event = less(invocation.at.event, self.last.at.event);
-        let record = Record {
+        let record = PackedRecord {
             process: invocation.process.0,
             op: &invocation.op,
             invoked: less(invocation.invoked.0, self.last.invoked.0),
@@ -257,11 +257,11 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
         spans
     }
 
-    fn each(&self, mut take: impl FnMut(InvocationPoint, Record<O, R>)) {
+    fn each(&self, mut take: impl FnMut(InvocationPoint, PackedRecord<O, R>)) {
         let mut left = self.bytes.as_slice();
         let mut begin = InvocationPoint::default();
         for _ in 0..self.count {
-            let (record, rest): (Record<O, R>, _) =
+            let (record, rest): (PackedRecord<O, R>, _) =
                 postcard::take_from_bytes(left).expect("we wrote it");
             left = rest;
             let event = record.event.wrapping_add(record.line);

@@ -51,7 +51,7 @@ impl From<Options> for Question {
 /// What became of one file.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct Answer {
+pub struct FileVerdict {
     /// Which file.
     pub path: PathBuf,
     /// How it was read.
@@ -70,7 +70,7 @@ pub struct Answer {
     pub notes: Vec<String>,
 }
 
-impl Answer {
+impl FileVerdict {
     /// Of a model that the first interface has.
     pub(super) fn into_report(self) -> Report {
         Report {

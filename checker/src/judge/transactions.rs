@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::clients::{Clients, SetBack};
+use super::clients::{ClientStates, SetBack};
 use super::clock::EventOrder;
 use super::initial::Initial;
 use super::lines::InvocationLines;
@@ -12,7 +12,7 @@ use super::{EventSink, Judged, Unjudgeable, dispute, verdict_text};
 use crate::budget::Budget;
 use crate::format::{FormatError, UNNAMED};
 use crate::history::{Event, EventKind, Process, Time};
-use crate::transaction::{self, Kind, Level, Log, Name, OutcomeKind, Step};
+use crate::transaction::{self, Kind, Level, Name, OutcomeKind, Step, TransactionLog};
 use crate::verdict::{Anomaly, Validity};
 
 /// What was read so far.
@@ -20,8 +20,8 @@ pub(super) struct Transactions {
     kind: Kind,
     level: Level,
     initial: Initial,
-    log: Log,
-    clients: Clients,
+    log: TransactionLog,
+    clients: ClientStates,
     /// By process, what is asked and not answered yet: since when, and what.
     open: BTreeMap<Process, (Time, Vec<Step>)>,
     source: SourceFile,
@@ -40,8 +40,8 @@ impl Transactions {
             kind,
             level,
             initial: Initial::default(),
-            log: Log::new(kind),
-            clients: Clients::default(),
+            log: TransactionLog::new(kind),
+            clients: ClientStates::default(),
             open: BTreeMap::new(),
             source: SourceFile::default(),
             lines: InvocationLines::default(),

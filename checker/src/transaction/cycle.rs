@@ -23,7 +23,7 @@ mod nonadjacent;
 use std::collections::VecDeque;
 
 use super::effort::{BudgetSpent, Effort};
-use super::graph::{Graph, View};
+use super::graph::{Graph, Subgraph};
 use super::level::Level;
 use super::log::OutcomeKind;
 use super::object::{NONE, ObjectHistories};
@@ -63,7 +63,7 @@ pub(super) fn find(
     violations: &mut Violations,
 ) -> Option<usize> {
     let nodes: Vec<u32> = (0..).take(graph.node_count()).collect();
-    let all = View {
+    let all = Subgraph {
         graph,
         nodes: &nodes,
         allowed: Reasons::ANY,
@@ -78,7 +78,7 @@ pub(super) fn find(
     let inner = within(&components, graph);
     for allowed in ORDERS {
         let nodes: Vec<u32> = components.iter().flatten().copied().collect();
-        let view = View {
+        let view = Subgraph {
             nodes: &nodes,
             allowed,
             component: &inner,
@@ -90,7 +90,7 @@ pub(super) fn find(
         let nodes: Vec<u32> = wholes.iter().flatten().copied().collect();
         let inner = within(&wholes, graph);
         for left_out in WITHOUT {
-            let view = View {
+            let view = Subgraph {
                 nodes: &nodes,
                 allowed: allowed.without(left_out),
                 component: &inner,

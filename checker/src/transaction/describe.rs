@@ -1,6 +1,6 @@
 //! Transactions, and what they saw, in words.
 
-use super::log::{Log, ObservedValue, OutcomeKind};
+use super::log::{ObservedValue, OutcomeKind, TransactionLog};
 use super::{Elements, Kind, Step};
 
 /// So many elements of a list are written out; of a longer one its end.
@@ -12,7 +12,7 @@ const STEPS_MAX: usize = 12;
 
 /// How transactions are told.
 #[derive(Clone, Copy)]
-pub(super) struct TransactionText<'h>(pub(super) &'h Log);
+pub(super) struct TransactionText<'h>(pub(super) &'h TransactionLog);
 
 /// What a kind of violation is, for somebody who does not know its name.
 pub(super) fn title(kind: &str) -> String {

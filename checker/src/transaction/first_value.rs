@@ -20,7 +20,7 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::log::{Log, OutcomeKind};
+use super::log::{OutcomeKind, TransactionLog};
 use super::object::{ExternalRead, ObjectHistories, ObjectHistory};
 use super::{Elements, Kind, Name, Step};
 
@@ -61,7 +61,7 @@ pub(super) fn mark(objects: &mut ObjectHistories<'_>) {
 
 /// True where the one was over before the other can have written: also where they are one, which
 /// read first.
-fn precedes(log: &Log, reader: u32, writer: u32) -> bool {
+fn precedes(log: &TransactionLog, reader: u32, writer: u32) -> bool {
     let is_same = log.process(reader) == log.process(writer);
     is_same && reader <= writer || log.returned(reader) < Some(log.invoked(writer))
 }
@@ -96,13 +96,13 @@ impl ObjectHistory<'_> {
     }
 
     /// True where everybody who wrote that value did so later.
-    fn is_read_first(&self, log: &Log, reader: u32, value: i64) -> bool {
+    fn is_read_first(&self, log: &TransactionLog, reader: u32, value: i64) -> bool {
         let mut writes = self.writes_with(value).iter();
         writes.all(|write| precedes(log, reader, self.writer(*write)))
     }
 
     /// True where somebody read that value who had asked before any write was acknowledged.
-    fn is_read_before_any_commit(&self, log: &Log, value: i64) -> bool {
+    fn is_read_before_any_commit(&self, log: &TransactionLog, value: i64) -> bool {
         let writers = self.writes.iter().map(|write| write.writer);
         let committed = writers.filter(|writer| log.outcome(*writer) == OutcomeKind::Ok);
         let first = committed.min_by_key(|writer| log.returned(*writer));
@@ -113,7 +113,7 @@ impl ObjectHistory<'_> {
     }
 
     /// The values that were written to a register, and that it may have held at first.
-    fn ambiguous_values(&self, log: &Log) -> BTreeSet<i64> {
+    fn ambiguous_values(&self, log: &TransactionLog) -> BTreeSet<i64> {
         let mut values = BTreeSet::from_iter(self.first_again.iter().copied());
         values.extend(self.is_zero_open.then_some(0));
         if self.declared.is_none() {
@@ -123,7 +123,7 @@ impl ObjectHistory<'_> {
     }
 
     /// What a register held at first and is written again.
-    fn first_of_register(&self, log: &Log) -> Option<i64> {
+    fn first_of_register(&self, log: &TransactionLog) -> Option<i64> {
         if self.has_unwritten() {
             return None;
         }
@@ -131,7 +131,7 @@ impl ObjectHistory<'_> {
     }
 
     /// The values of a register that were read before anybody wrote them.
-    fn values_read_first(&self, log: &Log) -> impl Iterator<Item = i64> {
+    fn values_read_first(&self, log: &TransactionLog) -> impl Iterator<Item = i64> {
         let seen = self.values_read();
         let early = seen.filter(|(reader, value)| self.is_read_first(log, *reader, *value));
         early.map(|(_, value)| value)
@@ -147,7 +147,10 @@ impl ObjectHistory<'_> {
 
 /// The same transactions, where each write of a first value has a value of its own, and each read
 /// what it may have seen; nothing where no values are left for that.
-pub(super) fn told_apart(objects: &ObjectHistories<'_>, assumption: Assumption) -> Option<Log> {
+pub(super) fn told_apart(
+    objects: &ObjectHistories<'_>,
+    assumption: Assumption,
+) -> Option<TransactionLog> {
     let again = objects.all.iter().filter(|one| !one.first_again.is_empty());
     let apart = StepsApart {
         log: objects.log,
@@ -163,7 +166,7 @@ pub(super) fn told_apart(objects: &ObjectHistories<'_>, assumption: Assumption) 
 
 /// The same transactions on registers, where a read that may be of a first value or of a later
 /// write has no result.
-pub(super) fn without_ambiguous_reads(objects: &ObjectHistories<'_>) -> Log {
+pub(super) fn without_ambiguous_reads(objects: &ObjectHistories<'_>) -> TransactionLog {
     let log = objects.log;
     let open = objects.all.iter().filter(|one| one.is_first_open());
     let open = open.map(|one| (one.name, one.ambiguous_values(log)));
@@ -186,7 +189,7 @@ fn own_value(write: usize) -> i64 {
 }
 
 struct StepsApart<'a, 'h> {
-    log: &'h Log,
+    log: &'h TransactionLog,
     /// Those whose first value was written again.
     objects: BTreeMap<&'h Name, &'a ObjectHistory<'h>>,
     assumption: Assumption,
@@ -266,7 +269,13 @@ impl ObjectHistory<'_> {
     }
 
     /// Whose write of a first value that transaction saw; nobody's where it was the first.
-    fn seen_by(&self, log: &Log, reader: u32, value: i64, assumption: Assumption) -> Option<usize> {
+    fn seen_by(
+        &self,
+        log: &TransactionLog,
+        reader: u32,
+        value: i64,
+        assumption: Assumption,
+    ) -> Option<usize> {
         let can_be_seen = |write: &&u32| {
             let writer = self.writer(**write);
             let is_seen = match assumption {

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Two [`Csr`]s, for petgraph's walks against the direction of edges need it the other way round
-//! too. A [`View`] shows petgraph's algorithms some of the edges only. Of those only the iterative
+//! too. A [`Subgraph`] shows petgraph's algorithms some of the edges only. Of those only the iterative
 //! ones may be used: a chain of a million transactions must not overflow the stack.
 //!
 //! Only those who may be in a cycle are in it ([`peel`](super::peel)), numbered anew, in the same
@@ -124,7 +124,7 @@ impl Graph {
 
 /// Some of a graph's nodes, and some of the edges between them.
 #[derive(Clone, Copy)]
-pub(super) struct View<'g> {
+pub(super) struct Subgraph<'g> {
     pub(super) graph: &'g Graph,
     pub(super) nodes: &'g [u32],
     /// Only edges that have such a reason.
@@ -135,7 +135,7 @@ pub(super) struct View<'g> {
     pub(super) effort: &'g Effort,
 }
 
-impl View<'_> {
+impl Subgraph<'_> {
     /// The strongly connected components of more than one node, each in order; `None` where the
     /// effort was spent before.
     pub(super) fn components(self) -> Option<Vec<Vec<u32>>> {
@@ -158,14 +158,14 @@ impl View<'_> {
     }
 }
 
-impl GraphBase for View<'_> {
+impl GraphBase for Subgraph<'_> {
     type EdgeId = usize;
     type NodeId = u32;
 }
 
-impl GraphRef for View<'_> {}
+impl GraphRef for Subgraph<'_> {}
 
-impl Visitable for View<'_> {
+impl Visitable for Subgraph<'_> {
     type Map = <ReasonRows as Visitable>::Map;
 
     fn visit_map(&self) -> Self::Map {
@@ -177,7 +177,7 @@ impl Visitable for View<'_> {
     }
 }
 
-impl<'g> IntoNodeIdentifiers for View<'g> {
+impl<'g> IntoNodeIdentifiers for Subgraph<'g> {
     type NodeIdentifiers = std::iter::Copied<slice::Iter<'g, u32>>;
 
     fn node_identifiers(self) -> Self::NodeIdentifiers {
@@ -185,7 +185,7 @@ impl<'g> IntoNodeIdentifiers for View<'g> {
     }
 }
 
-impl<'g> IntoNeighbors for View<'g> {
+impl<'g> IntoNeighbors for Subgraph<'g> {
     type Neighbors = Neighbors<'g>;
 
     fn neighbors(self, node: u32) -> Neighbors<'g> {
@@ -193,7 +193,7 @@ impl<'g> IntoNeighbors for View<'g> {
     }
 }
 
-impl<'g> IntoNeighborsDirected for View<'g> {
+impl<'g> IntoNeighborsDirected for Subgraph<'g> {
     type NeighborsDirected = Neighbors<'g>;
 
     fn neighbors_directed(self, node: u32, direction: Direction) -> Neighbors<'g> {
@@ -215,7 +215,7 @@ impl<'g> IntoNeighborsDirected for View<'g> {
 
 /// Where a node leads, by allowed edges.
 pub(super) struct Neighbors<'g> {
-    view: View<'g>,
+    view: Subgraph<'g>,
     node: u32,
     edges: std::iter::Zip<slice::Iter<'g, u32>, slice::Iter<'g, Reasons>>,
 }

@@ -24,7 +24,7 @@ mod explain_edge;
 
 use super::edge_visitor::EdgeVisitor;
 use super::effort::Effort;
-use super::log::{Log, OutcomeKind};
+use super::log::{OutcomeKind, TransactionLog};
 use super::object::{ExternalRead, NONE, ObjectHistory};
 use super::reason::Reasons;
 use super::versions::Version;
@@ -38,7 +38,7 @@ pub(super) use explain_edge::explain_edge;
 /// certainly happened. True where only reads show that something was in it at first.
 pub(super) fn compare_reads(
     object: &mut ObjectHistory<'_>,
-    log: &Log,
+    log: &TransactionLog,
     happened: &mut [bool],
     effort: &Effort,
     violations: &mut Violations,
@@ -83,7 +83,7 @@ fn longest(object: &ObjectHistory<'_>) -> Option<Version> {
 /// The edges of one list.
 pub(super) fn edges(
     object: &ObjectHistory<'_>,
-    log: &Log,
+    log: &TransactionLog,
     happened: &[bool],
     effort: &Effort,
     edges: &mut EdgeVisitor<'_>,
@@ -131,7 +131,11 @@ pub(super) fn edges(
 }
 
 /// The transactions that certainly appended what no read shows, each once, in order.
-pub(super) fn unseen(object: &ObjectHistory<'_>, log: &Log, happened: &[bool]) -> Vec<u32> {
+pub(super) fn unseen(
+    object: &ObjectHistory<'_>,
+    log: &TransactionLog,
+    happened: &[bool],
+) -> Vec<u32> {
     let unseen = object.writes.iter().zip(object.positions());
     let unseen = unseen.filter(|(_, at)| *at == NONE);
     let mut indices: Vec<u32> = unseen.map(|(write, _)| write.writer).collect();

@@ -17,8 +17,8 @@ use super::versions::{Version, Versions};
 use super::{Elements, InitialContents, Kind, Name, Step};
 use crate::history::{History, Outcome, Process, Time};
 
-/// Transactions with their outcomes; after [`Log::finish`] in order of invocation.
-pub(crate) struct Log {
+/// Transactions with their outcomes; after [`TransactionLog::finish`] in order of invocation.
+pub(crate) struct TransactionLog {
     kind: Kind,
     /// What objects hold before all of it.
     pub(crate) initial_contents: InitialContents,
@@ -26,14 +26,14 @@ pub(crate) struct Log {
     numbers: FxHashMap<Name, u32>,
     /// By object.
     versions: Vec<Versions>,
-    entries: Vec<Entry>,
+    entries: Vec<LoggedTransaction>,
     steps: Vec<u8>,
     /// Whatever was there at first has a value that nobody writes.
     is_apart: bool,
 }
 
 #[derive(Clone, Copy)]
-struct Entry {
+struct LoggedTransaction {
     process: Process,
     invoked: Time,
     completed: Time,
@@ -45,7 +45,7 @@ struct Entry {
     over: u32,
 }
 
-impl Entry {
+impl LoggedTransaction {
     /// When it began and when it was over, by the order in which that was logged.
     fn places(&self) -> [u64; 2] {
         [2 * u64::from(self.rank) + 2, 2 * u64::from(self.over) + 1]
@@ -86,9 +86,9 @@ pub(super) enum ObservedValue {
     Value(Option<i64>),
 }
 
-impl Log {
+impl TransactionLog {
     pub(crate) fn new(kind: Kind) -> Self {
-        Log {
+        TransactionLog {
             kind,
             initial_contents: InitialContents::default(),
             names: Vec::new(),
@@ -102,7 +102,7 @@ impl Log {
 
     /// Those of a history.
     pub(super) fn of(kind: Kind, history: &History<Vec<Step>, Vec<Step>>) -> Self {
-        let mut log = Log::new(kind);
+        let mut log = TransactionLog::new(kind);
         for transaction in history.operations() {
             let rank = log.invoke(transaction.process(), transaction.invoked());
             let (outcome, steps) = match transaction.outcome() {
@@ -121,7 +121,7 @@ impl Log {
     /// so are its steps.
     pub(crate) fn invoke(&mut self, process: Process, invoked: Time) -> usize {
         let rank = self.count();
-        self.entries.push(Entry {
+        self.entries.push(LoggedTransaction {
             process,
             invoked,
             completed: invoked,
@@ -167,8 +167,11 @@ impl Log {
 
     /// The same transactions with other steps, in which first values are told apart from what is
     /// written.
-    pub(super) fn with_steps(&self, mut other: impl FnMut(u32, Vec<Step>) -> Vec<Step>) -> Log {
-        let mut log = Log::new(self.kind);
+    pub(super) fn with_steps(
+        &self,
+        mut other: impl FnMut(u32, Vec<Step>) -> Vec<Step>,
+    ) -> TransactionLog {
+        let mut log = TransactionLog::new(self.kind);
         log.initial_contents = self.initial_contents.clone();
         log.entries.clone_from(&self.entries);
         log.is_apart = true;
@@ -196,7 +199,7 @@ impl Log {
     /// are numbers that say this order, and no times.
     pub(crate) fn order_by_places(&mut self, has_times: bool) {
         let moment = |time: Time, place: u64| (if has_times { time.0 } else { 0 }, place);
-        let moments = |entry: &Entry| {
+        let moments = |entry: &LoggedTransaction| {
             let [begun, over] = entry.places();
             [moment(entry.invoked, begun), moment(entry.completed, over)]
         };
@@ -236,7 +239,7 @@ impl Log {
 }
 
 /// What is known of a transaction, by its index.
-impl Log {
+impl TransactionLog {
     pub(super) fn kind(&self) -> Kind {
         self.kind
     }
@@ -344,7 +347,7 @@ mod tests {
 
     #[test]
     fn what_goes_in_comes_out_in_order_of_invocation() {
-        let mut log = Log::new(Kind::ListAppend);
+        let mut log = TransactionLog::new(Kind::ListAppend);
         let read = |seen: &[i64]| Step::Read(name("x"), Some(Elements::from(seen)));
         let late = vec![Step::Append(name("x"), i64::MIN), read(&[3, 4])];
         let early = vec![read(&[3, 9]), Step::Read(name("y"), None)];
@@ -377,7 +380,7 @@ mod tests {
 
     #[test]
     fn a_read_takes_the_same_however_long_the_list_is() {
-        let mut log = Log::new(Kind::ListAppend);
+        let mut log = TransactionLog::new(Kind::ListAppend);
         for number in 0..1000_i64 {
             let rank = log.invoke(Process(0), Time(number.cast_unsigned()));
             let seen: Elements = (0..number).collect();

@@ -15,7 +15,7 @@ use super::describe::TransactionText;
 use super::effort::Effort;
 use super::first_value;
 use super::level::Level;
-use super::log::{Log, LoggedStep, MicroOp, ObservedValue, OutcomeKind};
+use super::log::{LoggedStep, MicroOp, ObservedValue, OutcomeKind, TransactionLog};
 use super::versions::{Version, Versions};
 use super::violations::Violations;
 use super::{Elements, Kind, Name};
@@ -81,7 +81,7 @@ struct OwnAccesses {
 
 /// All of them, and what is known of the transactions by then.
 pub(super) struct ObjectHistories<'h> {
-    pub(super) log: &'h Log,
+    pub(super) log: &'h TransactionLog,
     /// In the order in which they come up.
     pub(super) all: Vec<ObjectHistory<'h>>,
     /// By the number that the log gives an object, its index in `all`; [`NONE`] before it comes up.
@@ -111,7 +111,11 @@ impl ExternalRead {
 
 impl<'h> ObjectHistories<'h> {
     /// As far as the effort goes; see [`Effort::is_spent`].
-    pub(super) fn gather(log: &'h Log, effort: &Effort, violations: &mut Violations) -> Self {
+    pub(super) fn gather(
+        log: &'h TransactionLog,
+        effort: &Effort,
+        violations: &mut Violations,
+    ) -> Self {
         let mut objects = ObjectHistories {
             log,
             all: Vec::new(),
@@ -315,7 +319,7 @@ impl ObjectHistory<'_> {
     }
 
     /// True of a list whose reads tell what it held at first: an excerpt never appends to it.
-    pub(super) fn is_preloaded(&self, log: &Log) -> bool {
+    pub(super) fn is_preloaded(&self, log: &TransactionLog) -> bool {
         log.initial_contents.is_excerpt && self.declared.is_none() && self.writes.is_empty()
     }
 
@@ -325,7 +329,7 @@ impl ObjectHistory<'_> {
     }
 
     /// Sorts the writes by their values, and looks for values that were written twice.
-    fn index(&mut self, log: &Log) {
+    fn index(&mut self, log: &TransactionLog) {
         let count = u32::try_from(self.writes.len()).expect("there are fewer than 2^32 writes");
         let writes = &self.writes;
         let mut by_value: Vec<u32> = (0..count).collect();

@@ -12,13 +12,13 @@
 use rustc_hash::FxHashMap;
 
 use super::edge_visitor::EdgeVisitor;
-use super::log::{Log, OutcomeKind};
+use super::log::{OutcomeKind, TransactionLog};
 use super::reason::Reasons;
 use crate::history::Process;
 
 /// Each process did one thing after the other. What it did after an operation of unknown result,
 /// under a new number, comes after what it did before that, and not after that.
-pub(super) fn processes(edges: &mut EdgeVisitor<'_>, log: &Log) {
+pub(super) fn processes(edges: &mut EdgeVisitor<'_>, log: &TransactionLog) {
     let mut last: FxHashMap<Process, LastOperation> = FxHashMap::default();
     for index in log
         .indices()
@@ -51,7 +51,7 @@ struct LastOperation {
 }
 
 /// What was over came before what had not begun.
-pub(super) fn time(edges: &mut EdgeVisitor<'_>, log: &Log) {
+pub(super) fn time(edges: &mut EdgeVisitor<'_>, log: &TransactionLog) {
     let over = |index: &u32| log.returned(*index).is_some();
     let mut completions: Vec<u32> = log.indices().filter(over).collect();
     completions.sort_unstable_by_key(|index| (log.returned(*index), *index));

@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 use super::describe::TransactionText;
 use super::edge_visitor::EdgeVisitor;
 use super::effort::Effort;
-use super::log::{Log, OutcomeKind};
+use super::log::{OutcomeKind, TransactionLog};
 use super::object::ObjectHistory;
 use super::reason::Reasons;
 use super::violations::Violations;
@@ -34,7 +34,7 @@ use super::violations::Violations;
 /// certainly happened. True where only reads show what was there at first, and it is not nil.
 pub(super) fn compare_reads(
     object: &mut ObjectHistory<'_>,
-    log: &Log,
+    log: &TransactionLog,
     happened: &mut [bool],
     effort: &Effort,
     violations: &mut Violations,
@@ -134,7 +134,7 @@ fn garbage(
 
 /// Who read each value, or what was there at first, and then wrote; in the order of transactions. A
 /// value is left out that came from nowhere, or whose writer failed.
-fn updates(object: &ObjectHistory<'_>, log: &Log) -> BTreeMap<Option<i64>, Vec<u32>> {
+fn updates(object: &ObjectHistory<'_>, log: &TransactionLog) -> BTreeMap<Option<i64>, Vec<u32>> {
     let mut updates: BTreeMap<Option<i64>, Vec<u32>> = BTreeMap::new();
     for read in &object.reads {
         let seen = read.value();
@@ -156,7 +156,7 @@ enum ValueOrigin {
     Nobody,
 }
 
-fn origin_of(object: &ObjectHistory<'_>, log: &Log, seen: Option<i64>) -> ValueOrigin {
+fn origin_of(object: &ObjectHistory<'_>, log: &TransactionLog, seen: Option<i64>) -> ValueOrigin {
     if object.initial == Some(seen) {
         return ValueOrigin::Start;
     }
@@ -168,7 +168,7 @@ fn origin_of(object: &ObjectHistory<'_>, log: &Log, seen: Option<i64>) -> ValueO
     }
 }
 
-fn lost_updates(object: &ObjectHistory<'_>, log: &Log, violations: &mut Violations) {
+fn lost_updates(object: &ObjectHistory<'_>, log: &TransactionLog, violations: &mut Violations) {
     let name = object.name;
     for (seen, updaters) in updates(object, log) {
         for pair in updaters.windows(2) {
@@ -186,7 +186,7 @@ fn lost_updates(object: &ObjectHistory<'_>, log: &Log, violations: &mut Violatio
 /// The edges of one register.
 pub(super) fn edges(
     object: &ObjectHistory<'_>,
-    log: &Log,
+    log: &TransactionLog,
     happened: &[bool],
     effort: &Effort,
     edges: &mut EdgeVisitor<'_>,
@@ -225,7 +225,7 @@ pub(super) fn edges(
 /// Who read what somebody wrote, and who that was.
 pub(super) fn read_versions<'o>(
     object: &'o ObjectHistory<'_>,
-    log: &'o Log,
+    log: &'o TransactionLog,
 ) -> impl Iterator<Item = (u32, u32)> + 'o {
     object.reads.iter().filter_map(|read| {
         let ValueOrigin::Writer(writer) = origin_of(object, log, read.value()) else {
@@ -236,7 +236,11 @@ pub(super) fn read_versions<'o>(
 }
 
 /// Who certainly wrote to it, each once, in order of invocation.
-pub(super) fn writers(object: &ObjectHistory<'_>, log: &Log, happened: &[bool]) -> Vec<u32> {
+pub(super) fn writers(
+    object: &ObjectHistory<'_>,
+    log: &TransactionLog,
+    happened: &[bool],
+) -> Vec<u32> {
     let mut writers: Vec<u32> = object.writes.iter().map(|write| write.writer).collect();
     writers.dedup();
     writers.retain(|index| happened[*index as usize] && log.outcome(*index) != OutcomeKind::Fail);

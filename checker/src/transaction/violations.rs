@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Violation;
 use super::describe::{TransactionText, title};
 use super::level::Level;
-use super::log::Log;
+use super::log::TransactionLog;
 use crate::history::OperationId;
 
 /// So many are told of each kind: a system that lost a disk gives thousands of one.
@@ -13,7 +13,7 @@ pub(super) const TOLD_MAX: usize = 16;
 
 /// What was found up to now.
 pub(super) struct Violations<'h> {
-    log: &'h Log,
+    log: &'h TransactionLog,
     pub(super) reported: Vec<Violation>,
     /// By violation, the weakest level that it rules out.
     pub(super) ruled_out: Vec<Level>,
@@ -23,7 +23,7 @@ pub(super) struct Violations<'h> {
 }
 
 impl<'h> Violations<'h> {
-    pub(super) fn new(log: &'h Log) -> Self {
+    pub(super) fn new(log: &'h TransactionLog) -> Self {
         Violations {
             log,
             reported: Vec::new(),

@@ -26,7 +26,7 @@ use super::adjacency::{Adjacency, EdgeSource};
 use super::describe::TransactionText;
 use super::effort::{BudgetSpent, Effort};
 use super::level::Level;
-use super::log::{Log, LoggedStep, MicroOp, ObservedValue, OutcomeKind};
+use super::log::{LoggedStep, MicroOp, ObservedValue, OutcomeKind, TransactionLog};
 use super::object::ObjectHistories;
 use super::peel::take_out;
 
@@ -55,7 +55,7 @@ pub(super) fn find_violation(
 
 /// Which transactions come before which at one of these levels.
 struct WeakLevelCheck<'h> {
-    log: &'h Log,
+    log: &'h TransactionLog,
     level: Level,
     /// True for each transaction that was acknowledged, or seen by one that was.
     happened: Vec<bool>,
@@ -67,7 +67,7 @@ type ObjectVisitor<'l, S> =
     &'l mut dyn FnMut(&mut S, u32, u32, &[MicroOp]) -> Result<(), LevelViolation>;
 
 impl<'h> WeakLevelCheck<'h> {
-    fn new(log: &'h Log, level: Level) -> Self {
+    fn new(log: &'h TransactionLog, level: Level) -> Self {
         WeakLevelCheck {
             log,
             level,

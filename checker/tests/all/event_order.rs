@@ -1,7 +1,7 @@
 //! What orders the events of a file: the same in every format, and each client's own order whatever
 //! its clock says.
 
-use ordeal_checker::judge::{Answer, Level, ModelName};
+use ordeal_checker::judge::{FileVerdict, Level, ModelName};
 use ordeal_checker::transaction;
 use ordeal_checker::verdict::Validity;
 use serde_json::{Value, json};
@@ -53,7 +53,7 @@ pub(crate) fn in_every_format(events: &[&str], places: &[Place]) -> [String; 3] 
     ]
 }
 
-fn judged(text: &str) -> Answer {
+fn judged(text: &str) -> FileVerdict {
     answer(text.as_bytes(), None, "").unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use ordeal_checker::judge::{Answer, Level, ModelName, Question, judge_file};
+use ordeal_checker::judge::{FileVerdict, Level, ModelName, Question, judge_file};
 use ordeal_checker::transaction;
 use ordeal_checker::verdict::Validity::{Invalid, Unknown, Valid};
 
@@ -155,7 +155,7 @@ fn what_an_object_began_with_is_told_as_such() {
 }
 
 /// Of transactions, at that level.
-fn at(level: Level, text: &str, initial: &str) -> Answer {
+fn at(level: Level, text: &str, initial: &str) -> FileVerdict {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(text.as_bytes()).unwrap();
     let mut question = Question::default();

@@ -6,7 +6,7 @@ use std::io::Write;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use ordeal_checker::format::Format;
-use ordeal_checker::judge::{Answer, Level, ModelName, NotJudged, Question, judge_file};
+use ordeal_checker::judge::{FileVerdict, Level, ModelName, NotJudged, Question, judge_file};
 use ordeal_checker::verdict::Validity;
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
@@ -17,7 +17,7 @@ pub(crate) fn answer(
     bytes: &[u8],
     model: Option<ModelName>,
     initial: &str,
-) -> Result<Answer, NotJudged> {
+) -> Result<FileVerdict, NotJudged> {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(bytes).unwrap();
     let mut question = Question::default();
@@ -29,7 +29,7 @@ pub(crate) fn answer(
 }
 
 /// The same, held against that level.
-pub(crate) fn answer_at(bytes: &[u8], model: Option<ModelName>, level: Level) -> Answer {
+pub(crate) fn answer_at(bytes: &[u8], model: Option<ModelName>, level: Level) -> FileVerdict {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(bytes).unwrap();
     let mut question = Question::default();
@@ -37,7 +37,7 @@ pub(crate) fn answer_at(bytes: &[u8], model: Option<ModelName>, level: Level) ->
     judge_file(file.path(), &question).unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn judged(text: &str) -> Answer {
+fn judged(text: &str) -> FileVerdict {
     answer(text.as_bytes(), None, "").unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 
@@ -51,7 +51,7 @@ fn refused(text: &str) -> String {
 }
 
 /// Everything that is said of it.
-pub(crate) fn said(answer: &Answer) -> String {
+pub(crate) fn said(answer: &FileVerdict) -> String {
     let finding = &answer.finding;
     let messages = finding.anomalies.iter().map(|one| one.message.clone());
     let all = std::iter::once(finding.summary.clone()).chain(messages);

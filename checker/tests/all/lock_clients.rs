@@ -1,6 +1,6 @@
 //! Locks whose clients have names: those are told, and may be said.
 
-use ordeal_checker::judge::{Answer, ModelName};
+use ordeal_checker::judge::{FileVerdict, ModelName};
 use ordeal_checker::verdict::Validity::{Invalid, Valid};
 
 use crate::foreign_files::{answer, edn, said};
@@ -11,7 +11,7 @@ const OWNED: [ModelName; 3] = [
     ModelName::FencedLock,
 ];
 
-fn judged(model: ModelName, events: &[&str], initial: &str) -> Answer {
+fn judged(model: ModelName, events: &[&str], initial: &str) -> FileVerdict {
     let answer = answer(edn(events).as_bytes(), Some(model), initial);
     answer.unwrap_or_else(|error| panic!("{model} {initial}: {error}"))
 }

@@ -1,11 +1,11 @@
 //! Registers that tell their versions: which values they have, and how they begin.
 
-use ordeal_checker::judge::{Answer, ModelName};
+use ordeal_checker::judge::{FileVerdict, ModelName};
 use ordeal_checker::verdict::Validity::{Invalid, Valid};
 
 use crate::foreign_files::{answer, edn, said};
 
-fn judged(events: &[&str], initial: &str) -> Answer {
+fn judged(events: &[&str], initial: &str) -> FileVerdict {
     let model = Some(ModelName::VersionedRegister);
     answer(edn(events).as_bytes(), model, initial).unwrap_or_else(|error| panic!("{error}"))
 }

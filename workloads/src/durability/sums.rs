@@ -7,9 +7,9 @@
 //!
 //! Where it is another sum, the acknowledged changes are told that explain it: see [`explain`].
 
+mod consecutive;
 mod explain;
-mod later;
-mod row;
+mod monotonic;
 mod unknown;
 
 use super::{Acknowledgement, Acknowledgers, were};

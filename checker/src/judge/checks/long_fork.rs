@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::found::FoundAnomalies;
+use super::anomalies::FoundAnomalies;
 use super::{Check, CompletedOperation, unknown};
 use crate::history::{EventKind, Process, Time};
 use crate::indirect::SortIndirectly;

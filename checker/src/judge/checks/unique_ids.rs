@@ -3,7 +3,7 @@
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
-use super::found::FoundAnomalies;
+use super::anomalies::FoundAnomalies;
 use super::{Check, CompletedOperation, unknown};
 use crate::history::{EventKind, Process, Time};
 use crate::judge::reading::InputError;

@@ -18,7 +18,7 @@ const MATCHED_MAX: usize = 8;
 const COUNTED_MAX: usize = WORD / FIELD as usize;
 
 /// What more must be counted.
-pub(super) type Overused = SmallVec<[u32; 2]>;
+pub(super) type OverusedClasses = SmallVec<[u32; 2]>;
 
 impl CompactFrontier {
     /// The order of the first of these configurations that has one, or what the first uses too
@@ -27,7 +27,7 @@ impl CompactFrontier {
         &self,
         configs: &[CompactConfiguration],
         classes: &mut Classes<'_>,
-    ) -> Result<Vec<u32>, Overused> {
+    ) -> Result<Vec<u32>, OverusedClasses> {
         let mut first = None;
         for config in configs.iter().take(MATCHED_MAX) {
             match self.matched(config, classes) {
@@ -44,7 +44,7 @@ impl CompactFrontier {
         &self,
         config: &CompactConfiguration,
         classes: &mut Classes<'_>,
-    ) -> Result<Vec<u32>, Overused> {
+    ) -> Result<Vec<u32>, OverusedClasses> {
         let mut steps: SmallVec<[PathNode; 32]> = SmallVec::new();
         let mut at = config.node;
         while let Some(node) = self.nodes.get(at as usize) {
@@ -83,7 +83,7 @@ impl CompactFrontier {
     }
 
     /// The classes of all that may be the one of the step.
-    fn overused(&self, state: u32, step: &PathNode, classes: &mut Classes<'_>) -> Overused {
+    fn overused(&self, state: u32, step: &PathNode, classes: &mut Classes<'_>) -> OverusedClasses {
         let called = 0..step.called as usize;
         let few = called.filter(|at| self.fits(*at, state, step, classes));
         let few: SmallVec<[usize; 8]> = few.collect();

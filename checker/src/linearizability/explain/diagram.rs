@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::timeline::{Row, timeline};
+use super::timeline::{TimelineRow, timeline};
 use super::width::wrapped;
 use crate::history::{OperationId, Time};
 use crate::indirect::SortIndirectly;
@@ -36,19 +36,19 @@ pub(super) fn diagram(contradiction: &Contradiction) -> String {
         .partition(|alike| alike.len() < ALIKE_MIN);
     let alone = alone.into_iter().flatten();
     let told = needed.chain(alone.map(|(_, telling)| telling.clone()));
-    let mut rows: Vec<Row> = told
-        .map(|telling| Row {
+    let mut rows: Vec<TimelineRow> = told
+        .map(|telling| TimelineRow {
             symbol: match rank(&telling) {
                 Some((rank, true)) => rank.to_string(),
                 Some((rank, false)) => format!("({rank})"),
                 None if is_stuck(&telling) => "✗".to_owned(),
                 None => String::new(),
             },
-            ..Row::of(telling)
+            ..TimelineRow::of(telling)
         })
-        .chain(contradiction.late.iter().map(|late| Row {
+        .chain(contradiction.late.iter().map(|late| TimelineRow {
             remark: "too late",
-            ..Row::of(late.clone())
+            ..TimelineRow::of(late.clone())
         }))
         .chain(many.iter().map(|alike| helping(alike)))
         .chain(contradiction.early.iter().map(group))
@@ -81,30 +81,30 @@ fn helpers(contradiction: &Contradiction) -> Vec<Vec<(usize, &Telling)>> {
 }
 
 /// One line for all helpers that are alike.
-fn helping(alike: &[(usize, &Telling)]) -> Row {
+fn helping(alike: &[(usize, &Telling)]) -> TimelineRow {
     let ranks: Vec<usize> = alike.iter().map(|(rank, _)| *rank).collect();
     let tellings: Vec<&Telling> = alike.iter().map(|(_, telling)| *telling).collect();
     let symbol = match ranks.chunk_by(|a, b| a + 1 == *b).count() {
         1 => format!("({}) to ({})", ranks[0], ranks[ranks.len() - 1]),
         _ => format!("({}) …", ranks[0]),
     };
-    Row {
+    TimelineRow {
         symbol,
         ..together(&tellings)
     }
 }
 
 /// One line for all that was over too early.
-fn group(early: &Early) -> Row {
+fn group(early: &Early) -> TimelineRow {
     let tellings: Vec<&Telling> = early.operations.iter().collect();
-    Row {
+    TimelineRow {
         remark: "too early",
         ..together(&tellings)
     }
 }
 
 /// One line for all of a group, from the first call to the last return.
-fn together(tellings: &[&Telling]) -> Row {
+fn together(tellings: &[&Telling]) -> TimelineRow {
     let calls = tellings.iter().copied();
     let first = calls
         .min_by_key(|one| one.invoked)
@@ -119,9 +119,9 @@ fn together(tellings: &[&Telling]) -> Row {
         true => first.process.to_string(),
         false => format!("{} …", first.process),
     };
-    Row {
+    TimelineRow {
         name,
-        ..Row::of(telling)
+        ..TimelineRow::of(telling)
     }
 }
 
@@ -134,10 +134,10 @@ fn runs(ranks: &[usize]) -> Vec<String> {
 }
 
 /// What the signs of a drawing mean.
-fn legend(contradiction: &Contradiction, rows: &[Row]) -> String {
+fn legend(contradiction: &Contradiction, rows: &[TimelineRow]) -> String {
     let steps = &contradiction.steps;
     let mut legend = String::from("├──┤ from call to return");
-    let open = |row: &&Row| row.telling.returned.is_none();
+    let open = |row: &&TimelineRow| row.telling.returned.is_none();
     let open: Vec<OperationId> = rows
         .iter()
         .filter(open)

@@ -8,7 +8,7 @@ use crate::history::Time;
 const LABEL_MAX: usize = 40;
 
 /// One operation, and what stands before its line.
-pub(super) struct Row {
+pub(super) struct TimelineRow {
     pub(super) telling: Telling,
     /// Whose line it is.
     pub(super) name: String,
@@ -16,10 +16,10 @@ pub(super) struct Row {
     pub(super) remark: &'static str,
 }
 
-impl Row {
+impl TimelineRow {
     /// Its own line, with nothing beside it.
     pub(super) fn of(telling: Telling) -> Self {
-        Row {
+        TimelineRow {
             name: telling.process.to_string(),
             telling,
             symbol: String::new(),
@@ -29,8 +29,8 @@ impl Row {
 }
 
 /// The timeline, a line each, none longer than a line may be.
-pub(super) fn timeline(rows: &[Row]) -> String {
-    let widest = |width: fn(&Row) -> usize| rows.iter().map(width).max().unwrap_or(0);
+pub(super) fn timeline(rows: &[TimelineRow]) -> String {
+    let widest = |width: fn(&TimelineRow) -> usize| rows.iter().map(width).max().unwrap_or(0);
     let symbols = widest(|row| row.symbol.chars().count());
     let names = widest(|row| row.name.chars().count());
     let axis = TimeAxis::of(rows, LINE_MAX.saturating_sub(symbols + names + 4));
@@ -56,7 +56,7 @@ struct TimeAxis {
 
 impl TimeAxis {
     /// Each bar as long as its label needs; evenly spread where that is too wide.
-    fn of(rows: &[Row], width: usize) -> TimeAxis {
+    fn of(rows: &[TimelineRow], width: usize) -> TimeAxis {
         let mut times: Vec<Time> = rows
             .iter()
             .flat_map(|row| [Some(row.telling.invoked), row.telling.returned])
@@ -65,7 +65,7 @@ impl TimeAxis {
         times.sort_unstable();
         times.dedup();
         let roomy = TimeAxis::roomy(rows, times, width);
-        let is_wide = |row: &Row| {
+        let is_wide = |row: &TimelineRow| {
             let (from, to) = roomy.span(&row.telling);
             let end = to.max(from + label_width(&row.telling) + 3);
             let remark = row.remark.chars().count();
@@ -86,7 +86,7 @@ impl TimeAxis {
         }
     }
 
-    fn roomy(rows: &[Row], times: Vec<Time>, width: usize) -> TimeAxis {
+    fn roomy(rows: &[TimelineRow], times: Vec<Time>, width: usize) -> TimeAxis {
         let column_of = |time: Time| times.partition_point(|at| *at < time);
         let mut columns: Vec<usize> = Vec::new();
         for (at, time) in times.iter().enumerate() {
@@ -120,7 +120,7 @@ impl TimeAxis {
     }
 
     /// With its label inside, or else on the side where there is room for it.
-    fn bar(&self, row: &Row) -> String {
+    fn bar(&self, row: &TimelineRow) -> String {
         let (from, to) = self.span(&row.telling);
         let (line, head) = match row.telling.returned {
             Some(_) => ('─', '┤'),

@@ -18,7 +18,7 @@ pub(super) struct Amount {
     pub(super) called: Vec<u32>,
 }
 
-pub(super) type Chosen = SmallVec<[u32; 2]>;
+pub(super) type Subset = SmallVec<[u32; 2]>;
 
 /// The choices of adds that make up a sum.
 pub(super) struct SubsetSum<'f> {
@@ -26,9 +26,9 @@ pub(super) struct SubsetSum<'f> {
     pub(super) used: &'f UsedAdds,
     /// In flight, with a known result.
     pub(super) adds: &'f [(u32, i64)],
-    pub(super) chosen: Chosen,
+    pub(super) chosen: Subset,
     pub(super) more: UsedAdds,
-    pub(super) found: Vec<(Chosen, UsedAdds)>,
+    pub(super) found: Vec<(Subset, UsedAdds)>,
 }
 
 impl SubsetSum<'_> {

@@ -8,14 +8,14 @@
 
 use super::super::Elements;
 use super::super::describe::TransactionText;
-use super::super::log::{Log, OutcomeKind};
+use super::super::log::{OutcomeKind, TransactionLog};
 use super::super::object::{ExternalRead, NONE, ObjectHistory};
 use super::super::violations::Violations;
 
 /// Looks for anomalies in the reads of a list, whose longest read is `longest`.
 pub(super) struct ListAnomalies<'a, 'h> {
     pub(super) object: &'a ObjectHistory<'h>,
-    pub(super) log: &'a Log,
+    pub(super) log: &'a TransactionLog,
     pub(super) longest: &'a Elements,
 }
 

@@ -24,7 +24,7 @@
 
 use super::super::describe::TransactionText;
 use super::super::edge_visitor::EdgeVisitor;
-use super::super::log::Log;
+use super::super::log::TransactionLog;
 use super::super::object::ObjectHistory;
 use super::super::reason::Reasons;
 use super::{ValueOrigin, origin_of, writers};
@@ -36,7 +36,7 @@ const NEAR: usize = 16;
 /// The edges of one register that time adds.
 pub(super) fn edges(
     object: &ObjectHistory<'_>,
-    log: &Log,
+    log: &TransactionLog,
     happened: &[bool],
     edges: &mut EdgeVisitor<'_>,
 ) {
@@ -85,7 +85,7 @@ impl CompletedWriters {
     }
 
     /// Who was over before a reader of that writer asked came before that writer.
-    fn connect(&self, asked: Time, writer: u32, log: &Log, edges: &mut EdgeVisitor<'_>) {
+    fn connect(&self, asked: Time, writer: u32, log: &TransactionLog, edges: &mut EdgeVisitor<'_>) {
         let is_before = |index: &u32| log.returned(*index) < Some(asked);
         let end = self.over.partition_point(is_before);
         let own = self.over[..end].iter().rposition(|index| *index == writer);
@@ -120,7 +120,13 @@ impl LaterWriters {
     }
 
     /// Who began after the write that a reader saw was over comes after that reader.
-    fn connect(&self, reader: u32, written: Time, log: &Log, edges: &mut EdgeVisitor<'_>) {
+    fn connect(
+        &self,
+        reader: u32,
+        written: Time,
+        log: &TransactionLog,
+        edges: &mut EdgeVisitor<'_>,
+    ) {
         let is_before = |index: &u32| log.invoked(*index) <= written;
         let start = self.begun.partition_point(is_before);
         let own = self

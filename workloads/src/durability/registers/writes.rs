@@ -64,13 +64,13 @@ pub(super) struct FinalRead {
 /// What a register holds at the end.
 struct HeldValue {
     /// By when it certainly held that, or what was followed by nothing but these.
-    since: Since,
+    since: TimeBound,
     /// The values that followed each other directly, the one that is there among them.
     last: BTreeSet<i64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Since {
+enum TimeBound {
     Start,
     Time(Time),
     Unknown,
@@ -79,7 +79,7 @@ enum Since {
 impl HeldValue {
     /// Whether that write must have come later.
     fn is_older_than(&self, value: i64, write: &RegisterWrite) -> bool {
-        self.since < Since::Time(write.invoked) && !self.last.contains(&value)
+        self.since < TimeBound::Time(write.invoked) && !self.last.contains(&value)
     }
 }
 
@@ -195,20 +195,20 @@ impl RegisterWrites {
     /// What is known of how that came to be there.
     fn held(&self, mut value: Option<i64>) -> HeldValue {
         let mut held = HeldValue {
-            since: Since::Unknown,
+            since: TimeBound::Unknown,
             last: BTreeSet::new(),
         };
         loop {
             let Some(its) = value else {
-                held.since = Since::Start;
+                held.since = TimeBound::Start;
                 return held;
             };
             let Some(write) = self.writes.get(&its).filter(|_| held.last.insert(its)) else {
                 return held;
             };
             let known = [write.returned(), self.seen.get(&its).copied()];
-            let known = known.into_iter().flatten().map(Since::Time);
-            held.since = known.fold(held.since, Since::min);
+            let known = known.into_iter().flatten().map(TimeBound::Time);
+            held.since = known.fold(held.since, TimeBound::min);
             let Some(before) = write.follows else {
                 return held;
             };
@@ -248,14 +248,14 @@ impl RegisterWrites {
 ///   final read: k1 = 7, k2 = 9                      7 was there before 9, and so 6 is lost
 /// ```
 #[derive(Default)]
-pub(super) struct OvertakenWrites(BTreeMap<u64, Vec<Overtaking>>);
+pub(super) struct OvertakenWrites(BTreeMap<u64, Vec<SuccessorRead>>);
 
 /// A final read of what has followed a write.
-struct Overtaking {
+struct SuccessorRead {
     read: u64,
     asked: Time,
     /// By when that was there.
-    since: Since,
+    since: TimeBound,
 }
 
 impl OvertakenWrites {
@@ -265,7 +265,7 @@ impl OvertakenWrites {
             let writes = seen.filter_map(|value| register.writes.get(&value));
             writes.filter(|write| write.returned.is_none())
         });
-        let mut all: BTreeMap<u64, Vec<Overtaking>> =
+        let mut all: BTreeMap<u64, Vec<SuccessorRead>> =
             shown.map(|write| (write.index, Vec::new())).collect();
         if all.is_empty() {
             return Self::default();
@@ -277,7 +277,7 @@ impl OvertakenWrites {
                 };
                 let others = register.final_reads.iter();
                 let others = others.filter(|read| read.seen.is_some_and(|seen| seen != *value));
-                followed.extend(others.map(|read| Overtaking {
+                followed.extend(others.map(|read| SuccessorRead {
                     read: read.index,
                     asked: read.invoked,
                     since: register.held(read.seen).since,
@@ -288,11 +288,11 @@ impl OvertakenWrites {
     }
 
     /// By when a write had happened that this read shows.
-    fn since(&self, write: u64, read: &FinalRead) -> Since {
+    fn since(&self, write: u64, read: &FinalRead) -> TimeBound {
         let followed = self.0.get(&write).into_iter().flatten();
         let then = followed.filter(|other| other.read == read.index || other.asked > read.returned);
         then.map(|other| other.since)
             .min()
-            .unwrap_or(Since::Unknown)
+            .unwrap_or(TimeBound::Unknown)
     }
 }

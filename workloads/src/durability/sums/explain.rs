@@ -7,7 +7,7 @@
 //!
 //! Where only one choice of them does, those are lost. Where several do, as where the same amount
 //! was added again and again, any of them may be. Where more than a few are missing it is perhaps a
-//! [row](super::row).
+//! [row](super::consecutive).
 
 use super::{Change, SumDurabilityJudge, SumIndex, SumRead};
 use ordeal_checker::verdict::Anomaly;

@@ -20,7 +20,7 @@ use crate::model::{
 use crate::transaction::{self, Kind};
 
 /// Nothing read of it yet.
-pub(super) fn begin(
+pub(super) fn sink_for(
     model: ModelName,
     mut settings: JudgeSettings,
 ) -> Result<Box<dyn EventSink>, NoSuchLevel> {

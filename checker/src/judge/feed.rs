@@ -7,7 +7,7 @@
 //!   3     6      ok a       ─┘
 //! ```
 
-use super::clock::{Clock, EventOrder};
+use super::clock::{EventOrder, FileClock};
 use super::{Judge, Judged, Unjudgeable, verdict_text};
 use crate::budget::Budget;
 use crate::format::{FormatError, Stamp};
@@ -29,12 +29,12 @@ pub(super) struct StampedEvent {
 }
 
 /// A file on its way through the judge.
-pub(super) struct Session {
+pub(super) struct EventFeed {
     judge: Judge,
     /// There are answers alone, as in Elle's examples: whole transactions, of which nobody says
     /// when they began.
     is_unasked: bool,
-    clock: Clock,
+    clock: FileClock,
     place: u64,
     /// That of the last event, where each so far had a larger one than that before it.
     last_index: Option<u64>,
@@ -52,12 +52,12 @@ fn is_early(error: &Unjudgeable) -> bool {
     matches!(source, StillOpen(..) | NotOpen(..))
 }
 
-impl Session {
+impl EventFeed {
     pub(super) fn new(judge: Judge, is_unasked: bool) -> Self {
-        Session {
+        EventFeed {
             judge,
             is_unasked,
-            clock: Clock::default(),
+            clock: FileClock::default(),
             place: 0,
             last_index: None,
             early: Vec::new(),

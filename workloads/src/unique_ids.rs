@@ -1,6 +1,5 @@
 //! Ids that are given once: whoever forgets what it gave gives it again.
 
-use crate::card::{Card, Finds, Manual, Share};
 use crate::check::{Axis, Check, Judge};
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
@@ -9,14 +8,15 @@ use crate::observable_write::ObservableWrite;
 use crate::operation::Key;
 use crate::pairing::{Operation, OperationJudge, paired};
 use crate::request::Request;
-use crate::samples::Line;
+use crate::samples::SampleOperation;
+use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use ordeal_checker::history::Time;
 use ordeal_checker::judge::ModelName;
 use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) const CARD: Card = Card {
+pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "unique-ids",
     summary: "clients ask for ids; does anybody get one that was given before?",
     functions: "generate",
@@ -26,9 +26,9 @@ pub(crate) const CARD: Card = Card {
             .wants(|_, result| !result.is_null(), "generate answers an id")
     }],
     share: Share::Always(1),
-    finds: Finds {
+    detects: DetectionAxes {
         second_write: None,
-        ..Finds::INCONSISTENT
+        ..DetectionAxes::INCONSISTENT
     },
     manual: Manual {
         clients: "ask for ids",
@@ -42,7 +42,7 @@ pub(crate) const CARD: Card = Card {
 };
 
 /// A client gets that id.
-fn given(client: u64, id: i64) -> Line<'static> {
+fn given(client: u64, id: i64) -> SampleOperation<'static> {
     (client, generate(), Some(json!(id)), "")
 }
 

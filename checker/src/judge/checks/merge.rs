@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::verdict::Finding;
 
 /// One finding of all objects: what the worst of them says, and all that is wrong.
-pub(super) fn together(findings: Vec<(String, Finding)>) -> Option<Finding> {
+pub(super) fn merged(findings: Vec<(String, Finding)>) -> Option<Finding> {
     let count = findings.len();
     let worst = findings.iter().map(|(_, finding)| finding.validity).max()?;
     let is_worst = |(_, finding): &&(String, Finding)| finding.validity == worst;

@@ -5,35 +5,35 @@ use ordeal_checker::history::Event;
 use std::borrow::Cow;
 
 /// That check, told of each event in its own words.
-pub(crate) fn reworded(
+pub(crate) fn normalized(
     inner: Box<dyn Check>,
-    reword: fn(&Event) -> Cow<'_, Event>,
+    normalize: fn(&Event) -> Cow<'_, Event>,
 ) -> Box<dyn Check> {
-    Box::new(Reworded { inner, reword })
+    Box::new(Normalized { inner, normalize })
 }
 
 /// A check, or its judge.
-struct Reworded<S> {
+struct Normalized<S> {
     inner: S,
-    reword: fn(&Event) -> Cow<'_, Event>,
+    normalize: fn(&Event) -> Cow<'_, Event>,
 }
 
-impl Check for Reworded<Box<dyn Check>> {
+impl Check for Normalized<Box<dyn Check>> {
     fn axis(&self) -> Axis {
         self.inner.axis()
     }
 
     fn begin(&self) -> Box<dyn Judge> {
-        Box::new(Reworded {
+        Box::new(Normalized {
             inner: self.inner.begin(),
-            reword: self.reword,
+            normalize: self.normalize,
         })
     }
 }
 
-impl Judge for Reworded<Box<dyn Judge>> {
+impl Judge for Normalized<Box<dyn Judge>> {
     fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
-        self.inner.see(line, &(self.reword)(event))
+        self.inner.see(line, &(self.normalize)(event))
     }
 
     fn finish(self: Box<Self>, effort: &Effort) -> Judgement {

@@ -3,11 +3,11 @@
 use crate::check::Axis;
 use crate::form::RequestForm;
 use crate::load::Load;
-use crate::samples::Line;
+use crate::samples::SampleOperation;
 use crate::window::Windows;
 
 /// One workload.
-pub(crate) struct Card {
+pub(crate) struct WorkloadSpec {
     /// Its name on the command line and in a plan.
     pub(crate) name: &'static str,
     /// What it does and what it finds, in one line.
@@ -19,7 +19,7 @@ pub(crate) struct Card {
     /// What part of `mixed` it is.
     pub(crate) share: Share,
     /// Which mistakes of a system it finds.
-    pub(crate) finds: Finds,
+    pub(crate) detects: DetectionAxes,
     /// What the manual says of it.
     pub(crate) manual: Manual,
     /// The workload on these keys.
@@ -38,7 +38,7 @@ pub(crate) enum Share {
 
 /// On which axis a mistake shows; nothing where a system may do that, or nobody looks. A write that
 /// is lost shows on durability.
-pub(crate) struct Finds {
+pub(crate) struct DetectionAxes {
     /// An answer of some time ago, …
     pub(crate) old_answer: Option<Axis>,
     /// … and at the end of the run.
@@ -47,9 +47,9 @@ pub(crate) struct Finds {
     pub(crate) second_write: Option<Axis>,
 }
 
-impl Finds {
+impl DetectionAxes {
     /// All of that on consistency.
-    pub(crate) const INCONSISTENT: Finds = Finds {
+    pub(crate) const INCONSISTENT: DetectionAxes = DetectionAxes {
         old_answer: Some(Axis::Consistency),
         old_last_answer: Some(Axis::Consistency),
         second_write: Some(Axis::Consistency),
@@ -65,9 +65,9 @@ pub(crate) struct Manual {
     /// What else there is to know, in Markdown.
     pub(crate) text: &'static str,
     /// The smallest history that is right.
-    pub(crate) right: fn() -> Vec<Line<'static>>,
+    pub(crate) right: fn() -> Vec<SampleOperation<'static>>,
     /// What is wrong with another one, …
     pub(crate) fault: &'static str,
     /// … which is this.
-    pub(crate) wrong: fn() -> Vec<Line<'static>>,
+    pub(crate) wrong: fn() -> Vec<SampleOperation<'static>>,
 }

@@ -1,6 +1,5 @@
 //! Registers that are written once each, and read in groups: do all see the writes in one order?
 
-use crate::card::{Card, Finds, Manual, Share};
 use crate::check::{Axis, Check};
 use crate::durability::transactions::TXN_REGISTER_DURABILITY;
 use crate::load::{Load, Requests};
@@ -9,6 +8,7 @@ use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
 use crate::seed;
+use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::steps::{self, last_reads, line};
 use crate::txn;
 use crate::window::{FREE, Windows};
@@ -18,13 +18,13 @@ use rand::rngs::ChaCha8Rng;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-pub(crate) const CARD: Card = Card {
+pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "long-fork",
     summary: "registers are written once and read in groups; do all see the same write first?",
     functions: "txn of one w, or of several r",
     requests: &[txn::FORM],
     share: Share::None,
-    finds: Finds {
+    detects: DetectionAxes {
         old_answer: None,
         old_last_answer: Some(Axis::Durability),
         second_write: None,

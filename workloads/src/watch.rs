@@ -1,17 +1,17 @@
 //! Whoever watches a register sees every change of it, once and in one order.
 
-use crate::card::{Card, Finds, Manual, Share};
 use crate::check::{Axis, Check, Property};
 use crate::durability::lists::LIST_DURABILITY;
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
+use crate::normalization::normalized;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::pairing::{Operation, OperationJudge, paired};
 use crate::register::WRITE;
 use crate::request::Request;
-use crate::reworded::reworded;
-use crate::samples::Line;
+use crate::samples::SampleOperation;
+use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::window::{FREE, Windows};
 use crate::worker::{PROBER, WORKERS_MAX, unique, unique_values};
 use ordeal_checker::history::{Event, Time};
@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) const CARD: Card = Card {
+pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "watch",
     summary: "registers are written and watched; does everybody see each change, in one order?",
     functions: "write of a key, and watch, which returns all that it has held",
@@ -40,9 +40,9 @@ pub(crate) const CARD: Card = Card {
         ),
     ],
     share: Share::WhereServed(1),
-    finds: Finds {
+    detects: DetectionAxes {
         old_answer: None,
-        ..Finds::INCONSISTENT
+        ..DetectionAxes::INCONSISTENT
     },
     manual: Manual {
         clients: "write, and follow the changes",
@@ -60,7 +60,7 @@ pub(crate) const CARD: Card = Card {
 };
 
 /// 5 and 6 are written, and that is seen.
-fn written_and_watched(seen: Value) -> Vec<Line<'static>> {
+fn written_and_watched(seen: Value) -> Vec<SampleOperation<'static>> {
     let write = |value: i64| {
         (
             1,
@@ -146,7 +146,7 @@ impl Load for WatchLoad {
     }
 
     fn checks(&self) -> Vec<Box<dyn Check>> {
-        let lost = reworded(Box::new(LIST_DURABILITY), as_list);
+        let lost = normalized(Box::new(LIST_DURABILITY), as_list);
         vec![Box::new(CHANGE_ORDER), lost]
     }
 }
