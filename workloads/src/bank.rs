@@ -26,14 +26,14 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     requests: &[
         RequestForm {
             may_be_declined: true,
-            ..RequestForm::new(
+            ..RequestForm::write(
                 "transfer",
                 r#"{"from":1,"to":2,"amount":5}"#,
                 "`null`; `fail` where the first account has too little. Eight accounts, `0` to \
                  `7`, hold 100 each at first",
             )
         },
-        RequestForm::new(
+        RequestForm::read(
             "read",
             "null",
             r#"all balances at one moment: `{"0":100,"1":95,…}`"#,

@@ -5,8 +5,8 @@ use crate::SPECS;
 use crate::check::Axis;
 use crate::form::{self, RequestForm};
 use crate::load::Load;
-use crate::operation::Key;
-use crate::request::{Request, misspelt};
+use crate::operation::{Key, Kind};
+use crate::request::{Request, misspelt, steps_in};
 use crate::spec::{Share, WorkloadSpec};
 use crate::typed_workload::Name;
 use crate::window::Windows;
@@ -35,6 +35,16 @@ fn forms() -> impl Iterator<Item = &'static RequestForm> {
     SPECS.iter().flat_map(|spec| spec.requests)
 }
 
+/// The kind of the operation that an event is about, as its form says: but a transaction that only
+/// reads changes nothing, and what no workload asks for may change anything.
+pub fn kind_of(f: &str, value: &Value) -> Kind {
+    if f == "txn" && steps_in(value).all(|(name, _, _)| name == "r") {
+        return Kind::Read;
+    }
+    let form = forms().find(|form| form.f == f);
+    form.map_or(Kind::Write, |form| form.kind)
+}
+
 /// What the workload that makes a request says of it.
 impl Request {
     /// What an invocation asks, where a workload asks for such a thing.
@@ -49,6 +59,16 @@ impl Request {
             value: event.value.clone(),
             longest: 0,
         })
+    }
+
+    /// What it does to its object.
+    pub fn kind(&self) -> Kind {
+        kind_of(self.f, &self.value)
+    }
+
+    /// True where it changes nothing, so that not knowing its outcome does no harm.
+    pub fn is_read(&self) -> bool {
+        self.kind() == Kind::Read
     }
 
     /// True where its answer grows with all that was ever written, and so does the time it takes.
@@ -252,5 +272,17 @@ impl<'de> Deserialize<'de> for WorkloadName {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let name = String::deserialize(deserializer)?;
         name.parse().map_err(serde::de::Error::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_of_one_name_are_of_one_kind_in_all_workloads() {
+        for form in forms().filter(|form| form.f != "txn") {
+            assert_eq!(kind_of(form.f, &Value::Null), form.kind, "{}", form.f);
+        }
     }
 }

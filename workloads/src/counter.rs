@@ -24,12 +24,13 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     summary: "numbers are added to counters and read; linearizable, is any addition lost?",
     functions: "add to a key, and read of it",
     requests: &[
-        RequestForm::of_key("add", "5", "`null`"),
-        RequestForm::of_key(
+        RequestForm::write("add", "5", "`null`").of_key(),
+        RequestForm::read(
             "read",
             "null",
             "the sum; `0` or `null` where nothing was added",
-        ),
+        )
+        .of_key(),
     ],
     share: Share::None,
     detects: DetectionAxes::INCONSISTENT,

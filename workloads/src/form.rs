@@ -1,5 +1,6 @@
 //! How requests look, and what answers them: all that whoever writes a client has to know.
 
+use crate::operation::Kind;
 use crate::request::{Request, steps_in};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -9,6 +10,8 @@ use std::collections::BTreeSet;
 pub(crate) struct RequestForm {
     /// Its name in a history.
     pub(crate) f: &'static str,
+    /// Whether it may change what is there.
+    pub(crate) kind: Kind,
     /// Whether it is about one of several objects.
     pub(crate) has_key: bool,
     /// An argument, as JSON.
@@ -40,10 +43,15 @@ impl PartialEq for ResultRule {
 }
 
 impl RequestForm {
-    /// A request about all that there is, whose result may be anything.
-    pub(crate) const fn new(f: &'static str, argument: &'static str, answer: &'static str) -> Self {
+    /// A request that may change what is there. It has no key, and any result will do.
+    pub(crate) const fn write(
+        f: &'static str,
+        argument: &'static str,
+        answer: &'static str,
+    ) -> Self {
         RequestForm {
             f,
+            kind: Kind::Write,
             has_key: false,
             argument,
             answer,
@@ -54,15 +62,23 @@ impl RequestForm {
         }
     }
 
-    /// The same about one of several objects.
-    pub(crate) const fn of_key(
+    /// The same that changes nothing, so that not knowing its outcome does no harm.
+    pub(crate) const fn read(
         f: &'static str,
         argument: &'static str,
         answer: &'static str,
     ) -> Self {
         RequestForm {
+            kind: Kind::Read,
+            ..Self::write(f, argument, answer)
+        }
+    }
+
+    /// The same about one of several objects.
+    pub(crate) const fn of_key(self) -> Self {
+        RequestForm {
             has_key: true,
-            ..Self::new(f, argument, answer)
+            ..self
         }
     }
 

@@ -37,22 +37,24 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     requests: &[
         RequestForm {
             may_be_declined: true,
-            ..RequestForm::of_key(
+            ..RequestForm::write(
                 "acquire",
                 "17001",
                 "a fencing token, a number that is larger each time; `fail` where somebody has \
                  that lock, which never expires. `value` names the holder",
             )
+            .of_key()
             .wants(
                 |_, result| result.is_i64(),
                 "acquire answers a token, which is a number",
             )
         },
-        RequestForm::of_key(
+        RequestForm::write(
             "release",
             "17001",
             "`null`, or `false` where that holder does not have it",
         )
+        .of_key()
         .wants(
             |_, result| result.is_null() || result.is_boolean(),
             "release answers null, or false where it was not held",

@@ -26,17 +26,6 @@ pub enum Kind {
     Write,
 }
 
-impl Kind {
-    /// The kind of an operation by its name in a history: one that changes nothing is `watch`, or
-    /// its name begins with `read`.
-    pub fn of(f: &str) -> Kind {
-        match f == "watch" || f.starts_with("read") {
-            true => Kind::Read,
-            false => Kind::Write,
-        }
-    }
-}
-
 impl fmt::Display for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
@@ -305,7 +294,6 @@ mod tests {
             (Op::ReadSet, Ret::Elements(vec![5, 5])),
         ];
         for (op, ret) in cases {
-            assert_eq!(Kind::of(op.f()), op.kind());
             assert_eq!(Op::from_event(&event(&op, op.argument())), Ok(op.clone()));
             assert_eq!(Ret::from_event(&op, &event(&op, ret.to_value())), Ok(ret));
         }

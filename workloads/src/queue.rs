@@ -26,8 +26,8 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     summary: "elements go into a queue and come out, in whatever order; is any lost, or invented?",
     functions: "enqueue, dequeue, and drain of all that is left",
     requests: &[
-        RequestForm::new("enqueue", "5", "`null`; there is one queue"),
-        RequestForm::new(
+        RequestForm::write("enqueue", "5", "`null`; there is one queue"),
+        RequestForm::write(
             "dequeue",
             "null",
             "an element, or `null` where it is empty. Who looks first, and knows what it was to \
@@ -35,7 +35,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         ),
         RequestForm {
             is_whole_read: true,
-            ..RequestForm::new(
+            ..RequestForm::write(
                 "drain",
                 "null",
                 "a list of all that was left; `taken` is a list, too",

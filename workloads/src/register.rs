@@ -39,18 +39,20 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     summary: "reads, unique writes and compare-and-set on independent keys; linearizable?",
     functions: "read, write and cas of a key",
     requests: &[
-        RequestForm::of_key(
+        RequestForm::read(
             "read",
             "null",
             "`17`, or `null` where nothing was ever written",
-        ),
+        )
+        .of_key(),
         WRITE,
-        RequestForm::of_key(
+        RequestForm::write(
             "cas",
             "[17,18]",
             "`true`, or `false` where it held something else; `[null,18]` wants that nothing was \
              ever written",
-        ),
+        )
+        .of_key(),
     ],
     share: Share::Always(6),
     detects: DetectionAxes::INCONSISTENT,
@@ -68,7 +70,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     begin: |windows| Box::new(RegisterLoad(windows)),
 };
 
-pub(crate) const WRITE: RequestForm = RequestForm::of_key("write", "17", "`null`");
+pub(crate) const WRITE: RequestForm = RequestForm::write("write", "17", "`null`").of_key();
 
 fn written() -> SampleOperation<'static> {
     (1, Request::of("write", Key(1), 5), Some(Value::Null), "")

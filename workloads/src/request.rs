@@ -1,7 +1,7 @@
 //! What a client asks, in the words of the history: any operation of any workload.
 //! What may answer it, and all else that its workload says of it, is in `catalogue.rs`.
 
-use crate::operation::{Key, Kind, Op};
+use crate::operation::{Key, Op};
 use crate::text;
 use ordeal_checker::history::Event;
 use serde::Deserialize;
@@ -62,16 +62,6 @@ impl Request {
             ("read-set", None) => Op::ReadSet,
             _ => return None,
         })
-    }
-
-    /// What it does to its object.
-    pub fn kind(&self) -> Kind {
-        kind_of(self.f, &self.value)
-    }
-
-    /// True where it changes nothing, so that not knowing its outcome does no harm.
-    pub fn is_read(&self) -> bool {
-        self.kind() == Kind::Read
     }
 
     /// Whether each step is the one that was asked, but for what a read has seen.
@@ -173,14 +163,6 @@ pub(crate) fn steps_in(value: &Value) -> impl Iterator<Item = (&str, Key, &Value
     })
 }
 
-/// The kind of the operation that an event is about: a transaction that only reads changes nothing.
-pub fn kind_of(f: &str, value: &Value) -> Kind {
-    match f == "txn" && steps_in(value).all(|(name, _, _)| name == "r") {
-        true => Kind::Read,
-        false => Kind::of(f),
-    }
-}
-
 /// What an invocation asks, in words; `None` where its key is no number.
 pub fn asked(event: &Event) -> Option<String> {
     // A set has no keys; a counter has.
@@ -234,6 +216,7 @@ pub(crate) fn read(key: Key) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::operation::Kind;
 
     #[test]
     fn a_request_is_the_operation_that_it_was() {

@@ -15,7 +15,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     summary: "each element is sent twice, as one write; is any there twice, or lost?",
     functions: "add-once, and read-set of all with repetitions",
     requests: &[
-        RequestForm::new(
+        RequestForm::write(
             "add-once",
             "5",
             "`null`. The client sends it twice, in whatever way the system has to make one write \

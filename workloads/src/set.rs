@@ -27,7 +27,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     summary: "unique elements are added, every node is read at the end; any lost?",
     functions: "add, and read-set of all",
     requests: &[
-        RequestForm::new("add", "5", "`null`; there is one set"),
+        RequestForm::write("add", "5", "`null`; there is one set"),
         READ_SET,
     ],
     share: Share::None,
@@ -55,7 +55,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
 
 pub(crate) const READ_SET: RequestForm = RequestForm {
     is_whole_read: true,
-    ..RequestForm::new("read-set", "null", "`[5,6]`, the whole set")
+    ..RequestForm::read("read-set", "null", "`[5,6]`, the whole set")
 };
 
 /// An element is put in so.

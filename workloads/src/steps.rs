@@ -66,7 +66,7 @@ pub(crate) fn serve(held: &mut Value, request: &Request) -> Option<Value> {
 
 /// What answers a transaction.
 pub(crate) const fn form(argument: &'static str, answer: &'static str) -> RequestForm {
-    let form = RequestForm::new("txn", argument, answer);
+    let form = RequestForm::write("txn", argument, answer);
     form.wants(
         Request::has_steps_of,
         "txn answers its steps in their order, each read with what it has seen",

@@ -1,6 +1,6 @@
 //! Ids that are given once: whoever forgets what it gave gives it again.
 
-use crate::check::{Axis, Check, Judge};
+use crate::check::{Axis, Check, Property};
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
 use crate::model_check::ModelCheck;
@@ -22,7 +22,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     functions: "generate",
     requests: &[RequestForm {
         is_any_text: true,
-        ..RequestForm::new("generate", "null", "an id that nobody was given before")
+        ..RequestForm::write("generate", "null", "an id that nobody was given before")
             .wants(|_, result| !result.is_null(), "generate answers an id")
     }],
     share: Share::Always(1),
@@ -89,7 +89,7 @@ impl Load for Ids {
     fn checks(&self) -> Vec<Box<dyn Check>> {
         vec![
             Box::new(ModelCheck::of(ModelName::UniqueIds)),
-            Box::new(IdDurability),
+            Box::new(ID_DURABILITY),
         ]
     }
 }
@@ -101,17 +101,7 @@ impl Requests for Ids {
 }
 
 /// Is an id that somebody has been given given again to whoever asks later?
-struct IdDurability;
-
-impl Check for IdDurability {
-    fn axis(&self) -> Axis {
-        Axis::Durability
-    }
-
-    fn begin(&self) -> Box<dyn Judge> {
-        paired::<IdDurabilityJudge>()
-    }
-}
+const ID_DURABILITY: Property = Property(Axis::Durability, paired::<IdDurabilityJudge>);
 
 #[derive(Default)]
 struct IdDurabilityJudge {

@@ -27,13 +27,14 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     functions: "write of a key, and watch, which returns all that it has held",
     requests: &[
         WRITE,
-        RequestForm::of_key(
+        RequestForm::read(
             "watch",
             "null",
             "all that the register has held since it was first written, in order: `[17,18]`, or \
              `[]`; `fail` where the system does not know all of it any more. No register is \
              written more than 1,000 times",
         )
+        .of_key()
         .wants(
             |_, result| result.is_array(),
             "watch answers a list of all that the key has held",

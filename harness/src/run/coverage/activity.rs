@@ -7,7 +7,7 @@ use crate::verdict::new_finding;
 use ordeal_checker::history::{Event, Time};
 use ordeal_checker::verdict::{Finding, Validity};
 use ordeal_workloads::Kind;
-use ordeal_workloads::request::kind_of;
+use ordeal_workloads::catalogue::kind_of;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -2,8 +2,8 @@
 
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::Kind;
+use ordeal_workloads::catalogue::kind_of;
 use ordeal_workloads::pairing::Operation;
-use ordeal_workloads::request::kind_of;
 use target_node::protocol::ErrorCode;
 
 /// What a worker asked for, and how long it was busy with that.

@@ -3,8 +3,8 @@
 use crate::clock::nanos;
 use crate::plan::Plan;
 use ordeal_checker::history::Time;
+use ordeal_workloads::catalogue::kind_of;
 use ordeal_workloads::pairing::Operation;
-use ordeal_workloads::request::kind_of;
 use ordeal_workloads::{Kind, Request};
 use std::collections::BTreeMap;
 use std::time::Duration;
