@@ -238,9 +238,7 @@ trait EventSink: Send {
     fn set_back(&self) -> Option<SetBack>;
 
     /// Keys that have a first value, and no operation.
-    fn unused_keys(&self) -> Vec<String> {
-        Vec::new()
-    }
+    fn unused_keys(&self) -> Vec<String>;
 }
 
 /// Why a history is neither right nor wrong.
@@ -284,7 +282,7 @@ impl Judge {
             values: values.clone(),
         };
         let mut sink = sink_for(model, terms)?;
-        let begun = sink.begin_with(&question.initial.numbered(model, &values));
+        let begun = sink.begin_with(&question.initial.for_model(model, &values));
         begun.map_err(|why| UnsupportedQuestion::first_value(model, &question.initial, &why))?;
         Ok(Judge {
             sink,

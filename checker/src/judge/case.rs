@@ -125,7 +125,7 @@ impl<M: FileModel> KeyCase<'_, M> {
         let mut budget = SUPPOSED;
         budget.states_max = budget.states_max.min(1_000 + 2 * operations.len() as u64);
         seen.into_iter().take(tried).find(|value| {
-            let operations = self.operations(&Initial::each(value.clone()), self.by);
+            let operations = self.operations(&self.object.initial.with(value.clone()), self.by);
             order_of(&self.object.model, &operations, &budget).is_some()
         })
     }
@@ -206,13 +206,13 @@ pub(super) fn by_first_values<M: Model>(
     keys: usize,
     object: &ObjectRecord<M>,
 ) -> String {
-    let is_whole = object.initial_rules.is_whole;
     let explained = firsts.len();
     let what = match explained as u64 == invalid {
         true => "it".to_owned(),
         false => format!("{explained} of these {invalid} keys"),
     };
-    let initial = Initial::by_key(firsts, explained == keys, is_whole).to_string();
+    let initial = object.initial.with_keys(firsts, explained == keys);
+    let initial = initial.to_string();
     let is_word = |sign: char| sign.is_ascii_alphanumeric() || "-._".contains(sign);
     let value = match initial.chars().all(is_word) {
         true => initial.clone(),

@@ -55,8 +55,6 @@ pub(super) trait Check: Send {
 pub(super) struct CheckSink {
     begin: fn() -> Box<dyn Check>,
     initial: Initial,
-    /// A map of first values is that of one object, and not of several by their keys.
-    is_whole: bool,
     checks: BTreeMap<String, Box<dyn Check>>,
     clients: ClientStates,
     open: BTreeMap<Process, (Event, u64)>,
@@ -74,20 +72,11 @@ impl CheckSink {
         CheckSink {
             begin,
             initial: Initial::default(),
-            is_whole: true,
             checks: BTreeMap::new(),
             clients: ClientStates::default(),
             open: BTreeMap::new(),
             source: SourceFile::default(),
             lines: InvocationLines::default(),
-        }
-    }
-
-    /// The same, where a map says what each of several objects holds at first.
-    pub(super) fn by_key(self) -> Self {
-        CheckSink {
-            is_whole: false,
-            ..self
         }
     }
 
@@ -97,8 +86,8 @@ impl CheckSink {
         let key = key.map_or(String::new(), Value::to_string);
         if !self.checks.contains_key(&key) {
             let mut check = (self.begin)();
-            if let Some(first) = self.initial.of_object(&key, self.is_whole) {
-                check.begin_with(&first)?;
+            if let Some(first) = self.initial.of(&key) {
+                check.begin_with(first)?;
             }
             self.checks.insert(key.clone(), check);
         }
@@ -159,10 +148,8 @@ impl EventSink for CheckSink {
     }
 
     fn begin_with(&mut self, initial: &Initial) -> Result<(), InputError> {
-        for initial in initial.each_alone(self.is_whole) {
-            if let Some(value) = initial.of_object("", self.is_whole) {
-                (self.begin)().begin_with(&value)?;
-            }
+        for value in initial.values() {
+            (self.begin)().begin_with(value)?;
         }
         self.initial = initial.clone();
         Ok(())
@@ -173,12 +160,7 @@ impl EventSink for CheckSink {
     }
 
     fn unused_keys(&self) -> Vec<String> {
-        let known = self.checks.keys().map(String::as_str);
-        let unused_keys = self.initial.unused_keys(known).into_iter();
-        unused_keys
-            .filter(|_| !self.is_whole)
-            .map(str::to_owned)
-            .collect()
+        self.initial.unused_keys(self.checks.keys())
     }
 
     fn finish(mut self: Box<Self>, _: &Budget) -> Judged {

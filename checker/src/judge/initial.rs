@@ -30,16 +30,11 @@ use crate::transaction::{Elements, InitialContents, Kind};
 /// # Ok::<(), ordeal_checker::judge::NoValue>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Initial(InitialSpec);
-
-#[derive(Clone, Debug, Default, PartialEq)]
-enum InitialSpec {
-    /// Nobody said.
-    #[default]
-    Unspecified,
-    Every(Value),
-    /// By key; all others begin as their model does.
-    ByKey(Map<String, Value>),
+pub struct Initial {
+    /// Nothing where nobody said. Objects that a map does not name begin as their model does.
+    value: Option<Value>,
+    /// A map is the value of the one object that there is, and not of several by their keys.
+    is_whole: bool,
 }
 
 /// A text that is no value.
@@ -65,86 +60,86 @@ impl FromStr for Initial {
                 why,
             })?,
         };
-        Ok(Initial(match value {
-            Value::Object(map) => InitialSpec::ByKey(map),
-            value => InitialSpec::Every(value),
-        }))
+        Ok(Initial::default().with(value))
     }
 }
 
 impl Initial {
     /// True where nobody said what objects hold at first.
     pub fn is_unsaid(&self) -> bool {
-        self.0 == InitialSpec::Unspecified
+        self.value.is_none()
     }
 
-    /// Of the object under that key, which is told as a judge tells it: a word that could be taken
-    /// for a number is in quotes.
+    /// The same as that model takes it: with a number for each value that is none.
+    pub(super) fn for_model(&self, model: ModelName, values: &Values) -> Initial {
+        let mut initial = Initial {
+            value: self.value.clone(),
+            is_whole: model.has_named_parts(),
+        };
+        let is_map = initial.value.as_ref().is_some_and(Value::is_object);
+        if is_map || model != ModelName::Registers {
+            initial.change_each(|value| values.number_initial(model, value));
+        }
+        initial
+    }
+
+    /// Another value for the same model.
+    pub(super) fn with(&self, value: Value) -> Initial {
+        Initial {
+            value: Some(value),
+            is_whole: self.is_whole,
+        }
+    }
+
+    /// The same of a value for each of these keys; `is_all` where there are no others.
+    pub(super) fn with_keys(&self, values: BTreeMap<String, Value>, is_all: bool) -> Initial {
+        let mut each = values.values();
+        let first = each.next().cloned().unwrap_or_default();
+        // Any other map would be read as one by key.
+        let is_plain = self.is_whole || !first.is_object();
+        if is_all && is_plain && each.all(|value| *value == first) {
+            return self.with(first);
+        }
+        let named = values.into_iter().map(|(key, value)| {
+            let word = serde_json::from_str::<String>(&key);
+            (word.unwrap_or(key), value)
+        });
+        self.with(Value::Object(named.collect()))
+    }
+
+    /// The values by key, where they are given so.
+    fn by_key(&self) -> Option<&Map<String, Value>> {
+        self.value.as_ref()?.as_object().filter(|_| !self.is_whole)
+    }
+
+    /// What the object under that key holds, where that is something. The key is told as a judge
+    /// tells it: a word that could be taken for a number is in quotes.
     pub(super) fn of(&self, key: &str) -> Option<&Value> {
-        match &self.0 {
-            InitialSpec::Unspecified => None,
-            InitialSpec::Every(value) => Some(value),
-            InitialSpec::ByKey(map) => map.get(key).or_else(|| {
+        let value = match self.by_key() {
+            Some(map) => map.get(key).or_else(|| {
                 let word: String = serde_json::from_str(key).ok()?;
                 map.get(&word)
             }),
-        }
+            None => self.value.as_ref(),
+        };
+        value.filter(is_something)
     }
 
-    /// What the object under that key holds, where that is something; `is_whole` where a map is the
-    /// value of one object.
-    pub(super) fn of_object(&self, key: &str, is_whole: bool) -> Option<Value> {
-        let value = match is_whole {
-            true => self.whole(),
-            false => self.of(key).cloned(),
+    /// All that some object begins with.
+    pub(super) fn values(&self) -> impl Iterator<Item = &Value> {
+        let all = match self.by_key() {
+            Some(map) => Vec::from_iter(map.values()),
+            None => Vec::from_iter(&self.value),
         };
-        let is_nothing = |value: &Value| match value {
-            Value::Object(map) => map.is_empty(),
-            value => value.is_null(),
-        };
-        value.filter(|value| !is_nothing(value))
+        all.into_iter().filter(is_something)
     }
 
-    /// Each value, as if every object began with it.
-    pub(super) fn each_alone(&self, is_whole: bool) -> Vec<Initial> {
-        match &self.0 {
-            InitialSpec::ByKey(map) if !is_whole && !map.is_empty() => {
-                let values = map.values().cloned();
-                values
-                    .map(|value| Initial(InitialSpec::Every(value)))
-                    .collect()
-            }
-            _ => vec![self.clone()],
+    /// Changes the value, or each of a map.
+    fn change_each(&mut self, change: impl FnMut(&mut Value)) {
+        match &mut self.value {
+            Some(Value::Object(map)) => map.values_mut().for_each(change),
+            value => value.iter_mut().for_each(change),
         }
-    }
-
-    /// The same, with a number for each value that is none, where objects of that model have such.
-    pub(super) fn numbered(&self, model: ModelName, values: &Values) -> Initial {
-        let replace = |value: &mut Value| match model {
-            ModelName::Register | ModelName::RwRegister | ModelName::LongFork => {
-                values.replace_one(value);
-            }
-            ModelName::VersionedRegister => match value.as_array_mut().map(Vec::as_mut_slice) {
-                Some([version, held]) if version.is_i64() => values.replace_one(held),
-                _ => values.replace_one(value),
-            },
-            ModelName::Set | ModelName::Queue | ModelName::Stack | ModelName::ListAppend
-                if value.is_array() =>
-            {
-                values.replace_each(value);
-            }
-            _ => {}
-        };
-        let mut initial = self.clone();
-        match &mut initial.0 {
-            InitialSpec::Unspecified => {}
-            InitialSpec::Every(value) => replace(value),
-            InitialSpec::ByKey(map) if model == ModelName::Registers => {
-                map.values_mut().for_each(|value| values.replace_one(value));
-            }
-            InitialSpec::ByKey(map) => map.values_mut().for_each(replace),
-        }
-        initial
     }
 
     /// Whoever holds a lock has a number in the place of a name: that of the client with that name,
@@ -167,90 +162,55 @@ impl Initial {
             };
             *holder = Value::from(number);
         };
-        let mut replace = |value: &mut Value| match value {
+        self.change_each(|value| match value {
             Value::Array(parts) => parts.first_mut().into_iter().for_each(&mut number),
             holder => number(holder),
-        };
-        match &mut self.0 {
-            InitialSpec::Unspecified => {}
-            InitialSpec::Every(value) => replace(value),
-            InitialSpec::ByKey(map) => map.values_mut().for_each(replace),
-        }
+        });
     }
 
     /// What lists or registers of transactions hold. Of those that are not named nothing is said.
     pub(super) fn initial_contents(&self, kind: Kind) -> Result<InitialContents, InputError> {
-        let mut initial_contents = InitialContents::default();
-        match &self.0 {
-            InitialSpec::Unspecified => {}
-            InitialSpec::Every(value) => initial_contents.others = Some(held(kind, value)?),
-            InitialSpec::ByKey(map) => {
+        let mut contents = InitialContents::default();
+        match &self.value {
+            None => {}
+            Some(Value::Object(map)) => {
                 for (name, value) in map {
-                    initial_contents
-                        .named
-                        .insert(name.clone(), held(kind, value)?);
+                    contents.named.insert(name.clone(), held(kind, value)?);
                 }
             }
+            Some(value) => contents.others = Some(held(kind, value)?),
         }
-        Ok(initial_contents)
-    }
-
-    /// All of it, for an object that has parts with names.
-    fn whole(&self) -> Option<Value> {
-        match &self.0 {
-            InitialSpec::Unspecified => None,
-            InitialSpec::Every(value) => Some(value.clone()),
-            InitialSpec::ByKey(map) => Some(Value::Object(map.clone())),
-        }
+        Ok(contents)
     }
 
     /// The keys that are named, and are none of these.
-    pub(super) fn unused_keys<'k>(&self, known: impl Iterator<Item = &'k str>) -> Vec<&str> {
-        let InitialSpec::ByKey(map) = &self.0 else {
+    pub(super) fn unused_keys<'k>(&self, known: impl Iterator<Item = &'k String>) -> Vec<String> {
+        let Some(map) = self.by_key() else {
             return Vec::new();
         };
         let mut names = BTreeSet::new();
         for key in known {
-            names.insert(key.to_owned());
+            names.insert(key.clone());
             names.extend(serde_json::from_str::<String>(key));
         }
-        let named = map.keys().map(String::as_str);
-        named.filter(|name| !names.contains(*name)).collect()
-    }
-
-    /// What these objects begin with, by key; `is_all` where there are no others, and `is_whole`
-    /// where a map is the value of one object.
-    pub(super) fn by_key(values: BTreeMap<String, Value>, is_all: bool, is_whole: bool) -> Initial {
-        let mut each = values.values();
-        let first = each.next().cloned().unwrap_or_default();
-        // Any other map would be read as one by key.
-        let is_plain = is_whole || !first.is_object();
-        if is_all && is_plain && each.all(|value| *value == first) {
-            return Initial(InitialSpec::Every(first));
-        }
-        let named = values.into_iter().map(|(key, value)| {
-            let word = serde_json::from_str::<String>(&key);
-            (word.unwrap_or(key), value)
-        });
-        Initial(InitialSpec::ByKey(named.collect()))
-    }
-
-    /// Every object begins with it.
-    pub(super) fn each(value: Value) -> Initial {
-        Initial(InitialSpec::Every(value))
+        let unused = map.keys().filter(|name| !names.contains(*name));
+        unused.cloned().collect()
     }
 }
 
 /// As a command line takes it.
 impl fmt::Display for Initial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.0 {
-            InitialSpec::Unspecified => f.write_str("nil"),
-            InitialSpec::Every(Value::Null) => f.write_str("nil"),
-            InitialSpec::Every(value) => value.fmt(f),
-            InitialSpec::ByKey(map) => Value::Object(map.clone()).fmt(f),
+        match &self.value {
+            None | Some(Value::Null) => f.write_str("nil"),
+            Some(value) => value.fmt(f),
         }
     }
+}
+
+/// False for nil and for an empty map, with which an object begins as its model does.
+fn is_something(value: &&Value) -> bool {
+    !value.is_null() && !value.as_object().is_some_and(Map::is_empty)
 }
 
 pub(super) fn integer(value: &Value) -> Result<i64, InputError> {

@@ -20,8 +20,6 @@ type SetupFn<O, R> = fn(&Value) -> Result<Vec<(O, R)>, InputError>;
 pub(super) struct InitialRules<O, R> {
     /// What was done to one that begins with a value.
     pub(super) setup: SetupFn<O, R>,
-    /// The value is that of the one object that there is, whatever keys it has.
-    pub(super) is_whole: bool,
     /// Values that may have been there at first, as these operations saw them.
     pub(super) candidates: fn(&[Operation<O, R>]) -> Vec<Value>,
 }
@@ -36,7 +34,6 @@ pub(super) const REGISTER: InitialRules<RegisterOp, RegisterRet> = InitialRules 
             RegisterRet::Written,
         )])
     },
-    is_whole: false,
     candidates: |all| {
         let is_change = |op: &RegisterOp| !matches!(op, RegisterOp::Read);
         let seen = early(all, is_change).filter_map(|(op, ret)| match (op, ret) {
@@ -66,7 +63,6 @@ pub(super) const VERSIONED: InitialRules<VersionedOp, VersionedRet> = InitialRul
         };
         Ok(vec![(VersionedOp::Write(value.unwrap_or_default()), ret)])
     },
-    is_whole: false,
     candidates: |all| {
         let is_change = |op: &VersionedOp| *op != VersionedOp::Read;
         let seen = early(all, is_change).filter_map(|(op, ret)| match (op, ret) {
@@ -98,7 +94,6 @@ pub(super) const STRING: InitialRules<AppendOp, AppendRet> = InitialRules {
         };
         Ok(vec![(AppendOp::Put(text), AppendRet::Done)])
     },
-    is_whole: false,
     candidates: |all| {
         let texts = all.iter().filter_map(|one| match one.outcome().ok()? {
             AppendRet::Value(text) => Some((one.returned()?, text)),
@@ -122,7 +117,6 @@ pub(super) const SET: InitialRules<SetOp, SetRet> = InitialRules {
             .map(|one| (SetOp::Add(one), SetRet::Done))
             .collect())
     },
-    is_whole: false,
     candidates: |all| {
         let known = |one: &Operation<SetOp, SetRet>| match (one.op(), one.outcome().ok()) {
             (_, Some(SetRet::Elements(seen))) => seen.clone(),
@@ -142,19 +136,16 @@ pub(super) const QUEUE: InitialRules<SequenceOp, SequenceRet> = InitialRules {
         let put = values.map(|one| (SequenceOp::Put(one), SequenceRet::Done));
         Ok(put.collect())
     },
-    is_whole: false,
     candidates: |all| taken(all, false),
 };
 
 pub(super) const STACK: InitialRules<SequenceOp, SequenceRet> = InitialRules {
     setup: QUEUE.setup,
-    is_whole: false,
     candidates: |all| taken(all, true),
 };
 
 pub(super) const COUNTER: InitialRules<CounterOp, CounterRet> = InitialRules {
     setup: |value| Ok(vec![(CounterOp::Add(integer(value)?), CounterRet::Added)]),
-    is_whole: false,
     candidates: |all| {
         let sum = |asked: Time| {
             let adds = all.iter().filter_map(|one| match one.op() {
@@ -181,7 +172,6 @@ pub(super) const SEMAPHORE: InitialRules<SemaphoreOp, ()> = InitialRules {
             "begins as free (nil) or as held (true, or who holds it), not as {other}"
         )),
     },
-    is_whole: false,
     candidates: |all| {
         let is_released = early(all, |_| true).any(|(op, ())| *op == SemaphoreOp::Release);
         is_released
@@ -196,7 +186,6 @@ pub(super) const MUTEX: InitialRules<LockOp, LockRet> = InitialRules {
         let holder = holder(value, "the client that holds it (3, \"alice\")")?;
         Ok(vec![(LockOp::Acquire(holder), LockRet::Done(None))])
     },
-    is_whole: false,
     candidates: |all| {
         let released = early(all, |_| true).filter_map(|(op, _)| match op {
             LockOp::Release(holder) => Some(*holder),
@@ -218,7 +207,6 @@ pub(super) const FENCED: InitialRules<LockOp, LockRet> = InitialRules {
         };
         Ok(vec![(LockOp::Acquire(client), LockRet::Done(Some(token)))])
     },
-    is_whole: false,
     candidates: |all| {
         let tokens = all.iter().filter_map(|one| match one.outcome().ok()? {
             LockRet::Done(token) => *token,
@@ -241,7 +229,6 @@ pub(super) const REGISTERS: InitialRules<Vec<RegistersOp>, Vec<Option<i64>>> = I
         let writes: Option<Vec<_>> = map.iter().map(write).collect();
         Ok(vec![(writes.ok_or_else(wrong)?, Vec::new())])
     },
-    is_whole: true,
     candidates: |all| {
         let mut written = BTreeSet::new();
         for op in all.iter().flat_map(Operation::op) {

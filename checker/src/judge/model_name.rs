@@ -74,6 +74,15 @@ impl ModelName {
         is_object || self.has_steps()
     }
 
+    /// True where a map of first values is that of one object, and not of several by their keys.
+    pub(super) fn has_named_parts(self) -> bool {
+        use ModelName::{Bank, LongFork, OverdraftBank, Registers, UniqueIds};
+        matches!(
+            self,
+            Registers | Bank | OverdraftBank | LongFork | UniqueIds
+        )
+    }
+
     /// True where it is judged by an order of all operations.
     pub(super) fn is_object(self) -> bool {
         let is_check = matches!(

@@ -146,8 +146,8 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
     }
 
     fn begin_with(&mut self, initial: &Initial) -> Result<(), InputError> {
-        for value in initial.each_alone(self.record.initial_rules.is_whole) {
-            self.record.before(&value, "")?;
+        for value in initial.values() {
+            (self.record.initial_rules.setup)(value)?;
         }
         self.record.initial = initial.clone();
         Ok(())
@@ -174,14 +174,7 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
     }
 
     fn unused_keys(&self) -> Vec<String> {
-        if self.record.initial_rules.is_whole {
-            return Vec::new();
-        }
-        let unused_keys = self
-            .record
-            .initial
-            .unused_keys(self.keys.keys().map(String::as_str));
-        unused_keys.into_iter().map(str::to_owned).collect()
+        self.record.initial.unused_keys(self.keys.keys())
     }
 
     /// What is open still stays so.

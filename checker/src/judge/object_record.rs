@@ -79,11 +79,9 @@ impl<M: Model> ObjectRecord<M> {
         initial: &Initial,
         key: &str,
     ) -> Result<OpsWithResults<M>, InputError> {
-        let initial_rules = &self.initial_rules;
-        match initial.of_object(key, initial_rules.is_whole) {
-            Some(value) => (initial_rules.setup)(&value),
-            None => Ok(Vec::new()),
-        }
+        initial
+            .of(key)
+            .map_or(Ok(Vec::new()), self.initial_rules.setup)
     }
 
     /// A first value as the file would have it.

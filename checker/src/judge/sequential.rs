@@ -112,7 +112,7 @@ fn first<M: FileModel>(object: &ObjectRecord<M>, keys: &[KeyOperations<M>]) -> O
     }
     let mut seen = (object.initial_rules.candidates)(&operations).into_iter();
     let value = seen.find(|value| {
-        let some = gather(object, keys, &Initial::each(value.clone()));
+        let some = gather(object, keys, &object.initial.with(value.clone()));
         matches!(look(object, &some, &SUPPOSED), Decision::Valid { .. })
     })?;
     let firsts = BTreeMap::from([(key.clone(), object.restored(value))]);

@@ -81,7 +81,7 @@ pub(super) fn sink_for(
         ModelName::Bank => Box::new(CheckSink::new::<Bank>()),
         ModelName::OverdraftBank => Box::new(CheckSink::of(|| Box::new(Bank::with_debts()))),
         ModelName::LongFork => Box::new(CheckSink::new::<LongFork>()),
-        ModelName::TotalQueue => Box::new(CheckSink::new::<TotalQueue>().by_key()),
+        ModelName::TotalQueue => Box::new(CheckSink::new::<TotalQueue>()),
         ModelName::UniqueIds => Box::new(CheckSink::new::<UniqueIds>()),
     })
 }

@@ -161,8 +161,7 @@ impl EventSink for Transactions {
 
     fn unused_keys(&self) -> Vec<String> {
         let names: Vec<String> = self.log.names().iter().map(Name::to_string).collect();
-        let unused_keys = self.initial.unused_keys(names.iter().map(String::as_str));
-        unused_keys.into_iter().map(str::to_owned).collect()
+        self.initial.unused_keys(names.iter())
     }
 
     fn order_by(&mut self, order: EventOrder, is_still: bool) {

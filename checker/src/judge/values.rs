@@ -76,6 +76,26 @@ impl Values {
         }
     }
 
+    /// The same for what an object, or one of several registers, holds at first.
+    pub(super) fn number_initial(&self, model: ModelName, value: &mut Value) {
+        match model {
+            ModelName::Register
+            | ModelName::Registers
+            | ModelName::RwRegister
+            | ModelName::LongFork => self.replace_one(value),
+            ModelName::VersionedRegister => match value.as_array_mut().map(Vec::as_mut_slice) {
+                Some([version, held]) if version.is_i64() => self.replace_one(held),
+                _ => self.replace_one(value),
+            },
+            ModelName::Set | ModelName::Queue | ModelName::Stack | ModelName::ListAppend
+                if value.is_array() =>
+            {
+                self.replace_each(value);
+            }
+            _ => {}
+        }
+    }
+
     /// `[version value]`, and of a cas `[version [expected new]]`, which an answer may repeat.
     fn number_versioned(&self, event: &mut Cow<'_, Event>) {
         let is_each = event.f == "cas";
@@ -128,14 +148,14 @@ impl Values {
     }
 
     /// The value, or all of a list.
-    pub(super) fn replace_each(&self, value: &mut Value) {
+    fn replace_each(&self, value: &mut Value) {
         match value {
             Value::Array(items) => items.iter_mut().for_each(|item| self.replace_one(item)),
             value => self.replace_one(value),
         }
     }
 
-    pub(super) fn replace_one(&self, value: &mut Value) {
+    fn replace_one(&self, value: &mut Value) {
         if is_known(value, false) {
             return;
         }
