@@ -94,53 +94,42 @@ impl CheckSink {
         Ok(self.checks.get_mut(&key).expect("it was put there"))
     }
 
-    fn locate(&self, finding: &mut Finding) {
-        let rank = |event: &u64| usize::try_from(event - 1).expect("events were counted");
-        let told = finding.anomalies.iter().flat_map(|one| &one.events);
-        let found = self.lines.find(told.map(rank));
-        for anomaly in &mut finding.anomalies {
-            let places = anomaly.events.iter().map(|event| found[&rank(event)]);
-            (anomaly.lines, anomaly.events) = places.unzip();
-            anomaly.message += &self.source.refer(&anomaly.lines, &anomaly.events);
+    /// Shows its check an operation: both events, each with its rank in the file.
+    fn complete(
+        &mut self,
+        (invocation, began): (&Event, u64),
+        (completion, ended): (&Event, u64),
+    ) -> Result<(), InputError> {
+        if completion.key.is_some() && completion.key != invocation.key {
+            return Err(ANOTHER_KEY.to_owned());
         }
+        self.check_of(invocation)?.complete(&CompletedOperation {
+            process: invocation.process,
+            f: &invocation.f,
+            invoked_value: &invocation.value,
+            began,
+            kind: completion.kind,
+            completed_value: &completion.value,
+            ended,
+            completed: completion.time,
+        })
     }
 }
 
 impl EventSink for CheckSink {
     fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
-        let malformed = |source| Unjudgeable::Malformed { line, source };
-        let process = event.process;
-        let is_info = event.kind == EventKind::Info;
-        let moment = (line, process, event.time);
-        let state = match event.kind {
-            EventKind::Invoke => self.clients.invoke(moment, 0),
-            _ => self.clients.complete(moment, is_info).map(|_| ()),
-        };
-        state.map_err(malformed)?;
+        match event.kind {
+            EventKind::Invoke => self.clients.invoke(line, event, 0)?,
+            _ => _ = self.clients.complete(line, event)?,
+        }
         let at = self.source.read(line, event);
         self.lines.note(at);
         let told = if event.kind == EventKind::Invoke {
-            self.open.insert(process, (event.clone(), at.event));
+            self.open.insert(event.process, (event.clone(), at.event));
             let check = self.check_of(event);
             check.and_then(|check| check.invoke(&event.f, &event.value, event.time))
-        } else if let Some((invocation, began)) = self.open.remove(&process) {
-            let is_of_another = event.key.is_some() && event.key != invocation.key;
-            let check = match is_of_another {
-                true => Err(ANOTHER_KEY.to_owned()),
-                false => self.check_of(&invocation),
-            };
-            check.and_then(|check| {
-                check.complete(&CompletedOperation {
-                    process,
-                    f: &invocation.f,
-                    invoked_value: &invocation.value,
-                    began,
-                    kind: event.kind,
-                    completed_value: &event.value,
-                    ended: at.event,
-                    completed: event.time,
-                })
-            })
+        } else if let Some((invocation, began)) = self.open.remove(&event.process) {
+            self.complete((&invocation, began), (event, at.event))
         } else {
             Ok(())
         };
@@ -164,29 +153,23 @@ impl EventSink for CheckSink {
     }
 
     fn finish(mut self: Box<Self>, _: &Budget) -> Judged {
-        for (process, (invocation, began)) in std::mem::take(&mut self.open) {
-            let operation = CompletedOperation {
-                process,
-                f: &invocation.f,
-                invoked_value: &invocation.value,
-                began,
+        for (invocation, began) in std::mem::take(&mut self.open).into_values() {
+            let unknown = Event {
                 kind: EventKind::Info,
-                completed_value: &Value::Null,
-                ended: began,
-                completed: invocation.time,
+                value: Value::Null,
+                ..invocation.clone()
             };
-            let check = self.check_of(&invocation);
-            let told = check.and_then(|check| check.complete(&operation));
+            let told = self.complete((&invocation, began), (&unknown, began));
             told.expect("what has no answer has no wrong one");
         }
         let checks = std::mem::take(&mut self.checks).into_iter();
         let mut findings: Vec<(String, Finding)> =
             checks.map(|(key, check)| (key, check.finding())).collect();
+        let rank = |event: u64| usize::try_from(event - 1).expect("events were counted");
         for (key, finding) in &mut findings {
-            self.locate(finding);
-            if !key.is_empty() {
-                let anomalies = finding.anomalies.iter_mut();
-                anomalies.for_each(|anomaly| anomaly.key = Some(key.clone()));
+            for anomaly in self.lines.locate(&mut finding.anomalies, rank) {
+                anomaly.message += &self.source.refer(anomaly);
+                anomaly.key = (!key.is_empty()).then(|| key.clone());
             }
         }
         let finding = merged(findings).unwrap_or_else(|| (self.begin)().finding());

@@ -10,7 +10,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{MalformedHistory, Process, Processes, Time};
+use super::Unjudgeable;
+use crate::history::{Event, EventKind, MalformedHistory, Process, Processes, Time};
 
 /// Refuses what no client can do, and only notes what no clock should say.
 #[derive(Debug, Default)]
@@ -66,32 +67,33 @@ impl ClientStates {
     /// Somebody asks for the operation that the caller knows by that index.
     pub(super) fn invoke(
         &mut self,
-        (line, process, at): (usize, Process, Time),
+        line: usize,
+        event: &Event,
         index: usize,
-    ) -> Result<(), MalformedHistory> {
+    ) -> Result<(), Unjudgeable> {
+        let (process, at) = (event.process, event.time);
         let before = match self.processes.idle_since(process) {
             Some(since) => Some(since),
             None => self.life_before(process).map(|last| self.retired[&last]),
         };
         self.is_coarse |= before == Some(at);
         let at_least = before.map_or(at, |since| since.max(at));
-        self.processes.invoke(process, at_least, index)?;
+        let state = self.processes.invoke(process, at_least, index);
+        state.map_err(|source| Unjudgeable::Malformed { line, source })?;
         self.follow((line, process, at), at_least, false);
         Ok(())
     }
 
     /// Somebody hears what became of its operation, whose index this gives.
-    pub(super) fn complete(
-        &mut self,
-        (line, process, at): (usize, Process, Time),
-        is_info: bool,
-    ) -> Result<usize, MalformedHistory> {
+    pub(super) fn complete(&mut self, line: usize, event: &Event) -> Result<usize, Unjudgeable> {
+        let (process, at, is_info) = (event.process, event.time, event.kind == EventKind::Info);
         let (index, at_least) = match self.processes.complete(process, at, is_info) {
             Err(MalformedHistory::Backwards(_, _, since)) => {
-                (self.processes.complete(process, since, is_info)?, since)
+                (self.processes.complete(process, since, is_info), since)
             }
-            index => (index?, at),
+            index => (index, at),
         };
+        let index = index.map_err(|source| Unjudgeable::Malformed { line, source })?;
         if is_info {
             self.retired.insert(process, at_least);
         }

@@ -8,6 +8,7 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::source::SourcePosition;
+use crate::verdict::Anomaly;
 
 /// Of questions in the order in which they are asked.
 #[derive(Debug, Default)]
@@ -26,8 +27,24 @@ impl InvocationLines {
         self.bytes = postcard::to_extend(&step, bytes).expect("numbers can be written");
     }
 
+    /// Names the witnesses of anomalies by the lines and the indices of their invocations; `rank`
+    /// says which invocation a witness is.
+    pub(super) fn locate<'a>(
+        &self,
+        anomalies: &'a mut [Anomaly],
+        rank: impl Fn(u64) -> usize,
+    ) -> &'a mut [Anomaly] {
+        let witnesses = anomalies.iter().flat_map(|anomaly| &anomaly.events);
+        let found = self.find(witnesses.map(|witness| rank(*witness)));
+        for anomaly in &mut *anomalies {
+            let places = anomaly.events.iter().map(|witness| found[&rank(*witness)]);
+            (anomaly.lines, anomaly.events) = places.unzip();
+        }
+        anomalies
+    }
+
     /// The lines and the indices of these, by their ranks.
-    pub(super) fn find(&self, ranks: impl Iterator<Item = usize>) -> FxHashMap<usize, (u64, u64)> {
+    fn find(&self, ranks: impl Iterator<Item = usize>) -> FxHashMap<usize, (u64, u64)> {
         let wanted: FxHashSet<usize> = ranks.collect();
         let mut left = self.bytes.as_slice();
         let (mut line, mut index) = (0_u64, 0_u64);

@@ -88,15 +88,13 @@ impl JudgeSettings {
 
 impl<M: FileModel> EventSink for ObjectSink<M> {
     fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
-        let malformed = |source| Unjudgeable::Malformed { line, source };
         let process = event.process;
         if event.kind == EventKind::Invoke {
             let op = (self.decoder.op)(event).map_err(|what| event_error(line, event, &what))?;
             if let Some(what) = self.refuse_number(process) {
                 return Err(event_error(line, event, &what).into());
             }
-            let state = self.record.clients.invoke((line, process, event.time), 0);
-            state.map_err(malformed)?;
+            self.record.clients.invoke(line, event, 0)?;
             let invocation = Invocation {
                 process,
                 op: Keyed::new(key_of(event), op),
@@ -118,12 +116,7 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
             None => Ok(None),
         };
         let ret = ret.map_err(|what| event_error(line, event, &what))?;
-        let is_info = event.kind == EventKind::Info;
-        let state = self
-            .record
-            .clients
-            .complete((line, process, event.time), is_info);
-        state.map_err(malformed)?;
+        self.record.clients.complete(line, event)?;
         let at = self.record.source.read(line, event);
         let Some(invocation) = invocation else {
             return Ok(());

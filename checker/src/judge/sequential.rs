@@ -20,7 +20,7 @@ use crate::history::{Operation, OperationId, Process};
 use crate::indirect::SortIndirectly;
 use crate::model::Model;
 use crate::sequential::{Decision, ObjectOperation, decide};
-use crate::verdict::{Anomaly, Finding, Validity};
+use crate::verdict::{Anomaly, Finding, Validity, counted};
 
 /// Of so many keys each has a share of the budget, beside that for all together.
 const SHARES: u64 = 16;
@@ -63,35 +63,25 @@ pub(super) fn relaxed<M: FileModel>(
     finding.anomalies.clear();
     let mut share = *budget;
     share.states_max /= SHARES;
-    let alone = keys.iter().filter(|_| keys.len() > 1).find_map(|key| {
-        let some = gather(object, std::slice::from_ref(key), &object.initial);
-        match look(object, &some, &share) {
-            Decision::Invalid { prefix } => Some((Some(key.0.as_str()), some, prefix)),
-            Decision::Valid { .. } | Decision::Unknown => None,
+    let search = |keys, budget| {
+        let some = gather(object, keys, &object.initial);
+        (look(object, &some, budget), some)
+    };
+    let alone = keys.iter().filter(|_| keys.len() > 1);
+    let mut alone = alone.map(|key| (Some(&key.0), search(std::slice::from_ref(key), &share)));
+    let wrong = alone.find(|(_, (decision, _))| matches!(decision, Decision::Invalid { .. }));
+    let (key, (decision, some)) = wrong.unwrap_or_else(|| (None, search(keys, budget)));
+    match decision {
+        Decision::Valid { .. } => {
+            finding.validity = Validity::Valid;
+            finding.summary =
+                format!("{count} operations are sequentially consistent, and not linearizable");
         }
-    });
-    let found = alone.map_or_else(
-        || {
-            let all = gather(object, keys, &object.initial);
-            match look(object, &all, budget) {
-                Decision::Invalid { prefix } => Err((None, all, prefix)),
-                Decision::Valid { .. } => Ok(Validity::Valid),
-                Decision::Unknown => Ok(Validity::Unknown),
-            }
-        },
-        Err,
-    );
-    match found {
-        Ok(validity) => {
-            finding.validity = validity;
-            finding.summary = match validity {
-                Validity::Valid => {
-                    format!("{count} operations are sequentially consistent, and not linearizable")
-                }
-                _ => format!("{count} operations are undecided: the budget is spent"),
-            };
+        Decision::Unknown => {
+            finding.validity = Validity::Unknown;
+            finding.summary = format!("{count} operations are undecided: the budget is spent");
         }
-        Err((key, some, prefix)) => {
+        Decision::Invalid { prefix } => {
             let key = key.and_then(|key| (object.words)(key));
             tell(object, finding, key, &some, &prefix);
             let firsts = firsts.map(str::to_owned);
@@ -211,10 +201,9 @@ fn tell<M: Model>(
         key,
         message: format!(
             "No order in which each client did one thing after another explains what was seen. The \
-             longest that was found has {} operation{}, and then none of these can come next: \
+             longest that was found has {}, and then none of these can come next: \
              {}{more}.",
-            prefix.len(),
-            if prefix.len() == 1 { "" } else { "s" },
+            counted(prefix.len(), "operation"),
             told.join(", ")
         ),
         events: spans().map(|at| at.index).collect(),

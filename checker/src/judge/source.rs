@@ -68,27 +68,25 @@ impl SourceFile {
         usize::try_from(self.events).expect("they were read one by one")
     }
 
-    /// Where the transactions T1, T2 … of an anomaly stand, as a line of its own; indices where
-    /// lines are shared.
-    pub(super) fn introduce(&self, lines: &[u64], indices: &[u64]) -> String {
+    /// `line 3` for each witness of an anomaly; indices where lines are shared.
+    fn places(&self, anomaly: &Anomaly) -> Vec<String> {
         let (noun, numbers) = match self.has_lines {
-            true => ("line", lines),
-            false => ("index", indices),
+            true => ("line", &anomaly.lines),
+            false => ("index", &anomaly.events),
         };
-        let each = (1..).zip(numbers).take(TRANSACTIONS_MAX);
-        let each = each.map(|(number, at)| format!("T{number} begins at {noun} {at}"));
-        let each: Vec<String> = each.collect();
-        format!("\n{}.", each.join(", "))
+        numbers.iter().map(|at| format!("{noun} {at}")).collect()
+    }
+
+    /// Where the transactions T1, T2 … of an anomaly stand, as a line of its own.
+    pub(super) fn introduce(&self, anomaly: &Anomaly) -> String {
+        let each = (1..).zip(self.places(anomaly)).take(TRANSACTIONS_MAX);
+        let each = each.map(|(number, place)| format!("T{number} begins at {place}"));
+        format!("\n{}.", Vec::from_iter(each).join(", "))
     }
 
     /// Where the witnesses of an anomaly stand, as a line of its own.
-    pub(super) fn refer(&self, lines: &[u64], indices: &[u64]) -> String {
-        let (noun, numbers) = match self.has_lines {
-            true => ("line", lines),
-            false => ("index", indices),
-        };
-        let each = numbers.iter().map(|at| format!("{noun} {at}"));
-        let each: Vec<String> = each.collect();
+    pub(super) fn refer(&self, anomaly: &Anomaly) -> String {
+        let each = self.places(anomaly);
         match each.is_empty() {
             true => String::new(),
             false => format!("\nSee {}.", each.join(" and ")),

@@ -13,7 +13,7 @@ use crate::budget::Budget;
 use crate::format::{FormatError, UNNAMED};
 use crate::history::{Event, EventKind, Process, Time};
 use crate::transaction::{self, Kind, Level, Name, OutcomeKind, Step, TransactionLog};
-use crate::verdict::{Anomaly, Validity};
+use crate::verdict::Validity;
 
 /// What was read so far.
 pub(super) struct Transactions {
@@ -65,27 +65,15 @@ impl Transactions {
         asked.is_some_and(|(_, asked)| transaction::is_bare_answer(asked, &event.value))
     }
 
-    /// Names the transactions of anomalies, of which only the indices are known, by the lines and
-    /// indices of their invocations, and says in words where they stand.
-    fn locate(&self, anomalies: &mut [Anomaly]) {
-        let rank = |index: &u64| self.log.rank(usize::try_from(*index).expect("an index"));
-        let ranks = anomalies.iter().flat_map(|anomaly| &anomaly.events);
-        let found = self.lines.find(ranks.map(rank));
-        for anomaly in anomalies {
-            let indices = anomaly.events.iter().map(|index| found[&rank(index)]);
-            (anomaly.lines, anomaly.events) = indices.unzip();
-            anomaly.message += &self.source.introduce(&anomaly.lines, &anomaly.events);
-        }
-    }
-}
-
-impl Transactions {
     /// The verdict, and whether it is wrong whatever the order between clients was.
     fn judged(&self, budget: &Budget) -> (Judged, bool) {
         let isolation = transaction::isolation_of(&self.log, budget);
         let is_certain = isolation.validity(Level::StrongSessionSerializable) == Validity::Invalid;
         let mut finding = isolation.finding(self.level);
-        self.locate(&mut finding.anomalies);
+        let rank = |index: u64| self.log.rank(usize::try_from(index).expect("an index"));
+        for anomaly in self.lines.locate(&mut finding.anomalies, rank) {
+            anomaly.message += &self.source.introduce(anomaly);
+        }
         let mut judged = Judged {
             events: self.source.events(),
             finding,
@@ -110,20 +98,15 @@ impl EventSink for Transactions {
         let (process, time) = (event.process, event.time);
         self.is_strict &= time > self.latest || self.source.events() == 0;
         self.latest = time;
-        let malformed = |source| Unjudgeable::Malformed { line, source };
         if event.kind == EventKind::Invoke {
             let steps = self.steps(line, event)?;
-            let state = self
-                .clients
-                .invoke((line, process, time), self.log.next_rank());
-            state.map_err(malformed)?;
+            self.clients.invoke(line, event, self.log.next_rank())?;
             self.log.invoke(process, time);
             self.open.insert(process, (time, steps));
             let at = self.source.read(line, event);
             self.lines.note(at);
             return Ok(());
         }
-        let is_info = event.kind == EventKind::Info;
         let answer = match event.kind {
             EventKind::Ok if !self.is_bare_answer(event) => Some(self.steps(line, event)?),
             _ => None,
@@ -133,8 +116,7 @@ impl EventSink for Transactions {
         {
             return Err(event_error(line, event, &what).into());
         }
-        let rank = self.clients.complete((line, process, time), is_info);
-        let rank = rank.map_err(malformed)?;
+        let rank = self.clients.complete(line, event)?;
         let asked = self.open.remove(&process).unwrap_or_default().1;
         let outcome = match event.kind {
             EventKind::Ok => OutcomeKind::Ok,

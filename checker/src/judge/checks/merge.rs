@@ -6,27 +6,23 @@ use crate::verdict::Finding;
 
 /// One finding of all objects: what the worst of them says, and all that is wrong.
 pub(super) fn merged(findings: Vec<(String, Finding)>) -> Option<Finding> {
-    let count = findings.len();
-    let worst = findings.iter().map(|(_, finding)| finding.validity).max()?;
-    let is_worst = |(_, finding): &&(String, Finding)| finding.validity == worst;
-    let alike = findings.iter().filter(is_worst).count();
-    let mut findings = findings.into_iter();
-    let (key, mut all) = findings.next()?;
-    let mut summary = (all.validity == worst).then(|| (key, all.summary.clone()));
-    for (key, finding) in findings {
-        if finding.validity == worst && summary.is_none() {
-            summary = Some((key, finding.summary));
-        }
+    let validity = findings.iter().map(|(_, finding)| finding.validity).max()?;
+    let mut worst = findings.iter().filter(|(_, one)| one.validity == validity);
+    let (key, Finding { summary, .. }) = worst.next()?;
+    let summary = match (1 + worst.count(), findings.len()) {
+        (_, 1) => summary.clone(),
+        (alike, count) => format!("{alike} of {count} objects, the first of them {key}: {summary}"),
+    };
+    let mut findings = findings.into_iter().map(|(_, finding)| finding);
+    let mut all = findings.next()?;
+    for finding in findings {
         all.anomalies.extend(finding.anomalies);
         for (name, value) in finding.statistics {
             let sum = all.statistics.entry(name).or_default();
             *sum = plus(sum.take(), value);
         }
     }
-    all.validity = worst;
-    if let Some((key, summary)) = summary.filter(|_| count > 1) {
-        all.summary = format!("{alike} of {count} objects, the first of them {key}: {summary}");
-    }
+    (all.validity, all.summary) = (validity, summary);
     Some(all)
 }
 
