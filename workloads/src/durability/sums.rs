@@ -201,6 +201,18 @@ impl SumDurabilityJudge {
         (index, value)
     }
 
+    /// The acknowledged changes of any of these sums, in the order in which they were.
+    fn changes_of(&self, sums: impl Iterator<Item = SumIndex>) -> Vec<usize> {
+        let changes = sums.flat_map(|sum| self.sums[sum].changes.iter().copied());
+        Vec::from_iter(changes.collect::<BTreeSet<usize>>())
+    }
+
+    /// Whether changes of unknown outcome may have added that, to each sum taken alone.
+    fn is_each_possible(&self, over: &[(SumIndex, i64)]) -> bool {
+        over.iter()
+            .all(|(sum, over)| self.sums[*sum].unknown.has(*over))
+    }
+
     /// How many were changed, and no final read has them; but for what shows that a node serves.
     fn unread(&self) -> usize {
         let reads = self.final_reads.iter().flat_map(|read| &read.seen);

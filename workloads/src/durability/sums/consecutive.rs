@@ -37,24 +37,15 @@ impl SumDurabilityJudge {
     /// The shortest row whose absence makes of what was acknowledged what was read: in words, with
     /// its invocations. `over` is by how much more was read.
     pub(super) fn missing_row(&self, over: &[(SumIndex, i64)]) -> Option<(String, Vec<u64>)> {
-        let mut places: Vec<usize> = over
-            .iter()
-            .flat_map(|(sum, _)| self.sums[*sum].changes.iter().copied())
-            .collect();
-        places.sort_unstable();
-        places.dedup();
         let mut rows: BTreeMap<&Acknowledger, Vec<usize>> = BTreeMap::new();
-        for place in places {
+        for place in self.changes_of(over.iter().map(|(sum, _)| *sum)) {
             let by = &self.changes[place].acknowledgement.by;
             rows.entry(by).or_default().push(place);
         }
         let rows = rows.values().filter_map(|row| self.shortest(row, over));
         let row = rows.min_by_key(|row| row.len())?;
         let (first, last) = (&self.changes[*row.first()?], &self.changes[*row.last()?]);
-        let told = row.iter().take(TOLD_MAX).map(|place| {
-            let change = &self.changes[*place];
-            format!("{}, {}", self.what(change), change.acknowledgement)
-        });
+        let told = self.acknowledged(&row[..row.len().min(TOLD_MAX)]);
         let more = match row.len().saturating_sub(TOLD_MAX) {
             0 => String::new(),
             more => format!("; and {more} more"),
@@ -64,7 +55,7 @@ impl SumDurabilityJudge {
             row.len(),
             first.acknowledgement.at,
             last.acknowledgement.at,
-            told.collect::<Vec<_>>().join("; ")
+            told.join("; ")
         );
         let events = row.iter().take(EVENTS_MAX);
         let events = events.map(|place| self.changes[*place].acknowledgement.index);

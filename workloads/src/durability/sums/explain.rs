@@ -11,7 +11,6 @@
 
 use super::{Change, SumDurabilityJudge, SumIndex, SumRead};
 use ordeal_checker::verdict::Anomaly;
-use std::collections::BTreeSet;
 
 /// So many changes at once are tried.
 const TOGETHER_MAX: usize = 4;
@@ -123,7 +122,7 @@ impl SumDurabilityJudge {
     }
 
     /// `3 added to k1`, `4 moved from account 1 to account 7`
-    pub(super) fn what(&self, change: &Change) -> String {
+    fn what(&self, change: &Change) -> String {
         let name = |place: &SumIndex| &self.sums[*place].name;
         match &change.added[..] {
             [(from, _), (to, amount)] => {
@@ -135,6 +134,13 @@ impl SumDurabilityJudge {
                 added.collect::<Vec<_>>().join(" and ")
             }
         }
+    }
+
+    /// `3 added to k1, acknowledged to p1 at 3.000000 s`, of each of these.
+    pub(super) fn acknowledged(&self, changes: &[usize]) -> Vec<String> {
+        let changes = changes.iter().map(|place| &self.changes[*place]);
+        let changes = changes.map(|one| format!("{}, {}", self.what(one), one.acknowledgement));
+        changes.collect()
     }
 
     /// What is said of several explanations, and the invocations that it is about.
@@ -159,11 +165,7 @@ impl SumDurabilityJudge {
 
     /// What is said of explanations of which one may hold.
     fn candidates(&self, shown: &[Explanation], may_be: &str, is_more: bool) -> Option<String> {
-        let in_words = |explanation: &Explanation| {
-            let changes = explanation.iter().map(|place| &self.changes[*place]);
-            let changes = changes.map(|one| format!("{}, {}", self.what(one), one.acknowledgement));
-            changes.collect::<Vec<_>>().join(", and with it ")
-        };
+        let in_words = |one: &Explanation| self.acknowledged(one).join(", and with it ");
         let all = shown.iter().map(in_words).collect::<Vec<_>>().join("; ");
         let older = if is_more { ", or an older one" } else { "" };
         let these = match shown.len() {
@@ -181,9 +183,8 @@ impl SumDurabilityJudge {
         wrong: &[SumIndex],
         left: &mut u32,
     ) -> Option<Explanations> {
-        let changes = wrong.iter().flat_map(|place| &self.sums[*place].changes);
-        let changes: BTreeSet<usize> = changes.copied().collect();
-        let changes: Vec<usize> = changes.into_iter().rev().collect();
+        let mut changes = self.changes_of(wrong.iter().copied());
+        changes.reverse();
         let granted = TRIES.min(*left).max(TRIES_LEAST);
         let (mut tries, mut twice_tries) = (granted, granted);
         let all = |count: usize, anomaly: ChangeAnomaly, tries: &mut u32| {
@@ -203,12 +204,11 @@ impl SumDurabilityJudge {
             let missing = all(count, ChangeAnomaly::Missing, &mut tries);
             let duplicated = all(count, ChangeAnomaly::Duplicated, &mut twice_tries);
             let is_found = !missing.is_empty() || !duplicated.is_empty();
-            is_found.then_some((missing, duplicated))
-        });
-        let found = found.map(|(missing, duplicated)| Explanations {
-            missing,
-            duplicated,
-            are_all: tries > 0 && twice_tries > 0,
+            is_found.then_some(Explanations {
+                missing,
+                duplicated,
+                are_all: tries > 0 && twice_tries > 0,
+            })
         });
         *left = left.saturating_sub(2 * granted - tries - twice_tries);
         found
@@ -229,9 +229,7 @@ impl Search<'_> {
     /// Chooses so many more changes from that place on; `over` is what they do not explain yet.
     fn choose(&mut self, count: usize, from: usize, over: &[(SumIndex, i64)]) {
         if count == 0 {
-            let all = &self.judge.sums;
-            let is_possible = |(place, over): &(SumIndex, i64)| all[*place].unknown.has(*over);
-            if over.iter().all(is_possible) {
+            if self.judge.is_each_possible(over) {
                 self.tries = self.tries.saturating_sub(TOTAL_COSTS);
                 if self.judge.unknown.has(over) {
                     self.found.push(self.chosen.clone());

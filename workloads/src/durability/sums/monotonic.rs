@@ -35,8 +35,7 @@ impl SumDurabilityJudge {
         let pairs = before.seen.iter().zip(&read.seen);
         let more = pairs.map(|((sum, held), (_, holds))| (*sum, holds.saturating_sub(*held)));
         let more: Vec<(SumIndex, i64)> = more.collect();
-        let mut each = more.iter();
-        each.all(|(sum, more)| self.sums[*sum].unknown.has(*more)) && self.unknown.has(&more)
+        self.is_each_possible(&more) && self.unknown.has(&more)
     }
 
     fn contradiction(&self, before: &SumRead, read: &SumRead) -> Anomaly {
