@@ -7,8 +7,8 @@
 //! ```
 //!
 //! Two [`Csr`]s, for petgraph's walks against the direction of edges need it the other way round
-//! too. A [`Subgraph`] shows petgraph's algorithms some of the edges only. Of those only the iterative
-//! ones may be used: a chain of a million transactions must not overflow the stack.
+//! too. A [`Subgraph`] shows petgraph's algorithms some of the edges only. Of those only the
+//! iterative ones may be used: a chain of a million transactions must not overflow the stack.
 //!
 //! Only those who may be in a cycle are in it ([`peel`](super::peel)), numbered anew, in the same
 //! order: first the transactions and then the gates.

@@ -10,7 +10,7 @@ use super::peel::peel;
 use super::violations::Violations;
 use super::weak_levels::{self, LevelViolation};
 use super::{Kind, Serializability, Violation};
-use crate::verdict::{Finding, Validity};
+use crate::verdict::{Finding, Validity, counted};
 
 /// Why nothing is known where the search for an order was given up.
 pub(super) const STATES: &str =
@@ -244,10 +244,9 @@ impl Isolation {
                 format!("{transactions}: {level} is undecided: {why}")
             }
             Validity::Invalid => {
-                let count = finding.anomalies.len();
-                let s = if count == 1 { "" } else { "s" };
+                let count = counted(finding.anomalies.len(), "violation");
                 let first = finding.anomalies.first().map_or("", |first| &first.kind);
-                format!("{level} does not hold: {count} violation{s} told, the first {first}")
+                format!("{level} does not hold: {count} told, the first {first}")
             }
         };
         let is_open = |level: &Level| self.validity(*level) == Validity::Unknown;

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::Kind;
 use crate::history::OperationId;
-use crate::verdict::{Anomaly, Finding, Validity};
+use crate::verdict::{Anomaly, Finding, Validity, counted};
 
 /// A cycle, or a read that cannot be.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,16 +74,14 @@ impl Serializability {
 
     /// `1 transaction`, `2 transactions`.
     pub(super) fn transactions_in_words(&self) -> String {
-        let s = if self.transactions == 1 { "" } else { "s" };
-        format!("{} transaction{s}", self.transactions)
+        counted(self.transactions, "transaction")
     }
 
     fn summary(&self) -> (Validity, String) {
         let transactions = self.transactions_in_words();
         let undecided = self.undecided.as_ref();
         if let Some(first) = self.violations.first() {
-            let counted: usize = self.counts.values().sum();
-            let count = counted + self.cycles_untold;
+            let count = self.counts.values().sum::<usize>() + self.cycles_untold;
             let mut summary = match count {
                 1 => format!("1 violation: {}", first.kind),
                 _ => format!("{count} violations, the first of them {}", first.kind),
