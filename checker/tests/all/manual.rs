@@ -31,14 +31,17 @@ fn every_model_has_a_good_and_a_bad_history_in_the_manual() {
         ModelName::OverdraftBank,
     ];
     for (name, model) in ModelName::ALL {
-        let row = PAGE
+        let beginning = format!("| `{name}` |");
+        let mut lines = PAGE
             .lines()
-            .find(|line| line.starts_with(&format!("| `{name}` |")));
-        let row = row.unwrap_or_else(|| panic!("{name} has no row"));
-        let cells: Vec<&str> = row.split(" | ").collect();
+            .skip_while(|line| !line.starts_with(&beginning));
+        let first = lines.next().unwrap_or_else(|| panic!("{name} has no row"));
+        let more = lines.take_while(|line| line.starts_with("| |"));
+        let rows: Vec<&str> = std::iter::once(first).chain(more).collect();
         for (cell, validity) in [(1, Validity::Valid), (2, Validity::Invalid)] {
             let file = tempfile::NamedTempFile::new().unwrap();
-            std::fs::write(file.path(), events(cells[cell])).unwrap();
+            let cells = rows.iter().map(|row| row.split(" | ").nth(cell).unwrap());
+            std::fs::write(file.path(), cells.map(events).collect::<String>()).unwrap();
             for asked in [Some(*model), None] {
                 if asked.is_none() && untold.contains(model) {
                     continue;
