@@ -37,6 +37,16 @@ fn the_manuals_say_of_each_workload_what_its_file_says() {
     is_written(PROTOCOL, "requests", &manual::protocol());
 }
 
+#[test]
+fn the_campaign_of_the_sound_node_has_every_workload() {
+    let campaign: toml::Table = toml::from_str(include_str!("../../results/clean.toml")).unwrap();
+    let listed = campaign["workloads"].as_array().unwrap();
+    for name in WorkloadName::all().filter(|name| !name.is_mix()) {
+        let is_listed = listed.iter().any(|one| one.as_str() == Some(name.as_str()));
+        assert!(is_listed, "add {name} to results/clean.toml");
+    }
+}
+
 /// What `ARCHITECTURE.md` shows of the smallest workload.
 #[test]
 fn the_smallest_workload_is_as_it_is_shown() {
