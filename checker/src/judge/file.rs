@@ -61,14 +61,7 @@ fn judge_lines(
     };
     let mut ahead = LookAhead::default();
     ahead.read(&mut lines, LOOK_AHEAD).map_err(unread)?;
-    let model = match question.model {
-        Some(model) => Some(model),
-        None => ahead.guess(&mut lines).map_err(unread)?,
-    };
-    let model = match question.only_subjects {
-        true => model.and_then(Subject::of).map(ModelName::from),
-        false => model,
-    };
+    let model = ahead.model(question, &mut lines).map_err(unread)?;
     if ahead.events.is_empty() {
         return Err(nothing(path, lines).into());
     }
@@ -208,6 +201,22 @@ impl LookAhead {
 
     fn all(&self) -> impl Iterator<Item = &Event> {
         self.events.iter().map(|stamped| &stamped.event)
+    }
+
+    /// The model that was asked for, or else guessed, if the question admits it.
+    fn model(
+        &mut self,
+        question: &Question,
+        lines: &mut Reading,
+    ) -> Result<Option<ModelName>, FormatError> {
+        let model = match question.model {
+            Some(model) => Some(model),
+            None => self.guess(lines)?,
+        };
+        Ok(match question.only_subjects {
+            true => model.and_then(Subject::of).map(ModelName::from),
+            false => model,
+        })
     }
 
     /// What these are of. What is read in the end may tell, as of a set or a counter.
