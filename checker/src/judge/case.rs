@@ -94,7 +94,7 @@ impl<M: FileModel> KeyCase<'_, M> {
     }
 
     /// Names what was recorded as failed, and would explain what was seen.
-    fn culprits(&self, all: &Ops<M>, contradiction: &Contradiction, told: &mut KeyReport) {
+    fn name_failures(&self, all: &Ops<M>, contradiction: &Contradiction, told: &mut KeyReport) {
         let is_in = |one: &&Operation<_, _>| {
             let mut minimal = contradiction.minimal.iter();
             minimal.any(|telling| telling.operation == one.id())
@@ -103,12 +103,12 @@ impl<M: FileModel> KeyCase<'_, M> {
         let history = if all.len() <= LONG { &all[..] } else { &[] };
         let timing = (self.by, delay(self.before()));
         let (failed, model) = (&self.object.failed, &self.object.model);
-        for culprit in failed.culprits(model, self.key, &needed, history, timing, &SUPPOSED) {
-            let span = self.object.source.span(&culprit.span);
+        for witness in failed.witnesses(model, self.key, &needed, history, timing, &SUPPOSED) {
+            let span = self.object.source.span(&witness.span);
             told.add(&format!(
                 "{}'s {} ({span}) was recorded as failed, and would explain it had it happened.",
-                culprit.process,
-                self.object.values.restored_text(culprit.what)
+                witness.process,
+                self.object.values.restored_text(witness.what)
             ));
         }
     }
@@ -125,7 +125,7 @@ impl<M: FileModel> KeyCase<'_, M> {
         let mut budget = SUPPOSED;
         budget.states_max = budget.states_max.min(1_000 + 2 * operations.len() as u64);
         seen.into_iter().take(tried).find(|value| {
-            let operations = self.operations(&Initial::each(value.clone()), self.by);
+            let operations = self.operations(&self.object.initial.with(value.clone()), self.by);
             order_of(&self.object.model, &operations, &budget).is_some()
         })
     }
@@ -167,7 +167,7 @@ pub(super) fn judge<M: FileModel>(
                 let mut firsts = firsts.lock().expect("nobody panics with it in hand");
                 firsts.insert(case.key.to_owned(), object.restored(first));
             }
-            case.culprits(&operations, contradiction, &mut told);
+            case.name_failures(&operations, contradiction, &mut told);
             told
         },
     );
@@ -206,13 +206,13 @@ pub(super) fn by_first_values<M: Model>(
     keys: usize,
     object: &ObjectRecord<M>,
 ) -> String {
-    let is_whole = object.initial_rules.is_whole;
     let explained = firsts.len();
     let what = match explained as u64 == invalid {
         true => "it".to_owned(),
         false => format!("{explained} of these {invalid} keys"),
     };
-    let initial = Initial::by_key(firsts, explained == keys, is_whole).to_string();
+    let initial = object.initial.with_keys(firsts, explained == keys);
+    let initial = initial.to_string();
     let is_word = |sign: char| sign.is_ascii_alphanumeric() || "-._".contains(sign);
     let value = match initial.chars().all(is_word) {
         true => initial.clone(),

@@ -1,9 +1,9 @@
 //! Histories that are judged without a search, each by a check for one kind of anomaly.
 
+mod anomalies;
 mod bank;
-mod found;
 mod long_fork;
-mod together;
+mod merge;
 mod total_queue;
 mod unique_ids;
 
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::clients::{Clients, SetBack};
+use super::clients::{ClientStates, SetBack};
 use super::initial::Initial;
 use super::lines::InvocationLines;
 use super::reading::{ANOTHER_KEY, InputError, event_error};
@@ -20,7 +20,7 @@ use super::{EventSink, Judged, Unjudgeable};
 use crate::budget::Budget;
 use crate::history::{Event, EventKind, Process, Time};
 use crate::verdict::Finding;
-use together::together;
+use merge::merged;
 
 pub(super) use bank::Bank;
 pub(super) use long_fork::LongFork;
@@ -55,10 +55,8 @@ pub(super) trait Check: Send {
 pub(super) struct CheckSink {
     begin: fn() -> Box<dyn Check>,
     initial: Initial,
-    /// A map of first values is that of one object, and not of several by their keys.
-    is_whole: bool,
     checks: BTreeMap<String, Box<dyn Check>>,
-    clients: Clients,
+    clients: ClientStates,
     open: BTreeMap<Process, (Event, u64)>,
     source: SourceFile,
     lines: InvocationLines,
@@ -74,20 +72,11 @@ impl CheckSink {
         CheckSink {
             begin,
             initial: Initial::default(),
-            is_whole: true,
             checks: BTreeMap::new(),
-            clients: Clients::default(),
+            clients: ClientStates::default(),
             open: BTreeMap::new(),
             source: SourceFile::default(),
             lines: InvocationLines::default(),
-        }
-    }
-
-    /// The same, where a map says what each of several objects holds at first.
-    pub(super) fn by_key(self) -> Self {
-        CheckSink {
-            is_whole: false,
-            ..self
         }
     }
 
@@ -97,61 +86,50 @@ impl CheckSink {
         let key = key.map_or(String::new(), Value::to_string);
         if !self.checks.contains_key(&key) {
             let mut check = (self.begin)();
-            if let Some(first) = self.initial.of_object(&key, self.is_whole) {
-                check.begin_with(&first)?;
+            if let Some(first) = self.initial.of(&key) {
+                check.begin_with(first)?;
             }
             self.checks.insert(key.clone(), check);
         }
         Ok(self.checks.get_mut(&key).expect("it was put there"))
     }
 
-    fn locate(&self, finding: &mut Finding) {
-        let rank = |event: &u64| usize::try_from(event - 1).expect("events were counted");
-        let told = finding.anomalies.iter().flat_map(|one| &one.events);
-        let found = self.lines.find(told.map(rank));
-        for anomaly in &mut finding.anomalies {
-            let places = anomaly.events.iter().map(|event| found[&rank(event)]);
-            (anomaly.lines, anomaly.events) = places.unzip();
-            anomaly.message += &self.source.refer(&anomaly.lines, &anomaly.events);
+    /// Shows its check an operation: both events, each with its rank in the file.
+    fn complete(
+        &mut self,
+        (invocation, began): (&Event, u64),
+        (completion, ended): (&Event, u64),
+    ) -> Result<(), InputError> {
+        if completion.key.is_some() && completion.key != invocation.key {
+            return Err(ANOTHER_KEY.to_owned());
         }
+        self.check_of(invocation)?.complete(&CompletedOperation {
+            process: invocation.process,
+            f: &invocation.f,
+            invoked_value: &invocation.value,
+            began,
+            kind: completion.kind,
+            completed_value: &completion.value,
+            ended,
+            completed: completion.time,
+        })
     }
 }
 
 impl EventSink for CheckSink {
     fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
-        let malformed = |source| Unjudgeable::Malformed { line, source };
-        let process = event.process;
-        let is_info = event.kind == EventKind::Info;
-        let moment = (line, process, event.time);
-        let state = match event.kind {
-            EventKind::Invoke => self.clients.invoke(moment, 0),
-            _ => self.clients.complete(moment, is_info).map(|_| ()),
-        };
-        state.map_err(malformed)?;
+        match event.kind {
+            EventKind::Invoke => self.clients.invoke(line, event, 0)?,
+            _ => _ = self.clients.complete(line, event)?,
+        }
         let at = self.source.read(line, event);
         self.lines.note(at);
         let told = if event.kind == EventKind::Invoke {
-            self.open.insert(process, (event.clone(), at.event));
+            self.open.insert(event.process, (event.clone(), at.event));
             let check = self.check_of(event);
             check.and_then(|check| check.invoke(&event.f, &event.value, event.time))
-        } else if let Some((invocation, began)) = self.open.remove(&process) {
-            let is_of_another = event.key.is_some() && event.key != invocation.key;
-            let check = match is_of_another {
-                true => Err(ANOTHER_KEY.to_owned()),
-                false => self.check_of(&invocation),
-            };
-            check.and_then(|check| {
-                check.complete(&CompletedOperation {
-                    process,
-                    f: &invocation.f,
-                    invoked_value: &invocation.value,
-                    began,
-                    kind: event.kind,
-                    completed_value: &event.value,
-                    ended: at.event,
-                    completed: event.time,
-                })
-            })
+        } else if let Some((invocation, began)) = self.open.remove(&event.process) {
+            self.complete((&invocation, began), (event, at.event))
         } else {
             Ok(())
         };
@@ -159,10 +137,8 @@ impl EventSink for CheckSink {
     }
 
     fn begin_with(&mut self, initial: &Initial) -> Result<(), InputError> {
-        for initial in initial.each_alone(self.is_whole) {
-            if let Some(value) = initial.of_object("", self.is_whole) {
-                (self.begin)().begin_with(&value)?;
-            }
+        for value in initial.values() {
+            (self.begin)().begin_with(value)?;
         }
         self.initial = initial.clone();
         Ok(())
@@ -173,41 +149,30 @@ impl EventSink for CheckSink {
     }
 
     fn unused_keys(&self) -> Vec<String> {
-        let known = self.checks.keys().map(String::as_str);
-        let unused_keys = self.initial.unused_keys(known).into_iter();
-        unused_keys
-            .filter(|_| !self.is_whole)
-            .map(str::to_owned)
-            .collect()
+        self.initial.unused_keys(self.checks.keys())
     }
 
     fn finish(mut self: Box<Self>, _: &Budget) -> Judged {
-        for (process, (invocation, began)) in std::mem::take(&mut self.open) {
-            let operation = CompletedOperation {
-                process,
-                f: &invocation.f,
-                invoked_value: &invocation.value,
-                began,
+        for (invocation, began) in std::mem::take(&mut self.open).into_values() {
+            let unknown = Event {
                 kind: EventKind::Info,
-                completed_value: &Value::Null,
-                ended: began,
-                completed: invocation.time,
+                value: Value::Null,
+                ..invocation.clone()
             };
-            let check = self.check_of(&invocation);
-            let told = check.and_then(|check| check.complete(&operation));
+            let told = self.complete((&invocation, began), (&unknown, began));
             told.expect("what has no answer has no wrong one");
         }
         let checks = std::mem::take(&mut self.checks).into_iter();
         let mut findings: Vec<(String, Finding)> =
             checks.map(|(key, check)| (key, check.finding())).collect();
+        let rank = |event: u64| usize::try_from(event - 1).expect("events were counted");
         for (key, finding) in &mut findings {
-            self.locate(finding);
-            if !key.is_empty() {
-                let anomalies = finding.anomalies.iter_mut();
-                anomalies.for_each(|anomaly| anomaly.key = Some(key.clone()));
+            for anomaly in self.lines.locate(&mut finding.anomalies, rank) {
+                anomaly.message += &self.source.refer(anomaly);
+                anomaly.key = (!key.is_empty()).then(|| key.clone());
             }
         }
-        let finding = together(findings).unwrap_or_else(|| (self.begin)().finding());
+        let finding = merged(findings).unwrap_or_else(|| (self.begin)().finding());
         Judged {
             events: self.source.events(),
             finding,

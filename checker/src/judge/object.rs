@@ -88,15 +88,13 @@ impl JudgeSettings {
 
 impl<M: FileModel> EventSink for ObjectSink<M> {
     fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
-        let malformed = |source| Unjudgeable::Malformed { line, source };
         let process = event.process;
         if event.kind == EventKind::Invoke {
             let op = (self.decoder.op)(event).map_err(|what| event_error(line, event, &what))?;
             if let Some(what) = self.refuse_number(process) {
                 return Err(event_error(line, event, &what).into());
             }
-            let state = self.record.clients.invoke((line, process, event.time), 0);
-            state.map_err(malformed)?;
+            self.record.clients.invoke(line, event, 0)?;
             let invocation = Invocation {
                 process,
                 op: Keyed::new(key_of(event), op),
@@ -118,12 +116,7 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
             None => Ok(None),
         };
         let ret = ret.map_err(|what| event_error(line, event, &what))?;
-        let is_info = event.kind == EventKind::Info;
-        let state = self
-            .record
-            .clients
-            .complete((line, process, event.time), is_info);
-        state.map_err(malformed)?;
+        self.record.clients.complete(line, event)?;
         let at = self.record.source.read(line, event);
         let Some(invocation) = invocation else {
             return Ok(());
@@ -146,8 +139,8 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
     }
 
     fn begin_with(&mut self, initial: &Initial) -> Result<(), InputError> {
-        for value in initial.each_alone(self.record.initial_rules.is_whole) {
-            self.record.before(&value, "")?;
+        for value in initial.values() {
+            (self.record.initial_rules.setup)(value)?;
         }
         self.record.initial = initial.clone();
         Ok(())
@@ -174,14 +167,7 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
     }
 
     fn unused_keys(&self) -> Vec<String> {
-        if self.record.initial_rules.is_whole {
-            return Vec::new();
-        }
-        let unused_keys = self
-            .record
-            .initial
-            .unused_keys(self.keys.keys().map(String::as_str));
-        unused_keys.into_iter().map(str::to_owned).collect()
+        self.record.initial.unused_keys(self.keys.keys())
     }
 
     /// What is open still stays so.

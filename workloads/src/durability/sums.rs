@@ -7,9 +7,9 @@
 //!
 //! Where it is another sum, the acknowledged changes are told that explain it: see [`explain`].
 
+mod consecutive;
 mod explain;
-mod later;
-mod row;
+mod monotonic;
 mod unknown;
 
 use super::{Acknowledgement, Acknowledgers, were};
@@ -199,6 +199,18 @@ impl SumDurabilityJudge {
             changes: Vec::new(),
         });
         (index, value)
+    }
+
+    /// The acknowledged changes of any of these sums, in the order in which they were.
+    fn changes_of(&self, sums: impl Iterator<Item = SumIndex>) -> Vec<usize> {
+        let changes = sums.flat_map(|sum| self.sums[sum].changes.iter().copied());
+        Vec::from_iter(changes.collect::<BTreeSet<usize>>())
+    }
+
+    /// Whether changes of unknown outcome may have added that, to each sum taken alone.
+    fn is_each_possible(&self, over: &[(SumIndex, i64)]) -> bool {
+        over.iter()
+            .all(|(sum, over)| self.sums[*sum].unknown.has(*over))
     }
 
     /// How many were changed, and no final read has them; but for what shows that a node serves.

@@ -1,7 +1,6 @@
 //! Ids that are given once: whoever forgets what it gave gives it again.
 
-use crate::card::{Card, Finds, Manual, Share};
-use crate::check::{Axis, Check, Judge};
+use crate::check::{Axis, Check, Property};
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
 use crate::model_check::ModelCheck;
@@ -9,26 +8,27 @@ use crate::observable_write::ObservableWrite;
 use crate::operation::Key;
 use crate::pairing::{Operation, OperationJudge, paired};
 use crate::request::Request;
-use crate::samples::Line;
+use crate::samples::SampleOperation;
+use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use ordeal_checker::history::Time;
 use ordeal_checker::judge::ModelName;
 use ordeal_checker::verdict::{Anomaly, Finding, Validity};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) const CARD: Card = Card {
+pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "unique-ids",
     summary: "clients ask for ids; does anybody get one that was given before?",
     functions: "generate",
     requests: &[RequestForm {
         is_any_text: true,
-        ..RequestForm::new("generate", "null", "an id that nobody was given before")
+        ..RequestForm::write("generate", "null", "an id that nobody was given before")
             .wants(|_, result| !result.is_null(), "generate answers an id")
     }],
     share: Share::Always(1),
-    finds: Finds {
+    detects: DetectionAxes {
         second_write: None,
-        ..Finds::INCONSISTENT
+        ..DetectionAxes::INCONSISTENT
     },
     manual: Manual {
         clients: "ask for ids",
@@ -42,7 +42,7 @@ pub(crate) const CARD: Card = Card {
 };
 
 /// A client gets that id.
-fn given(client: u64, id: i64) -> Line<'static> {
+fn given(client: u64, id: i64) -> SampleOperation<'static> {
     (client, generate(), Some(json!(id)), "")
 }
 
@@ -89,7 +89,7 @@ impl Load for Ids {
     fn checks(&self) -> Vec<Box<dyn Check>> {
         vec![
             Box::new(ModelCheck::of(ModelName::UniqueIds)),
-            Box::new(IdDurability),
+            Box::new(ID_DURABILITY),
         ]
     }
 }
@@ -101,17 +101,7 @@ impl Requests for Ids {
 }
 
 /// Is an id that somebody has been given given again to whoever asks later?
-struct IdDurability;
-
-impl Check for IdDurability {
-    fn axis(&self) -> Axis {
-        Axis::Durability
-    }
-
-    fn begin(&self) -> Box<dyn Judge> {
-        paired::<IdDurabilityJudge>()
-    }
-}
+const ID_DURABILITY: Property = Property(Axis::Durability, paired::<IdDurabilityJudge>);
 
 #[derive(Default)]
 struct IdDurabilityJudge {
