@@ -267,15 +267,15 @@ pub(crate) struct ExportArgs {
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
     /// How the file is written: see `ordeal list` [default: told from its beginning]
-    #[arg(long, value_parser = Named("format", &Format::ALL))]
+    #[arg(long, value_parser = NameParser("format", &Format::ALL))]
     pub(crate) format: Option<Format>,
 }
 
 /// What has a name: in a word, and all names with what they stand for.
 #[derive(Clone, Copy)]
-struct Named<T: 'static>(&'static str, &'static [(&'static str, T)]);
+struct NameParser<T: 'static>(&'static str, &'static [(&'static str, T)]);
 
-impl<T: Copy + Send + Sync + 'static> TypedValueParser for Named<T> {
+impl<T: Copy + Send + Sync + 'static> TypedValueParser for NameParser<T> {
     type Value = T;
 
     fn parse_ref(
@@ -284,7 +284,7 @@ impl<T: Copy + Send + Sync + 'static> TypedValueParser for Named<T> {
         arg: Option<&clap::Arg>,
         value: &OsStr,
     ) -> Result<T, clap::Error> {
-        let Named(kind, all) = *self;
+        let NameParser(kind, all) = *self;
         let find = move |word: &str| {
             let name = names::meant(kind, word, all.iter().map(|(name, _)| *name))?;
             let found = all.iter().find(|(known, _)| *known == name);

@@ -24,7 +24,7 @@ mod summary;
 pub(crate) use child::{ChildRun, claim, convicted, no_verdict, not_started, run};
 pub(crate) use journal::{Journal, lines, to_lines};
 pub(crate) use matrix::{Campaign, Case, CaseEntry, absolute};
-pub(crate) use outcome::{Outcome, Signature, violated_at};
+pub(crate) use outcome::{CaseOutcome, Signature, violated_at};
 pub(crate) use parallelism::Parallelism;
 pub(crate) use pool::{JobResult, RunPool};
 pub(crate) use rate::Rate;
@@ -33,4 +33,4 @@ pub(crate) use shard::Shard;
 pub(crate) use shrink::Shrink;
 #[cfg(test)]
 pub(crate) use summary::tests::sample;
-pub(crate) use summary::{Counts, Group, Row, Summary};
+pub(crate) use summary::{Combination, Counts, Group, Summary};

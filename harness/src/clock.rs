@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 
 /// Hands out points in time. The only place where the harness asks what time it is.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Clock {
+pub(crate) struct RunClock {
     origin: Instant,
 }
 
-impl Clock {
+impl RunClock {
     /// A clock that stands at zero now.
     pub(crate) fn start() -> Self {
-        Clock {
+        RunClock {
             origin: Instant::now(),
         }
     }

@@ -12,10 +12,10 @@ mod mutants;
 mod replay;
 mod report;
 mod run;
+mod run_report;
 mod serve;
 mod source;
 mod target;
-mod tell;
 
 pub(crate) use campaign::{campaign, many};
 pub(crate) use check::check;

@@ -150,7 +150,7 @@ pub(crate) fn is_path(word: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn told(word: &str) -> String {
+    fn resolved(word: &str) -> String {
         match meant("nemesis", word, nemeses()) {
             Ok(name) => name.to_owned(),
             Err(error) => error.to_string(),
@@ -159,10 +159,10 @@ mod tests {
 
     #[test]
     fn a_unique_beginning_is_enough_and_a_whole_name_wins() {
-        assert_eq!(told("client"), "client-cut");
-        assert_eq!(told("kill"), "kill");
+        assert_eq!(resolved("client"), "client-cut");
+        assert_eq!(resolved("kill"), "kill");
         assert_eq!(
-            told("pause-"),
+            resolved("pause-"),
             "nemesis \"pause-\" is not unique: it may be pause-leader or pause-all"
         );
     }
@@ -175,19 +175,19 @@ mod tests {
             ("power_loss", "power-loss"),
             ("partitions", "partition"),
         ] {
-            let words = told(slip);
+            let words = resolved(slip);
             assert!(
                 words.contains(&format!("did you mean {name}")),
                 "{slip}: {words}"
             );
             assert!(words.contains("there are: none, kill, "), "{words}");
         }
-        let stranger = told("storm");
+        let stranger = resolved("storm");
         assert!(
             stranger.starts_with("there is no nemesis \"storm\"; there are: "),
             "{stranger}"
         );
-        assert!(told("").starts_with("there is no nemesis \"\"; there are: "));
+        assert!(resolved("").starts_with("there is no nemesis \"\"; there are: "));
     }
 
     #[test]

@@ -20,11 +20,11 @@ mod figure;
 mod html;
 mod junit;
 mod lane;
+mod linearizable_prefix;
 mod loss;
 mod markdown;
 mod operation;
 mod operation_diagram;
-mod order;
 mod plot;
 mod record;
 mod run_list;
@@ -35,7 +35,7 @@ mod table;
 mod text;
 mod timeline;
 
-pub(crate) use clients::Clients;
+pub(crate) use clients::HistoryView;
 pub(crate) use fault::{FaultStatus, FaultView};
 pub(crate) use html::html;
 pub(crate) use junit::junit;
@@ -54,7 +54,7 @@ pub(crate) struct RunView<'a> {
     /// What it amounts to.
     pub(crate) verdict: &'a Verdict,
     /// What clients did and saw, from `history.jsonl`.
-    pub(crate) clients: &'a Clients,
+    pub(crate) clients: &'a HistoryView,
     /// What was done to the target, on the same clock.
     pub(crate) faults: &'a [FaultView],
     /// What the nodes said of themselves, on the same clock.

@@ -46,9 +46,9 @@ pub(crate) use finished::open_judged;
 pub(crate) use inspection::{InspectionResult, inspect};
 pub(crate) use interrupt::{Interrupt, on_signals};
 pub(crate) use judge::judge;
-pub(crate) use watch::Violation;
+pub(crate) use watch::FirstViolation;
 
-use crate::clock::Clock;
+use crate::clock::RunClock;
 use crate::evidence::{Evidence, Rerun};
 use crate::plan::Plan;
 use crate::store::RunFolder;
@@ -70,7 +70,7 @@ pub(crate) struct Setting {
     /// Where the evidence goes.
     pub(crate) folder: RunFolder,
     /// The run's clock.
-    pub(crate) clock: Clock,
+    pub(crate) clock: RunClock,
     /// Where everything happens.
     pub(crate) sandbox: Sandbox,
     /// What carries packets.
@@ -80,7 +80,7 @@ pub(crate) struct Setting {
     /// Ctrl-C, and other signals that ask for an end.
     pub(crate) interrupt: Interrupt,
     /// What is certainly wrong, once it is.
-    pub(crate) violation: Violation,
+    pub(crate) violation: FirstViolation,
     /// How to call for another run like it.
     pub(crate) rerun: Rerun,
 }

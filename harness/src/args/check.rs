@@ -1,6 +1,6 @@
 //! The flags of `ordeal check`, and what a budget is.
 
-use super::{Named, workload};
+use super::{NameParser, workload};
 use crate::span::Span;
 use clap::Args;
 use ordeal_checker::format::Format;
@@ -20,7 +20,7 @@ pub(crate) struct CheckArgs {
     #[arg(value_name = "FILE", required = true)]
     pub(crate) files: Vec<PathBuf>,
     /// What the history is of: see `ordeal list` [default: told from its operations]
-    #[arg(long, value_parser = Named("model", ModelName::ALL), conflicts_with = "workload")]
+    #[arg(long, value_parser = NameParser("model", ModelName::ALL), conflicts_with = "workload")]
     pub(crate) model: Option<ModelName>,
     /// What every object holds at first, as 0, nil, "text" or [1 2]; or by key, as {x 0, y 1}. For
     /// a lock who holds it [default: nil, 0 or nothing, as the model begins; of registers in
@@ -37,10 +37,10 @@ pub(crate) struct CheckArgs {
     pub(crate) workload: Option<WorkloadName>,
     /// What must hold: of transactions an isolation level, of objects linearizable or sequential
     /// [default: the strictest that there is]
-    #[arg(long, value_parser = Named("level", Level::ALL), conflicts_with = "workload")]
+    #[arg(long, value_parser = NameParser("level", Level::ALL), conflicts_with = "workload")]
     pub(crate) level: Option<Level>,
     /// How the file is written: see `ordeal list` [default: told from its beginning]
-    #[arg(long, value_parser = Named("format", &Format::ALL))]
+    #[arg(long, value_parser = NameParser("format", &Format::ALL))]
     pub(crate) format: Option<Format>,
     /// Configurations to visit before it stays undecided (100000) or a time (30s), each for every
     /// key; or memory for them (512MiB), beside the history's; repeatable

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 
 /// What came of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Outcome {
+pub(crate) struct CaseOutcome {
     /// Which run of the campaign: `raft-register-mixed-17`.
     pub(crate) case: String,
     /// Its plan, in a few signs: another plan is another run.
@@ -47,7 +47,7 @@ pub(crate) struct Signature {
     pub(crate) cause: String,
 }
 
-impl Outcome {
+impl CaseOutcome {
     /// Of a run that has a verdict.
     ///
     /// # Errors
@@ -58,9 +58,9 @@ impl Outcome {
         verdict: &Verdict,
     ) -> Result<Self, HistoryError> {
         let signature = Signature::of(verdict, &opened.evidence)?;
-        let says = worst(verdict).map_or("", |worst| worst.says);
+        let says = decisive_finding(verdict).map_or("", |worst| worst.says);
         let counts = &verdict.operations;
-        Ok(Outcome {
+        Ok(CaseOutcome {
             case: case.case.clone(),
             plan: case.plan.clone(),
             exit: verdict.exit().code(),
@@ -74,7 +74,7 @@ impl Outcome {
 
     /// Of a run that has none.
     pub(crate) fn failed(case: &CaseEntry, says: String, exit: u8) -> Self {
-        Outcome {
+        CaseOutcome {
             case: case.case.clone(),
             plan: case.plan.clone(),
             exit,
@@ -109,9 +109,9 @@ impl Outcome {
 
     /// The one that counts of two outcomes of one run: any that has a verdict, and of these the
     /// worse one. Of equals it is the shorter run, whoever tells them in which order.
-    pub(crate) fn or<'a>(&'a self, other: &'a Outcome) -> &'a Outcome {
+    pub(crate) fn or<'a>(&'a self, other: &'a CaseOutcome) -> &'a CaseOutcome {
         let (one, two) = (self.ended(), other.ended());
-        let length = |outcome: &Outcome| (outcome.took_ms, outcome.operations);
+        let length = |outcome: &CaseOutcome| (outcome.took_ms, outcome.operations);
         let is_other = match (self.is_judged(), other.is_judged()) {
             (false, _) => true,
             (true, false) => false,
@@ -133,7 +133,7 @@ impl Signature {
     /// # Errors
     /// If its history cannot be read.
     pub(crate) fn of(verdict: &Verdict, evidence: &Evidence) -> Result<Option<Self>, HistoryError> {
-        let worst = worst(verdict);
+        let worst = decisive_finding(verdict);
         worst.map(|worst| worst.signature(evidence)).transpose()
     }
 }
@@ -144,7 +144,7 @@ impl Signature {
 /// # Errors
 /// If the history cannot be read.
 pub(crate) fn violated_at(verdict: &Verdict, evidence: &Evidence) -> Result<Time, HistoryError> {
-    let anomaly = worst(verdict).and_then(|worst| worst.anomaly);
+    let anomaly = decisive_finding(verdict).and_then(|worst| worst.anomaly);
     let events = anomaly.map_or(&[][..], |anomaly| &anomaly.events);
     let at = last_of(events, evidence)?;
     let mut deaths = evidence.record.deaths.iter().map(|death| death.time);
@@ -155,7 +155,7 @@ pub(crate) fn violated_at(verdict: &Verdict, evidence: &Evidence) -> Result<Time
 }
 
 /// The finding that counts most.
-struct Worst<'a> {
+struct DecisiveFinding<'a> {
     axis: &'static str,
     check: &'a str,
     says: &'a str,
@@ -165,7 +165,7 @@ struct Worst<'a> {
 
 /// What convicts the target comes first, then what leaves it undecided; within these, the axes have
 /// their order.
-fn worst(verdict: &Verdict) -> Option<Worst<'_>> {
+fn decisive_finding(verdict: &Verdict) -> Option<DecisiveFinding<'_>> {
     let convicts = |(axis, validity): (&str, Validity)| match (axis, validity) {
         (_, Validity::Valid) | ("trace", Validity::Unknown) => 0,
         ("coverage", _) | (_, Validity::Unknown) => 1,
@@ -186,7 +186,7 @@ fn worst(verdict: &Verdict) -> Option<Worst<'_>> {
     let findings = findings.filter(|finding| finding.validity == answer.validity);
     // That a node which has crashed does not serve is only what follows from it.
     let finding = findings.min_by_key(|finding| finding.check != "unplanned_deaths");
-    Some(Worst {
+    Some(DecisiveFinding {
         axis,
         check: finding.map_or("", |finding| &finding.check),
         says: &answer.summary,
@@ -195,7 +195,7 @@ fn worst(verdict: &Verdict) -> Option<Worst<'_>> {
     })
 }
 
-impl Worst<'_> {
+impl DecisiveFinding<'_> {
     fn signature(&self, evidence: &Evidence) -> Result<Signature, HistoryError> {
         let kind = self.anomaly.map_or(self.check, |anomaly| &anomaly.kind);
         let cause = match self.anomaly {

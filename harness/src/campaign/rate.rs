@@ -63,17 +63,17 @@ impl fmt::Display for Rate {
 mod tests {
     use super::*;
 
-    fn told(hits: u32, runs: u32) -> String {
+    fn formatted(hits: u32, runs: u32) -> String {
         Rate { hits, runs }.to_string()
     }
 
     #[test]
     fn few_runs_say_little_and_none_of_them_is_certain() {
         // As Wilson's interval is tabulated.
-        assert_eq!(told(13, 20), "13 of 20 runs (95 % sure: 43 to 82 %)");
-        assert_eq!(told(0, 20), "0 of 20 runs (95 % sure: 0 to 16 %)");
-        assert_eq!(told(20, 20), "20 of 20 runs (95 % sure: 84 to 100 %)");
-        assert_eq!(told(0, 0), "0 of 0 runs (95 % sure: 0 to 100 %)");
+        assert_eq!(formatted(13, 20), "13 of 20 runs (95 % sure: 43 to 82 %)");
+        assert_eq!(formatted(0, 20), "0 of 20 runs (95 % sure: 0 to 16 %)");
+        assert_eq!(formatted(20, 20), "20 of 20 runs (95 % sure: 84 to 100 %)");
+        assert_eq!(formatted(0, 0), "0 of 0 runs (95 % sure: 0 to 100 %)");
     }
 
     #[test]

@@ -103,7 +103,7 @@ impl fmt::Display for Shard {
 mod tests {
     use super::*;
 
-    fn told(variables: &[(&str, &str)]) -> Result<Option<Shard>, ShardError> {
+    fn shard_of(variables: &[(&str, &str)]) -> Result<Option<Shard>, ShardError> {
         Shard::of_surroundings(|name| {
             let mut found = variables.iter().filter(|(known, _)| *known == name);
             found.next().map(|(_, value)| (*value).to_owned())
@@ -129,31 +129,31 @@ mod tests {
     #[test]
     fn engines_that_run_many_jobs_tell_each_which_it_is() {
         let shard = |text: &str| Ok(Some(text.parse().unwrap()));
-        assert_eq!(told(&[]), Ok(None));
+        assert_eq!(shard_of(&[]), Ok(None));
         assert_eq!(
-            told(&[("ORDEAL_JOB_INDEX", "2"), ("ORDEAL_JOB_TOTAL", "4")]),
+            shard_of(&[("ORDEAL_JOB_INDEX", "2"), ("ORDEAL_JOB_TOTAL", "4")]),
             shard("3/4")
         );
         assert_eq!(
-            told(&[("CI_NODE_INDEX", "1"), ("CI_NODE_TOTAL", "8")]),
+            shard_of(&[("CI_NODE_INDEX", "1"), ("CI_NODE_TOTAL", "8")]),
             shard("1/8")
         );
         let kubernetes = [("JOB_COMPLETION_INDEX", "0"), ("JOB_COMPLETIONS", "8")];
-        assert_eq!(told(&kubernetes), shard("1/8"));
+        assert_eq!(shard_of(&kubernetes), shard("1/8"));
         let slurm = [
             ("SLURM_ARRAY_TASK_ID", "12"),
             ("SLURM_ARRAY_TASK_COUNT", "8"),
         ];
         let from = |first| [slurm[0], slurm[1], ("SLURM_ARRAY_TASK_MIN", first)];
-        assert_eq!(told(&from("10")), shard("3/8"));
-        assert!(told(&from("1")).is_err(), "the twelfth of eight");
+        assert_eq!(shard_of(&from("10")), shard("3/8"));
+        assert!(shard_of(&from("1")).is_err(), "the twelfth of eight");
         // A job of GitLab that is not parallel has no number.
-        assert_eq!(told(&[("CI_NODE_TOTAL", "1")]), Ok(None));
-        let half = told(&[("JOB_COMPLETION_INDEX", "0")]).unwrap_err();
+        assert_eq!(shard_of(&[("CI_NODE_TOTAL", "1")]), Ok(None));
+        let half = shard_of(&[("JOB_COMPLETION_INDEX", "0")]).unwrap_err();
         assert!(
             half.to_string().contains("an unknown JOB_COMPLETIONS"),
             "{half}"
         );
-        assert!(told(&[("CI_NODE_INDEX", "x"), ("CI_NODE_TOTAL", "8")]).is_err());
+        assert!(shard_of(&[("CI_NODE_INDEX", "x"), ("CI_NODE_TOTAL", "8")]).is_err());
     }
 }

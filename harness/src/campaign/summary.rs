@@ -1,7 +1,7 @@
 //! What a campaign found: a function of its cases and of what came of them, wherever that was.
 
 use super::matrix::CaseEntry;
-use super::outcome::{Outcome, Signature};
+use super::outcome::{CaseOutcome, Signature};
 use crate::verdict::Exit;
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -17,9 +17,9 @@ pub(crate) struct Summary {
     /// Runs that look alike: the worst first, then those with the shortest run.
     pub(crate) groups: Vec<Group>,
     /// What was tried, in the campaign's order.
-    pub(crate) rows: Vec<Row>,
+    pub(crate) rows: Vec<Combination>,
     /// Every run that is done, in the campaign's order.
-    pub(crate) runs: Vec<Outcome>,
+    pub(crate) runs: Vec<CaseOutcome>,
 }
 
 /// How many runs ended how.
@@ -46,12 +46,12 @@ pub(crate) struct Group {
     /// Their exit code.
     pub(crate) exit: u8,
     /// The shortest first.
-    pub(crate) runs: Vec<Outcome>,
+    pub(crate) runs: Vec<CaseOutcome>,
 }
 
 /// A target with a workload under a nemesis.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Row {
+pub(crate) struct Combination {
     /// What is put on trial.
     pub(crate) target: String,
     /// What clients do.
@@ -81,21 +81,22 @@ impl Counts {
 
 impl Summary {
     /// What came of these cases; what else was done is left out.
-    pub(crate) fn of(cases: &[CaseEntry], outcomes: &[Outcome]) -> Self {
-        let mut done: BTreeMap<_, &Outcome> = BTreeMap::new();
+    pub(crate) fn of(cases: &[CaseEntry], outcomes: &[CaseOutcome]) -> Self {
+        let mut done: BTreeMap<_, &CaseOutcome> = BTreeMap::new();
         for outcome in outcomes {
             let known = done.entry(outcome.run()).or_insert(outcome);
             *known = known.or(outcome);
         }
-        let (mut counts, mut rows, mut runs) = (Counts::default(), Vec::<Row>::new(), Vec::new());
+        let (mut counts, mut rows, mut runs) =
+            (Counts::default(), Vec::<Combination>::new(), Vec::new());
         for case in cases {
-            let row = Row {
+            let row = Combination {
                 target: case.target.clone(),
                 workload: case.workload.clone(),
                 nemesis: case.nemesis.clone(),
                 counts: Counts::default(),
             };
-            let is_same = |known: &Row| {
+            let is_same = |known: &Combination| {
                 (&known.target, &known.workload, &known.nemesis)
                     == (&row.target, &row.workload, &row.nemesis)
             };
@@ -120,7 +121,7 @@ impl Summary {
 
     /// The worst of all runs.
     pub(crate) fn exit(&self) -> Exit {
-        let exits = self.runs.iter().map(Outcome::ended);
+        let exits = self.runs.iter().map(CaseOutcome::ended);
         // Who has done nothing knows nothing.
         let none = match self.runs.is_empty() && self.planned > 0 {
             true => Exit::Undecided,
@@ -131,14 +132,14 @@ impl Summary {
 }
 
 /// Puts together what looks alike.
-fn groups(runs: &[Outcome]) -> Vec<Group> {
-    let mut groups: BTreeMap<(u8, &Signature), Vec<&Outcome>> = BTreeMap::new();
+fn groups(runs: &[CaseOutcome]) -> Vec<Group> {
+    let mut groups: BTreeMap<(u8, &Signature), Vec<&CaseOutcome>> = BTreeMap::new();
     for run in runs {
         if let Some(signature) = &run.signature {
             groups.entry((run.exit, signature)).or_default().push(run);
         }
     }
-    let shortest = |run: &&Outcome| (run.took_ms, run.operations);
+    let shortest = |run: &&CaseOutcome| (run.took_ms, run.operations);
     let mut groups: Vec<Group> = groups
         .into_iter()
         .map(|((exit, signature), mut runs)| {
@@ -167,7 +168,7 @@ pub(crate) mod tests {
     use crate::target::Targets;
 
     /// Six runs, and what came of five.
-    pub(crate) fn sample() -> (Vec<CaseEntry>, Vec<Outcome>) {
+    pub(crate) fn sample() -> (Vec<CaseEntry>, Vec<CaseOutcome>) {
         let campaign: Campaign =
             toml::from_str("seeds = 3\nworkloads = [\"register\", \"set\"]").unwrap();
         let cases = campaign.cases(&Targets::default()).unwrap();
@@ -186,16 +187,17 @@ pub(crate) mod tests {
             (1, signature("durability", "lost_write"), 9),
             (1, signature("consistency", "nonlinearizable"), 7),
         ];
-        let outcome = |(case, (exit, signature, took_ms)): (&CaseEntry, (u8, _, u64))| Outcome {
-            case: case.case.clone(),
-            plan: case.plan.clone(),
-            exit,
-            says: "so it was".into(),
-            signature,
-            operations: 100,
-            took_ms,
-            kept: (exit > 0).then(|| format!("cases/{}/runs/latest", case.case).into()),
-        };
+        let outcome =
+            |(case, (exit, signature, took_ms)): (&CaseEntry, (u8, _, u64))| CaseOutcome {
+                case: case.case.clone(),
+                plan: case.plan.clone(),
+                exit,
+                says: "so it was".into(),
+                signature,
+                operations: 100,
+                took_ms,
+                kept: (exit > 0).then(|| format!("cases/{}/runs/latest", case.case).into()),
+            };
         let outcomes = cases.iter().zip(ends).map(outcome).collect();
         (cases, outcomes)
     }
@@ -229,7 +231,7 @@ pub(crate) mod tests {
         let (cases, mut outcomes) = sample();
         let summary = Summary::of(&cases, &outcomes);
         outcomes.reverse();
-        outcomes.push(Outcome {
+        outcomes.push(CaseOutcome {
             plan: "another".into(),
             exit: 3,
             ..outcomes[0].clone()
@@ -241,7 +243,7 @@ pub(crate) mod tests {
     fn of_two_outcomes_of_a_run_the_worse_counts_and_any_before_none() {
         let (cases, outcomes) = sample();
         let ended = |exits: &[u8]| {
-            let outcomes = exits.iter().map(|exit| Outcome {
+            let outcomes = exits.iter().map(|exit| CaseOutcome {
                 exit: *exit,
                 ..outcomes[0].clone()
             });

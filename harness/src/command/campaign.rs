@@ -2,11 +2,11 @@
 
 use super::report::rendered;
 use super::run::fresh_seed;
-use super::tell::quoted;
+use super::run_report::quoted;
 use crate::args::{CampaignArgs, CampaignOptions, RunArgs};
 use crate::campaign::{
-    self, Campaign, Case, CaseEntry, ChildRun, JobResult, Journal, Outcome, Parallelism, RunPool,
-    Shard, Summary,
+    self, Campaign, Case, CaseEntry, CaseOutcome, ChildRun, JobResult, Journal, Parallelism,
+    RunPool, Shard, Summary,
 };
 use crate::console::{end, print, say};
 use crate::evidence::StoredRun;
@@ -44,7 +44,7 @@ pub(crate) fn campaign(args: &CampaignArgs, targets: &Targets) -> Result<Exit, F
     };
     let campaign = Campaign::read(&file)?;
     let shard = part(&args.campaign)?;
-    done(&campaign, &folder, &args.campaign, shard, targets)
+    run_campaign(&campaign, &folder, &args.campaign, shard, targets)
 }
 
 /// Which part of a campaign is done here.
@@ -64,7 +64,7 @@ pub(crate) fn many(args: &RunArgs, runs: u64, targets: &Targets) -> Result<Exit,
     let campaign = with_seeds(args, runs, shard)?;
     let name = format!("campaigns/seeds-{}", campaign.first_seed);
     let folder = args.results.join(name);
-    done(&campaign, &folder, &args.campaign, shard, targets)
+    run_campaign(&campaign, &folder, &args.campaign, shard, targets)
 }
 
 fn with_seeds(args: &RunArgs, seeds: u64, shard: Shard) -> Result<Campaign, Failure> {
@@ -102,13 +102,13 @@ struct CaseAttempt {
 struct CampaignRunner<'a> {
     folder: &'a Path,
     pool: RunPool,
-    journal: Journal<Outcome>,
+    journal: Journal<CaseOutcome>,
     /// How many are to be done here, and are.
     count: Mutex<(usize, usize)>,
     stop_at_first: bool,
 }
 
-fn done(
+fn run_campaign(
     campaign: &Campaign,
     folder: &Path,
     options: &CampaignOptions,
@@ -147,7 +147,7 @@ fn done(
     let worked = runner.pool.listening(work).map_err(writing(folder))?;
     let summary = Summary::of(&entries, &runner.journal.done());
     let left = runner.left(worked.is_err(), budget);
-    let mut exit = tell(folder, &name_of(folder), &summary, left.as_deref(), []);
+    let mut exit = publish(folder, &name_of(folder), &summary, left.as_deref(), []);
     if let Err(failure) = worked {
         exit = exit.worse(failure.report());
     }
@@ -176,9 +176,9 @@ fn resume_command(folder: &Path, options: &CampaignOptions, shard: Shard) -> Str
 }
 
 /// What is still to be done: also what had no verdict before.
-fn open_cases(own: Vec<Case>, before: &[Outcome]) -> Vec<CaseAttempt> {
+fn open_cases(own: Vec<Case>, before: &[CaseOutcome]) -> Vec<CaseAttempt> {
     let judged = before.iter().filter(|outcome| outcome.is_judged());
-    let judged: BTreeSet<_> = judged.map(Outcome::run).collect();
+    let judged: BTreeSet<_> = judged.map(CaseOutcome::run).collect();
     let own = own.into_iter();
     own.filter(|case| !judged.contains(&case.entry.run()))
         .map(|case| CaseAttempt { case, number: 1 })
@@ -200,7 +200,7 @@ pub(super) fn name_of(folder: &Path) -> String {
 
 /// Tells the summary, and writes every form of it, and whatever else the folder has. A violation
 /// that was found counts more than a file that cannot be written.
-pub(super) fn tell(
+pub(super) fn publish(
     folder: &Path,
     name: &str,
     summary: &Summary,
@@ -249,7 +249,7 @@ impl CampaignRunner<'_> {
         let (mut outcome, strain) = match ran {
             ChildRun::Interrupted => return Ok(JobResult::default()),
             ChildRun::Failed(says, exit) => {
-                let mut outcome = Outcome::failed(entry, says, exit);
+                let mut outcome = CaseOutcome::failed(entry, says, exit);
                 outcome.kept = Some(place);
                 (outcome, None)
             }
@@ -287,24 +287,24 @@ impl CampaignRunner<'_> {
     }
 
     /// What a run found, whatever else of it can be read or written.
-    fn outcome(&self, entry: &CaseEntry, opened: &StoredRun, verdict: &Verdict) -> Outcome {
+    fn outcome(&self, entry: &CaseEntry, opened: &StoredRun, verdict: &Verdict) -> CaseOutcome {
         let run = &opened.folder;
         if opened.verdict.is_none()
             && let Err(failure) = rendered(run.path())
         {
             say(format_args!("ordeal: {}: {failure}", entry.case));
         }
-        let outcome = Outcome::of(entry, opened, verdict);
+        let outcome = CaseOutcome::of(entry, opened, verdict);
         let mut outcome = outcome.unwrap_or_else(|error| {
             let exit = verdict.exit().code();
-            Outcome::failed(entry, error.to_string(), exit)
+            CaseOutcome::failed(entry, error.to_string(), exit)
         });
         let kept = run.path().strip_prefix(self.folder);
         outcome.kept = kept.ok().map(Path::to_owned);
         outcome
     }
 
-    fn note(&self, outcome: Outcome) -> Result<(), Failure> {
+    fn note(&self, outcome: CaseOutcome) -> Result<(), Failure> {
         let mut count = self.count.lock();
         count.1 += 1;
         say(report::line(&outcome, count.1, count.0));
@@ -356,7 +356,8 @@ mod tests {
     fn who_goes_on_does_what_had_no_verdict_once_more() {
         let campaign: Campaign = toml::from_str("seeds = 3").unwrap();
         let cases = campaign.cases(&Targets::default()).unwrap();
-        let outcome = |place: usize, exit| Outcome::failed(&cases[place].entry, "".into(), exit);
+        let outcome =
+            |place: usize, exit| CaseOutcome::failed(&cases[place].entry, "".into(), exit);
         let before = [outcome(0, 64), outcome(1, 1), outcome(2, 64), outcome(2, 0)];
         let left = open_cases(cases.clone(), &before);
         let left: Vec<u64> = left.iter().map(|one| one.case.plan.seed).collect();
@@ -369,7 +370,7 @@ mod tests {
         let folder = Path::new("/dev/null/campaign");
         let ended = |count: usize| {
             let summary = Summary::of(&cases[..count], &outcomes);
-            tell(folder, "x", &summary, None, [])
+            publish(folder, "x", &summary, None, [])
         };
         assert_eq!((ended(1), ended(5)), (Exit::Harness, Exit::Violated));
     }

@@ -117,7 +117,7 @@ pub(crate) fn check(args: &CheckArgs) -> Exit {
             }),
         };
         if !args.json {
-            printed = printed.and_then(|()| print(&outcome.told(args.explain)));
+            printed = printed.and_then(|()| print(&outcome.to_text(args.explain)));
         }
         outcomes.push(outcome);
     }
@@ -140,7 +140,7 @@ pub(super) fn torn(line: usize) -> String {
 }
 
 fn judge_one(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
-    if let Some(run) = run::asked(path, args) {
+    if let Some(run) = run::finished_run(path, args) {
         return run::judge(&run, args);
     }
     let path = history_in(path)?;
@@ -358,7 +358,7 @@ mod tests {
             fs::write(folder.path().join("history.jsonl"), text).unwrap();
             match judge_one(folder.path(), &args) {
                 Ok(judged) => {
-                    let told = FileOutcome::Judged(Box::new(judged)).told(true);
+                    let told = FileOutcome::Judged(Box::new(judged)).to_text(true);
                     assert!(told.contains("judged as"), "{told}");
                     true
                 }

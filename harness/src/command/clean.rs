@@ -5,7 +5,7 @@
 //! its first process, each with the time of its start, which tells it from a later one with the
 //! same number. Whatever runs elsewhere is never touched, whatever its name.
 
-mod thinning;
+mod retention;
 
 use crate::args::CleanArgs;
 use crate::console::say;
@@ -46,13 +46,13 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
         ..Tally::default()
     };
     for folder in &folders {
-        match leftovers(folder) {
+        match orphaned_resources(folder) {
             Ok(left) => left.iter().for_each(|one| tally.remove(one)),
             Err(why) => tally.fails(&why),
         }
     }
     for check in checks {
-        tally.remove(&Leftover::Folder(check));
+        tally.remove(&OrphanedResource::Folder(check));
     }
     let (removed, failed) = (tally.removed, tally.failed);
     match tally.is_dry {
@@ -60,7 +60,7 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
         false => say(format_args!("{removed} removed, {failed} could not be")),
     }
     if args.runs && runs.exists() {
-        thinning::thin(&runs, &folders, args, &mut tally);
+        retention::prune(&runs, &folders, args, &mut tally);
     }
     match tally.failed {
         0 => Exit::Valid,
@@ -77,7 +77,7 @@ struct Tally {
 }
 
 impl Tally {
-    fn remove(&mut self, left: &Leftover) {
+    fn remove(&mut self, left: &OrphanedResource) {
         if self.is_dry {
             self.removed += 1;
             say(format_args!("would remove {left}"));
@@ -99,7 +99,7 @@ impl Tally {
 }
 
 /// Something that should have gone with its run, or with whoever was to remove it.
-enum Leftover {
+enum OrphanedResource {
     /// The first process of a pid namespace: all others in it go with it, and with them their
     /// mounts, interfaces and rules.
     Init(u32),
@@ -107,37 +107,39 @@ enum Leftover {
     Folder(PathBuf),
 }
 
-impl Leftover {
+impl OrphanedResource {
     fn remove(&self) -> io::Result<()> {
         match self {
-            Leftover::Init(pid) => kill_init(*pid).map_err(io::Error::other),
-            Leftover::Link(path) => fs::remove_file(path),
-            Leftover::Folder(path) => fs::remove_dir_all(path),
+            OrphanedResource::Init(pid) => kill_init(*pid).map_err(io::Error::other),
+            OrphanedResource::Link(path) => fs::remove_file(path),
+            OrphanedResource::Folder(path) => fs::remove_dir_all(path),
         }
     }
 }
 
-impl fmt::Display for Leftover {
+impl fmt::Display for OrphanedResource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Leftover::Init(pid) => write!(f, "process {pid} and all of its pid namespace"),
-            Leftover::Link(path) | Leftover::Folder(path) => f.write_str(&printable::path(path)),
+            OrphanedResource::Init(pid) => write!(f, "process {pid} and all of its pid namespace"),
+            OrphanedResource::Link(path) | OrphanedResource::Folder(path) => {
+                f.write_str(&printable::path(path))
+            }
         }
     }
 }
 
 /// What one entry of the folder of runs has left; the error says why nobody knows.
-fn leftovers(folder: &Path) -> Result<Vec<Leftover>, String> {
+fn orphaned_resources(folder: &Path) -> Result<Vec<OrphanedResource>, String> {
     let name = folder.file_name().unwrap_or_default().to_string_lossy();
     if folder.is_symlink() {
         // One that was to become `latest` when its run was killed.
         let is_stale = name.starts_with(".latest-");
-        let link = is_stale.then(|| Leftover::Link(folder.to_owned()));
+        let link = is_stale.then(|| OrphanedResource::Link(folder.to_owned()));
         return Ok(link.into_iter().collect());
     }
-    if name.starts_with(thinning::REMOVED) {
+    if name.starts_with(retention::REMOVED) {
         let is_free = hold(folder).is_ok_and(|held| held.is_some());
-        let rest = is_free.then(|| Leftover::Folder(folder.to_owned()));
+        let rest = is_free.then(|| OrphanedResource::Folder(folder.to_owned()));
         return Ok(rest.into_iter().collect());
     }
     let processes = match RunProcesses::of(folder) {
@@ -154,15 +156,15 @@ fn leftovers(folder: &Path) -> Result<Vec<Leftover>, String> {
     if is_going_on(&processes) {
         return Ok(Vec::new());
     }
-    let mut left: Vec<Leftover> = init_of(&processes)
-        .map(Leftover::Init)
+    let mut left: Vec<OrphanedResource> = init_of(&processes)
+        .map(OrphanedResource::Init)
         .into_iter()
         .collect();
     let is_elsewhere = left.is_empty() && hold(folder).is_ok_and(|held| held.is_none());
     // The nodes' data of a run that was not judged, which a run that ends removes. Its evidence
     // stays.
     if !is_elsewhere && !is_finished(folder) {
-        left.extend(node_data(folder).into_iter().map(Leftover::Folder));
+        left.extend(node_data(folder).into_iter().map(OrphanedResource::Folder));
     }
     Ok(left)
 }

@@ -14,7 +14,7 @@ use std::fs;
 
 /// Prints what the shell has to know to complete a command line of ours.
 pub(crate) fn completions(args: &CompletionsArgs, targets: &Targets) -> Exit {
-    let names = Names {
+    let names = NameCompletions {
         shell: args.shell,
         targets,
     };
@@ -34,12 +34,12 @@ pub(crate) fn man(args: &ManArgs) -> Result<Exit, Failure> {
 }
 
 /// The names that a flag takes which clap knows as any text: a beginning of one is enough there.
-struct Names<'a> {
+struct NameCompletions<'a> {
     shell: Shell,
     targets: &'a Targets,
 }
 
-impl Names<'_> {
+impl NameCompletions<'_> {
     /// The command with these names, and without what only the harness says to itself.
     fn shown(&self, command: &Command) -> Command {
         let args = command.get_arguments().filter(|arg| !arg.is_hide_set());

@@ -1,8 +1,8 @@
 //! `ordeal merge`: the parts of a campaign that several machines have done, as one.
 
-use super::campaign::{CASES, JOURNAL, name_of, tell};
+use super::campaign::{CASES, JOURNAL, name_of, publish};
 use crate::args::MergeArgs;
-use crate::campaign::{CaseEntry, Outcome, Summary, absolute, lines, to_lines};
+use crate::campaign::{CaseEntry, CaseOutcome, Summary, absolute, lines, to_lines};
 use crate::failure::Failure;
 use crate::printable;
 use crate::verdict::Exit;
@@ -11,7 +11,7 @@ use std::path::{Component, Path, PathBuf};
 
 /// Merges the parts, and tells the whole.
 pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
-    let (mut cases, mut outcomes) = (None::<Vec<CaseEntry>>, Vec::<Outcome>::new());
+    let (mut cases, mut outcomes) = (None::<Vec<CaseEntry>>, Vec::<CaseOutcome>::new());
     let mut parts = Vec::new();
     for part in &args.parts {
         let shown = printable::path(part);
@@ -47,7 +47,7 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
         .map_or(String::new(), |(part, _)| name_of(part));
     for (part, done) in parts {
         let way = way(&into, &part);
-        outcomes.extend(done.into_iter().map(|outcome: Outcome| Outcome {
+        outcomes.extend(done.into_iter().map(|outcome: CaseOutcome| CaseOutcome {
             kept: outcome.kept.as_ref().map(|kept| way.join(kept)),
             ..outcome
         }));
@@ -60,7 +60,7 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     ];
     let missing = summary.planned - summary.runs.len();
     let left = (missing > 0).then(|| format!("{missing} runs are in none of the folders"));
-    let exit = tell(&into, &name, &summary, left.as_deref(), files);
+    let exit = publish(&into, &name, &summary, left.as_deref(), files);
     Ok(match missing {
         0 => exit,
         // What nobody has done is no pass.

@@ -1,6 +1,6 @@
 //! `ordeal report`: what a run found, told again from what it left.
 
-use super::tell::{store, viewed};
+use super::run_report::{store, with_view};
 use crate::args::ReportArgs;
 use crate::console::{end, print};
 use crate::failure::Failure;
@@ -26,7 +26,7 @@ pub(crate) fn report(args: &ReportArgs) -> Exit {
 pub(super) fn rendered(path: &Path) -> Result<String, Failure> {
     let (opened, verdict) = open_judged(path)?;
     let (folder, evidence) = (&opened.folder, &opened.evidence);
-    let told = viewed(folder, evidence, &verdict, |view| {
+    let told = with_view(folder, evidence, &verdict, |view| {
         store(folder, view).map(|()| report::text(view))
     });
     told?.map_err(Failure::harness)

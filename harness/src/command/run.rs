@@ -1,14 +1,14 @@
 //! `ordeal run`: one run, from the plan to the verdict.
 
 use super::doctor::RowText;
-use super::tell::{rerun, tell};
+use super::run_report::{publish, rerun};
 use crate::args::{RunArgs, ScenarioArgs};
-use crate::clock::Clock;
+use crate::clock::RunClock;
 use crate::console::{end, print, say};
 use crate::evidence::{Evidence, RECORD_FILE, Rerun};
 use crate::failure::Failure;
 use crate::plan::{self, Plan, PlanError};
-use crate::run::{self, Interrupt, RunError, Setting, Violation, on_signals};
+use crate::run::{self, FirstViolation, Interrupt, RunError, Setting, on_signals};
 use crate::store::{PROCESSES_FILE, ProcessIdentity, RunFolder, RunProcesses, StoreError};
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
@@ -75,10 +75,10 @@ fn ends_with(parent: u32) -> bool {
 }
 
 /// How the plan comes about, and whether its faults were drawn just now.
-type Make = fn(&RunArgs, &Targets) -> Result<(Plan, bool), PlanError>;
+type PlanBuilder = fn(&RunArgs, &Targets) -> Result<(Plan, bool), PlanError>;
 
-fn tried(args: &RunArgs, targets: &Targets, make: Make) -> Exit {
-    let clock = Clock::start();
+fn tried(args: &RunArgs, targets: &Targets, make: PlanBuilder) -> Exit {
+    let clock = RunClock::start();
     attempt(args, targets, clock, make).unwrap_or_else(|failure| {
         let (meaning, exit) = (failure.meaning, failure.report());
         if let Some(why) = meaning {
@@ -90,7 +90,12 @@ fn tried(args: &RunArgs, targets: &Targets, make: Make) -> Exit {
     })
 }
 
-fn attempt(args: &RunArgs, targets: &Targets, clock: Clock, make: Make) -> Result<Exit, Failure> {
+fn attempt(
+    args: &RunArgs,
+    targets: &Targets,
+    clock: RunClock,
+    make: PlanBuilder,
+) -> Result<Exit, Failure> {
     let (mut plan, is_drawn) = make(args, targets)?;
     if args.dry_run {
         let workload = plan.load();
@@ -128,7 +133,7 @@ fn attempt(args: &RunArgs, targets: &Targets, clock: Clock, make: Make) -> Resul
             verdict.exit().code()
         ));
     }
-    let told = tell(&setting.folder, &evidence, &verdict, args.keep_data);
+    let told = publish(&setting.folder, &evidence, &verdict, args.keep_data);
     if let Err(error) = stored.map_err(Failure::from).and(told) {
         let failure = Failure::harness(format!("the run is over, but {error}"));
         // A violation outranks everything, a full disk too.
@@ -197,7 +202,7 @@ pub(super) fn set(
     plan: &mut Plan,
     is_drawn: bool,
     results: &Path,
-    clock: Clock,
+    clock: RunClock,
     targets: &Targets,
     enter: impl FnOnce() -> Result<Sandbox, SandboxError>,
 ) -> Result<Setting, Failure> {
@@ -227,7 +232,7 @@ pub(super) fn set(
         backend,
         disks,
         interrupt: Interrupt::default(),
-        violation: Violation::default(),
+        violation: FirstViolation::default(),
         rerun: Rerun::default(),
     })
 }

@@ -36,7 +36,7 @@ const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 
                       img-src data:; frame-src 'self'; form-action 'self'; base-uri 'none'";
 
 /// What cannot be shown, and why.
-type Refusal = (StatusCode, String);
+type HttpError = (StatusCode, String);
 
 /// Answers until it is ended.
 pub(crate) fn serve(args: &ServeArgs) -> Result<Exit, Failure> {
@@ -97,8 +97,8 @@ async fn guarded(State(names): State<Arc<[String; 2]>>, request: Request, next: 
 
 /// Looks at files where that holds up nobody else.
 async fn looked<T: Send + 'static>(
-    look: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
-) -> Result<T, Refusal> {
+    look: impl FnOnce() -> Result<T, HttpError> + Send + 'static,
+) -> Result<T, HttpError> {
     let broken = |_| (StatusCode::INTERNAL_SERVER_ERROR, "it panicked".to_owned());
     spawn_blocking(look).await.map_err(broken)?
 }
@@ -106,7 +106,7 @@ async fn looked<T: Send + 'static>(
 async fn index(
     State(results): State<Arc<ResultsFolder>>,
     Query(filter): Query<Filter>,
-) -> Result<Html<String>, Refusal> {
+) -> Result<Html<String>, HttpError> {
     looked(move || {
         Ok(Html(run_list_page(
             &results.runs(),
@@ -120,7 +120,7 @@ async fn index(
 async fn compare(
     State(results): State<Arc<ResultsFolder>>,
     Query(asked): Query<Vec<(String, String)>>,
-) -> Result<Html<String>, Refusal> {
+) -> Result<Html<String>, HttpError> {
     looked(move || {
         let asked = asked.into_iter().filter(|(name, _)| name == "run");
         let asked: Vec<String> = asked.map(|(_, run)| run).collect();
@@ -137,7 +137,7 @@ async fn compare(
 async fn archived(
     State(results): State<Arc<ResultsFolder>>,
     At(run): At<String>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, HttpError> {
     let folder = looked(move || results.folder(&run)).await?;
     let name = folder.file_name().unwrap_or_default().to_string_lossy();
     let disposition = format!("attachment; filename=\"{name}.tar.gz\"");
@@ -151,7 +151,7 @@ async fn archived(
 async fn file(
     State(results): State<Arc<ResultsFolder>>,
     At(path): At<String>,
-) -> Result<Response, Refusal> {
+) -> Result<Response, HttpError> {
     let (path, file) = looked(move || results.file(&path)).await?;
     let kind = match path.extension().and_then(|end| end.to_str()) {
         Some("html") => "text/html; charset=utf-8",

@@ -1,9 +1,9 @@
 //! `ordeal target`: a description and a client to begin with, and whether they are right.
 
 use super::run::{no_runtime, set};
-use super::tell::quoted;
+use super::run_report::quoted;
 use crate::args::{Language, NewArgs, TargetCheckArgs, TargetCommand};
-use crate::clock::Clock;
+use crate::clock::RunClock;
 use crate::console::{end, print, say};
 use crate::failure::Failure;
 use crate::names;
@@ -137,7 +137,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     // Once everything has ended, however it did, nobody writes there any more.
     let remove = || drop(passing.map(fs::remove_dir_all));
     let enter = || sandbox::enter_until(remove);
-    let setting = set(&mut plan, false, results, Clock::start(), targets, enter)?;
+    let setting = set(&mut plan, false, results, RunClock::start(), targets, enter)?;
     let runtime = tokio::runtime::Runtime::new().map_err(no_runtime)?;
     let mut wrong = 0;
     let mut tell = |InspectionResult { what, result }: InspectionResult| {

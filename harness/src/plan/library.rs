@@ -70,10 +70,10 @@ pub(crate) fn scenario(name: &Path) -> Result<Draft, PlanError> {
 pub(crate) fn summaries() -> Vec<(&'static str, String)> {
     #[derive(serde::Deserialize)]
     struct File {
-        scenario: Head,
+        scenario: ScenarioHeader,
     }
     #[derive(serde::Deserialize)]
-    struct Head {
+    struct ScenarioHeader {
         summary: String,
         #[serde(default)]
         exit: u8,

@@ -13,7 +13,7 @@
 
 use super::draft::{CONCURRENCY, within};
 use super::{Draft, Plan, PlanError};
-use crate::target::system::Lacking;
+use crate::target::system::UnsupportedOperation;
 use ordeal_checker::history::Outcome;
 use ordeal_workloads::set::WORKERS_MAX;
 use ordeal_workloads::{Load, Request, Requests, WorkloadName};
@@ -196,7 +196,7 @@ impl Plan {
     /// Whether the target has compare-and-set.
     pub(crate) fn has_cas(&self) -> bool {
         let system = self.system.as_ref();
-        system.is_none_or(|system| !system.client.without.contains(&Lacking::Cas))
+        system.is_none_or(|system| !system.client.without.contains(&UnsupportedOperation::Cas))
     }
 
     /// Each of them. Usual ones, patient ones and readers each go round the nodes.

@@ -6,19 +6,19 @@
 use super::RunView;
 use super::cause::{cause, is_under_fault};
 use super::figure::{count, millis, thousands};
+use super::linearizable_prefix::LinearizablePrefix;
 use super::loss::{LostWriteGroup, losses_table};
 use super::operation::{Ending, OperationExt};
 use super::operation_diagram::{AnomalyRole, DrawnOperation, diagram};
-use super::order::Order;
 use super::sentence::{anomalies, heading};
-use super::table::{Row, figure, table};
+use super::table::{TableRow, figure, table};
 use maud::{Markup, html};
 use ordeal_checker::verdict::{Anomaly, Validity};
 use ordeal_workloads::pairing::Operation;
 use std::collections::BTreeSet;
 
 /// How many anomalies are told; `verdict.json` has the others.
-pub(super) const TOLD_MAX: usize = 20;
+pub(super) const EXPLAINED_MAX: usize = 20;
 /// How many of them are open at first.
 const OPEN_MAX: usize = 3;
 /// How many operations are shown around the witnesses.
@@ -27,27 +27,27 @@ const AROUND_MAX: usize = 6;
 const ASKED_MAX: usize = 4;
 
 /// An anomaly, and why it is one.
-pub(super) struct Explained<'a> {
+pub(super) struct ExplainedAnomaly<'a> {
     axis: &'static str,
     validity: Validity,
     anomaly: &'a Anomaly,
     /// Whom it concerns, in order of invocation.
     witnesses: Vec<&'a Operation>,
     /// How far an order of the operations gets, where that is what is wrong.
-    order: Option<Order<'a>>,
+    order: Option<LinearizablePrefix<'a>>,
     /// How it came to that, in words.
     cause: Option<String>,
     /// Whether these name a fault on the node that answered wrongly.
     is_under_fault: bool,
 }
 
-impl<'a> Explained<'a> {
+impl<'a> ExplainedAnomaly<'a> {
     fn of(
         run: &RunView<'a>,
         (axis, validity, anomaly): (&'static str, Validity, &'a Anomaly),
     ) -> Self {
         let told: &'a [Operation] = &run.clients.operations;
-        let order = Order::of(anomaly, told);
+        let order = LinearizablePrefix::of(anomaly, told);
         let named = |place: usize| {
             let index = anomaly.events.get(place)?;
             told.iter().find(|one| one.invocation.index == *index)
@@ -59,7 +59,7 @@ impl<'a> Explained<'a> {
             _ => (None, None),
         };
         let both = wrong.zip(missed);
-        Explained {
+        ExplainedAnomaly {
             axis,
             validity,
             anomaly,
@@ -90,20 +90,22 @@ impl<'a> Explained<'a> {
 
     /// The operation whose answer is wrong.
     fn is_impossible(&self, operation: &Operation) -> bool {
-        let impossible = self.order.as_ref().and_then(Order::impossible);
+        let impossible = self.order.as_ref().and_then(LinearizablePrefix::impossible);
         impossible.is_some_and(|one| one.invocation.index == operation.invocation.index)
     }
 }
 
 /// The worst anomalies, so many of those that a page tells.
-pub(super) fn explained<'a>(run: &RunView<'a>, most: usize) -> Vec<Explained<'a>> {
-    let all = anomalies(run.verdict).into_iter().take(most.min(TOLD_MAX));
-    all.map(|told| Explained::of(run, told)).collect()
+pub(super) fn explained<'a>(run: &RunView<'a>, most: usize) -> Vec<ExplainedAnomaly<'a>> {
+    let all = anomalies(run.verdict)
+        .into_iter()
+        .take(most.min(EXPLAINED_MAX));
+    all.map(|told| ExplainedAnomaly::of(run, told)).collect()
 }
 
 /// What went wrong, in a few sentences: the worst of it, and of several of that kind one that a
 /// fault explains.
-pub(super) fn lead(told: &[Explained<'_>], losses: &[LostWriteGroup<'_>]) -> Option<String> {
+pub(super) fn lead(told: &[ExplainedAnomaly<'_>], losses: &[LostWriteGroup<'_>]) -> Option<String> {
     let first = told.first()?;
     let mut alike = (1..)
         .zip(told)
@@ -121,7 +123,7 @@ pub(super) fn lead(told: &[Explained<'_>], losses: &[LostWriteGroup<'_>]) -> Opt
 /// All anomalies, worst first.
 pub(super) fn anomalies_section(
     run: &RunView<'_>,
-    told: &[Explained<'_>],
+    told: &[ExplainedAnomaly<'_>],
     losses: &[LostWriteGroup<'_>],
 ) -> Markup {
     let all = anomalies(run.verdict).len();
@@ -142,9 +144,9 @@ pub(super) fn anomalies_section(
                     }
                 }
             }
-            @if all > TOLD_MAX {
+            @if all > EXPLAINED_MAX {
                 p.note {
-                    "… and " (thousands((all - TOLD_MAX) as u64)) " more in "
+                    "… and " (thousands((all - EXPLAINED_MAX) as u64)) " more in "
                     code { "verdict.json" } "."
                 }
             }
@@ -159,8 +161,8 @@ const LEGEND: &str = "A bar is one operation, from the moment a client asked to 
      two bars do not overlap, the left one came first. Distances are compressed; the times are \
      exact.";
 
-fn anomaly_box(run: &RunView<'_>, number: usize, told: &Explained<'_>) -> Markup {
-    let Explained {
+fn anomaly_box(run: &RunView<'_>, number: usize, told: &ExplainedAnomaly<'_>) -> Markup {
+    let ExplainedAnomaly {
         axis,
         validity,
         anomaly,
@@ -264,13 +266,13 @@ fn as_table(operations: &[DrawnOperation<'_>]) -> Markup {
     ];
     let rows = operations
         .iter()
-        .map(|DrawnOperation { operation, role }| Row {
+        .map(|DrawnOperation { operation, role }| TableRow {
             class: role.word(),
             cells: vec![
                 figure(line(operation)),
                 html! { (operation.process()) },
-                html! { (operation.asked()) },
-                html! { (operation.answered()) },
+                html! { (operation.invocation_text()) },
+                html! { (operation.completion_text()) },
                 figure(operation.invoked().to_string()),
                 figure(
                     operation
@@ -308,7 +310,7 @@ mod tests {
         for event in &mut sample.history {
             event.node = Some("n3".into());
         }
-        sample.told(|run| {
+        sample.render(|run| {
             let mut told = explained(run, 1);
             assert!(lead(&told, &[]).unwrap().starts_with("n3 was cut off"));
             told[0].is_under_fault = false;

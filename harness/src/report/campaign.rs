@@ -12,7 +12,7 @@ pub(crate) use page::page;
 pub(crate) use text::{line, text};
 
 use super::figure::{count, thousands};
-use crate::campaign::{Counts, Group, Outcome, Summary};
+use crate::campaign::{CaseOutcome, Counts, Group, Summary};
 use crate::verdict::Exit;
 
 /// Everything that is told of a campaign.
@@ -93,7 +93,7 @@ fn heading(group: &Group) -> String {
 }
 
 /// Where the report of a run is, seen from the campaign's folder.
-fn report_of(run: &Outcome) -> Option<String> {
+fn report_of(run: &CaseOutcome) -> Option<String> {
     let kept = run.kept.as_ref()?;
     let is_told = run.ended() != Exit::Harness;
     Some(
@@ -109,7 +109,7 @@ mod tests {
     use crate::campaign::sample;
     use crate::report::sample::assert_well_formed;
 
-    fn told<T>(way: impl Fn(&CampaignView<'_>) -> T) -> T {
+    fn render<T>(way: impl Fn(&CampaignView<'_>) -> T) -> T {
         let (cases, outcomes) = sample();
         let summary = Summary::of(&cases, &outcomes);
         way(&CampaignView {
@@ -126,7 +126,7 @@ mod tests {
             "the budget of 1h is spent",
             "consistency: nonlinearizable (partition)",
         ];
-        for form in [told(page), told(markdown), told(text)] {
+        for form in [render(page), render(markdown), render(text)] {
             for part in parts {
                 assert!(form.contains(part), "{part} in {form}");
             }
@@ -140,13 +140,15 @@ mod tests {
                 "{form}"
             );
         }
-        assert!(told(page).contains("The shortest run: <a href=\"./cases/raft-register-mixed-3/"));
-        assert!(!told(page).contains("<1>"));
+        assert!(
+            render(page).contains("The shortest run: <a href=\"./cases/raft-register-mixed-3/")
+        );
+        assert!(!render(page).contains("<1>"));
     }
 
     #[test]
     fn every_run_is_a_test_case() {
-        let xml = told(junit);
+        let xml = render(junit);
         assert_well_formed(&xml);
         assert!(
             xml.contains("tests=\"5\" failures=\"3\" errors=\"1\""),

@@ -1,7 +1,7 @@
 //! How it came to that, as far as it is seen from outside: who was cut off and still answered, who
 //! led by then, and what the one did not know of the other.
 
-use super::fault::Window;
+use super::fault::TimeInterval;
 use super::figure::at;
 use super::operation::{Ending, OperationExt};
 use super::{FaultStatus, FaultView, RunView};
@@ -43,7 +43,12 @@ pub(super) enum NodeFault<'a> {
 
 impl<'a> NodeFault<'a> {
     /// Of a node that acknowledged something at that time, in that term.
-    pub(super) fn of(run: &RunView<'a>, node: &str, during: Window, term: Option<u64>) -> Self {
+    pub(super) fn of(
+        run: &RunView<'a>,
+        node: &str,
+        during: TimeInterval,
+        term: Option<u64>,
+    ) -> Self {
         if let Some(fault) = in_force(run, node, during) {
             return NodeFault::During(fault);
         }
@@ -65,7 +70,7 @@ impl<'a> NodeFault<'a> {
 }
 
 /// The faults that hit a node, and from when to when.
-fn hits<'a>(run: &RunView<'a>, node: &str) -> impl Iterator<Item = (&'a FaultView, Window)> {
+fn hits<'a>(run: &RunView<'a>, node: &str) -> impl Iterator<Item = (&'a FaultView, TimeInterval)> {
     let end = run.clients.end;
     let hit = run.faults.iter().filter(move |fault| {
         fault.status != FaultStatus::NoEffect && fault.nodes.iter().any(|one| one == node)
@@ -74,7 +79,7 @@ fn hits<'a>(run: &RunView<'a>, node: &str) -> impl Iterator<Item = (&'a FaultVie
 }
 
 /// What was done to a node at that time: of several what keeps it from the others.
-fn in_force<'a>(run: &RunView<'a>, node: &str, (from, to): Window) -> Option<&'a FaultView> {
+fn in_force<'a>(run: &RunView<'a>, node: &str, (from, to): TimeInterval) -> Option<&'a FaultView> {
     let there = hits(run, node).filter(|(_, (begun, over))| *begun <= to && *over >= from);
     let worst = there.max_by_key(|(fault, (begun, _))| (separates(fault), *begun));
     worst.map(|(fault, _)| fault)
@@ -124,20 +129,24 @@ fn named(fault: &FaultView, end: Time) -> String {
 }
 
 /// `p1’s write k3 = 2`.
-fn asked(operation: &Operation) -> String {
-    format!("{}’s {}", operation.process(), operation.asked())
+fn attributed(operation: &Operation) -> String {
+    format!("{}’s {}", operation.process(), operation.invocation_text())
 }
 
 /// Why an answer was wrong, where it is known what was missed.
 pub(super) fn cause(run: &RunView<'_>, wrong: &Operation, missed: &Operation) -> Option<String> {
     let (node, heard) = (wrong.node()?, wrong.completed()?);
     let (by, is_ok) = (missed.node()?, missed.ending() == Ending::Ok);
-    let answer = format!("it answered {} with “{}”", asked(wrong), wrong.answered());
+    let answer = format!(
+        "it answered {} with “{}”",
+        attributed(wrong),
+        wrong.completion_text()
+    );
     let acknowledged = match missed.completed() {
-        Some(time) if is_ok => format!("had acknowledged {} at {}", asked(missed), at(time)),
+        Some(time) if is_ok => format!("had acknowledged {} at {}", attributed(missed), at(time)),
         _ => format!(
             "had taken {}, of which its client heard nothing",
-            asked(missed)
+            attributed(missed)
         ),
     };
     let is_earlier = missed
@@ -204,7 +213,7 @@ fn lost(run: &RunView<'_>, write: &Operation, by: &str, seen: &str) -> String {
     let next = then(next_leader(run, write.term()));
     format!(
         "{by} acknowledged {} at {}. {}.{next} {seen}: what {by} had acknowledged was not there.",
-        asked(write),
+        attributed(write),
         at(until),
         node_fault.words(by, run.clients.end),
     )
@@ -213,13 +222,13 @@ fn lost(run: &RunView<'_>, write: &Operation, by: &str, seen: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::order::Order;
+    use crate::report::linearizable_prefix::LinearizablePrefix;
     use crate::report::sample::Sample;
 
-    fn told(sample: &Sample) -> String {
-        sample.told(|run| {
+    fn cause_of(sample: &Sample) -> String {
+        sample.render(|run| {
             let anomaly = &sample.verdict.consistency.findings[0].anomalies[0];
-            let order = Order::of(anomaly, &run.clients.operations).unwrap();
+            let order = LinearizablePrefix::of(anomaly, &run.clients.operations).unwrap();
             cause(run, order.impossible().unwrap(), order.writer().unwrap()).unwrap()
         })
     }
@@ -235,7 +244,7 @@ mod tests {
             event.term = Some(if is_read { 1 } else { 2 });
         }
         assert_eq!(
-            told(&sample),
+            cause_of(&sample),
             "n3 was cut off from the others (isolate n3, 3.000 s – 6.000 s) and still answered: at \
              5.304 s it answered p2’s read k3 with “1”. But by 1.440 s n2 had been elected leader \
              of term 2 and had acknowledged p1’s write k3 = 2 at 4.010 s: n3 did not know that."
@@ -250,7 +259,7 @@ mod tests {
             event.node = Some(if is_read { "n2" } else { "n1" }.into());
             event.term = Some(if is_read { 2 } else { 1 });
         }
-        let story = told(&sample);
+        let story = cause_of(&sample);
         assert!(
             story.starts_with("n1 acknowledged p1’s write k3 = 2 at 4.010 s."),
             "{story}"

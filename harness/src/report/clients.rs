@@ -2,7 +2,7 @@
 //!
 //! A history is read twice: once for who lived when and how much there is, once to draw it.
 
-use super::anomaly::TOLD_MAX;
+use super::anomaly::EXPLAINED_MAX;
 use super::figure::millis;
 use super::lane::Lane;
 use super::loss::{LostWrite, lost_write_invocations};
@@ -26,7 +26,7 @@ const LANE_BOXES_MAX: f64 = 1_500.0;
 
 /// What clients did.
 #[derive(Debug)]
-pub(crate) struct Clients {
+pub(crate) struct HistoryView {
     /// How many operations there were.
     pub(super) count: u64,
     /// The last instant that anything is known about.
@@ -48,7 +48,7 @@ pub(crate) struct Clients {
     lane_of: BTreeMap<Process, usize>,
 }
 
-impl Clients {
+impl HistoryView {
     /// Of a history that can be read as often as need be, in a run that lasted at least `until`.
     ///
     /// # Errors
@@ -61,10 +61,14 @@ impl Clients {
         let anomalies = anomalies(verdict);
         let events = |(_, _, anomaly): &(_, _, &Anomaly)| anomaly.events.clone();
         let witnesses: BTreeSet<u64> = anomalies.iter().flat_map(events).collect();
-        let mut survey = Survey {
-            explained: anomalies.iter().take(TOLD_MAX).flat_map(events).collect(),
+        let mut survey = HistoryStatistics {
+            explained: anomalies
+                .iter()
+                .take(EXPLAINED_MAX)
+                .flat_map(events)
+                .collect(),
             lost_writes: lost_write_invocations(verdict),
-            ..Survey::default()
+            ..HistoryStatistics::default()
         };
         for event in history()? {
             survey.see(&event?);
@@ -105,7 +109,7 @@ fn span(end: Time) -> f64 {
 
 /// What must be known of a history before it is drawn.
 #[derive(Default)]
-struct Survey {
+struct HistoryStatistics {
     invocations: u64,
     succeeded: u64,
     end: Time,
@@ -119,7 +123,7 @@ struct Survey {
     lost_writes: BTreeSet<u64>,
 }
 
-impl Survey {
+impl HistoryStatistics {
     fn see(&mut self, event: &Event) {
         self.end = self.end.max(event.time);
         self.succeeded += u64::from(event.kind == EventKind::Ok);
@@ -165,21 +169,21 @@ fn object(invocation: &Event) -> Option<String> {
 
 /// Draws operation after operation.
 struct ClientsBuilder {
-    clients: Clients,
+    clients: HistoryView,
     phases: BTreeMap<String, Time>,
     witnesses: BTreeSet<u64>,
-    survey: Survey,
+    survey: HistoryStatistics,
     span: f64,
     /// Boxes closer than this become one.
     gap: f64,
 }
 
 impl ClientsBuilder {
-    fn new(survey: Survey, until: Time, witnesses: BTreeSet<u64>) -> Self {
+    fn new(survey: HistoryStatistics, until: Time, witnesses: BTreeSet<u64>) -> Self {
         let (lane_of, lanes) = survey.lanes();
         let end = survey.end.max(until);
         let span = span(end);
-        let clients = Clients {
+        let clients = HistoryView {
             count: survey.invocations,
             end,
             phases: Vec::new(),
@@ -236,7 +240,7 @@ impl ClientsBuilder {
         }
     }
 
-    fn finish(self) -> Clients {
+    fn finish(self) -> HistoryView {
         let mut clients = self.clients;
         clients.phases = self.phases.into_iter().collect();
         clients.phases.sort_by_key(|(_, begun)| *begun);
@@ -279,7 +283,7 @@ mod tests {
         let told = sample.clients().operations;
         assert_eq!(told.len(), 1);
         assert_eq!(told[0].ending(), Ending::Info);
-        assert_eq!(told[0].answered(), "never answered");
+        assert_eq!(told[0].completion_text(), "never answered");
     }
 
     #[test]

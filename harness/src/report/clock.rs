@@ -147,12 +147,12 @@ mod tests {
     #[test]
     fn a_page_has_the_plot_where_clocks_were_read() {
         let mut sample = Sample::small();
-        assert!(!sample.told(html).contains("wall clocks"));
+        assert!(!sample.render(html).contains("wall clocks"));
         sample.clocks = vec![
             reading(10, "n1", 3_600_000_000_000),
             reading(20, "<n2>", -5),
         ];
-        let page = sample.told(html);
+        let page = sample.render(html);
         assert_well_formed(&page);
         assert!(page.contains("wall clocks") && page.contains("+10,000 s"));
         assert!(!page.contains("NaN") && !page.contains("<n2>"));

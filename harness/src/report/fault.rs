@@ -6,7 +6,7 @@ use ordeal_nemesis::{Edge, Effect, Endpoint, Fault, Node, Packets, Proof, Scope,
 use std::collections::{BTreeMap, BTreeSet};
 
 /// From one time to another.
-pub(super) type Window = (Time, Time);
+pub(super) type TimeInterval = (Time, Time);
 
 /// Whether a fault really happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +83,7 @@ impl FaultView {
     }
 
     /// From its beginning to its end, which is `end` where it was never healed.
-    pub(super) fn window(&self, end: Time) -> Option<Window> {
+    pub(super) fn window(&self, end: Time) -> Option<TimeInterval> {
         let installed = self.installed?;
         Some((installed, self.healed.unwrap_or(end).max(installed)))
     }
@@ -104,13 +104,13 @@ impl FaultView {
 /// A fault as a band in the row of its class.
 pub(super) struct Band<'a> {
     pub(super) fault: &'a FaultView,
-    pub(super) window: Window,
+    pub(super) window: TimeInterval,
     /// How many bands down it lies, so that none lies on another.
     pub(super) level: usize,
 }
 
 /// The faults that were in force at some time within `during`, by class.
-pub(super) fn bands(faults: &[FaultView], during: Window) -> BTreeMap<&str, Vec<Band<'_>>> {
+pub(super) fn bands(faults: &[FaultView], during: TimeInterval) -> BTreeMap<&str, Vec<Band<'_>>> {
     let windows = faults
         .iter()
         .filter_map(|fault| Some((fault.window(during.1)?, fault)));

@@ -4,11 +4,11 @@
 //! it again. Scripts add zoom, search and tooltips: what went wrong stands
 //! there without them.
 
-use super::anomaly::{TOLD_MAX, anomalies_section, explained, lead};
+use super::anomaly::{EXPLAINED_MAX, anomalies_section, explained, lead};
 use super::fault::count_proven;
 use super::loss::lost_write_groups;
 use super::sentence::{defects, headline, question, story};
-use super::table::{Row, facts_section, faults_section, nodes_section, steps_section, table};
+use super::table::{TableRow, facts_section, faults_section, nodes_section, steps_section, table};
 use super::timeline::timeline_section;
 use super::{RunView, figure};
 use crate::printable;
@@ -29,7 +29,7 @@ pub(crate) fn html(run: &RunView<'_>) -> String {
     let verdict = run.verdict;
     let (word, _) = headline(run);
     let title = format!("{word}: {} under {}", verdict.workload, verdict.nemesis);
-    let (told, losses) = (explained(run, TOLD_MAX), lost_write_groups(run));
+    let (told, losses) = (explained(run, EXPLAINED_MAX), lost_write_groups(run));
     let head = html! { meta name="generator" content={ "ordeal " (verdict.ordeal) }; };
     let body = html! {
         (verdict_section(run, lead(&told, &losses).as_deref()))
@@ -141,8 +141,8 @@ fn story_section(run: &RunView<'_>) -> Markup {
     }
 }
 
-fn check_row((axis, finding): (&str, &Finding)) -> Row {
-    Row::from(vec![
+fn check_row((axis, finding): (&str, &Finding)) -> TableRow {
+    TableRow::from(vec![
         html! { (axis) },
         html! { (finding.check) },
         html! { span class={ "answer " (finding.validity) } { (finding.validity) } },
@@ -219,7 +219,7 @@ mod tests {
     #[test]
     fn a_page_is_well_formed_and_fetches_nothing() {
         for sample in [Sample::small(), Sample::violated(), Sample::large(500)] {
-            let page = sample.told(html);
+            let page = sample.render(html);
             assert_well_formed(&page);
             assert_self_contained(&page);
         }
@@ -234,7 +234,7 @@ mod tests {
         ] {
             let mut sample = Sample::small();
             sample.verdict.consistency.validity = validity;
-            let page = sample.told(html);
+            let page = sample.render(html);
             assert_well_formed(&page);
             assert!(
                 page.contains(&format!("<span class=\"word\">{word}</span>")),
@@ -253,7 +253,7 @@ mod tests {
         sample.observations.clear();
         sample.nodes.clear();
         sample.plan.clear();
-        let page = sample.told(html);
+        let page = sample.render(html);
         assert_well_formed(&page);
         assert!(page.contains("No operation was recorded"), "{page}");
         assert!(!page.contains("NaN") && !page.contains(":inf"), "{page}");
@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn defects_are_told_in_the_headline() {
-        let page = Sample::violated().told(html);
+        let page = Sample::violated().render(html);
         let header = &page[..page.find("</header>").unwrap()];
         assert!(header.contains("read_leader_local"), "{header}");
     }
@@ -288,7 +288,7 @@ mod tests {
         sample.observations[0].role = evil();
         sample.plan = evil();
         sample.facts = vec![(evil(), evil())];
-        let page = sample.told(html);
+        let page = sample.render(html);
         assert_well_formed(&page);
         assert!(!page.contains("<script>alert"), "markup came through");
         assert!(!page.contains("<img"), "markup came through");
@@ -301,14 +301,14 @@ mod tests {
 
     #[test]
     fn twenty_thousand_operations_stay_under_three_megabytes() {
-        let page = Sample::large(20_000).told(html);
+        let page = Sample::large(20_000).render(html);
         assert_well_formed(&page);
         assert!(page.len() < 3_000_000, "{} bytes", page.len());
     }
 
     #[test]
     fn ten_times_as_many_operations_do_not_make_ten_times_the_page() {
-        let page = Sample::large(200_000).told(html);
+        let page = Sample::large(200_000).render(html);
         assert!(page.len() < 3_000_000, "{} bytes", page.len());
     }
 }

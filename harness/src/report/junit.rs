@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn a_valid_run_passes_four_cases() {
-        let xml = Sample::small().told(junit);
+        let xml = Sample::small().render(junit);
         assert_well_formed(&xml);
         assert!(
             xml.contains("tests=\"4\" failures=\"0\" errors=\"0\""),
@@ -122,7 +122,7 @@ mod tests {
     fn invalid_is_a_failure_and_unknown_an_error() {
         let mut sample = Sample::violated();
         sample.verdict.coverage.validity = Validity::Unknown;
-        let xml = sample.told(junit);
+        let xml = sample.render(junit);
         assert_well_formed(&xml);
         assert!(xml.contains("failures=\"1\" errors=\"1\""), "{xml}");
         assert!(xml.contains("<failure type=\"invalid\""), "{xml}");
@@ -134,7 +134,7 @@ mod tests {
     fn hostile_text_stays_text() {
         let mut sample = Sample::violated();
         sample.verdict.consistency.summary = "\"/></testcase>\u{0}\u{1b}&\n".into();
-        let xml = sample.told(junit);
+        let xml = sample.render(junit);
         assert_well_formed(&xml);
         assert!(!xml.contains(['\u{0}', '\u{1b}']), "{xml}");
         assert!(xml.contains("&quot;/&gt;&lt;/testcase&gt;"), "{xml}");

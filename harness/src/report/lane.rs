@@ -3,7 +3,7 @@
 //! These boxes are there without scripts. Where those run, they draw the record's operations in
 //! their place, one by one wherever there is room.
 
-use super::clients::Clients;
+use super::clients::HistoryView;
 use super::operation::Ending;
 use super::record::RecordedOperations;
 use super::timeline::row;
@@ -11,7 +11,7 @@ use maud::{Markup, html};
 use std::fmt::Write as _;
 
 /// One row for each lane of clients; the witnesses of an anomaly stand out.
-pub(super) fn client_rows(clients: &Clients) -> Markup {
+pub(super) fn client_rows(clients: &HistoryView) -> Markup {
     html! {
         @for (number, lane) in clients.lanes.iter().enumerate() {
             @let name = format!("client {}", number + 1);
@@ -23,8 +23,8 @@ pub(super) fn client_rows(clients: &Clients) -> Markup {
 /// What one worker did.
 #[derive(Debug, Default)]
 pub(super) struct Lane {
-    outcomes: [Boxes; 3],
-    witnesses: Boxes,
+    outcomes: [MergedIntervals; 3],
+    witnesses: MergedIntervals,
     /// The same one by one, with their words.
     pub(super) lines: RecordedOperations,
 }
@@ -63,9 +63,9 @@ impl Lane {
 
 /// The boxes of one lane and outcome, from when to when; those closer than a gap become one.
 #[derive(Debug, Default)]
-struct Boxes(Vec<(f64, f64)>);
+struct MergedIntervals(Vec<(f64, f64)>);
 
-impl Boxes {
+impl MergedIntervals {
     fn add(&mut self, from: f64, to: f64, gap: f64) {
         match self.0.last_mut() {
             Some((_, until)) if gap > 0.0 && from - *until < gap => *until = until.max(to),
@@ -91,7 +91,7 @@ mod tests {
     #[test]
     fn neighbours_become_one_box_only_where_it_is_crowded() {
         let path = |gap: f64| {
-            let mut boxes = Boxes::default();
+            let mut boxes = MergedIntervals::default();
             for from in [0.0, 10.0, 100.0] {
                 boxes.add(from, from + 9.5, gap);
             }

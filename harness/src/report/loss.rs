@@ -3,10 +3,10 @@
 
 use super::RunView;
 use super::cause::{Leader, NodeFault, next_leader, then};
-use super::fault::Window;
+use super::fault::TimeInterval;
 use super::figure::{at, count, thousands};
 use super::operation::OperationExt;
-use super::table::{Row, figure, table};
+use super::table::{TableRow, figure, table};
 use crate::verdict::Verdict;
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
@@ -27,14 +27,14 @@ pub(super) struct LostWrite {
     what: String,
     node: String,
     term: Option<u64>,
-    during: Window,
+    during: TimeInterval,
 }
 
 impl LostWrite {
     /// The write, unless nobody knows who had it.
     pub(super) fn of(write: &Operation) -> Option<Self> {
         Some(LostWrite {
-            what: write.asked(),
+            what: write.invocation_text(),
             node: write.node()?.to_owned(),
             term: write.term(),
             during: (write.invoked(), write.completed()?),
@@ -117,11 +117,11 @@ impl LostWriteGroup<'_> {
         )
     }
 
-    fn row(&self) -> Row {
+    fn row(&self) -> TableRow {
         let named = self.writes.iter().take(NAMED_MAX);
         let named: Vec<&str> = named.map(|lost| lost.what.as_str()).collect();
         let more = self.writes.len().saturating_sub(NAMED_MAX);
-        Row::from(vec![
+        TableRow::from(vec![
             html! { strong { (thousands(self.writes.len() as u64)) } },
             html! { (self.node) },
             html! { @if let Some(term) = self.term { (term) } @else { "–" } },

@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn the_four_axes_are_rows_and_the_command_stands_at_the_end() {
-        let text = Sample::small().told(markdown);
+        let text = Sample::small().render(markdown);
         assert!(text.starts_with("## ordeal: Valid\n"), "{text}");
         let rows = text
             .lines()
@@ -96,7 +96,7 @@ mod tests {
     fn what_the_target_says_is_neither_markup_nor_a_cell() {
         let mut sample = Sample::violated();
         sample.verdict.consistency.summary = "<img src=x> | a\n# b `c` [d](e)".into();
-        let text = sample.told(markdown);
+        let text = sample.render(markdown);
         let row = text
             .lines()
             .find(|line| line.starts_with("| consistency"))

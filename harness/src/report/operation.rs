@@ -51,9 +51,9 @@ pub(super) trait OperationExt {
     /// What it is done to, where that is one of several: `k3`.
     fn key(&self) -> Option<String>;
     /// What was asked: `write k3 = 5`.
-    fn asked(&self) -> String;
+    fn invocation_text(&self) -> String;
     /// What came of it: `5`, `nil`, `ok`, `fail: NOT_LEADER`, `unknown: TIMEOUT`.
-    fn answered(&self) -> String;
+    fn completion_text(&self) -> String;
 }
 
 impl OperationExt for Operation {
@@ -105,7 +105,7 @@ impl OperationExt for Operation {
         })
     }
 
-    fn asked(&self) -> String {
+    fn invocation_text(&self) -> String {
         if let Some(words) = asked(&self.invocation) {
             return words;
         }
@@ -119,7 +119,7 @@ impl OperationExt for Operation {
         words
     }
 
-    fn answered(&self) -> String {
+    fn completion_text(&self) -> String {
         let reads = self.invocation.value.is_null();
         let completion = self.completion.as_ref();
         let code = completion.and_then(|event| event.error.as_ref());
@@ -171,7 +171,11 @@ mod tests {
                 invocation: asked,
                 completion: Some(answer),
             };
-            format!("{} → {}", operation.asked(), operation.answered())
+            format!(
+                "{} → {}",
+                operation.invocation_text(),
+                operation.completion_text()
+            )
         };
         assert_eq!(words("write", json!(5), json!(null)), "write k3 = 5 → ok");
         assert_eq!(words("read", json!(null), json!(null)), "read k3 → nil");

@@ -175,7 +175,7 @@ fn lane(moments: &Moments, DrawnOperation { operation, role }: &DrawnOperation<'
                 div class={ "bar " (operation.ending().word()) }
                     style={ "left:" (percent(left)) ";width:" (percent(right - left)) } {}
                 div.words style={ (side) ":" (percent(place)) } {
-                    strong { (operation.asked()) " → " (operation.answered()) }
+                    strong { (operation.invocation_text()) " → " (operation.completion_text()) }
                     " " span.note {
                         (at(from))
                         @if let Some(latency) = operation.latency() { " + " (length(latency)) }

@@ -1,6 +1,6 @@
 //! The plots under the timeline: operations per second, and how long answers took.
 
-use super::clients::Clients;
+use super::clients::HistoryView;
 use super::figure::{float, length, millis, nice, thousands};
 use super::operation::{Ending, OperationExt};
 use super::timeline::row;
@@ -84,7 +84,7 @@ fn place(at: f64, step: f64) -> usize {
 }
 
 /// Both plots as rows of the timeline.
-pub(super) fn plot_rows(clients: &Clients) -> Markup {
+pub(super) fn plot_rows(clients: &HistoryView) -> Markup {
     if clients.count == 0 {
         return html! {};
     }

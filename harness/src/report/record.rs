@@ -9,7 +9,7 @@
 //! A run of millions of operations has a page of no more than a run of [`RECORDED_MAX`]: of what
 //! succeeded, and of all else, every n-th is recorded then, and the page says so.
 
-use super::clients::Clients;
+use super::clients::HistoryView;
 use super::figure::thousands;
 use super::operation::{Ending, OperationExt};
 use crate::printable;
@@ -67,7 +67,7 @@ impl Selection {
     }
 
     /// What is not on the page, in words.
-    pub(super) fn told(&self, count: u64) -> Option<String> {
+    pub(super) fn omission_note(&self, count: u64) -> Option<String> {
         let [ok, other] = self.every;
         let part = |every: u64, what: &str| match every {
             1 => format!("all {what}"),
@@ -108,7 +108,7 @@ impl RecordedOperations {
         let moment = |time: Time| time.0 / MOMENT_NS;
         let fit = |text: &str| printable::line(text).into_owned();
         let key = operation.key().map_or(String::new(), |key| fit(&key));
-        let asked = fit(&operation.asked());
+        let asked = fit(&operation.invocation_text());
         let asked = match key.as_str() {
             "" => asked,
             key => asked.replacen(key, "\t", 1),
@@ -118,7 +118,7 @@ impl RecordedOperations {
             to: operation.completed().map(moment),
             how: operation.ending() as u8 + if is_witness { 4 } else { 0 },
             process: operation.process().0,
-            text: format!("{asked} → {}", fit(&operation.answered())),
+            text: format!("{asked} → {}", fit(&operation.completion_text())),
             key,
             responder: (fit(operation.node().unwrap_or_default()), operation.term()),
         });
@@ -180,7 +180,7 @@ fn signed(moment: u64) -> i64 {
 }
 
 /// All that the page's script reads; without scripts nobody misses it.
-pub(super) fn record(clients: &Clients) -> Markup {
+pub(super) fn record(clients: &HistoryView) -> Markup {
     let mut responders = Responders::default();
     let lanes = clients.lanes.iter();
     let lanes: Vec<Value> = lanes
@@ -206,7 +206,7 @@ mod tests {
     use crate::report::sample::Sample;
     use std::io::Read as _;
 
-    fn unpacked(clients: &Clients) -> Value {
+    fn unpacked(clients: &HistoryView) -> Value {
         let page = record(clients).into_string();
         let json = &page[page.find('{').unwrap()..page.rfind("</script>").unwrap()];
         let record: Value = serde_json::from_str(json).unwrap();

@@ -7,7 +7,7 @@ pub(crate) use comparison::comparison;
 
 use super::figure::{count, thousands};
 use super::html::document;
-use super::table::{Row, figure, table};
+use super::table::{TableRow, figure, table};
 use crate::verdict::{Exit, Verdict};
 use maud::{Markup, PreEscaped, html};
 use ordeal_checker::verdict::Validity;
@@ -220,7 +220,7 @@ fn list(runs: &[&ListedRun]) -> Markup {
         let told = |part: fn(&Verdict) -> String| verdict.map_or(String::new(), part);
         let compare = format!("compare {}", run.name());
         let defects = verdict.iter().flat_map(|verdict| &verdict.defects);
-        Row::from(vec![
+        TableRow::from(vec![
             html! { input type="checkbox" name="run" value=(run.id) aria-label=(compare); },
             html! { (title(run)) br; a.note href={ "/archive/" (encoded(&run.id)) } { "archive" } },
             html! { span.answer.(run.validity()) { (run.word()) } },

@@ -1,6 +1,6 @@
 //! Made-up runs for the tests of the report: a small one, a violated one, one as large as you like.
 
-use super::{Clients, FaultStatus, FaultView, NodeView, RunView, last_instant};
+use super::{FaultStatus, FaultView, HistoryView, NodeView, RunView, last_instant};
 use crate::evidence::{ClockReading, Observation};
 use crate::verdict::{AxisVerdict, FORMAT, OperationCounts, Timing, Verdict};
 use ordeal_checker::history::{Event, EventError, EventKind, Process, Time};
@@ -61,15 +61,15 @@ pub(super) struct Sample {
 }
 
 impl Sample {
-    pub(super) fn clients(&self) -> Clients {
+    pub(super) fn clients(&self) -> HistoryView {
         let until = last_instant(&self.faults, &self.observations);
         let events = || Ok::<_, Infallible>(self.history.iter().cloned().map(Ok));
-        let Ok(clients) = Clients::of(&self.verdict, until, events);
+        let Ok(clients) = HistoryView::of(&self.verdict, until, events);
         clients
     }
 
     /// What is told of it, that way.
-    pub(super) fn told<T>(&self, way: impl Fn(&RunView<'_>) -> T) -> T {
+    pub(super) fn render<T>(&self, way: impl Fn(&RunView<'_>) -> T) -> T {
         way(&RunView {
             verdict: &self.verdict,
             clients: &self.clients(),

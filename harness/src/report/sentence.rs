@@ -230,14 +230,14 @@ mod tests {
     #[test]
     fn the_headline_follows_the_exit() {
         let mut sample = Sample::small();
-        assert_eq!(sample.told(headline).0, "Valid");
+        assert_eq!(sample.render(headline).0, "Valid");
         sample.verdict.coverage.validity = Validity::Invalid;
-        assert_eq!(sample.told(headline).0, "Undecided");
+        assert_eq!(sample.render(headline).0, "Undecided");
         sample.verdict.progress.validity = Validity::Invalid;
-        assert_eq!(sample.told(headline).0, "No progress");
+        assert_eq!(sample.render(headline).0, "No progress");
         sample.verdict.durability.validity = Validity::Invalid;
         assert_eq!(
-            sample.told(headline).1,
+            sample.render(headline).1,
             "Writes that were acknowledged are gone."
         );
     }
@@ -284,7 +284,7 @@ mod tests {
 
     #[test]
     fn the_story_counts_and_names() {
-        let story = Sample::small().told(story).join(" ");
+        let story = Sample::small().render(story).join(" ");
         for part in [
             "A raft cluster of 3 nodes",
             "4 operations succeeded",

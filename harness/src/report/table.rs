@@ -8,27 +8,27 @@ use ordeal_checker::history::Time;
 use ordeal_nemesis::scenario::{StepEvent, StepStatus};
 
 /// A line of a table.
-pub(super) struct Row {
+pub(super) struct TableRow {
     /// Its class in the page's style, where it has one.
     pub(super) class: &'static str,
     pub(super) cells: Vec<Markup>,
 }
 
-impl From<Vec<Markup>> for Row {
+impl From<Vec<Markup>> for TableRow {
     fn from(cells: Vec<Markup>) -> Self {
-        Row { class: "", cells }
+        TableRow { class: "", cells }
     }
 }
 
 /// A table under these heads. Where a screen is too narrow for it, each row is a card in which
 /// every cell has its head beside it.
-pub(super) fn table(heads: &[&str], rows: impl IntoIterator<Item = Row>) -> Markup {
+pub(super) fn table(heads: &[&str], rows: impl IntoIterator<Item = TableRow>) -> Markup {
     html! {
         div.scroll {
             table.cards {
                 thead { tr { @for head in heads { th { (head) } } } }
                 tbody {
-                    @for Row { class, cells } in rows {
+                    @for TableRow { class, cells } in rows {
                         tr class=[(!class.is_empty()).then_some(class)] {
                             @for (head, cell) in heads.iter().zip(cells) {
                                 td data-head=(head) { (cell) }
@@ -54,7 +54,7 @@ pub(super) fn steps_section(steps: &[StepEvent]) -> Markup {
             section #scenario {
                 h2 { "Scenario" }
                 (table(&["at", "step", "", "was", "seen"], over.map(|event| {
-                    Row::from(vec![
+                    TableRow::from(vec![
                         figure(at(Time(event.time_ns))),
                         figure(event.step),
                         html! { (event.text) },
@@ -100,7 +100,7 @@ pub(super) fn faults_section(faults: &[FaultView]) -> Markup {
     }
 }
 
-fn fault_row(fault: &FaultView) -> Row {
+fn fault_row(fault: &FaultView) -> TableRow {
     let lasted = match (fault.installed, fault.healed) {
         (Some(installed), Some(healed)) => length(healed.0.saturating_sub(installed.0)),
         (Some(_), None) => "never healed".into(),
@@ -110,7 +110,7 @@ fn fault_row(fault: &FaultView) -> Row {
         FaultStatus::Proven => "valid",
         _ => "unknown",
     };
-    Row::from(vec![
+    TableRow::from(vec![
         figure(at(fault.planned)),
         html! { span class={ "swatch " (fault.class) } {} (fault.label()) },
         figure(fault.installed.map_or("–".into(), at)),
@@ -144,9 +144,9 @@ pub(super) fn nodes_section(run: &RunView<'_>) -> Markup {
     }
 }
 
-fn node_row(run: &RunView<'_>, node: &NodeView) -> Row {
+fn node_row(run: &RunView<'_>, node: &NodeView) -> TableRow {
     let last = run.observations.iter().rfind(|seen| seen.node == node.name);
-    Row::from(vec![
+    TableRow::from(vec![
         html! { (node.name) },
         figure(thousands(node.restarts)),
         html! {

@@ -39,7 +39,7 @@ pub(crate) fn text(run: &RunView<'_>) -> String {
             &format!("{:<9} {}", answer.validity, answer.summary),
         );
     }
-    tell_anomalies(&mut out, run);
+    write_anomalies(&mut out, run);
     out.push('\n');
     paragraph(
         &mut out,
@@ -73,7 +73,7 @@ pub(crate) fn text(run: &RunView<'_>) -> String {
     out
 }
 
-fn tell_anomalies(out: &mut String, run: &RunView<'_>) {
+fn write_anomalies(out: &mut String, run: &RunView<'_>) {
     let all = anomalies(run.verdict);
     let explained = explained(run, ANOMALIES_MAX);
     for (number, ((axis, _, anomaly), explained)) in (1..).zip(all.iter().zip(&explained)) {
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn a_valid_run_is_told_on_four_axes_and_ends_with_the_command() {
         let sample = Sample::small();
-        let text = sample.told(text);
+        let text = sample.render(text);
         let expected = "\
 verdict         VALID: Every promise was kept, under faults that really happened. (exit 0)
 
@@ -146,7 +146,7 @@ reproduce       ordeal run --seed 7
     #[test]
     fn a_violation_is_told_in_words_and_wrapped() {
         let sample = Sample::violated();
-        let text = sample.told(text);
+        let text = sample.render(text);
         assert!(text.starts_with("verdict         VIOLATED: "), "{text}");
         assert!(
             text.contains("anomaly 1       Not linearizable: k3 (consistency)"),
@@ -172,7 +172,7 @@ reproduce       ordeal run --seed 7
             let mut sample = Sample::violated();
             let anomaly = &mut sample.verdict.consistency.findings[0].anomalies[0];
             (anomaly.message, anomaly.kind) = (message.into(), kind.into());
-            sample.told(text)
+            sample.render(text)
         };
         let stale = told("p2's read → 1 cannot follow", "nonlinearizable");
         assert!(stale.contains("No fault hit n3 when"), "{stale}");
@@ -187,6 +187,6 @@ reproduce       ordeal run --seed 7
         let mut sample = Sample::violated();
         let anomaly = &mut sample.verdict.consistency.findings[0].anomalies[0];
         anomaly.message = "\u{1b}]0;owned\u{7}".into();
-        assert!(!sample.told(text).contains(['\u{1b}', '\u{7}']));
+        assert!(!sample.render(text).contains(['\u{1b}', '\u{7}']));
     }
 }

@@ -15,9 +15,9 @@
 //! stretches them to whatever window is looked at. Words are HTML and keep their size.
 
 use super::anomaly::events_of;
-use super::clients::Clients;
+use super::clients::HistoryView;
 use super::clock::clock_row;
-use super::fault::{Band, Window, bands, levels};
+use super::fault::{Band, TimeInterval, bands, levels};
 use super::figure::{at, millis, nice};
 use super::lane::client_rows;
 use super::operation::{Ending, OperationExt};
@@ -66,7 +66,7 @@ pub(super) fn timeline_section(run: &RunView<'_>) -> Markup {
     }
 }
 
-fn legend(clients: &Clients) -> Markup {
+fn legend(clients: &HistoryView) -> Markup {
     html! {
         p.legend {
             span.item { span.swatch.ok {} "ok: it happened" }
@@ -83,7 +83,7 @@ fn legend(clients: &Clients) -> Markup {
                 span.note { "or drag over a stretch of time" }
             }
         }
-        @if let Some(selected) = clients.selection.told(clients.count) {
+        @if let Some(selected) = clients.selection.omission_note(clients.count) {
             p.note { (selected) " " code { "history.jsonl" } " has each." }
         }
     }
@@ -132,7 +132,7 @@ pub(super) fn row(class: &str, name: &str, height: usize, track: &Markup) -> Mar
 }
 
 /// A stretch of time on the axis.
-fn stretch((from, to): Window) -> String {
+fn stretch((from, to): TimeInterval) -> String {
     format!("--a:{};--b:{}", millis(from), millis(to))
 }
 
@@ -172,7 +172,7 @@ fn axis_row(span: f64) -> Markup {
 }
 
 /// From the first operation of each phase to the first one of the next.
-fn phase_row(clients: &Clients) -> Markup {
+fn phase_row(clients: &HistoryView) -> Markup {
     let phases = &clients.phases;
     let ends = phases
         .iter()
@@ -204,7 +204,7 @@ fn anomaly_row(run: &RunView<'_>) -> Markup {
                 .map(|operation| operation.completed().unwrap_or(operation.invoked()));
             Some((number + 1, anomaly, last.max()?))
         });
-    let marks: Vec<_> = marks.take(super::anomaly::TOLD_MAX).collect();
+    let marks: Vec<_> = marks.take(super::anomaly::EXPLAINED_MAX).collect();
     if marks.is_empty() {
         return html! {};
     }
@@ -225,14 +225,14 @@ fn fault_rows(faults: &[FaultView], end: Time) -> Markup {
                 @for Band { fault, window, level } in bands {
                     div class={ "band " (fault.class) " " (fault.status.word()) }
                         style={ (stretch(window)) ";--level:" (level) }
-                        title=(told(fault, window)) tabindex="0" { (fault.label()) }
+                        title=(tooltip(fault, window)) tabindex="0" { (fault.label()) }
                 }
             }))
         }
     }
 }
 
-fn told(fault: &FaultView, (from, to): Window) -> String {
+fn tooltip(fault: &FaultView, (from, to): TimeInterval) -> String {
     format!(
         "{}\n{} – {}\n{}: {}",
         fault.label(),
@@ -257,7 +257,7 @@ fn node_rows(run: &RunView<'_>, end: Time) -> Markup {
                 @for fault in run.faults.iter().filter(|fault| fault.nodes.contains(&node.name)) {
                     @if let Some(window) = fault.window(end) {
                         i class={ "hit " (fault.class) } style=(stretch(window))
-                            title=(told(fault, window)) {}
+                            title=(tooltip(fault, window)) {}
                     }
                 }
                 @for (time, how) in &node.unplanned_deaths {
@@ -287,7 +287,11 @@ fn class_of_role(role: &str) -> &'static str {
 }
 
 /// What a node said of itself, and for how long it stayed so.
-fn stretches<'a>(run: &RunView<'a>, node: &str, end: Time) -> Vec<(Window, &'a str, Option<u64>)> {
+fn stretches<'a>(
+    run: &RunView<'a>,
+    node: &str,
+    end: Time,
+) -> Vec<(TimeInterval, &'a str, Option<u64>)> {
     let seen: Vec<_> = run
         .observations
         .iter()

@@ -17,7 +17,7 @@ use ordeal_nemesis::{Effect, FaultClass};
 use ordeal_workloads::Load;
 use ordeal_workloads::pairing::Operation;
 use rate::RequestRate;
-use request::Request;
+use request::TimedRequest;
 use serde_json::json;
 use service::ServiceCoverage;
 use std::collections::BTreeMap;
@@ -50,7 +50,7 @@ impl<'a> Coverage<'a> {
         let stride = workers + u64::from(plan.nodes);
         let worker = operation.invocation.process.0 % stride;
         if worker < workers {
-            let request = Request::of(operation, end);
+            let request = TimedRequest::of(operation, end);
             self.request_rate.see(&request);
             self.activity.see(&operation.invocation);
             // Who soon gives up has not shown that nobody is served.

@@ -7,7 +7,7 @@ use super::observer::ClusterView;
 use super::recorder::{Counters, Recorder};
 use super::rig::Rig;
 use super::scenario::{FaultStates, ScenarioRunner};
-use crate::clock::Clock;
+use crate::clock::RunClock;
 use crate::evidence::FaultLine;
 use crate::plan::Plan;
 use crate::target::Times;
@@ -39,7 +39,7 @@ pub(super) struct Injection {
 /// Who sees and hears of what happens, and what a scenario needs of the clients.
 pub(super) struct InjectionContext {
     pub(super) cluster: Arc<ClusterView>,
-    pub(super) clock: Clock,
+    pub(super) clock: RunClock,
     pub(super) lines: Recorder<FaultLine>,
     pub(super) live: Arc<Live>,
     pub(super) counters: Arc<Counters>,

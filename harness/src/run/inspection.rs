@@ -90,7 +90,7 @@ async fn does(
     wanted: &Value,
 ) -> Result<Result<String, String>, ClientError> {
     let mut client = target.connect(node, WITHIN).await?;
-    let outcome = asked(&mut *client, request, WITHIN).await.outcome;
+    let outcome = invoke_within(&mut *client, request, WITHIN).await.outcome;
     // The next client is refused if this one said what no client says.
     target.connect(node, WITHIN).await?;
     let is_right = matches!(&outcome, Outcome::Ok(result) if is_as(result, wanted));
@@ -106,7 +106,7 @@ async fn does(
 
 /// What a client says that was made for answers within that time. It may give up by itself, and say
 /// so, a little late.
-async fn asked(client: &mut dyn Client, request: &Request, within: Duration) -> Reply {
+async fn invoke_within(client: &mut dyn Client, request: &Request, within: Duration) -> Reply {
     let reply = timeout(within.mul_f64(1.5), client.invoke_request(request)).await;
     let late = |_| Reply::info("TIMEOUT", format!("no answer within {within:?}"));
     reply.unwrap_or_else(late)

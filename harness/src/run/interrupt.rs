@@ -33,7 +33,7 @@ impl Interrupt {
     }
 
     /// Waits until somebody asks, if need be for ever.
-    pub(super) async fn asked(&self) {
+    pub(super) async fn requested(&self) {
         self.is_asked.cancelled().await;
     }
 

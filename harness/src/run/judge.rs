@@ -23,7 +23,7 @@ use ordeal_nemesis::allocator::release_free_memory;
 use ordeal_workloads::check::{Effort, Unjudgeable, judge_all};
 use ordeal_workloads::pairing::{Operation, Pairing};
 use ordeal_workloads::{Axis, Load, Request};
-use progress::Progress;
+use progress::ProgressJudge;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
@@ -40,10 +40,10 @@ fn observe<'a>(
     evidence: &'a Evidence,
     workload: &'a dyn Load,
     probe: &'a [Request; 2],
-) -> Result<(Outcomes, Coverage<'a>, Progress<'a>), Failure> {
+) -> Result<(Outcomes, Coverage<'a>, ProgressJudge<'a>), Failure> {
     let mut outcomes = Outcomes::default();
     let mut coverage = Coverage::new(evidence, workload);
-    let mut progress = Progress::new(evidence, probe);
+    let mut progress = ProgressJudge::new(evidence, probe);
     let mut see = |operation: &Operation| {
         coverage.see(operation);
         progress.see(operation);

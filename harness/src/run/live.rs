@@ -5,7 +5,7 @@
 
 use super::observer::ClusterView;
 use super::recorder::Counters;
-use crate::clock::Clock;
+use crate::clock::RunClock;
 use crate::console::say;
 use crate::printable;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
@@ -25,15 +25,15 @@ const PLAIN_LINE_EVERY: Duration = Duration::from_secs(5);
 /// The live view of a run.
 pub(super) struct Live {
     /// That of histories: one time stands for one moment, wherever it is told.
-    clock: Clock,
+    clock: RunClock,
     counters: Arc<Counters>,
     cluster: Arc<ClusterView>,
     bar: ProgressBar,
     terminal: bool,
-    state: Mutex<State>,
+    state: Mutex<LiveState>,
 }
 
-struct State {
+struct LiveState {
     /// The faults in force, in words, by their id.
     faults: BTreeMap<u32, String>,
     begun: Instant,
@@ -44,7 +44,7 @@ struct State {
 }
 
 impl Live {
-    pub(super) fn new(clock: Clock, counters: Arc<Counters>, cluster: Arc<ClusterView>) -> Self {
+    pub(super) fn new(clock: RunClock, counters: Arc<Counters>, cluster: Arc<ClusterView>) -> Self {
         let terminal = stderr().is_terminal();
         let target = if terminal {
             ProgressDrawTarget::stderr()
@@ -55,7 +55,7 @@ impl Live {
         let style = ProgressStyle::with_template("{spinner} {wide_msg}");
         bar.set_style(style.expect("the template is well formed"));
         let now = Instant::now();
-        let state = State {
+        let state = LiveState {
             faults: BTreeMap::new(),
             begun: now,
             planned: Duration::ZERO,
@@ -130,7 +130,7 @@ impl Live {
         // What proved a pause says the opposite of what is true once it is healed.
         let paused = event.class == FaultClass::Pause && event.what == FaultPhase::Healed;
         let message = if paused { "" } else { event.message.as_str() };
-        self.tell_now(&format!("{step:<9} {fault:<26} {message}"));
+        self.print_timed(&format!("{step:<9} {fault:<26} {message}"));
     }
 
     /// Tells of a step of a scenario.
@@ -142,19 +142,19 @@ impl Live {
             StepStatus::Failed => "FAILED",
         };
         let (step, text, message) = (event.step, &event.text, &event.message);
-        self.tell_now(&format!("step {step:<3} {what:<6} {text:<40} {message}"));
+        self.print_timed(&format!("step {step:<3} {what:<6} {text:<40} {message}"));
     }
 
     /// Tells of a node that ended without having been told to.
-    pub(super) fn tell_death(&self, death: &Death) {
+    pub(super) fn print_death(&self, death: &Death) {
         let Death { node, status, .. } = death;
         let words = death.last_words().unwrap_or("it said nothing");
         let what = "ended on its own";
-        self.tell_now(&format!("DEATH     {node} {what} ({status}): {words}"));
+        self.print_timed(&format!("DEATH     {node} {what} ({status}): {words}"));
     }
 
     /// Tells something that stays to be seen.
-    pub(super) fn tell(&self, line: &str) {
+    pub(super) fn print(&self, line: &str) {
         if self.terminal {
             self.bar.println(printable::block(line));
         } else {
@@ -169,9 +169,9 @@ impl Live {
     }
 
     /// A line that stays, after the time of the run.
-    fn tell_now(&self, line: &str) {
+    fn print_timed(&self, line: &str) {
         let at = self.clock.elapsed().as_secs_f64();
-        self.tell(&format!("{at:6.1}s  {line}"));
+        self.print(&format!("{at:6.1}s  {line}"));
     }
 
     fn line(&self) -> Option<String> {

@@ -5,7 +5,7 @@
 //! them; and the kernel's account of how long each thread was ready to run and waited for a
 //! processor. Other programs that keep all of them busy show in the second one alone.
 
-use crate::clock::Clock;
+use crate::clock::RunClock;
 use crate::evidence::{CpuTime, MachineLoad};
 use std::collections::BTreeMap;
 use std::fs;
@@ -28,7 +28,7 @@ pub(super) struct LoadMonitor {
 
 impl LoadMonitor {
     /// Begins to look; among the tasks that ask the cluster, since it is about these.
-    pub(super) fn start(clock: Clock) -> Self {
+    pub(super) fn start(clock: RunClock) -> Self {
         let stop = CancellationToken::new();
         let looks = tokio::spawn(look(clock, stop.clone()));
         LoadMonitor { stop, looks }
@@ -44,7 +44,7 @@ impl LoadMonitor {
     }
 }
 
-async fn look(clock: Clock, stop: CancellationToken) -> MachineLoad {
+async fn look(clock: RunClock, stop: CancellationToken) -> MachineLoad {
     let (mut load, mut threads) = (MachineLoad::default(), Threads::default());
     let mut looks = 0;
     while !stop.is_cancelled() {
@@ -146,7 +146,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_harness_that_does_not_get_to_run_knows_it() {
-        let clock = Clock::start();
+        let clock = RunClock::start();
         let load_monitor = LoadMonitor::start(clock);
         sleep(EVERY / 2).await;
         // Nobody else gets to run on this thread.

@@ -8,7 +8,7 @@ use super::Setting;
 use super::error::RunError;
 use super::recorder::Recorder;
 use super::rig::Rig;
-use crate::clock::Clock;
+use crate::clock::RunClock;
 use crate::evidence::{ClockReading, Observation};
 use crate::plan::Plan;
 use crate::target::{ClockOffset, Probe, View};
@@ -270,7 +270,7 @@ struct NodeObserver {
     /// When to promote it; never, where the target elects its leaders.
     promote_after: Option<Duration>,
     cluster: Arc<ClusterView>,
-    clock: Clock,
+    clock: RunClock,
     lines: Recorder<Observation>,
     /// The wall clocks and their record, where faults make them wrong.
     clocks: Option<(Arc<VdsoClocks>, Recorder<ClockReading>)>,

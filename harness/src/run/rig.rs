@@ -77,7 +77,7 @@ impl Rig {
                 folder.alarm().raise(full);
             }
             if let Some(live) = told.get() {
-                live.tell_death(&death);
+                live.print_death(&death);
             }
             let time = clock.now();
             died.lock().push(NodeDeath { time, death });

@@ -17,7 +17,7 @@ use super::recorder::{HistoryRecorder, Recorder};
 use super::recording::Recorders;
 use super::rig::Rig;
 use super::watch::watch;
-use super::worker::{Deadlines, FinishedWorker, Session, WorkerContext};
+use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext};
 use crate::evidence::{FaultLine, RunRecord};
 use crate::plan::Plan;
 use crate::target::ClientError;
@@ -48,7 +48,7 @@ pub(super) struct Trial<'a> {
     /// What workers have left open, each with its node.
     to_settle: VecDeque<Vec<Request>>,
     /// The harness's own processes, one for each node, apart from all workers.
-    probers: Vec<Session>,
+    probers: Vec<ClientSession>,
     /// A retired process is followed by the one this much further on.
     stride: u64,
     probes: Arc<AtomicU64>,
@@ -89,7 +89,7 @@ impl<'a> Trial<'a> {
         let first = u64::from(plan.workers());
         let stride = first + u64::from(plan.nodes);
         let prober =
-            |node| Session::new(context.clone(), Process(first + node as u64), node, stride);
+            |node| ClientSession::new(context.clone(), Process(first + node as u64), node, stride);
         Ok(Trial {
             probers: (0..usize::from(plan.nodes)).map(prober).collect(),
             plan,

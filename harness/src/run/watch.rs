@@ -9,7 +9,7 @@ use std::sync::mpsc::{Sender, channel};
 use tokio::sync::SetOnce;
 
 /// The first certain violation, in words, for whoever waits for it.
-pub(crate) type Violation = Arc<SetOnce<String>>;
+pub(crate) type FirstViolation = Arc<SetOnce<String>>;
 
 /// Watches, on a thread of its own, until the sender is gone or there is nothing more to watch for.
 ///
@@ -18,7 +18,7 @@ pub(crate) type Violation = Arc<SetOnce<String>>;
 pub(super) fn watch(
     mut watch: Box<dyn Watch>,
     live: Arc<Live>,
-    found: Violation,
+    found: FirstViolation,
 ) -> io::Result<Sender<Event>> {
     let (sender, events) = channel();
     let see_all = move || {
@@ -26,7 +26,7 @@ pub(super) fn watch(
         match seen.find_map(Result::transpose) {
             None => {}
             Some(Ok(words)) => drop(found.set(words)),
-            Some(Err(error)) => live.tell(&format!(
+            Some(Err(error)) => live.print(&format!(
                 "not watched any further, judged at the end: {error}"
             )),
         }

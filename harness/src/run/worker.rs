@@ -14,7 +14,7 @@ mod pace;
 pub(crate) use pace::WorkerPace;
 
 use super::gate::Gate;
-use crate::clock::Clock;
+use crate::clock::RunClock;
 use crate::run::recorder::HistoryRecorder;
 use crate::target::{Client, ClientError, Reply, Target};
 use ordeal_checker::history::{Event, EventKind, Outcome, Process, Time};
@@ -35,7 +35,7 @@ pub(crate) struct WorkerContext {
     /// Where its nodes are; node 1 first.
     pub(crate) nodes: Vec<SocketAddr>,
     /// When everything happens.
-    pub(crate) clock: Clock,
+    pub(crate) clock: RunClock,
     /// Where it is taken down.
     pub(crate) recorder: HistoryRecorder,
     /// When a worker gives up on an answer.
@@ -62,7 +62,7 @@ impl Deadlines {
 }
 
 /// A logical process at work on one node.
-pub(crate) struct Session {
+pub(crate) struct ClientSession {
     context: WorkerContext,
     process: Process,
     node: usize,
@@ -72,10 +72,10 @@ pub(crate) struct Session {
     client: Option<(Duration, Box<dyn Client>)>,
 }
 
-impl Session {
+impl ClientSession {
     /// A process that works on that node (counted from 0).
     pub(crate) fn new(context: WorkerContext, process: Process, node: usize, stride: u64) -> Self {
-        Session {
+        ClientSession {
             context,
             process,
             node,
@@ -113,7 +113,7 @@ impl Session {
     pub(crate) async fn invoke(
         &mut self,
         request: &Request,
-        phase: Phase,
+        phase: RunPhase,
     ) -> Result<Outcome<Value>, ClientError> {
         let (clock, deadline) = (self.context.clock, self.context.deadlines.of(request));
         let mut client = self.client(deadline).await?;
@@ -132,7 +132,7 @@ impl Session {
         Ok(reply.outcome)
     }
 
-    fn record(&self, request: &Request, time: Time, phase: Phase, reply: Option<&Reply>) {
+    fn record(&self, request: &Request, time: Time, phase: RunPhase, reply: Option<&Reply>) {
         let (kind, value) = match reply.map(|reply| &reply.outcome) {
             None => (EventKind::Invoke, request.value.clone()),
             Some(Outcome::Ok(result)) => (EventKind::Ok, result.clone()),
@@ -161,7 +161,7 @@ impl Session {
 
 /// When in a run an operation is done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub(crate) enum RunPhase {
     /// Before the first fault.
     WarmUp,
     /// While faults come and go.
@@ -172,14 +172,14 @@ pub(crate) enum Phase {
     Final,
 }
 
-impl Phase {
+impl RunPhase {
     /// How it stands in a history; the main phase goes without saying.
     pub(crate) fn label(self) -> Option<String> {
         let label = match self {
-            Phase::Main => return None,
-            Phase::WarmUp => "warm-up",
-            Phase::Recovery => "recovery",
-            Phase::Final => "final",
+            RunPhase::Main => return None,
+            RunPhase::WarmUp => "warm-up",
+            RunPhase::Recovery => "recovery",
+            RunPhase::Final => "final",
         };
         Some(label.to_owned())
     }
@@ -198,7 +198,7 @@ pub(super) struct FinishedWorker {
 /// # Errors
 /// If no client can be made.
 pub(super) async fn work(
-    mut session: Session,
+    mut session: ClientSession,
     mut requests: Box<dyn Requests>,
     mut pace: WorkerPace,
     gate: Gate,
@@ -216,9 +216,9 @@ pub(super) async fn work(
             () = async { pace.turn().await; gate.pass().await } => {}
         }
         let phase = if main_begun.is_cancelled() {
-            Phase::Main
+            RunPhase::Main
         } else {
-            Phase::WarmUp
+            RunPhase::WarmUp
         };
         let request = requests.next_request();
         used_keys.extend(request.keys());
@@ -300,17 +300,17 @@ mod tests {
         let context = WorkerContext {
             target: Arc::new(Timekeeper),
             nodes: vec![(Ipv4Addr::LOCALHOST, 1).into()],
-            clock: Clock::start(),
+            clock: RunClock::start(),
             recorder,
             deadlines: Deadlines {
                 usual: Duration::from_secs(60),
                 whole_read: Duration::from_secs(600),
             },
         };
-        let mut session = Session::new(context, Process(0), 0, 1);
+        let mut session = ClientSession::new(context, Process(0), 0, 1);
         let (add, read) = (Op::Add { element: 5 }, Op::ReadSet);
         for (op, ms) in [(&add, 60_000), (&read, 600_000), (&add, 60_000)] {
-            let outcome = session.invoke(&op.into(), Phase::Main).await.unwrap();
+            let outcome = session.invoke(&op.into(), RunPhase::Main).await.unwrap();
             assert_eq!(outcome, Outcome::Ok(json!(ms)), "{op}");
         }
     }

@@ -19,7 +19,7 @@ mod request;
 mod template;
 
 pub(super) use answer::integer;
-pub(crate) use description::{Description, Lacking, build_command};
+pub(crate) use description::{Description, UnsupportedOperation, build_command};
 pub(crate) use launch::{Launch, launch};
 pub(crate) use library::{files as ready_made_files, get as ready_made, names as ready_made_names};
 

@@ -1,6 +1,6 @@
 //! The folder of a run, judged on every axis as the run was.
 
-use super::super::tell::viewed;
+use super::super::run_report::with_view;
 use super::CheckedFile;
 use crate::args::CheckArgs;
 use crate::evidence::{Evidence, is_finished, run_in};
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 /// The run whose verdict is asked for, if it is one: of a history alone, or with other questions,
 /// only what is asked can be said.
-pub(super) fn asked(path: &Path, args: &CheckArgs) -> Option<PathBuf> {
+pub(super) fn finished_run(path: &Path, args: &CheckArgs) -> Option<PathBuf> {
     let is_foreign = args.model.is_some() || args.initial.is_some() || args.level.is_some();
     let is_other = is_foreign || args.workload.is_some() || args.format.is_some();
     let run = Some(path).filter(|path| path.is_dir() && !is_other);
@@ -29,7 +29,7 @@ pub(super) fn judge(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure
         Some(before) if !opened.is_whole => (judged.verdict.over(before), Some(EARLIER)),
         _ => (judged.verdict, None),
     };
-    let words = viewed(folder, evidence, &verdict, report::text)?;
+    let words = with_view(folder, evidence, &verdict, report::text)?;
     let findings = [&verdict.consistency, &verdict.durability].map(|axis| &axis.findings[..]);
     let events = usize::try_from(evidence.history.len()).unwrap_or(usize::MAX);
     let path = run.join("history.jsonl");

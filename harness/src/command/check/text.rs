@@ -20,10 +20,10 @@ impl FileOutcome {
     }
 
     /// For a terminal; what is wrong with a refused file has been said already.
-    pub(super) fn told(&self, explain: bool) -> String {
+    pub(super) fn to_text(&self, explain: bool) -> String {
         match self {
             FileOutcome::Refused(_) => String::new(),
-            FileOutcome::Judged(judged) => judged.told(explain),
+            FileOutcome::Judged(judged) => judged.to_text(explain),
         }
     }
 
@@ -39,7 +39,7 @@ impl FileOutcome {
 }
 
 impl CheckedFile {
-    fn told(&self, explain: bool) -> String {
+    fn to_text(&self, explain: bool) -> String {
         let mut text = match (&self.words, self.note) {
             (Some(words), Some(note)) => format!("{words}\n{note}\n"),
             (Some(words), None) => words.clone(),

@@ -1,6 +1,6 @@
 //! The runs in a results folder, as they are found each time somebody asks.
 
-use super::Refusal;
+use super::HttpError;
 use crate::evidence::RECORD_FILE;
 use crate::report::ListedRun;
 use axum::http::StatusCode;
@@ -21,7 +21,7 @@ struct Facts {
     commit: Option<String>,
 }
 
-fn not_found(what: &str) -> Refusal {
+fn not_found(what: &str) -> HttpError {
     (StatusCode::NOT_FOUND, format!("there is no {what} here"))
 }
 
@@ -88,7 +88,7 @@ impl ResultsFolder {
     ///
     /// # Errors
     /// If there is none of that name.
-    pub(super) fn run(&self, id: &str) -> Result<ListedRun, Refusal> {
+    pub(super) fn run(&self, id: &str) -> Result<ListedRun, HttpError> {
         let folder = self.folder(id)?;
         self.indexed(&folder).ok_or_else(|| not_found("such run"))
     }
@@ -97,7 +97,7 @@ impl ResultsFolder {
     ///
     /// # Errors
     /// If there is none of that name.
-    pub(super) fn folder(&self, id: &str) -> Result<PathBuf, Refusal> {
+    pub(super) fn folder(&self, id: &str) -> Result<PathBuf, HttpError> {
         let path = self.inside(id)?;
         let is_run = path.join("plan.toml").is_file();
         is_run.then_some(path).ok_or_else(|| not_found("such run"))
@@ -107,7 +107,7 @@ impl ResultsFolder {
     ///
     /// # Errors
     /// If there is none, or it is none of theirs.
-    pub(super) fn file(&self, name: &str) -> Result<(PathBuf, File), Refusal> {
+    pub(super) fn file(&self, name: &str) -> Result<(PathBuf, File), HttpError> {
         let path = self.inside(name)?;
         let file = File::open(&path).ok().filter(|_| path.is_file());
         let file = file.ok_or_else(|| not_found("such file"))?;
@@ -115,7 +115,7 @@ impl ResultsFolder {
     }
 
     /// The path below the results folder, wherever links lead.
-    fn inside(&self, name: &str) -> Result<PathBuf, Refusal> {
+    fn inside(&self, name: &str) -> Result<PathBuf, HttpError> {
         let is_plain = |part: Component<'_>| matches!(part, Component::Normal(_));
         let is_below = Path::new(name).components().all(is_plain);
         let path = self.path.join(name).canonicalize().ok();

@@ -1,10 +1,10 @@
 //! `index.html` of a campaign: self-contained but for the links to the reports of its runs.
 
 use super::{CampaignView, heading, in_words, report_of, word};
-use crate::campaign::{Group, Outcome, Row};
+use crate::campaign::{CaseOutcome, Combination, Group};
 use crate::report::figure::{count, length, thousands};
 use crate::report::html::document;
-use crate::report::table::{Row as Line, figure, table};
+use crate::report::table::{TableRow, figure, table};
 use maud::{Markup, html};
 
 /// How many valid runs are told one by one before the others are folded away.
@@ -59,10 +59,10 @@ fn group_section(group: &Group) -> Markup {
     }
 }
 
-fn rows_table(rows: &[Row]) -> Markup {
+fn rows_table(rows: &[Combination]) -> Markup {
     let heads = ["target", "workload", "nemesis", "runs"];
     let lines = rows.iter().map(|row| {
-        Line::from(vec![
+        TableRow::from(vec![
             html! { (row.target) },
             html! { (row.workload) },
             html! { (row.nemesis) },
@@ -72,10 +72,10 @@ fn rows_table(rows: &[Row]) -> Markup {
     table(&heads, lines)
 }
 
-fn runs_table(runs: &[Outcome]) -> Markup {
+fn runs_table(runs: &[CaseOutcome]) -> Markup {
     let heads = ["run", "verdict", "main phase", "operations", "finding"];
     let lines = runs.iter().map(|run| {
-        Line::from(vec![
+        TableRow::from(vec![
             html! { @match report_of(run) {
                 // A path, whatever it begins with.
                 Some(report) => a href={ "./" (report) } { (run.case) },

@@ -1,13 +1,13 @@
 //! A campaign on a terminal: a line for each run as it ends, and in the end what looks alike.
 
 use super::{CampaignView, heading, report_of, word};
-use crate::campaign::Outcome;
+use crate::campaign::CaseOutcome;
 use crate::printable;
 use crate::report::figure::{count, length};
 use std::fmt::Write as _;
 
 /// One run, as it ends.
-pub(crate) fn line(run: &Outcome, done: usize, planned: usize) -> String {
+pub(crate) fn line(run: &CaseOutcome, done: usize, planned: usize) -> String {
     let (case, word) = (&run.case, word(run.ended()));
     let says = match run.says.as_str() {
         "" => String::new(),

@@ -1,7 +1,7 @@
 //! Two runs side by side: what differs in their plans, and what each came to.
 
 use super::{ListedRun, encoded, paged, title};
-use crate::report::table::{Row, table};
+use crate::report::table::{TableRow, table};
 use crate::verdict::Verdict;
 use maud::{Markup, html};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,7 +51,7 @@ fn rows(runs: [&ListedRun; 2], told: &[ComparedValues; 2], only_differing: bool)
         .map(|name| (name, told.each_ref().map(|told| told.get(name))));
     let shown = values.filter(|(_, [one, other])| !only_differing || one != other);
     let shown: Vec<_> = shown.collect();
-    let lines = shown.iter().map(|(name, values)| Row {
+    let lines = shown.iter().map(|(name, values)| TableRow {
         class: if values[0] == values[1] {
             ""
         } else {

@@ -209,7 +209,7 @@ mod tests {
         evidence
     }
 
-    fn told(evidence: &Evidence, invoked: &[(u64, &str, &str)]) -> Finding {
+    fn finding_of(evidence: &Evidence, invoked: &[(u64, &str, &str)]) -> Finding {
         let mut activity = Activity::new(evidence);
         for (ms, node, f) in invoked {
             let event = json!({
@@ -235,7 +235,7 @@ mod tests {
             (1500, "n2", "read"),
             (2000, "n1", "read"),
         ];
-        let finding = told(&evidence, &invoked);
+        let finding = finding_of(&evidence, &invoked);
         assert_eq!(finding.validity, Validity::Valid);
         assert_eq!(
             finding.summary,
@@ -253,7 +253,7 @@ mod tests {
             (3000, "n1", "leader", 1),
             (9000, "n3", "leader", 3),
         ]);
-        let finding = told(&evidence, &[(2000, "n1", "read"), (9500, "n1", "read")]);
+        let finding = finding_of(&evidence, &[(2000, "n1", "read"), (9500, "n1", "read")]);
         let expected = json!({
             "elections": 3, "two_leaders": 2, "two_leaders_ms": 8000, "reads_at_old_leader": 1,
         });
@@ -269,7 +269,7 @@ mod tests {
             (2000, "n2", "silent", 0),
             (3000, "n1", "leader", 0),
         ]);
-        let finding = told(&evidence, &[(1020, "n1", "read")]);
+        let finding = finding_of(&evidence, &[(1020, "n1", "read")]);
         assert_eq!(
             finding.summary,
             "seen: 3 elections, never two leaders at once"
@@ -288,9 +288,9 @@ mod tests {
             statistics: counts
                 .map(|(key, count)| (key.to_owned(), json!(count)))
                 .into(),
-            ..told(&evidence, &[])
+            ..finding_of(&evidence, &[])
         });
-        let finding = told(&evidence, &[]);
+        let finding = finding_of(&evidence, &[]);
         assert_eq!(
             finding.summary,
             "seen: 1 election, never two leaders at once, 4 snapshots, 1 membership change"

@@ -11,7 +11,7 @@ use ordeal_nemesis::{Edge, Effect, Endpoint, FaultClass, Node, Proof};
 use std::collections::BTreeSet;
 
 /// From when to when, in nanoseconds on the run's clock.
-pub(super) type Window = (u64, u64);
+pub(super) type IntervalNs = (u64, u64);
 
 /// Who has to hear whom so that clients are served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,16 +24,16 @@ pub(super) struct ClusterShape {
 
 /// The times, one after the other, in which some proven fault was in force, and all of them
 /// together left a majority. What an unproven one has taken down does not serve either.
-pub(super) fn windows(records: &[FaultRecord], cluster: ClusterShape) -> Vec<Window> {
+pub(super) fn windows(records: &[FaultRecord], cluster: ClusterShape) -> Vec<IntervalNs> {
     let begun = disturbing(records);
     let begun = begun.filter_map(|record| Some((record, record.window_ns?)));
-    let begun: Vec<(&FaultRecord, Window)> = begun.collect();
+    let begun: Vec<(&FaultRecord, IntervalNs)> = begun.collect();
     let ends: BTreeSet<u64> = begun
         .iter()
         .flat_map(|(_, (from, to))| [*from, *to])
         .collect();
     let ends: Vec<u64> = ends.into_iter().collect();
-    let mut windows: Vec<Window> = Vec::new();
+    let mut windows: Vec<IntervalNs> = Vec::new();
     for pair in ends.windows(2) {
         let (from, to) = (pair[0], pair[1]);
         let in_force = begun.iter().filter(|(_, its)| its.0 <= from && to <= its.1);
@@ -57,7 +57,7 @@ pub(super) fn disturbing(records: &[FaultRecord]) -> impl Iterator<Item = &Fault
 }
 
 /// The proven faults that were in force at some time.
-pub(super) fn proven(records: &[FaultRecord]) -> impl Iterator<Item = (&FaultRecord, Window)> {
+pub(super) fn proven(records: &[FaultRecord]) -> impl Iterator<Item = (&FaultRecord, IntervalNs)> {
     let proven = disturbing(records).filter(|record| record.effect.is_installed());
     proven.filter_map(|record| Some((record, record.window_ns?)))
 }

@@ -11,8 +11,8 @@
 //!
 //! Where faults left less than half of what was planned, that is told.
 
-use super::majority::{Window, disturbing};
-use super::request::Request;
+use super::majority::{IntervalNs, disturbing};
+use super::request::TimedRequest;
 use crate::evidence::Evidence;
 use crate::latencies::Latencies;
 use crate::verdict::new_finding;
@@ -35,9 +35,9 @@ const PLANNED_MIN: f64 = 100.0;
 
 /// How fast clients asked, counted while their history is read.
 pub(super) struct RequestRate {
-    main: Window,
+    main: IntervalNs,
     /// When faults may have been in the way.
-    disturbed: Vec<Window>,
+    disturbed: Vec<IntervalNs>,
     /// Operations that were begun.
     invocations: u64,
     /// What those took that were ok and that no fault was in the way of.
@@ -50,7 +50,7 @@ pub(super) struct RequestRate {
 
 /// How many operations were begun, and by plan.
 #[derive(Clone, Copy, Debug, PartialEq)]
-struct Reached {
+struct AchievedRate {
     invocations: f64,
     /// In the time that there was.
     planned: f64,
@@ -70,7 +70,7 @@ impl RequestRate {
         RequestRate::within((at.main.0, at.stopped.0), disturbed.collect())
     }
 
-    fn within(main: Window, disturbed: Vec<Window>) -> Self {
+    fn within(main: IntervalNs, disturbed: Vec<IntervalNs>) -> Self {
         RequestRate {
             main,
             disturbed,
@@ -81,8 +81,8 @@ impl RequestRate {
         }
     }
 
-    pub(super) fn see(&mut self, request: &Request) {
-        let Request { from, to, .. } = *request;
+    pub(super) fn see(&mut self, request: &TimedRequest) {
+        let TimedRequest { from, to, .. } = *request;
         let (begun, stopped) = self.main;
         let mut disturbed = self.disturbed.iter();
         let is_disturbed = disturbed.any(|window| from < window.1 && window.0 < to);
@@ -104,7 +104,7 @@ impl RequestRate {
     /// `free_ns` is how long each worker was to ask; of `workers` there are so many, with that rate
     /// together.
     #[allow(clippy::cast_precision_loss, reason = "operations more or less")]
-    fn reached(&self, free_ns: u64, (workers, rate): (u32, f64)) -> Reached {
+    fn reached(&self, free_ns: u64, (workers, rate): (u32, f64)) -> AchievedRate {
         let usual = self.undisturbed.percentile(50);
         let usual_ns = usual.or_else(|| self.ok.percentile(50)).unwrap_or(0);
         let stuck = self.stuck.counts().map(|(took, count)| {
@@ -112,7 +112,7 @@ impl RequestRate {
             beyond * count as f64
         });
         let free = seconds(free_ns) * f64::from(workers) - stuck.sum::<f64>();
-        Reached {
+        AchievedRate {
             invocations: self.invocations as f64,
             planned: free.max(0.0) * rate / f64::from(workers),
             usual_ns,
@@ -213,11 +213,11 @@ mod tests {
     const MS: u64 = 1_000_000;
 
     /// One of two workers, that asks every 10 ms for 1 s and waits for answers so long.
-    fn worker(every_ms: u64, took: impl Fn(u64) -> u64) -> Vec<Request> {
+    fn worker(every_ms: u64, took: impl Fn(u64) -> u64) -> Vec<TimedRequest> {
         let (mut at, mut all) = (0, Vec::new());
         while at < 1000 {
             let took = took(at);
-            all.push(Request {
+            all.push(TimedRequest {
                 kind: Kind::Read,
                 from: at * MS,
                 to: (at + took) * MS,
@@ -230,7 +230,7 @@ mod tests {
         all
     }
 
-    fn share(requests: &[Request], disturbed: &[Window]) -> f64 {
+    fn share(requests: &[TimedRequest], disturbed: &[IntervalNs]) -> f64 {
         let second = (0, 1000 * MS);
         let mut request_rate = RequestRate::within(second, disturbed.to_vec());
         requests

@@ -8,7 +8,7 @@ use target_node::protocol::ErrorCode;
 
 /// What a worker asked for, and how long it was busy with that.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Request {
+pub(super) struct TimedRequest {
     pub(super) kind: Kind,
     /// When it was asked for, in nanoseconds on the run's clock.
     pub(super) from: u64,
@@ -45,11 +45,11 @@ fn is_declined(operation: &Operation) -> bool {
         && !error.is_some_and(|error| is_of_node(&error.code))
 }
 
-impl Request {
+impl TimedRequest {
     /// Of an operation; one without an answer lasts until `end`.
     pub(super) fn of(operation: &Operation, end: u64) -> Self {
         let (asked, answer) = (&operation.invocation, &operation.completion);
-        Request {
+        TimedRequest {
             kind: match operation.success().is_some_and(found_nothing) {
                 true => Kind::Read,
                 false => kind_of(&asked.f, &asked.value),

@@ -6,8 +6,8 @@
 //! succeeded. An outage leaves nobody to serve them: it is judged by what works after it, and so is
 //! a fault that is over before an election can be.
 
-use super::majority::{ClusterShape, Window, proven, windows};
-use super::request::Request;
+use super::majority::{ClusterShape, IntervalNs, proven, windows};
+use super::request::TimedRequest;
 use crate::evidence::Evidence;
 use crate::plan::Plan;
 use crate::run::unhealed::named;
@@ -59,7 +59,7 @@ enum RequiredPeriod {
     /// Anywhere in the main phase: no fault was proven.
     Anywhere,
     /// In these times, in which faults left a majority.
-    Inside(Vec<Window>),
+    Inside(Vec<IntervalNs>),
     /// After the first outage.
     After(u64),
 }
@@ -88,8 +88,8 @@ impl RequiredPeriod {
         };
         let windows = windows(records, cluster).into_iter();
         let windows = windows.map(|(from, to)| (from, to.min(stopped.0)));
-        let lasts = |(from, to): &Window| to.saturating_sub(*from) >= INSIDE_MIN_NS;
-        let windows: Vec<Window> = windows.filter(lasts).collect();
+        let lasts = |(from, to): &IntervalNs| to.saturating_sub(*from) >= INSIDE_MIN_NS;
+        let windows: Vec<IntervalNs> = windows.filter(lasts).collect();
         match windows.is_empty() {
             true => RequiredPeriod::After(first_heal),
             false => RequiredPeriod::Inside(windows),
@@ -116,14 +116,14 @@ impl RequiredPeriod {
             RequiredPeriod::Inside(windows) => windows.as_slice(),
             RequiredPeriod::Anywhere | RequiredPeriod::After(_) => &[],
         };
-        let is_long = move |(from, to): &&Window| u128::from(to - from) >= election.as_nanos();
+        let is_long = move |(from, to): &&IntervalNs| u128::from(to - from) >= election.as_nanos();
         let long = windows.iter().filter(is_long);
         long.map(|window| RequiredPeriod::Inside(vec![*window]))
     }
 
     /// What is begun before a fault may have its effect behind it.
-    fn has(&self, request: &Request) -> bool {
-        let Request { from, to, .. } = *request;
+    fn has(&self, request: &TimedRequest) -> bool {
+        let TimedRequest { from, to, .. } = *request;
         match self {
             RequiredPeriod::Anywhere => true,
             RequiredPeriod::Inside(windows) => {
@@ -136,7 +136,7 @@ impl RequiredPeriod {
 
     /// Of which faults it is, in words.
     fn in_words(&self, records: &[FaultRecord]) -> String {
-        let meets = |window: &Window, (from, to): Window| from < window.1 && window.0 < to;
+        let meets = |window: &IntervalNs, (from, to): IntervalNs| from < window.1 && window.0 < to;
         match self {
             RequiredPeriod::Anywhere => "in the main phase".to_owned(),
             RequiredPeriod::Inside(windows) => {
@@ -221,7 +221,7 @@ pub(super) struct ServiceCoverage<'a> {
     evidence: &'a Evidence,
     period: RequiredPeriod,
     /// When a proven fault was in force.
-    faults: Vec<Window>,
+    faults: Vec<IntervalNs>,
     /// Where successes of every kind are wanted, …
     of_kinds: RequiredPeriod,
     /// … and how many there were.
@@ -276,7 +276,7 @@ impl<'a> ServiceCoverage<'a> {
     }
 
     /// Takes note of a request, and of whose it is where several workloads are at work at once.
-    pub(super) fn see(&mut self, request: &Request, part: Option<&'static str>) {
+    pub(super) fn see(&mut self, request: &TimedRequest, part: Option<&'static str>) {
         if !request.is_main {
             return;
         }
@@ -294,7 +294,7 @@ impl<'a> ServiceCoverage<'a> {
             count(served, period, request);
         }
         if request.is_ok {
-            let in_force = |(from, to): &Window| (*from..=*to).contains(&request.to);
+            let in_force = |(from, to): &IntervalNs| (*from..=*to).contains(&request.to);
             let is_after =
                 matches!(self.period, RequiredPeriod::After(healed) if request.to > healed);
             self.ok += 1;
@@ -366,7 +366,11 @@ fn unserved(
 }
 
 /// Counts a request of the main phase, if it was in that period.
-fn count(served: &mut BTreeMap<Kind, RequestCount>, period: &RequiredPeriod, request: &Request) {
+fn count(
+    served: &mut BTreeMap<Kind, RequestCount>,
+    period: &RequiredPeriod,
+    request: &TimedRequest,
+) {
     if let Some(served) = served.get_mut(&request.kind)
         && period.has(request)
     {
@@ -391,7 +395,7 @@ mod tests {
     #[test]
     fn a_fault_that_leaves_a_majority_is_judged_inside_and_an_outage_by_what_comes_after() {
         let (one, all) = ("kill n1", "kill all");
-        let period = |faults: &[(&str, Window)]| {
+        let period = |faults: &[(&str, IntervalNs)]| {
             let records = faults
                 .iter()
                 .map(|(fault, (from, to))| record(fault, (from * SECOND, to * SECOND)));
@@ -452,8 +456,8 @@ mod tests {
         assert_eq!(inside.of_kinds(4), inside);
     }
 
-    fn requests(kind: Kind, count: u64, ok: u64, (from, to): Window) -> Vec<Request> {
-        let request = |number| Request {
+    fn requests(kind: Kind, count: u64, ok: u64, (from, to): IntervalNs) -> Vec<TimedRequest> {
+        let request = |number| TimedRequest {
             kind,
             from,
             to,
@@ -465,7 +469,7 @@ mod tests {
     }
 
     fn served(
-        requests: &[Request],
+        requests: &[TimedRequest],
         kinds: &BTreeSet<Kind>,
         period: &RequiredPeriod,
     ) -> BTreeMap<Kind, RequestCount> {
@@ -486,7 +490,7 @@ mod tests {
         let told = |ok: [u64; 3], count: u64| {
             let asked = windows.iter().zip(ok);
             let asked = asked.flat_map(|(window, ok)| requests(Kind::Write, count, ok, *window));
-            let asked: Vec<Request> = asked.collect();
+            let asked: Vec<TimedRequest> = asked.collect();
             let each = period.long_ones(Duration::from_secs(3));
             let each: Vec<_> = each
                 .map(|period| {
@@ -508,7 +512,7 @@ mod tests {
     fn every_kind_must_have_succeeded_from_beginning_to_end_inside_a_fault() {
         let kinds = BTreeSet::from([Kind::Read, Kind::Write]);
         let period = RequiredPeriod::Inside(vec![(100, 200)]);
-        let told = |reads: u64, writes: Vec<Request>| {
+        let told = |reads: u64, writes: Vec<TimedRequest>| {
             let mut all = requests(Kind::Read, 60, reads, (110, 120));
             all.extend(writes);
             lacking(&served(&all, &kinds, &period))

@@ -10,7 +10,7 @@
 //! request has happened is seen at that moment, before its client can ask again.
 
 use super::relay::{BrokenConnection, Direction, Disruption, Relay, listeners, listening};
-use super::{InspectionResult, WITHIN, WORKERS, asked};
+use super::{InspectionResult, WITHIN, WORKERS, invoke_within};
 use crate::target::{ClientError, Reply, Target};
 use ordeal_checker::history::Outcome;
 use ordeal_nemesis::network::{Namespace, Network};
@@ -149,7 +149,7 @@ impl DisruptedClients {
             let mut client = self.target.connect(self.node, WITHIN).await?;
             let write = self.next(operation);
             let before = self.undisturbed(&write.before).await?;
-            let reply = asked(&mut *client, &write.request, WITHIN).await;
+            let reply = invoke_within(&mut *client, &write.request, WITHIN).await;
             let disrupted = DisruptedWrite {
                 has_happened: self.has_happened(&write, before).await?,
                 // There are other ways than ours to get an answer.
@@ -238,14 +238,14 @@ impl DisruptedClients {
     ) -> Result<Option<DisruptedWrite>, ClientError> {
         let mut client = self.target.connect(self.node, within).await?;
         // Greetings are over with the first one, where connections are kept.
-        asked(&mut *client, &self.next(operation).request, within).await;
+        invoke_within(&mut *client, &self.next(operation).request, within).await;
         let write = self.next(operation);
         let (request, before) = (
             write.request.clone(),
             self.undisturbed(&write.before).await?,
         );
         relay.disrupt(disruption);
-        let mut reply = pin!(asked(&mut *client, &request, within));
+        let mut reply = pin!(invoke_within(&mut *client, &request, within));
         let early = tokio::select! {
             reply = &mut reply => Some(reply),
             () = relay.is_triggered() => None,
@@ -290,7 +290,7 @@ impl DisruptedClients {
             let mut client = target.connect(node, WITHIN).await?;
             let mut results = Vec::new();
             for request in &requests {
-                match asked(&mut *client, request, WITHIN).await.outcome {
+                match invoke_within(&mut *client, request, WITHIN).await.outcome {
                     Outcome::Ok(result) => results.push(result),
                     Outcome::Fail(_) | Outcome::Info(_) => return Ok(None),
                 }

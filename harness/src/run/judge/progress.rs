@@ -13,13 +13,13 @@ use ordeal_workloads::pairing::Operation;
 use std::time::Duration;
 
 /// How each node came back, by whoever asked it, while a history is read.
-pub(super) struct Progress<'a> {
+pub(super) struct ProgressJudge<'a> {
     evidence: &'a Evidence,
     recovery: RecoveryJudge<'a>,
     diagnosis: Diagnosis<'a>,
 }
 
-impl<'a> Progress<'a> {
+impl<'a> ProgressJudge<'a> {
     /// Of a history of which nothing was seen yet; the probe is what nodes were asked for.
     pub(super) fn new(evidence: &'a Evidence, probe: &'a [Request; 2]) -> Self {
         let plan = &evidence.plan;
@@ -27,7 +27,7 @@ impl<'a> Progress<'a> {
             .each_ref()
             .map(|request| ProbedKind::of(request, plan));
         let last_heal = evidence.record.phases.last_heal;
-        Progress {
+        ProgressJudge {
             evidence,
             recovery: RecoveryJudge::after(last_heal, kinds, plan.recovery_bound.0),
             diagnosis: Diagnosis::new(&evidence.record),
@@ -160,7 +160,7 @@ mod tests {
         let statuses = json!([{ "node": "n2", "log_tail": "out of files" }]);
         evidence.record.statuses = serde_json::from_value(statuses).unwrap();
         let probe = WorkloadName::REGISTER.load(1).probes(0);
-        Progress::new(&evidence, &probe).finish().0
+        ProgressJudge::new(&evidence, &probe).finish().0
     }
 
     #[test]

@@ -1,10 +1,10 @@
 //! What nodes are asked after the last heal: whether they serve again, and what they have.
 
 use super::{Trial, next};
-use crate::clock::{Clock, nanos};
+use crate::clock::{RunClock, nanos};
 use crate::evidence::NodeStatus;
 use crate::run::error::RunError;
-use crate::run::worker::{Phase, Session};
+use crate::run::worker::{ClientSession, RunPhase};
 use crate::store::last_lines;
 use crate::target::ClientError;
 use ordeal_checker::history::{Outcome, Time};
@@ -104,7 +104,7 @@ impl Trial<'_> {
         for (place, is_done) in (1..).zip(is_done.await?) {
             if !is_done {
                 let words = format!("n{place} did not answer all final reads: it was given up");
-                self.live.tell(&words);
+                self.live.print(&words);
             }
         }
         Ok(())
@@ -115,8 +115,8 @@ impl Trial<'_> {
     async fn of_every_node<T, F, W>(&mut self, work: W) -> Result<Vec<T>, RunError>
     where
         T: Send + 'static,
-        F: Future<Output = (Session, Result<T, ClientError>)> + Send + 'static,
-        W: Fn(Session, Box<dyn Fn() -> bool + Send + Sync>) -> F,
+        F: Future<Output = (ClientSession, Result<T, ClientError>)> + Send + 'static,
+        W: Fn(ClientSession, Box<dyn Fn() -> bool + Send + Sync>) -> F,
     {
         let processes = &self.rig.processes;
         let nodes = Node::first(self.plan.nodes);
@@ -144,16 +144,16 @@ impl Trial<'_> {
 /// # Errors
 /// If no client can be made.
 async fn serves(
-    session: &mut Session,
+    session: &mut ClientSession,
     mut probe: impl FnMut() -> [Request; 2],
-    clock: Clock,
+    clock: RunClock,
     is_over: impl Fn() -> bool,
 ) -> Result<Option<Time>, ClientError> {
     let mut written = false;
     while !is_over() {
         let [write, read] = probe();
         let op = if written { read } else { write };
-        match session.invoke(&op, Phase::Recovery).await? {
+        match session.invoke(&op, RunPhase::Recovery).await? {
             Outcome::Ok(_) if written => return Ok(Some(clock.now())),
             Outcome::Ok(_) => written = true,
             Outcome::Fail(_) | Outcome::Info(_) => sleep(PAUSE).await,
@@ -165,14 +165,14 @@ async fn serves(
 /// A read that fails is asked again after the others, as another operation, until that is in vain,
 /// by when the node last served; whether all were answered.
 async fn read_all(
-    session: &mut Session,
+    session: &mut ClientSession,
     reads: &[Request],
     is_over: impl Fn(Instant) -> bool,
 ) -> Result<bool, ClientError> {
     let mut served = Instant::now();
     let mut left: VecDeque<&Request> = reads.iter().collect();
     while let Some(read) = left.pop_front() {
-        if session.invoke(read, Phase::Final).await?.ok().is_some() {
+        if session.invoke(read, RunPhase::Final).await?.ok().is_some() {
             served = Instant::now();
             continue;
         }
@@ -191,7 +191,7 @@ const RELEASES_MAX: usize = 20;
 /// Asks for each of what a worker has left open, unless that is in vain; whether all was asked.
 /// Once only, since to be refused is an answer too; but whoever has a lock releases it.
 async fn settle(
-    session: &mut Session,
+    session: &mut ClientSession,
     requests: &[Request],
     is_over: impl Fn(Instant) -> bool,
 ) -> Result<bool, ClientError> {
@@ -206,7 +206,7 @@ async fn settle(
             if is_over(answered) {
                 return Ok(false);
             }
-            let outcome = session.invoke(request, Phase::Final).await?;
+            let outcome = session.invoke(request, RunPhase::Final).await?;
             if !outcome.is_info() {
                 answered = Instant::now();
             }

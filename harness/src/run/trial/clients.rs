@@ -5,7 +5,7 @@ use crate::run::error::RunError;
 use crate::run::injection::{Injection, InjectionContext};
 use crate::run::recovery::backoff_ms;
 use crate::run::unhealed::left;
-use crate::run::worker::{FinishedWorker, Session, WorkerPace, work};
+use crate::run::worker::{ClientSession, FinishedWorker, WorkerPace, work};
 use crate::target::ClientError;
 use ordeal_checker::history::{Process, Time};
 use ordeal_nemesis::injector::FaultRecord;
@@ -31,7 +31,7 @@ impl Trial<'_> {
         self.live.begin(self.plan.time.0 + self.plan.warm_up.0);
         tokio::select! {
             () = sleep(self.plan.warm_up.0) => {}
-            () = self.setting.interrupt.asked() => {}
+            () = self.setting.interrupt.requested() => {}
         }
         self.main_begun.cancel();
         self.record.phases.main = self.setting.clock.now();
@@ -40,17 +40,17 @@ impl Trial<'_> {
 
     /// The workers' processes, each with its client. None of the run's time has begun yet: on a
     /// busy machine so many programs may take several seconds to start.
-    async fn connected(&self) -> Result<Vec<Session>, RunError> {
+    async fn connected(&self) -> Result<Vec<ClientSession>, RunError> {
         let connecting = self.plan.each_worker().map(|worker| {
             let mut context = self.context.clone();
             context.deadlines.usual = worker.deadline;
             let process = Process(u64::from(worker.number));
-            let mut session = Session::new(context, process, worker.node, self.stride);
+            let mut session = ClientSession::new(context, process, worker.node, self.stride);
             let interrupt = self.setting.interrupt.clone();
             tokio::spawn(async move {
                 tokio::select! {
                     connected = session.connect() => connected?,
-                    () = interrupt.asked() => {}
+                    () = interrupt.requested() => {}
                 }
                 Ok::<_, ClientError>(session)
             })
@@ -74,16 +74,16 @@ impl Trial<'_> {
                 None
             }
             () = injection.ended() => None,
-            () = self.setting.interrupt.asked() => Some("interrupted by a signal".to_owned()),
+            () = self.setting.interrupt.requested() => Some("interrupted by a signal".to_owned()),
             words = self.setting.violation.wait() => {
-                self.live.tell(&format!("certainly violated: {words}"));
+                self.live.print(&format!("certainly violated: {words}"));
                 Some(format!("stopped on a violation: {words}"))
             }
         };
         let records = injection.heal().await?;
         self.record.not_asked = left(&records, &self.rig.in_force(self.plan.processes()));
         if let Some(why) = &self.record.not_asked {
-            self.live.tell(&format!(
+            self.live.print(&format!(
                 "{why}: whether the cluster recovers is not asked; judging what there is"
             ));
         }

@@ -4,7 +4,7 @@
 use super::{Trial, next};
 use crate::evidence::NodeDeath;
 use crate::run::error::RunError;
-use crate::run::worker::Phase;
+use crate::run::worker::RunPhase;
 use ordeal_checker::history::Outcome;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -37,7 +37,7 @@ impl Trial<'_> {
                 continue;
             };
             let [write, _] = self.setting.workload.probes(next(&self.probes));
-            let outcome = self.probers[node].invoke(&write, Phase::WarmUp).await?;
+            let outcome = self.probers[node].invoke(&write, RunPhase::WarmUp).await?;
             let (Outcome::Fail(why) | Outcome::Info(why)) = outcome else {
                 self.check_defects()?;
                 self.record.phases.first_write = self.setting.clock.now();

@@ -8,18 +8,18 @@ use serde_json::Value;
 
 /// One line of a client program.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Answer {
+pub(super) struct ProgramResponse {
     /// Which request it answers, where it says so.
     pub(super) id: Option<u64>,
     /// What became of it.
-    pub(super) end: End,
+    pub(super) end: ProgramOutcome,
     term: Option<u64>,
     index: Option<u64>,
 }
 
 /// What became of a request.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum End {
+pub(super) enum ProgramOutcome {
     /// It happened, with this result.
     Ok(Value),
     /// It surely did not happen.
@@ -28,7 +28,7 @@ pub(super) enum End {
     Info(String, Option<Value>),
 }
 
-impl Answer {
+impl ProgramResponse {
     /// Reads a line.
     ///
     /// # Errors
@@ -58,15 +58,15 @@ impl Answer {
             other => other.to_string(),
         };
         let end = match name.as_str() {
-            "ok" => End::Ok(value),
-            "fail" => End::Fail(why(value)),
-            "info" => End::Info(why(value), taken.clone()),
+            "ok" => ProgramOutcome::Ok(value),
+            "fail" => ProgramOutcome::Fail(why(value)),
+            "info" => ProgramOutcome::Info(why(value), taken.clone()),
             other => return Err(format!("`{other}` means nothing: {wants}")),
         };
-        if taken.is_some() && !matches!(end, End::Info(..)) {
+        if taken.is_some() && !matches!(end, ProgramOutcome::Info(..)) {
             return Err("`taken` goes with `info` only".to_owned());
         }
-        Ok(Answer {
+        Ok(ProgramResponse {
             id,
             end,
             term,
@@ -77,11 +77,11 @@ impl Answer {
     /// The same with the number in the place of each long text that is whole.
     pub(super) fn in_numbers(self) -> Self {
         let end = match self.end {
-            End::Ok(value) => End::Ok(in_numbers(value)),
-            End::Info(why, taken) => End::Info(why, taken.map(in_numbers)),
+            ProgramOutcome::Ok(value) => ProgramOutcome::Ok(in_numbers(value)),
+            ProgramOutcome::Info(why, taken) => ProgramOutcome::Info(why, taken.map(in_numbers)),
             fail => fail,
         };
-        Answer { end, ..self }
+        ProgramResponse { end, ..self }
     }
 
     /// The same as the completion of that operation.
@@ -90,9 +90,9 @@ impl Answer {
     /// If it cannot be one: what the operation wants.
     pub(super) fn completion(self, op: &Op) -> Result<Completion, String> {
         let completion = match self.end {
-            End::Fail(why) => Completion::fail("FAIL", why),
-            End::Info(why, _) => Completion::info("INFO", why),
-            End::Ok(value) => ok(op, &value)?,
+            ProgramOutcome::Fail(why) => Completion::fail("FAIL", why),
+            ProgramOutcome::Info(why, _) => Completion::info("INFO", why),
+            ProgramOutcome::Ok(value) => ok(op, &value)?,
         };
         Ok(Completion {
             term: self.term,
@@ -102,7 +102,7 @@ impl Answer {
     }
 }
 
-impl Answer {
+impl ProgramResponse {
     /// The same as the reply to any request.
     ///
     /// # Errors
@@ -112,15 +112,15 @@ impl Answer {
             return Ok(self.completion(&op)?.into());
         }
         let reply = match self.end {
-            End::Fail(why) => Reply::fail("FAIL", why),
-            End::Info(why, taken) => {
+            ProgramOutcome::Fail(why) => Reply::fail("FAIL", why),
+            ProgramOutcome::Info(why, taken) => {
                 taken.iter().try_for_each(|taken| request.fits(taken))?;
                 Reply {
                     taken,
                     ..Reply::info("INFO", why)
                 }
             }
-            End::Ok(result) => {
+            ProgramOutcome::Ok(result) => {
                 request.fits(&result)?;
                 Reply::ok(match request.f {
                     "read" => numbers(result),
@@ -239,8 +239,8 @@ mod tests {
     use ordeal_workloads::{Key, text};
     use serde_json::json;
 
-    fn told(op: &Op, line: &str) -> String {
-        let completion = Answer::parse(line).and_then(|answer| answer.completion(op));
+    fn reply_text(op: &Op, line: &str) -> String {
+        let completion = ProgramResponse::parse(line).and_then(|answer| answer.completion(op));
         match completion {
             Ok(Completion { outcome, code, .. }) => format!("{outcome:?} {code}"),
             Err(why) => format!("✗ {why}"),
@@ -256,22 +256,25 @@ mod tests {
             expect: None,
             new: 2,
         };
-        assert_eq!(told(&read, r#"{"ok":null}"#), "Ok(Value(None)) ");
+        assert_eq!(reply_text(&read, r#"{"ok":null}"#), "Ok(Value(None)) ");
         assert_eq!(
-            told(&read, r#"{"id":3,"ok":17,"term":2}"#),
+            reply_text(&read, r#"{"id":3,"ok":17,"term":2}"#),
             "Ok(Value(Some(17))) "
         );
-        assert_eq!(told(&write, r#"{"ok":null}"#), "Ok(Written) ");
-        assert_eq!(told(&cas, r#"{"ok":false}"#), "Ok(Swapped(false)) ");
+        assert_eq!(reply_text(&write, r#"{"ok":null}"#), "Ok(Written) ");
+        assert_eq!(reply_text(&cas, r#"{"ok":false}"#), "Ok(Swapped(false)) ");
         assert_eq!(
-            told(&Op::ReadSet, r#"{"ok":[1,1]}"#),
+            reply_text(&Op::ReadSet, r#"{"ok":[1,1]}"#),
             "Ok(Elements([1, 1])) "
         );
         assert_eq!(
-            told(&write, r#"{"fail":"no"}"#),
+            reply_text(&write, r#"{"fail":"no"}"#),
             "Fail(Reason(\"no\")) FAIL"
         );
-        assert_eq!(told(&write, r#"{"info":"?"}"#), "Info(Reason(\"?\")) INFO");
+        assert_eq!(
+            reply_text(&write, r#"{"info":"?"}"#),
+            "Info(Reason(\"?\")) INFO"
+        );
     }
 
     #[test]
@@ -279,18 +282,18 @@ mod tests {
         let texts = (1..500).filter_map(|number| Some((number, text::of(number, 900)?)));
         let (number, whole) = texts.max_by_key(|(_, text)| text.len()).unwrap();
         let read = |text: &str| {
-            let answer = Answer::parse(&json!({ "ok": [text] }).to_string()).unwrap();
+            let answer = ProgramResponse::parse(&json!({ "ok": [text] }).to_string()).unwrap();
             answer.in_numbers().end
         };
-        assert_eq!(read(&whole), End::Ok(json!([number])));
+        assert_eq!(read(&whole), ProgramOutcome::Ok(json!([number])));
         let cut = &whole[..whole.len() - 1];
-        assert_eq!(read(cut), End::Ok(json!([cut[..FOREIGN_MAX]])));
+        assert_eq!(read(cut), ProgramOutcome::Ok(json!([cut[..FOREIGN_MAX]])));
     }
 
     #[test]
     fn garbage_of_the_system_is_a_value_that_nobody_wrote() {
         let read = Op::Read { key: Key(1) };
-        let told = told(&read, r#"{"ok":"abc"}"#);
+        let told = reply_text(&read, r#"{"ok":"abc"}"#);
         assert!(told.starts_with("Ok(Value(Some(-"), "{told}");
         assert!(told.contains("\"abc\" stands as -"), "{told}");
         assert_eq!(integer(&json!("abc")), integer(&json!("abc")));
@@ -303,7 +306,7 @@ mod tests {
         let request = Request::whole("txn", steps);
         let reply = |seen: &str| {
             let line = format!(r#"{{"ok":[["r",3{seen}],["append",4,5]]}}"#);
-            Answer::parse(&line).and_then(|answer| answer.reply(&request))
+            ProgramResponse::parse(&line).and_then(|answer| answer.reply(&request))
         };
         let expected = json!([["r", 3, [1, integer(&json!("abc"))]], ["append", 4, 5]]);
         let outcome = reply(r#",[1,"abc"]"#).unwrap().outcome;
@@ -329,15 +332,15 @@ mod tests {
             (r#"{"id":"a","ok":1}"#, "`id` is \"a\", and no number"),
             (r#"{"ok":1}"#, "cas answers true or false"),
         ] {
-            let told = told(&cas, line);
+            let told = reply_text(&cas, line);
             assert!(told.starts_with(&format!("✗ {why}")), "{line}: {told}");
         }
         for misspelt in [r#"{"ok":"17"}"#, r#"{"ok":17.0}"#] {
-            let told = told(&Op::Read { key }, misspelt);
+            let told = reply_text(&Op::Read { key }, misspelt);
             assert!(told.contains("stands for a number"), "{told}");
         }
         assert_eq!(
-            told(&Op::ReadSet, r#"{"ok":1}"#),
+            reply_text(&Op::ReadSet, r#"{"ok":1}"#),
             "✗ read-set answers a list"
         );
     }
@@ -366,7 +369,7 @@ mod tests {
             Op::ReadSet,
         ];
         fuzz("answers", samples.map(str::to_owned), move |line| {
-            let answer = match Answer::parse(line) {
+            let answer = match ProgramResponse::parse(line) {
                 Ok(answer) => answer,
                 Err(why) => {
                     assert!(!why.is_empty());

@@ -82,7 +82,7 @@ pub(crate) struct Description {
     pub(crate) beside: BTreeMap<String, Sidecar>,
     /// Texts that stand once for every node.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) lists: BTreeMap<String, List>,
+    pub(crate) lists: BTreeMap<String, NodeList>,
     /// What may be chosen for a run.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) options: BTreeMap<String, Choice>,
@@ -125,25 +125,25 @@ pub(crate) struct Sidecar {
 /// A text for every node, joined.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
-pub(crate) enum List {
+pub(crate) enum NodeList {
     /// Joined by commas.
     Commas(String),
     /// Joined by a text of its own.
-    Joined(Joined),
+    Separated(SeparatedList),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Joined {
+pub(crate) struct SeparatedList {
     pub(crate) each: String,
     pub(crate) join: String,
 }
 
-impl List {
+impl NodeList {
     pub(super) fn parts(&self) -> (&str, &str) {
         match self {
-            List::Commas(each) => (each, ","),
-            List::Joined(Joined { each, join }) => (each, join),
+            NodeList::Commas(each) => (each, ","),
+            NodeList::Separated(SeparatedList { each, join }) => (each, join),
         }
     }
 }
@@ -155,7 +155,7 @@ pub(crate) struct ClientProgram {
     pub(crate) command: Vec<String>,
     /// What it cannot do of what its workloads have.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) without: Vec<Lacking>,
+    pub(crate) without: Vec<UnsupportedOperation>,
     /// It says what a node thinks of itself.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) tells_leader: bool,
@@ -173,7 +173,7 @@ pub(crate) struct ClientProgram {
 /// What a system may lack and be tried all the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Lacking {
+pub(crate) enum UnsupportedOperation {
     /// Compare-and-set: registers are only read and written.
     Cas,
 }

@@ -181,7 +181,7 @@ impl Launch {
             let signal = signals.wait()?;
             if signal != Signal::SIGCHLD && !is_told {
                 is_told = true;
-                tell(&running, self.stop_signal.into());
+                signal_all(&running, self.stop_signal.into());
             }
             while let Some((pid, status)) = next_ended()? {
                 let Some(place) = running.iter().position(|(running, _)| *running == pid) else {
@@ -192,7 +192,7 @@ impl Launch {
                     println!("ordeal launch: {name} ended by itself: {status:?}");
                     is_told = true;
                     code = Some(self.code(status).max(1));
-                    tell(&running, Signal::SIGTERM);
+                    signal_all(&running, Signal::SIGTERM);
                 } else if pid == first && code.is_none() {
                     code = Some(self.code(status));
                 }
@@ -247,7 +247,7 @@ fn next_ended() -> io::Result<Option<(Pid, WaitStatus)>> {
     }
 }
 
-fn tell(running: &[(Pid, &str)], signal: Signal) {
+fn signal_all(running: &[(Pid, &str)], signal: Signal) {
     for (pid, _) in running {
         // One that has ended meanwhile is asked about next.
         let _ = kill(*pid, signal);

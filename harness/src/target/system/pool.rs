@@ -1,10 +1,10 @@
 //! Client programs that wait for work, by the node that they talk to, and from where. Workers drop
 //! a client after each failure; to start an interpreter each time would be most of a run.
 
-use super::answer::{Answer, End};
+use super::answer::{ProgramOutcome, ProgramResponse};
 use super::description::ClientProgram;
-use super::program::{Log, Program, ProtocolViolation, network};
-use super::request::Request;
+use super::program::{Program, ProtocolViolation, StderrLog, network};
+use super::request::ProgramRequest;
 use crate::target::{Boxed, Client, ClientError, Completion, Reply};
 use ordeal_workloads::Op;
 use parking_lot::Mutex;
@@ -20,7 +20,7 @@ pub(super) struct Pool {
     at_once: u32,
     programs: Mutex<Programs>,
     violation: ProtocolViolation,
-    pub(super) log: Log,
+    pub(super) log: StderrLog,
     /// An interpreter or a JVM takes its time to start on a busy machine.
     ready_within: Duration,
     /// Whether they store long texts in the place of some numbers.
@@ -48,7 +48,7 @@ impl Pool {
             takes_texts: client.texts,
             programs: Mutex::default(),
             violation: ProtocolViolation::default(),
-            log: Log::default(),
+            log: StderrLog::default(),
         }
     }
 
@@ -121,12 +121,12 @@ pub(super) struct PooledClient {
 impl PooledClient {
     /// Asks for the set-up once.
     pub(super) async fn set_up(&mut self, within: Duration) -> Result<(), String> {
-        let request = Request::about("setup");
+        let request = ProgramRequest::about("setup");
         let answer = self.program.ask(request, within, Some(self.slot.clone()));
         let answer = tokio::time::timeout(within, answer).await;
         match answer.map(|answer| answer.map(|answer| answer.end)) {
-            Ok(Some(End::Ok(_))) => Ok(()),
-            Ok(Some(End::Fail(why) | End::Info(why, _))) => Err(why),
+            Ok(Some(ProgramOutcome::Ok(_))) => Ok(()),
+            Ok(Some(ProgramOutcome::Fail(why) | ProgramOutcome::Info(why, _))) => Err(why),
             Ok(None) => Err("the client program ended".to_owned()),
             Err(_) => Err(format!("no answer within {within:?}")),
         }
@@ -136,9 +136,9 @@ impl PooledClient {
     async fn answered<T>(
         &self,
         operation: &ordeal_workloads::Request,
-        read: impl FnOnce(Answer) -> Result<T, String>,
+        read: impl FnOnce(ProgramResponse) -> Result<T, String>,
     ) -> Result<T, (&'static str, String)> {
-        let request = Request::operation(operation, self.takes_texts);
+        let request = ProgramRequest::operation(operation, self.takes_texts);
         let slot = Some(self.slot.clone() as Arc<dyn Send + Sync>);
         let answer = self.program.ask(request.clone(), self.within, slot).await;
         let nothing = || "the client program gave no answer".to_owned();

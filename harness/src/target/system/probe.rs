@@ -1,8 +1,8 @@
 //! What is seen of a node from inside its own namespace, where no fault is in the way.
 
-use super::answer::End;
-use super::program::{Log, Program, ProtocolViolation, network};
-use super::request::Request;
+use super::answer::ProgramOutcome;
+use super::program::{Program, ProtocolViolation, StderrLog, network};
+use super::request::ProgramRequest;
 use crate::target::{Boxed, Probe, View};
 use serde::Deserialize;
 use std::net::SocketAddr;
@@ -25,14 +25,14 @@ struct LeadershipView {
 /// Asks a client program of its own.
 pub(super) struct ProgramProbe {
     command: Vec<String>,
-    log: Log,
+    log: StderrLog,
     within: Duration,
     /// With the network namespace that it was started in: a node that lost power has a new one.
     program: Option<(PathBuf, Program)>,
 }
 
 impl ProgramProbe {
-    pub(super) fn new(command: Vec<String>, log: Log, within: Duration) -> Self {
+    pub(super) fn new(command: Vec<String>, log: StderrLog, within: Duration) -> Self {
         ProgramProbe {
             command,
             log,
@@ -65,9 +65,9 @@ impl Probe for ProgramProbe {
     fn look(&mut self) -> Boxed<'_, Option<View>> {
         Box::pin(async move {
             let program = self.program().await?;
-            let answer = program.ask(Request::about("look"), self.within, None);
+            let answer = program.ask(ProgramRequest::about("look"), self.within, None);
             let answer = timeout(self.within, answer).await;
-            let End::Ok(leadership) = answer.ok()??.end else {
+            let ProgramOutcome::Ok(leadership) = answer.ok()??.end else {
                 return None;
             };
             let leadership = LeadershipView::deserialize(leadership).ok()?;

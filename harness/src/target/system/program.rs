@@ -6,8 +6,8 @@
 
 mod process;
 
-use super::answer::Answer;
-use super::request::Request;
+use super::answer::ProgramResponse;
+use super::request::ProgramRequest;
 use crate::target::ClientError;
 use parking_lot::Mutex;
 use process::Process;
@@ -32,12 +32,12 @@ pub(super) struct ProtocolViolation(Arc<OnceLock<String>>);
 
 impl ProtocolViolation {
     /// The first one counts.
-    fn tell(&self, why: String) {
+    fn record(&self, why: String) {
         let _ = self.0.set(why);
     }
 
     /// Nothing, as long as all of them behave; else what one did, and where there may be more.
-    pub(super) fn check(&self, log: &Log) -> Result<(), ClientError> {
+    pub(super) fn check(&self, log: &StderrLog) -> Result<(), ClientError> {
         let Some(why) = self.0.get() else {
             return Ok(());
         };
@@ -50,9 +50,9 @@ impl ProtocolViolation {
 
 /// Where the stderr of all programs goes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Log(Arc<Mutex<Option<PathBuf>>>);
+pub(super) struct StderrLog(Arc<Mutex<Option<PathBuf>>>);
 
-impl Log {
+impl StderrLog {
     pub(super) fn keep(&self, path: PathBuf) {
         *self.0.lock() = Some(path);
     }
@@ -84,11 +84,11 @@ pub(super) struct Program {
 
 /// A request, and who waits for its answer.
 struct QueuedRequest {
-    request: Request,
+    request: ProgramRequest,
     within: Duration,
     /// Held until it is answered.
     slot: Option<Arc<dyn Send + Sync>>,
-    answer: oneshot::Sender<Answer>,
+    answer: oneshot::Sender<ProgramResponse>,
 }
 
 impl Program {
@@ -99,7 +99,7 @@ impl Program {
     pub(super) async fn start(
         words: &[String],
         node: SocketAddr,
-        log: &Log,
+        log: &StderrLog,
         violation: &ProtocolViolation,
         ready_within: Duration,
     ) -> Result<Self, ClientError> {
@@ -165,10 +165,10 @@ impl Program {
     /// Asks once; nothing where the program did not answer and never will.
     pub(super) async fn ask(
         &self,
-        request: Request,
+        request: ProgramRequest,
         within: Duration,
         slot: Option<Arc<dyn Send + Sync>>,
-    ) -> Option<Answer> {
+    ) -> Option<ProgramResponse> {
         let (answer, answered) = oneshot::channel();
         let queued = QueuedRequest {
             request,
@@ -181,11 +181,11 @@ impl Program {
     }
 
     /// What an answer that cannot be one is.
-    pub(super) fn accuse(&self, request: &Request, why: &str) {
+    pub(super) fn accuse(&self, request: &ProgramRequest, why: &str) {
         let line = request.line(0, Duration::ZERO);
         let line = line.trim_end();
         let why = format!("a client program answered {line} with what is no answer: {why}");
-        self.violation.tell(why);
+        self.violation.record(why);
     }
 }
 
@@ -195,7 +195,7 @@ struct PendingRequest {
     /// Nobody believes any more that it will be answered.
     until: Instant,
     _slot: Option<Arc<dyn Send + Sync>>,
-    answer: oneshot::Sender<Answer>,
+    answer: oneshot::Sender<ProgramResponse>,
 }
 
 /// The task that owns a program's pipes, between it and all who ask it.
@@ -224,7 +224,7 @@ impl ProgramTask {
                 biased;
                 said = self.process.next_line() => match said {
                     Some(line) => if let Err(why) = self.hear(&line) {
-                        return self.violation.tell(why);
+                        return self.violation.record(why);
                     },
                     None => return self.has_ended().await,
                 },
@@ -249,7 +249,7 @@ impl ProgramTask {
         let latest = self.pending.values().min_by_key(|pending| pending.until);
         let request = latest.map(|pending| pending.line.trim());
         let (name, request) = (&self.name, request.unwrap_or_default());
-        self.violation.tell(format!(
+        self.violation.record(format!(
             "{name} did not answer {request} within {LATE:?} more than it had: a client gives up \
              by itself, and says `info`"
         ));
@@ -277,7 +277,7 @@ impl ProgramTask {
         let shown: String = text.chars().take(200).collect();
         let name = &self.name;
         let said = |why: &str| format!("{name} said {shown:?}, which is no answer: {why}");
-        let answer = Answer::parse(&text).map_err(|why| said(&why))?;
+        let answer = ProgramResponse::parse(&text).map_err(|why| said(&why))?;
         let pending = match (answer.id, self.pending.len()) {
             (Some(id), _) => self.pending.remove(&id),
             // Who serves one at a time need not say which.
@@ -301,7 +301,7 @@ impl ProgramTask {
             .map(|(_, pending)| pending.line.trim());
         let request = request.map_or_else(String::new, |line| format!(" when it was asked {line}"));
         self.violation
-            .tell(format!("{} ended{request}: {end}", self.name));
+            .record(format!("{} ended{request}: {end}", self.name));
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// What is asked, in the words of the history.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Request {
+pub(super) struct ProgramRequest {
     f: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<Value>,
@@ -16,14 +16,14 @@ pub(super) struct Request {
 
 /// Its line, with its members in this order.
 #[derive(Serialize)]
-struct Line<'a> {
+struct RequestLine<'a> {
     id: u64,
     #[serde(flatten)]
-    request: &'a Request,
+    request: &'a ProgramRequest,
     within_ms: u64,
 }
 
-impl Request {
+impl ProgramRequest {
     /// What a worker asks: with long texts in the place of some numbers, where the client takes
     /// them.
     pub(super) fn operation(request: &ordeal_workloads::Request, takes_texts: bool) -> Self {
@@ -31,7 +31,7 @@ impl Request {
             true => request.stored(),
             false => request.value.clone(),
         };
-        Request {
+        ProgramRequest {
             f: request.f,
             key: Some(json!(request.key)),
             value: Some(value),
@@ -40,7 +40,7 @@ impl Request {
 
     /// Something about the system, which is in no history.
     pub(super) fn about(f: &'static str) -> Self {
-        Request {
+        ProgramRequest {
             f,
             key: None,
             value: None,
@@ -49,7 +49,7 @@ impl Request {
 
     /// As the program reads it, with the end of the line.
     pub(super) fn line(&self, id: u64, within: Duration) -> String {
-        let line = Line {
+        let line = RequestLine {
             id,
             request: self,
             within_ms: u64::try_from(within.as_millis()).unwrap_or(u64::MAX),
@@ -74,11 +74,11 @@ mod tests {
             new: 18,
         };
         assert_eq!(
-            Request::operation(&(&cas).into(), true).line(7, second),
+            ProgramRequest::operation(&(&cas).into(), true).line(7, second),
             "{\"id\":7,\"f\":\"cas\",\"key\":3,\"value\":[null,18],\"within_ms\":1000}\n"
         );
         assert_eq!(
-            Request::about("look").line(8, second),
+            ProgramRequest::about("look").line(8, second),
             "{\"id\":8,\"f\":\"look\",\"within_ms\":1000}\n"
         );
     }

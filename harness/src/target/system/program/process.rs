@@ -1,7 +1,7 @@
 //! The process of a client program, and its pipes.
 
 use super::super::presence::search_path;
-use super::Log;
+use super::StderrLog;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use ordeal_nemesis::process::telling;
@@ -33,7 +33,7 @@ pub(super) struct Process {
 }
 
 impl Process {
-    pub(super) fn start(words: &[String], log: &Log) -> io::Result<Self> {
+    pub(super) fn start(words: &[String], log: &StderrLog) -> io::Result<Self> {
         let mut child = Command::new(&words[0])
             .args(&words[1..])
             .env("PATH", search_path())

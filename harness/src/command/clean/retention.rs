@@ -29,7 +29,7 @@ enum RunState {
 
 /// Removes runs until only those are left that are to be kept, and says which, and how much room
 /// that gave.
-pub(super) fn thin(runs: &Path, folders: &[PathBuf], args: &CleanArgs, tally: &mut Tally) {
+pub(super) fn prune(runs: &Path, folders: &[PathBuf], args: &CleanArgs, tally: &mut Tally) {
     let all: Vec<&PathBuf> = folders.iter().filter(|folder| is_run(folder)).collect();
     let states: Vec<RunState> = all.iter().map(|run| state(run)).collect();
     let goes = to_remove(&states, args.keep, args.violated);

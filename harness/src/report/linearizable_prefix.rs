@@ -12,7 +12,7 @@
 
 use super::figure::{at, count, length};
 use super::operation::{Ending, OperationExt};
-use super::table::{Row, table};
+use super::table::{TableRow, table};
 use maud::{Markup, html};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{History, HistoryBuilder, OperationId, Outcome, Reason};
@@ -30,7 +30,7 @@ const STATES_MAX: u64 = 1_000_000;
 const STEPS_MAX: usize = 14;
 
 /// How far an order of the operations on one object gets, and what stops it.
-pub(super) struct Order<'a> {
+pub(super) struct LinearizablePrefix<'a> {
     /// What was done to the object, in order of invocation.
     operations: Vec<&'a Operation>,
     found: Contradiction,
@@ -38,7 +38,7 @@ pub(super) struct Order<'a> {
     object: String,
 }
 
-impl<'a> Order<'a> {
+impl<'a> LinearizablePrefix<'a> {
     /// Of a register that is not linearizable; `told` are operations in order of invocation.
     pub(super) fn of(anomaly: &Anomaly, told: &'a [Operation]) -> Option<Self> {
         if anomaly.kind != "nonlinearizable" {
@@ -57,11 +57,13 @@ impl<'a> Order<'a> {
         let history = history(&operations)?;
         let verdict = check(&CasRegister, &history, &Budget::states(STATES_MAX));
         match verdict.keys.into_iter().next()?.decision {
-            Decision::Invalid(found) if !found.prefix.stuck.is_empty() => Some(Order {
-                object: witness.key().unwrap_or_else(|| "the object".to_owned()),
-                operations,
-                found,
-            }),
+            Decision::Invalid(found) if !found.prefix.stuck.is_empty() => {
+                Some(LinearizablePrefix {
+                    object: witness.key().unwrap_or_else(|| "the object".to_owned()),
+                    operations,
+                    found,
+                })
+            }
             _ => None,
         }
     }
@@ -120,12 +122,12 @@ impl<'a> Order<'a> {
 
     fn phrase(&self, telling: &Telling) -> String {
         match self.operation(telling.operation) {
-            Some(one) => format!("{}’s {}", one.process(), one.asked()),
+            Some(one) => format!("{}’s {}", one.process(), one.invocation_text()),
             None => telling.what.clone(),
         }
     }
 
-    fn step(&self, rank: usize, step: &Step) -> Row {
+    fn step(&self, rank: usize, step: &Step) -> TableRow {
         let state = match (&step.state, step.is_needed) {
             (Some(state), _) => html! { strong { (state) } },
             (None, _) => html! { span.note { "the same" } },
@@ -137,7 +139,7 @@ impl<'a> Order<'a> {
         self.row("", rank, &step.telling, state)
     }
 
-    fn stuck(&self, stuck: &Stuck) -> Row {
+    fn stuck(&self, stuck: &Stuck) -> TableRow {
         let why = match (&stuck.instead, stuck.can_follow) {
             (_, true) => html! { "possible, but then the others are not" },
             (Some(instead), _) => html! { strong { "impossible" } ": there it would " (instead) },
@@ -149,11 +151,11 @@ impl<'a> Order<'a> {
         self.row(class, html! { "✗" }, &stuck.telling, why)
     }
 
-    fn row(&self, class: &'static str, rank: Markup, telling: &Telling, last: Markup) -> Row {
+    fn row(&self, class: &'static str, rank: Markup, telling: &Telling, last: Markup) -> TableRow {
         let cells = match self.operation(telling.operation) {
             Some(one) => vec![
                 rank,
-                html! { strong { (one.asked()) " → " (one.answered()) } },
+                html! { strong { (one.invocation_text()) " → " (one.completion_text()) } },
                 html! { (one.process()) },
                 html! { (place(one)) },
                 html! {
@@ -173,7 +175,7 @@ impl<'a> Order<'a> {
                 last,
             ],
         };
-        Row { class, cells }
+        TableRow { class, cells }
     }
 }
 
@@ -196,12 +198,12 @@ fn history(operations: &[&Operation]) -> Option<History<RegisterOp, RegisterRet>
     for one in operations {
         let op = Op::from_event(&one.invocation).ok()?;
         history
-            .invoke(one.process(), one.invoked(), asked(&op)?)
+            .invoke(one.process(), one.invoked(), register_op(&op)?)
             .ok()?;
         if let (Some(event), Some(time)) = (&one.completion, one.completed()) {
             let reason = || Reason(String::new());
             let outcome = match one.ending() {
-                Ending::Ok => Outcome::Ok(heard(&Ret::from_event(&op, event).ok()?)?),
+                Ending::Ok => Outcome::Ok(register_ret(&Ret::from_event(&op, event).ok()?)?),
                 Ending::Fail => Outcome::Fail(reason()),
                 Ending::Info => Outcome::Info(reason()),
             };
@@ -211,7 +213,7 @@ fn history(operations: &[&Operation]) -> Option<History<RegisterOp, RegisterRet>
     Some(history.finish())
 }
 
-fn asked(op: &Op) -> Option<RegisterOp> {
+fn register_op(op: &Op) -> Option<RegisterOp> {
     Some(match *op {
         Op::Read { .. } => RegisterOp::Read,
         Op::Write { value, .. } => RegisterOp::Write(value),
@@ -220,7 +222,7 @@ fn asked(op: &Op) -> Option<RegisterOp> {
     })
 }
 
-fn heard(ret: &Ret) -> Option<RegisterRet> {
+fn register_ret(ret: &Ret) -> Option<RegisterRet> {
     Some(match *ret {
         Ret::Value(value) => RegisterRet::Value(value),
         Ret::Written => RegisterRet::Written,
@@ -239,10 +241,10 @@ mod tests {
         let sample = Sample::violated();
         let clients = sample.clients();
         let anomaly = &sample.verdict.consistency.findings[0].anomalies[0];
-        let order =
-            Order::of(anomaly, &clients.operations).expect("the register is searched again");
-        assert_eq!(order.impossible().unwrap().answered(), "1");
-        assert_eq!(order.writer().unwrap().asked(), "write k3 = 2");
+        let order = LinearizablePrefix::of(anomaly, &clients.operations)
+            .expect("the register is searched again");
+        assert_eq!(order.impossible().unwrap().completion_text(), "1");
+        assert_eq!(order.writer().unwrap().invocation_text(), "write k3 = 2");
         let page = order.drawn().into_string();
         assert_well_formed(&page);
         let last = page.rfind("<tr").unwrap();
@@ -261,6 +263,6 @@ mod tests {
             event.f = "enqueue".into();
         }
         let anomaly = &sample.verdict.consistency.findings[0].anomalies[0];
-        assert!(Order::of(anomaly, &sample.clients().operations).is_none());
+        assert!(LinearizablePrefix::of(anomaly, &sample.clients().operations).is_none());
     }
 }

@@ -5,7 +5,7 @@ use crate::console::{print, say};
 use crate::evidence::{Evidence, Rerun, RunRecord};
 use crate::failure::Failure;
 use crate::printable;
-use crate::report::{self, Clients, FaultView, NodeView, RunView};
+use crate::report::{self, FaultView, HistoryView, NodeView, RunView};
 use crate::store::{HistoryError, RunFolder, StoreError, last_lines};
 use crate::verdict::{Exit, Verdict};
 use ordeal_nemesis::process::Death;
@@ -20,13 +20,13 @@ const LOG_LINES: usize = 40;
 ///
 /// # Errors
 /// If a file cannot be written, or the history not be read.
-pub(crate) fn tell(
+pub(crate) fn publish(
     folder: &RunFolder,
     evidence: &Evidence,
     verdict: &Verdict,
     keep_data: bool,
 ) -> Result<(), Failure> {
-    viewed(folder, evidence, verdict, |view| {
+    with_view(folder, evidence, verdict, |view| {
         // Before anything is written: it may make the room for that.
         folder.pack_node_data();
         let stored = store(folder, view);
@@ -48,7 +48,7 @@ pub(crate) fn tell(
 ///
 /// # Errors
 /// If the history cannot be read.
-pub(super) fn viewed<T>(
+pub(super) fn with_view<T>(
     folder: &RunFolder,
     evidence: &Evidence,
     verdict: &Verdict,
@@ -63,7 +63,7 @@ pub(super) fn viewed<T>(
         .collect();
     let path = for_a_person(folder.path());
     let until = report::last_instant(&faults, &evidence.cluster);
-    let clients = Clients::of(verdict, until, || evidence.history.events())?;
+    let clients = HistoryView::of(verdict, until, || evidence.history.events())?;
     Ok(show(&RunView {
         verdict,
         clients: &clients,
