@@ -69,6 +69,8 @@ pub(crate) struct RunView<'a> {
     pub(crate) facts: &'a [(String, String)],
     /// The run's folder, as a person would type it.
     pub(crate) folder: &'a str,
+    /// How ordeal is called there, as a shell takes it.
+    pub(crate) program: &'a str,
     /// The command that does all this again.
     pub(crate) reproduce: &'a str,
     /// What became of each step of its scenario.

@@ -2,6 +2,7 @@
 
 use super::matrix::CaseEntry;
 use crate::evidence::{Evidence, StoredRun};
+use crate::run::unplanned_deaths;
 use crate::store::HistoryError;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::history::Time;
@@ -147,10 +148,9 @@ pub(crate) fn violated_at(verdict: &Verdict, evidence: &Evidence) -> Result<Time
     let anomaly = decisive_finding(verdict).and_then(|worst| worst.anomaly);
     let events = anomaly.map_or(&[][..], |anomaly| &anomaly.events);
     let at = last_of(events, evidence)?;
-    let mut deaths = evidence.record.deaths.iter().map(|death| death.time);
     let died = anomaly.filter(|anomaly| anomaly.kind == "unplanned_death");
-    // Others may have ended with a reason.
-    let died = died.and_then(|died| deaths.find(|at| died.message.contains(&format!(" {at} "))));
+    // The first anomaly is of the first of them.
+    let died = died.and_then(|_| unplanned_deaths(evidence).first().map(|death| death.time));
     Ok(at.or(died).unwrap_or(evidence.record.phases.last_heal))
 }
 

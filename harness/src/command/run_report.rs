@@ -62,6 +62,14 @@ pub(super) fn with_view<T>(
         .map(|node| node_view(node, folder, record))
         .collect();
     let path = for_a_person(folder.path());
+    let program = quoted(match record.rerun.program.as_str() {
+        "" => "ordeal",
+        program => program,
+    });
+    // The very plan, faults included.
+    let plan = quoted(&format!("{path}/plan.toml"));
+    let flags = record.rerun.flags.iter();
+    let flags: String = flags.map(|flag| format!(" {}", quoted(flag))).collect();
     let until = report::last_instant(&faults, &evidence.cluster);
     let clients = HistoryView::of(verdict, until, || evidence.history.events())?;
     Ok(show(&RunView {
@@ -74,7 +82,8 @@ pub(super) fn with_view<T>(
         plan: &evidence.plan.to_toml(),
         facts: &record.facts,
         folder: &path,
-        reproduce: &reproduce(&path, &record.rerun),
+        program: &program,
+        reproduce: &format!("{program} run {plan}{flags}"),
         steps: &evidence.steps,
     }))
 }
@@ -105,23 +114,6 @@ pub(super) fn rerun(args: &RunArgs) -> Rerun {
         program: std::env::args().next().unwrap_or_default(),
         flags,
     }
-}
-
-/// The very plan, faults included.
-fn reproduce(folder: &str, rerun: &Rerun) -> String {
-    let program = match rerun.program.as_str() {
-        "" => "ordeal",
-        program => program,
-    };
-    let plan = format!("{folder}/plan.toml");
-    let words = [program, "run", &plan];
-    let flags = rerun.flags.iter().map(String::as_str);
-    words
-        .into_iter()
-        .chain(flags)
-        .map(quoted)
-        .collect::<Vec<_>>()
-        .join(" ")
 }
 
 /// A word as a shell takes it for one, and a terminal for text.

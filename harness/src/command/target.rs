@@ -8,16 +8,16 @@ use crate::console::{end, print, say};
 use crate::failure::Failure;
 use crate::names;
 use crate::plan::Draft;
-use crate::run::{InspectionResult, inspect};
+use crate::run::{InspectionResult, RunError, inspect};
 use crate::store::TemporaryFolder;
 use crate::target::Targets;
 use crate::target::system::{build_command, ready_made, ready_made_files};
 use crate::verdict::Exit;
-use ordeal_nemesis::sandbox;
+use ordeal_nemesis::{Node, sandbox};
 use std::fs;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// So much of a log is told when it goes.
 const LOG_LINES: usize = 10;
@@ -148,11 +148,14 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
         };
         say(format_args!("{mark}  {what:<32} {words}"));
     };
+    let nodes = plan.nodes;
     let inspected = runtime.block_on(inspect(plan, &setting, &mut tell));
     if let (Err(error), Some(_)) = (&inspected, &kept) {
-        for log in last_lines(setting.folder.path(), &error.to_string()) {
-            say(log);
-        }
+        let logs = logs_of(error, nodes);
+        let tails = logs
+            .iter()
+            .filter_map(|log| log_tail(setting.folder.path(), log));
+        tails.for_each(say);
     }
     inspected?;
     Ok(match wrong {
@@ -161,39 +164,31 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     })
 }
 
-/// How the logs in the folder end that a message names: whoever reads it finds them gone.
-fn last_lines(folder: &Path, message: &str) -> Vec<String> {
-    let nodes = fs::read_dir(folder.join("nodes")).into_iter().flatten();
-    let nodes = nodes.flatten().map(|node| node.path().join("log.txt"));
-    let mut logs: Vec<PathBuf> = nodes.chain([folder.join("clients.log")]).collect();
-    logs.sort();
-    // It names a log, or the folder that those of all nodes are in.
-    let is_named = |log: &PathBuf| {
-        let mut places = log.ancestors().take_while(|place| *place != folder);
-        let is_clients = log.ends_with("clients.log") && message.contains("clients.log");
-        is_clients || places.any(|place| ends_a_word(message, &place.display().to_string()))
-    };
-    let told = logs.into_iter().filter(is_named).filter_map(|log| {
-        let text = fs::read(&log).ok()?;
-        let text = String::from_utf8_lossy(&text[text.len().saturating_sub(LOG_BYTES)..]);
-        let lines: Vec<&str> = text
-            .lines()
-            .filter(|line| !line.trim().is_empty())
-            .collect();
-        let last = &lines[lines.len().saturating_sub(LOG_LINES)..];
-        let name = log.strip_prefix(folder).unwrap_or(&log).display();
-        Some(match last {
-            [] => format!("{name} is empty"),
-            last => format!("{name} ends with\n  {}", last.join("\n  ")),
-        })
-    });
-    told.collect()
+/// The logs that tell more about an error, from the run's folder on.
+fn logs_of(error: &RunError, nodes: u16) -> Vec<String> {
+    let of_node = |node: Node| format!("nodes/{node}/log.txt");
+    let of_clients = "clients.log".to_owned();
+    match error {
+        RunError::DiedAtStart { node, .. } => vec![of_node(*node)],
+        RunError::NeverServed { .. } | RunError::NotSetUp { .. } => {
+            let of_nodes = Node::first(nodes).map(of_node);
+            [of_clients].into_iter().chain(of_nodes).collect()
+        }
+        RunError::Client(_) => vec![of_clients],
+        _ => Vec::new(),
+    }
 }
 
-/// Whether the path is named, and not only one that goes on from there.
-fn ends_a_word(message: &str, path: &str) -> bool {
-    let mut places = message.match_indices(path);
-    places.any(|(at, _)| !message[at + path.len()..].starts_with('/'))
+/// How a log of that folder ends, if it is there: whoever reads the error finds it gone.
+fn log_tail(folder: &Path, log: &str) -> Option<String> {
+    let text = fs::read(folder.join(log)).ok()?;
+    let text = String::from_utf8_lossy(&text[text.len().saturating_sub(LOG_BYTES)..]);
+    let lines = text.lines().filter(|line| !line.trim().is_empty());
+    let lines: Vec<&str> = lines.collect();
+    Some(match &lines[lines.len().saturating_sub(LOG_LINES)..] {
+        [] => format!("{log} is empty"),
+        last => format!("{log} ends with\n  {}", last.join("\n  ")),
+    })
 }
 
 #[cfg(test)]
@@ -201,25 +196,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_logs_that_a_message_names_are_quoted() {
+    fn an_error_has_the_logs_of_those_whom_it_is_about() {
+        let died = RunError::DiedAtStart {
+            node: Node(2),
+            status: String::new(),
+            log: String::new(),
+        };
+        assert_eq!(logs_of(&died, 2), ["nodes/n2/log.txt"]);
+        let silent = RunError::NeverServed {
+            within: std::time::Duration::ZERO,
+            last: String::new(),
+            logs: String::new(),
+        };
+        assert_eq!(
+            logs_of(&silent, 2),
+            ["clients.log", "nodes/n1/log.txt", "nodes/n2/log.txt"]
+        );
+        assert!(logs_of(&RunError::InterruptedEarly, 2).is_empty());
+    }
+
+    #[test]
+    fn of_a_log_its_last_lines_are_quoted() {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path();
-        for node in ["n1", "n2"] {
-            fs::create_dir_all(folder.join("nodes").join(node)).unwrap();
-            let log = folder.join("nodes").join(node).join("log.txt");
-            let lines: Vec<String> = (0..100).map(|line| format!("{node} said {line}")).collect();
-            fs::write(log, lines.join("\n")).unwrap();
-        }
+        let lines: Vec<String> = (0..100).map(|line| format!("said {line}")).collect();
+        fs::write(folder.join("log.txt"), lines.join("\n")).unwrap();
         fs::write(folder.join("clients.log"), "").unwrap();
-        let told = |message: String| last_lines(folder, &message);
-        let nodes = folder.join("nodes").display().to_string();
-        assert!(told("the disk is full".to_owned()).is_empty());
-        let one = told(format!("n2 ended; see {nodes}/n2/log.txt"));
-        assert_eq!(one.len(), 1, "{one:?}");
-        assert!(one[0].starts_with("nodes/n2/log.txt ends with\n  n2 said 90\n"));
-        assert!(one[0].ends_with("\n  n2 said 99"), "{one:?}");
-        let all = told(format!("no write (stderr is in clients.log); see {nodes}"));
-        assert_eq!(all.len(), 3, "{all:?}");
-        assert_eq!(all[0], "clients.log is empty");
+        let tail = log_tail(folder, "log.txt").unwrap();
+        assert!(tail.starts_with("log.txt ends with\n  said 90\n"), "{tail}");
+        assert!(tail.ends_with("\n  said 99"), "{tail}");
+        assert_eq!(
+            log_tail(folder, "clients.log").unwrap(),
+            "clients.log is empty"
+        );
+        assert_eq!(log_tail(folder, "absent"), None);
     }
 }

@@ -6,6 +6,7 @@ use super::figure::at;
 use super::operation::{Ending, OperationExt};
 use super::{FaultStatus, FaultView, RunView};
 use ordeal_checker::history::Time;
+use ordeal_nemesis::{Fault, Shape};
 use ordeal_workloads::pairing::Operation;
 
 /// Who was elected after a term, and by when that was seen.
@@ -93,29 +94,29 @@ pub(super) fn is_under_fault(run: &RunView<'_>, operation: &Operation) -> bool {
 
 /// How surely a fault keeps a node from learning what others do.
 fn separates(fault: &FaultView) -> u8 {
-    match fault.class.as_str() {
-        "partition" => 2,
-        "packet" | "pause" => 1,
+    match fault.what {
+        Fault::Partition(_) => 2,
+        Fault::Packets(_) | Fault::Pause(_) => 1,
         _ => 0,
     }
 }
 
-/// What became of a node that a fault of that class hit.
+/// What became of a node that this fault hit.
 fn suffered(fault: &FaultView) -> &'static str {
-    match fault.class.as_str() {
-        "partition" if fault.what.starts_with("client") => "was cut off from clients",
-        "partition" if fault.what.starts_with("one-way") => "was cut off in one direction",
-        "partition" if fault.what.starts_with("ring") => "heard only its neighbours",
-        "partition" if fault.what.starts_with("bridge") => "was in a partial partition",
-        "partition" => "was cut off from the others",
-        "packet" => "lost or delayed packets",
-        "pause" => "was paused",
-        "kill" | "kill-starting" | "crash-loop" => "was killed",
-        "stop" => "was stopped",
-        "power-loss" => "lost power",
-        "disk" => "had a failing disk",
-        "damage" => "had its disk damaged",
-        "clock" => "had a wrong clock",
+    match fault.what {
+        Fault::Partition(Shape::ClientCut(_)) => "was cut off from clients",
+        Fault::Partition(Shape::OneWay { .. }) => "was cut off in one direction",
+        Fault::Partition(Shape::MajoritiesRing(_)) => "heard only its neighbours",
+        Fault::Partition(Shape::Bridge { .. }) => "was in a partial partition",
+        Fault::Partition(_) => "was cut off from the others",
+        Fault::Packets(_) => "lost or delayed packets",
+        Fault::Pause(_) => "was paused",
+        Fault::Kill(_) | Fault::StartKill(_) | Fault::CrashLoop(_) => "was killed",
+        Fault::Stop(_) | Fault::Restart(_) => "was stopped",
+        Fault::PowerLoss(_) => "lost power",
+        Fault::Disk(_) => "had a failing disk",
+        Fault::Damage(_) => "had its disk damaged",
+        Fault::Clock(_) => "had a wrong clock",
         _ => "was under a fault",
     }
 }
@@ -182,9 +183,9 @@ pub(super) fn cause(run: &RunView<'_>, wrong: &Operation, missed: &Operation) ->
     });
     let rest = match next.filter(|next| next.by <= heard) {
         Some(next) if next.node == by => {
-            format!("{} and {acknowledged}", elected(next))
+            format!("by {} and {acknowledged}", elected(next))
         }
-        Some(next) => format!("{}, and {by} {acknowledged}", elected(next)),
+        Some(next) => format!("by {}, and {by} {acknowledged}", elected(next)),
         None => format!("{by} {acknowledged}"),
     };
     Some(format!("{opening} But {rest}: {node} did not know that."))
@@ -192,18 +193,13 @@ pub(super) fn cause(run: &RunView<'_>, wrong: &Operation, missed: &Operation) ->
 
 /// ` By 7.421 s n1 had been elected leader of term 3.`, or nothing where nobody was.
 pub(super) fn then(next: Option<Leader<'_>>) -> String {
-    next.map_or(String::new(), |next| {
-        format!(" By {}.", &elected(next)[3..])
-    })
+    next.map_or(String::new(), |next| format!(" By {}.", elected(next)))
 }
 
-/// `by 7.421 s n1 had been elected leader of term 3`.
+/// `7.421 s n1 had been elected leader of term 3`, to follow a “by”.
 fn elected(next: Leader<'_>) -> String {
     let Leader { node, term, by } = next;
-    format!(
-        "by {} {node} had been elected leader of term {term}",
-        at(by)
-    )
+    format!("{} {node} had been elected leader of term {term}", at(by))
 }
 
 /// What became of an acknowledged write that a later leader does not have.
@@ -279,7 +275,7 @@ mod tests {
             "bridge n1 | n2 | n3",
             "one-way n1 -> n3",
         ] {
-            fault.what = what.into();
+            fault.what = what.parse().unwrap();
             assert!(!suffered(&fault).contains("from the others"), "{what}");
         }
     }

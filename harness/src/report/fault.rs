@@ -36,10 +36,8 @@ impl FaultStatus {
 /// One fault: what was planned, what became of it, and the evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FaultView {
-    /// Its class: `kill`, `pause`, `partition`.
-    pub(crate) class: String,
     /// What it is, as the plan has it: `isolate leader`.
-    pub(crate) what: String,
+    pub(crate) what: Fault,
     /// The nodes it hit, resolved: `n3`. Empty where it has no one place.
     pub(crate) nodes: Vec<String>,
     /// When it was to begin.
@@ -65,8 +63,7 @@ impl FaultView {
             Effect::Skipped(why) => (FaultStatus::Skipped, why.clone()),
         };
         FaultView {
-            class: planned.fault.class().to_string(),
-            what: planned.fault.to_string(),
+            what: planned.fault.clone(),
             nodes: hit(record).iter().map(ToString::to_string).collect(),
             planned: Time(
                 main.0
@@ -90,14 +87,12 @@ impl FaultView {
 
     /// What it is, and to whom where that is not said already.
     pub(super) fn label(&self) -> String {
-        let said = self
-            .nodes
-            .iter()
-            .all(|node| self.what.contains(node.as_str()));
-        if said || self.nodes.is_empty() {
-            return self.what.clone();
+        let what = self.what.to_string();
+        let words: Vec<&str> = what.split(|sign: char| !sign.is_alphanumeric()).collect();
+        match self.nodes.iter().all(|node| words.contains(&node.as_str())) {
+            true => what,
+            false => format!("{what} ({})", self.nodes.join(" ")),
         }
-        format!("{} ({})", self.what, self.nodes.join(" "))
     }
 }
 
@@ -109,8 +104,8 @@ pub(super) struct Band<'a> {
     pub(super) level: usize,
 }
 
-/// The faults that were in force at some time within `during`, by class.
-pub(super) fn bands(faults: &[FaultView], during: TimeInterval) -> BTreeMap<&str, Vec<Band<'_>>> {
+/// The faults that were in force at some time within `during`, by the name of their class.
+pub(super) fn bands(faults: &[FaultView], during: TimeInterval) -> BTreeMap<String, Vec<Band<'_>>> {
     let windows = faults
         .iter()
         .filter_map(|fault| Some((fault.window(during.1)?, fault)));
@@ -118,9 +113,9 @@ pub(super) fn bands(faults: &[FaultView], during: TimeInterval) -> BTreeMap<&str
         .filter(|((from, to), _)| *from <= during.1 && *to >= during.0)
         .collect();
     windows.sort_by_key(|(window, _)| *window);
-    let mut classes: BTreeMap<&str, Vec<Band<'_>>> = BTreeMap::new();
+    let mut classes: BTreeMap<String, Vec<Band<'_>>> = BTreeMap::new();
     for (window, fault) in windows {
-        let class = classes.entry(&fault.class).or_default();
+        let class = classes.entry(fault.what.class().to_string()).or_default();
         let busy = |level: &usize| {
             class
                 .iter()
@@ -205,12 +200,11 @@ pub(super) fn count_proven(faults: &[FaultView]) -> usize {
 mod tests {
     use super::*;
     use ordeal_nemesis::proof::{Dropped, Fates, Shaped};
-    use ordeal_nemesis::{Grudge, PlannedFault};
+    use ordeal_nemesis::{FaultClass, Grudge, PlannedFault};
 
     fn fault(what: &str, nodes: &[&str]) -> FaultView {
         FaultView {
-            class: "kill".into(),
-            what: what.into(),
+            what: what.parse().unwrap(),
             nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
             planned: Time(1),
             installed: Some(Time(2)),
@@ -224,7 +218,14 @@ mod tests {
     fn a_label_names_the_nodes_once() {
         assert_eq!(fault("kill n1", &["n1"]).label(), "kill n1");
         assert_eq!(fault("kill leader", &["n3"]).label(), "kill leader (n3)");
-        assert_eq!(fault("ring n1 n2", &[]).label(), "ring n1 n2");
+        assert_eq!(fault("isolate leader", &[]).label(), "isolate leader");
+    }
+
+    #[test]
+    fn a_node_is_not_named_by_a_longer_name() {
+        let label = |what| fault(what, &["n1", "n10"]).label();
+        assert_eq!(label("grow n10"), "grow n10 (n1 n10)");
+        assert_eq!(label("kill n1 n10"), "kill n1 n10");
     }
 
     #[test]
@@ -245,8 +246,8 @@ mod tests {
         let told = FaultView::of(&record, Time(1_000_000_000));
         assert_eq!(told.label(), "isolate leader");
         assert_eq!(
-            (told.class.as_str(), told.status),
-            ("partition", FaultStatus::NoEffect)
+            (told.what.class(), told.status),
+            (FaultClass::Partition, FaultStatus::NoEffect)
         );
         assert_eq!(told.planned, Time(2_500_000_000));
         assert_eq!(

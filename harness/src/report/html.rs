@@ -280,7 +280,7 @@ mod tests {
             (event.f, event.node, event.value) = (evil(), Some(evil()), evil().into());
         }
         for fault in &mut sample.faults {
-            (fault.class, fault.what, fault.evidence) = (evil(), evil(), evil());
+            fault.evidence = evil();
         }
         for node in &mut sample.nodes {
             (node.name, node.log_tail) = (evil(), evil());

@@ -80,6 +80,7 @@ impl Sample {
             plan: &self.plan,
             facts: &self.facts,
             folder: "results/runs/latest",
+            program: "ordeal",
             reproduce: "ordeal run --seed 7",
             steps: &self.steps,
         })
@@ -245,22 +246,19 @@ fn history(operations: u64, ms: u64, workers: u64) -> Vec<Event> {
 }
 
 fn faults(ms: u64) -> Vec<FaultView> {
-    let fault =
-        |class: &str, what: &str, nodes: &[&str], from: u64, to: u64, evidence: &str| FaultView {
-            class: class.into(),
-            what: what.into(),
-            nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
-            planned: Time(ms * MS * from / 100),
-            installed: Some(Time(ms * MS * from / 100 + 2 * MS)),
-            healed: Some(Time(ms * MS * to / 100)),
-            status: FaultStatus::Proven,
-            evidence: evidence.into(),
-        };
+    let fault = |what: &str, nodes: &[&str], from: u64, to: u64, evidence: &str| FaultView {
+        what: what.parse().unwrap(),
+        nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
+        planned: Time(ms * MS * from / 100),
+        installed: Some(Time(ms * MS * from / 100 + 2 * MS)),
+        healed: Some(Time(ms * MS * to / 100)),
+        status: FaultStatus::Proven,
+        evidence: evidence.into(),
+    };
     let gone = "n1 pid 41 gone, pid 77 serving";
     vec![
-        fault("kill", "kill leader", &["n1"], 15, 25, gone),
+        fault("kill leader", &["n1"], 15, 25, gone),
         fault(
-            "partition",
             "isolate n3",
             &["n3"],
             35,
@@ -268,7 +266,6 @@ fn faults(ms: u64) -> Vec<FaultView> {
             "812 packets dropped on 8 of 8 edges",
         ),
         fault(
-            "pause",
             "pause n2",
             &["n2"],
             45,

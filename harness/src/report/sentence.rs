@@ -102,9 +102,9 @@ pub(super) fn anomalies(verdict: &Verdict) -> Vec<(&'static str, Validity, &Anom
 
 /// `kill 4 of 4, partition 3 of 5`.
 pub(super) fn proven(faults: &[FaultView]) -> String {
-    let mut classes: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
+    let mut classes: BTreeMap<String, (u64, u64)> = BTreeMap::new();
     for fault in faults {
-        let (proven, planned) = classes.entry(&fault.class).or_default();
+        let (proven, planned) = classes.entry(fault.what.class().to_string()).or_default();
         *proven += u64::from(fault.status == FaultStatus::Proven);
         *planned += 1;
     }

@@ -112,7 +112,7 @@ fn fault_row(fault: &FaultView) -> TableRow {
     };
     TableRow::from(vec![
         figure(at(fault.planned)),
-        html! { span class={ "swatch " (fault.class) } {} (fault.label()) },
+        html! { span class={ "swatch " (fault.what.class()) } {} (fault.label()) },
         figure(fault.installed.map_or("–".into(), at)),
         figure(lasted),
         html! { span class={ "answer " (class) } { (fault.status.word()) } },

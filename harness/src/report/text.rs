@@ -57,17 +57,17 @@ pub(crate) fn text(run: &RunView<'_>) -> String {
     paragraph(&mut out, "recovery", &recovery(run));
     out.push('\n');
     // Paths and commands are never wrapped: they are there to be copied.
-    // These lines are pasted, so they are not wrapped.
     let mut line = |name: &str, words: &str| {
         let _ = writeln!(out, "{name:<INDENT$}{}", printable::line(words));
     };
     let folder = run.folder;
     line("report", &format!("{folder}/report.html"));
     let mut findings = verdict.consistency.findings.iter();
-    if let Some((program, _)) = run.reproduce.split_once(" run ")
-        && findings.any(|one| one.check == "linearizability" && one.validity == Validity::Invalid)
-    {
-        line("explain", &format!("{program} check {folder} --explain"));
+    if findings.any(|one| one.check == "linearizability" && one.validity == Validity::Invalid) {
+        line(
+            "explain",
+            &format!("{} check {folder} --explain", run.program),
+        );
     }
     line("reproduce", run.reproduce);
     out

@@ -145,7 +145,7 @@ fn underlay(run: &RunView<'_>, span: f64) -> Markup {
     html! {
         div.under aria-hidden="true" {
             @for (fault, window) in windows {
-                i class={ "tint " (fault.class) } style=(stretch(window)) {}
+                i class={ "tint " (fault.what.class()) } style=(stretch(window)) {}
             }
             div.ticks { @for tick in ticks(span) { i.line style={ "--a:" (tick) } {} } }
         }
@@ -221,9 +221,9 @@ fn anomaly_row(run: &RunView<'_>) -> Markup {
 fn fault_rows(faults: &[FaultView], end: Time) -> Markup {
     html! {
         @for (class, bands) in bands(faults, (Time(0), end)) {
-            (row("fault", class, levels(&bands) * BAND, &html! {
+            (row("fault", &class, levels(&bands) * BAND, &html! {
                 @for Band { fault, window, level } in bands {
-                    div class={ "band " (fault.class) " " (fault.status.word()) }
+                    div class={ "band " (fault.what.class()) " " (fault.status.word()) }
                         style={ (stretch(window)) ";--level:" (level) }
                         title=(tooltip(fault, window)) tabindex="0" { (fault.label()) }
                 }
@@ -256,7 +256,7 @@ fn node_rows(run: &RunView<'_>, end: Time) -> Markup {
                 }
                 @for fault in run.faults.iter().filter(|fault| fault.nodes.contains(&node.name)) {
                     @if let Some(window) = fault.window(end) {
-                        i class={ "hit " (fault.class) } style=(stretch(window))
+                        i class={ "hit " (fault.what.class()) } style=(stretch(window))
                             title=(tooltip(fault, window)) {}
                     }
                 }

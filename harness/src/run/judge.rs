@@ -11,6 +11,8 @@
 mod durability;
 mod progress;
 
+pub(crate) use progress::unplanned_deaths;
+
 use super::coverage::Coverage;
 use super::page_cache;
 use crate::clock::millis;

@@ -170,7 +170,7 @@ fn a_compiled_client_runs_where_nothing_in_the_results_may() {
 }
 
 #[test]
-fn a_log_that_a_message_names_is_quoted_since_it_goes() {
+fn the_log_that_an_error_is_about_is_quoted_since_it_goes() {
     let starter = StarterTarget::new();
     let words = "for word in \"early\", \"late\":\n    print(word, \"words\", file=sys.stderr)\n";
     let from = "for line in sys.stdin:";

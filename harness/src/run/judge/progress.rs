@@ -62,7 +62,7 @@ fn axis(evidence: &Evidence, recovery: &Recovery) -> AxisVerdict {
         finding = in_time(finding, evidence, at.last_heal, at.recovered);
     }
     let mut findings = vec![finding];
-    findings.extend(deaths(&unexcused(evidence)));
+    findings.extend(deaths(&unplanned_deaths(evidence)));
     let expectations = steps::expectations(evidence);
     findings.extend(expectations.map(|found| in_time(found, evidence, at.main, at.stopped)));
     findings.extend(page_cache::finding(&findings, &record.faults));
@@ -88,7 +88,7 @@ const EXCUSED_WITHIN: Duration = Duration::from_secs(10);
 
 /// The deaths without a reason: a node that ends itself because its disk fails, or because it gets
 /// no memory, does what it should; but it must have met that fault, see `FaultRecord::explains`.
-fn unexcused(evidence: &Evidence) -> Vec<&NodeDeath> {
+pub(crate) fn unplanned_deaths(evidence: &Evidence) -> Vec<&NodeDeath> {
     let grace = u64::try_from(EXCUSED_WITHIN.as_nanos()).unwrap_or(u64::MAX);
     let excuses = |record: &FaultRecord, node_death: &NodeDeath| {
         let during = record.window_ns.is_some_and(|(from, to)| {
