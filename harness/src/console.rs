@@ -32,10 +32,7 @@ pub(crate) fn end(printed: io::Result<()>, exit: Exit) -> Exit {
         Ok(()) => exit,
         Err(error) => {
             say(format_args!("ordeal: cannot write to stdout: {error}"));
-            match exit {
-                Exit::Violated | Exit::NoProgress => exit,
-                _ => Exit::Harness,
-            }
+            exit.worse(Exit::Harness)
         }
     }
 }

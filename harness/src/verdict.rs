@@ -96,6 +96,13 @@ pub(crate) struct OperationCounts {
     pub(crate) ok_during_faults: u64,
 }
 
+impl OperationCounts {
+    /// However they ended.
+    pub(crate) fn total(&self) -> u64 {
+        self.ok + self.fail + self.info
+    }
+}
+
 /// How long things took, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Timing {
@@ -158,10 +165,7 @@ impl Verdict {
     /// How the command ends: as the verdict has it, but an interrupted run that convicts nobody
     /// ends with the signal, so that a loop over many runs ends with it.
     pub(crate) fn ends_with(&self) -> Exit {
-        match (self.exit(), self.signal) {
-            (Exit::Valid | Exit::Undecided, Some(signal)) => Exit::Interrupted(signal),
-            (exit, _) => exit,
-        }
+        self.exit().or_interrupted(self.signal)
     }
 
     /// What it amounts to: a violation outranks everything, lost progress outranks not knowing.
@@ -228,13 +232,11 @@ impl Exit {
             Exit::Interrupted(signal) => 128 | signal,
         }
     }
-}
 
-impl Exit {
-    /// The one that counts of several: a violation outranks everything, not knowing only those that
-    /// convict nobody.
-    pub(crate) fn worse(self, other: Exit) -> Exit {
-        let rank = |exit: Exit| match exit {
+    /// How much it counts: a violation outranks everything, not knowing only those that convict
+    /// nobody.
+    pub(crate) fn severity(self) -> u8 {
+        match self {
             Exit::Violated => 6,
             Exit::NoProgress => 5,
             Exit::Harness => 4,
@@ -242,11 +244,19 @@ impl Exit {
             Exit::Undecided => 2,
             Exit::Interrupted(_) => 1,
             Exit::Valid => 0,
-        };
-        if rank(other) > rank(self) {
-            other
-        } else {
-            self
+        }
+    }
+
+    /// The one that counts of two; of equals this one.
+    pub(crate) fn worse(self, other: Exit) -> Exit {
+        std::cmp::max_by_key(other, self, |exit| exit.severity())
+    }
+
+    /// The signal, where one asked for an end and nobody is convicted.
+    pub(crate) fn or_interrupted(self, signal: Option<u8>) -> Exit {
+        match (self, signal) {
+            (Exit::Valid | Exit::Undecided, Some(signal)) => Exit::Interrupted(signal),
+            _ => self,
         }
     }
 }

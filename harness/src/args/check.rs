@@ -91,6 +91,11 @@ impl FromStr for Limit {
 }
 
 impl CheckArgs {
+    /// Whether a flag asks about a model, and not about what a run's workload promises.
+    pub(crate) fn asks_for_model(&self) -> bool {
+        self.model.is_some() || self.initial.is_some() || self.level.is_some()
+    }
+
     /// The flags as a question to the checker.
     pub(crate) fn question(&self) -> Question {
         let mut question = Question::default();

@@ -60,14 +60,13 @@ impl CaseOutcome {
     ) -> Result<Self, HistoryError> {
         let signature = Signature::of(verdict, &opened.evidence)?;
         let says = decisive_finding(verdict).map_or("", |worst| worst.says);
-        let counts = &verdict.operations;
         Ok(CaseOutcome {
             case: case.case.clone(),
             plan: case.plan.clone(),
             exit: verdict.exit().code(),
             says: says.to_owned(),
             signature,
-            operations: counts.ok + counts.fail + counts.info,
+            operations: verdict.operations.total(),
             took_ms: verdict.timing.main_ms,
             kept: None,
         })

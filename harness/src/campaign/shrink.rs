@@ -24,7 +24,7 @@ const AFTER_MS: u64 = 3_000;
 
 /// One way to make a plan smaller.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Move {
+pub(crate) enum Reduction {
     /// The run ends as soon as the violation is certain.
     Stop,
     /// Only these faults.
@@ -43,19 +43,19 @@ pub(crate) enum Move {
     Nodes(u16),
 }
 
-impl fmt::Display for Move {
+impl fmt::Display for Reduction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Move::Stop => f.write_str("end with the violation"),
-            Move::Only(ids) if ids.len() == 1 => f.write_str("only the fault before it"),
-            Move::Only(ids) => write!(f, "only the {} faults before it", ids.len()),
-            Move::Without(1, _) => f.write_str("one fault less"),
-            Move::Without(count, _) => write!(f, "{count} faults less"),
-            Move::Earlier => f.write_str("no pauses between faults"),
-            Move::Shorter => f.write_str("faults half as long"),
-            Move::Usual => f.write_str("no patient workers and readers"),
-            Move::Fewer => f.write_str("half of the workers"),
-            Move::Nodes(count) => write!(f, "{count} nodes"),
+            Reduction::Stop => f.write_str("end with the violation"),
+            Reduction::Only(ids) if ids.len() == 1 => f.write_str("only the fault before it"),
+            Reduction::Only(ids) => write!(f, "only the {} faults before it", ids.len()),
+            Reduction::Without(1, _) => f.write_str("one fault less"),
+            Reduction::Without(count, _) => write!(f, "{count} faults less"),
+            Reduction::Earlier => f.write_str("no pauses between faults"),
+            Reduction::Shorter => f.write_str("faults half as long"),
+            Reduction::Usual => f.write_str("no patient workers and readers"),
+            Reduction::Fewer => f.write_str("half of the workers"),
+            Reduction::Nodes(count) => write!(f, "{count} nodes"),
         }
     }
 }
@@ -64,8 +64,8 @@ impl fmt::Display for Move {
 pub(crate) struct Shrink {
     /// All that brought it back, and how often; the last one is the smallest.
     held: Vec<(Plan, Rate)>,
-    open: VecDeque<Move>,
-    tried: Option<(Move, Plan)>,
+    open: VecDeque<Reduction>,
+    tried: Option<(Reduction, Plan)>,
 }
 
 impl Shrink {
@@ -73,13 +73,22 @@ impl Shrink {
     pub(crate) fn of(plan: Plan, before: &[u32]) -> Self {
         let last = |count: usize| before[before.len().saturating_sub(count)..].to_vec();
         let count = plan.schedule.faults.len();
-        let mut open = VecDeque::from([Move::Stop, Move::Only(last(1)), Move::Only(last(2))]);
-        open.extend([
-            Move::Without(count.div_ceil(2), 0),
-            Move::Earlier,
-            Move::Shorter,
+        let mut open = VecDeque::from([
+            Reduction::Stop,
+            Reduction::Only(last(1)),
+            Reduction::Only(last(2)),
         ]);
-        open.extend([Move::Usual, Move::Fewer, Move::Nodes(3), Move::Nodes(2)]);
+        open.extend([
+            Reduction::Without(count.div_ceil(2), 0),
+            Reduction::Earlier,
+            Reduction::Shorter,
+        ]);
+        open.extend([
+            Reduction::Usual,
+            Reduction::Fewer,
+            Reduction::Nodes(3),
+            Reduction::Nodes(2),
+        ]);
         Shrink {
             held: vec![(plan, Rate::default())],
             open,
@@ -89,7 +98,7 @@ impl Shrink {
 
     /// No plan is made to end with its first violation.
     pub(crate) fn without_stop(&mut self) {
-        self.open.retain(|one| *one != Move::Stop);
+        self.open.retain(|one| *one != Reduction::Stop);
     }
 
     /// The smallest plan so far.
@@ -113,7 +122,7 @@ impl Shrink {
     }
 
     /// What to try next, where there is anything left that can be run.
-    pub(crate) fn next(&mut self, targets: &Targets) -> Option<(Move, Plan)> {
+    pub(crate) fn next(&mut self, targets: &Targets) -> Option<(Reduction, Plan)> {
         while let Some(one) = self.open.pop_front() {
             let smaller = smaller(self.best(), &one);
             let smaller = smaller.filter(|plan| plan != self.best() && can_be_run(plan, targets));
@@ -147,21 +156,21 @@ impl Shrink {
     }
 
     /// What follows from it.
-    fn go_on(&mut self, one: &Move, is_held: bool) {
+    fn go_on(&mut self, one: &Reduction, is_held: bool) {
         let count = self.best().schedule.faults.len();
         let next = match (one, is_held) {
-            (Move::Only(_), true) => {
-                self.open.retain(|one| !matches!(one, Move::Only(_)));
+            (Reduction::Only(_), true) => {
+                self.open.retain(|one| !matches!(one, Reduction::Only(_)));
                 // All further runs are short then.
-                Some(Move::Earlier)
+                Some(Reduction::Earlier)
             }
-            (Move::Fewer | Move::Shorter, true) => Some(one.clone()),
-            (Move::Without(size, at), _) => {
+            (Reduction::Fewer | Reduction::Shorter, true) => Some(one.clone()),
+            (Reduction::Without(size, at), _) => {
                 // What was there is gone, and the next ones are in its place.
                 let at = if is_held { *at } else { at + size };
                 match (at < count, *size > 1) {
-                    (true, _) => Some(Move::Without(*size, at)),
-                    (false, true) => Some(Move::Without(size.div_ceil(2), 0)),
+                    (true, _) => Some(Reduction::Without(*size, at)),
+                    (false, true) => Some(Reduction::Without(size.div_ceil(2), 0)),
                     (false, false) => None,
                 }
             }
@@ -172,50 +181,50 @@ impl Shrink {
 }
 
 /// The plan after that move; nothing where it changes nothing.
-fn smaller(plan: &Plan, one: &Move) -> Option<Plan> {
+fn smaller(plan: &Plan, one: &Reduction) -> Option<Plan> {
     let mut plan = plan.clone();
     let faults = &mut plan.schedule.faults;
     match one {
-        Move::Stop => plan.stop_on_violation = true,
-        Move::Only(ids) => {
+        Reduction::Stop => plan.stop_on_violation = true,
+        Reduction::Only(ids) => {
             faults.retain(|fault| ids.contains(&fault.id));
             if faults.is_empty() {
                 return None;
             }
         }
         // Without any there is nothing to look for, but that is found out with the last one.
-        Move::Without(size, _) if *size > 1 && *size >= faults.len() => return None,
-        Move::Without(size, at) => {
+        Reduction::Without(size, _) if *size > 1 && *size >= faults.len() => return None,
+        Reduction::Without(size, at) => {
             let end = (at + size).min(faults.len());
             drop(faults.drain((*at).min(end)..end));
         }
         // A scenario has its own time.
-        Move::Earlier if plan.scenario.is_some() => return None,
-        Move::Earlier => {
+        Reduction::Earlier if plan.scenario.is_some() => return None,
+        Reduction::Earlier => {
             let end = closer(faults);
             let time = Span::from_millis(end.max(BEFORE_MS) + AFTER_MS);
             plan.time = time.min(plan.time);
         }
-        Move::Shorter => {
+        Reduction::Shorter => {
             let is_long = |fault: &&mut PlannedFault| fault.for_ms >= 2 * BETWEEN_MS;
             faults
                 .iter_mut()
                 .filter(is_long)
                 .for_each(|fault| fault.for_ms /= 2);
         }
-        Move::Usual => {
+        Reduction::Usual => {
             let workers = plan.concurrency + plan.patient + plan.readers;
             plan.rate = (plan.rate * plan.concurrency)
                 .div_ceil(workers.max(1))
                 .max(1);
             (plan.patient, plan.readers) = (0, 0);
         }
-        Move::Fewer => {
+        Reduction::Fewer => {
             let fewer = plan.concurrency.div_ceil(2);
             plan.rate = (plan.rate * fewer).div_ceil(plan.concurrency).max(1);
             plan.concurrency = fewer;
         }
-        Move::Nodes(count) => plan.nodes = plan.nodes.min(*count),
+        Reduction::Nodes(count) => plan.nodes = plan.nodes.min(*count),
     }
     Some(plan)
 }
@@ -320,7 +329,7 @@ mod tests {
             ("pause n3", 23_000, 9_000),
             ("kill n1", 50_000, 1_000),
         ]);
-        let closer = smaller(&plan, &Move::Earlier).unwrap();
+        let closer = smaller(&plan, &Reduction::Earlier).unwrap();
         let times = closer.schedule.faults.iter().map(|fault| fault.at_ms);
         assert_eq!(times.collect::<Vec<_>>(), [1_000, 4_000, 7_000, 17_000]);
         assert_eq!(closer.time, Span::from_secs(21));

@@ -151,12 +151,7 @@ fn groups(runs: &[CaseOutcome]) -> Vec<Group> {
             }
         })
         .collect();
-    let severity = |group: &Group| match group.runs[0].ended() {
-        Exit::Violated => 3,
-        Exit::NoProgress => 2,
-        Exit::Harness => 1,
-        _ => 0,
-    };
+    let severity = |group: &Group| group.runs[0].ended().severity();
     groups.sort_by_key(|group| (Reverse(severity(group)), shortest(&&group.runs[0])));
     groups
 }

@@ -151,10 +151,7 @@ fn run_campaign(
     if let Err(failure) = worked {
         exit = exit.worse(failure.report());
     }
-    Ok(match (runner.pool.signal(), exit) {
-        (Some(signal), Exit::Valid | Exit::Undecided) => Exit::Interrupted(signal),
-        _ => exit,
-    })
+    Ok(exit.or_interrupted(runner.pool.signal()))
 }
 
 /// The command that goes on in that folder, which does not know what flags have said.

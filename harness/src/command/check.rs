@@ -203,8 +203,7 @@ impl RunWorkload {
     /// That of a history, where it is a run's and no other question is asked: the workload of the
     /// plan beside it, or of the flag; where there is neither, one that has these operations.
     fn of(history: &Path, args: &CheckArgs) -> Result<Option<Self>, Failure> {
-        let is_foreign = args.model.is_some() || args.initial.is_some() || args.level.is_some();
-        if is_foreign || args.workload.is_none() && !is_of_a_run(history, args)? {
+        if args.asks_for_model() || args.workload.is_none() && !is_of_a_run(history, args)? {
             return Ok(None);
         }
         let plan = Plan::stored(&history.with_file_name("plan.toml")).ok();

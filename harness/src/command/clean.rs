@@ -41,9 +41,9 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
         }
     };
     folders.sort();
-    let mut tally = Tally {
+    let mut tally = RemovalCounts {
         is_dry: args.dry_run,
-        ..Tally::default()
+        ..RemovalCounts::default()
     };
     for folder in &folders {
         match orphaned_resources(folder) {
@@ -70,13 +70,13 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
 
 /// What was done, and whether anything is to be done at all.
 #[derive(Default)]
-struct Tally {
+struct RemovalCounts {
     is_dry: bool,
     removed: usize,
     failed: usize,
 }
 
-impl Tally {
+impl RemovalCounts {
     fn remove(&mut self, left: &OrphanedResource) {
         if self.is_dry {
             self.removed += 1;

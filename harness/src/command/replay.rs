@@ -76,13 +76,13 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
 
 /// What came back did, whatever became of the other runs.
 fn ended(rate: Rate, signal: Option<u8>) -> Exit {
-    match (rate.hits, signal) {
-        (1.., _) => Exit::Violated,
-        (0, Some(signal)) => Exit::Interrupted(signal),
+    let exit = match rate {
+        Rate { hits: 1.., .. } => Exit::Violated,
         // Whoever asks whether it is mended has learnt nothing.
-        (0, None) if rate.runs == 0 => Exit::Undecided,
-        (0, None) => Exit::Valid,
-    }
+        Rate { runs: 0, .. } => Exit::Undecided,
+        _ => Exit::Valid,
+    };
+    exit.or_interrupted(signal)
 }
 
 fn no_signals(error: impl Display) -> Failure {

@@ -30,7 +30,7 @@ const ASKED_MAX: usize = 4;
 pub(super) struct ExplainedAnomaly<'a> {
     axis: &'static str,
     validity: Validity,
-    anomaly: &'a Anomaly,
+    pub(super) anomaly: &'a Anomaly,
     /// Whom it concerns, in order of invocation.
     witnesses: Vec<&'a Operation>,
     /// How far an order of the operations gets, where that is what is wrong.
@@ -68,6 +68,11 @@ impl<'a> ExplainedAnomaly<'a> {
             cause: both.and_then(|(wrong, missed)| cause(run, wrong, missed)),
             is_under_fault: both.is_some_and(|(wrong, _)| is_under_fault(run, wrong)),
         }
+    }
+
+    /// `Not linearizable: k9 (consistency)`.
+    pub(super) fn title(&self) -> String {
+        format!("{} ({})", heading(self.anomaly), self.axis)
     }
 
     /// How it came to that, or at least which nodes were asked; nothing where the checker's words

@@ -3,7 +3,7 @@
 
 use super::fault::TimeInterval;
 use super::figure::at;
-use super::operation::{Ending, OperationExt};
+use super::operation::{Ending, OperationExt, attributed};
 use super::{FaultStatus, FaultView, RunView};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::{Fault, Shape};
@@ -127,11 +127,6 @@ fn named(fault: &FaultView, end: Time) -> String {
         Some((from, to)) => format!("{}, {} – {}", fault.label(), at(from), at(to)),
         None => fault.label(),
     }
-}
-
-/// `p1’s write k3 = 2`.
-fn attributed(operation: &Operation) -> String {
-    format!("{}’s {}", operation.process(), operation.invocation_text())
 }
 
 /// Why an answer was wrong, where it is known what was missed.

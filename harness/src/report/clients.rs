@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Above this, operations that touch on the screen are drawn as one where no script runs, and only
 /// those are kept whole that an anomaly is about.
-pub(super) const OPERATIONS_TOLD_MAX: u64 = 25_000;
+pub(super) const OPERATIONS_KEPT_MAX: u64 = 25_000;
 /// More lanes than an eye can follow: further ones are laid over the first.
 const LANES_MAX: usize = 64;
 /// How many boxes a lane has room for.
@@ -61,7 +61,7 @@ impl HistoryView {
         let anomalies = anomalies(verdict);
         let events = |(_, _, anomaly): &(_, _, &Anomaly)| anomaly.events.clone();
         let witnesses: BTreeSet<u64> = anomalies.iter().flat_map(events).collect();
-        let mut survey = HistoryStatistics {
+        let mut statistics = HistoryStatistics {
             explained: anomalies
                 .iter()
                 .take(EXPLAINED_MAX)
@@ -71,9 +71,9 @@ impl HistoryView {
             ..HistoryStatistics::default()
         };
         for event in history()? {
-            survey.see(&event?);
+            statistics.see(&event?);
         }
-        let mut builder = ClientsBuilder::new(survey, until, witnesses);
+        let mut builder = HistoryViewBuilder::new(statistics, until, witnesses);
         let mut pairing = Pairing::default();
         for event in history()? {
             let over = pairing.see(event?);
@@ -93,7 +93,7 @@ impl HistoryView {
 
     /// Whether all operations are kept whole.
     pub(super) fn are_all_kept(&self) -> bool {
-        self.count <= OPERATIONS_TOLD_MAX
+        self.count <= OPERATIONS_KEPT_MAX
     }
 
     /// In which lane an operation is drawn.
@@ -168,41 +168,41 @@ fn object(invocation: &Event) -> Option<String> {
 }
 
 /// Draws operation after operation.
-struct ClientsBuilder {
+struct HistoryViewBuilder {
     clients: HistoryView,
     phases: BTreeMap<String, Time>,
     witnesses: BTreeSet<u64>,
-    survey: HistoryStatistics,
+    statistics: HistoryStatistics,
     span: f64,
     /// Boxes closer than this become one.
     gap: f64,
 }
 
-impl ClientsBuilder {
-    fn new(survey: HistoryStatistics, until: Time, witnesses: BTreeSet<u64>) -> Self {
-        let (lane_of, lanes) = survey.lanes();
-        let end = survey.end.max(until);
+impl HistoryViewBuilder {
+    fn new(statistics: HistoryStatistics, until: Time, witnesses: BTreeSet<u64>) -> Self {
+        let (lane_of, lanes) = statistics.lanes();
+        let end = statistics.end.max(until);
         let span = span(end);
         let clients = HistoryView {
-            count: survey.invocations,
+            count: statistics.invocations,
             end,
             phases: Vec::new(),
             lanes: (0..lanes.min(LANES_MAX)).map(|_| Lane::default()).collect(),
             series: Series::new(span),
             operations: Vec::new(),
             lost_writes: Vec::new(),
-            selection: Selection::of(survey.invocations, survey.succeeded),
+            selection: Selection::of(statistics.invocations, statistics.succeeded),
             lane_of,
         };
         let gap = match clients.are_all_kept() {
             true => 0.0,
             false => span / LANE_BOXES_MAX,
         };
-        ClientsBuilder {
+        HistoryViewBuilder {
             clients,
             phases: BTreeMap::new(),
             witnesses,
-            survey,
+            statistics,
             span,
             gap,
         }
@@ -224,7 +224,7 @@ impl ClientsBuilder {
             lane.lines.add(&operation, is_witness);
         }
         if self
-            .survey
+            .statistics
             .lost_writes
             .contains(&operation.invocation.index)
         {
@@ -232,8 +232,10 @@ impl ClientsBuilder {
         }
         let is_explained = || {
             let object = object(&operation.invocation);
-            self.survey.explained.contains(&operation.invocation.index)
-                || object.is_some_and(|object| self.survey.objects.contains(&object))
+            self.statistics
+                .explained
+                .contains(&operation.invocation.index)
+                || object.is_some_and(|object| self.statistics.objects.contains(&object))
         };
         if self.clients.are_all_kept() || is_explained() {
             self.clients.operations.push(operation);

@@ -56,6 +56,11 @@ pub(super) fn length(nanos: u64) -> String {
     }
 }
 
+/// The same of milliseconds.
+pub(super) fn length_ms(ms: u64) -> String {
+    length(ms.saturating_mul(1_000_000))
+}
+
 /// The smallest of 1, 2, 5 times a power of ten that is not below `least`; `least` is positive.
 pub(super) fn nice(least: f64) -> f64 {
     let power = 10f64.powf(least.log10().floor());

@@ -156,13 +156,12 @@ fn check_row((axis, finding): (&str, &Finding)) -> TableRow {
 /// The figures that people ask for first.
 fn tiles(run: &RunView<'_>) -> Markup {
     let counts = &run.verdict.operations;
-    let total = counts.ok + counts.fail + counts.info;
     let proven = count_proven(run.faults);
     let recovery = run.verdict.timing.recovery_ms;
     let tiles = [
         (
             figure::thousands(counts.ok),
-            format!("of {} operations ok", figure::thousands(total)),
+            format!("of {} operations ok", figure::thousands(counts.total())),
         ),
         (
             figure::thousands(counts.ok_during_faults),
@@ -173,9 +172,7 @@ fn tiles(run: &RunView<'_>) -> Markup {
             format!("of {} faults proven", run.faults.len()),
         ),
         (
-            recovery.map_or("–".into(), |ms| {
-                figure::length(ms.saturating_mul(1_000_000))
-            }),
+            recovery.map_or("–".into(), figure::length_ms),
             "to recovery".to_owned(),
         ),
     ];

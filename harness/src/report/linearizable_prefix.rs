@@ -10,9 +10,9 @@
 //! A verdict names the operations that contradict each other, not how far an order of them gets.
 //! That is found again by the same search, among what was done to the same object.
 
-use super::figure::{at, count, length};
-use super::operation::{Ending, OperationExt};
-use super::table::{TableRow, table};
+use super::figure::count;
+use super::operation::{Ending, OperationExt, attributed, timing, with_result};
+use super::table::{TableRow, figure, table};
 use maud::{Markup, html};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{History, HistoryBuilder, OperationId, Outcome, Reason};
@@ -121,10 +121,8 @@ impl<'a> LinearizablePrefix<'a> {
     }
 
     fn phrase(&self, telling: &Telling) -> String {
-        match self.operation(telling.operation) {
-            Some(one) => format!("{}’s {}", one.process(), one.invocation_text()),
-            None => telling.what.clone(),
-        }
+        let operation = self.operation(telling.operation);
+        operation.map_or_else(|| telling.what.clone(), attributed)
     }
 
     fn step(&self, rank: usize, step: &Step) -> TableRow {
@@ -155,15 +153,10 @@ impl<'a> LinearizablePrefix<'a> {
         let cells = match self.operation(telling.operation) {
             Some(one) => vec![
                 rank,
-                html! { strong { (one.invocation_text()) " → " (one.completion_text()) } },
+                html! { strong { (with_result(one)) } },
                 html! { (one.process()) },
                 html! { (place(one)) },
-                html! {
-                    span.figure {
-                        (at(one.invoked()))
-                        @if let Some(latency) = one.latency() { " + " (length(latency)) }
-                    }
-                },
+                figure(timing(one)),
                 last,
             ],
             None => vec![

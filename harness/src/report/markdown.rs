@@ -3,7 +3,7 @@
 use super::RunView;
 use super::anomaly::explained;
 use super::figure::thousands;
-use super::sentence::{anomalies, defects, heading, headline, story};
+use super::sentence::{anomalies, defects, headline, story};
 use crate::printable;
 use ordeal_checker::verdict::Validity;
 use std::fmt::Write as _;
@@ -29,14 +29,12 @@ pub(crate) fn markdown(run: &RunView<'_>) -> String {
         let _ = writeln!(out, "| {axis} | {mark} | {} |", escaped(&answer.summary));
     }
     let all = anomalies(verdict);
-    let explained = explained(run, ANOMALIES_MAX);
-    for ((axis, _, anomaly), explained) in all.iter().zip(&explained) {
-        let heading = format!("{} ({axis})", heading(anomaly));
-        let _ = writeln!(out, "\n### {}\n", escaped(&heading));
+    for explained in explained(run, ANOMALIES_MAX) {
+        let _ = writeln!(out, "\n### {}\n", escaped(&explained.title()));
         if let Some(background) = explained.background() {
             let _ = writeln!(out, "{}\n", escaped(&background));
         }
-        let _ = writeln!(out, "{}", escaped(&anomaly.message));
+        let _ = writeln!(out, "{}", escaped(&explained.anomaly.message));
     }
     if all.len() > ANOMALIES_MAX {
         let more = thousands((all.len() - ANOMALIES_MAX) as u64);

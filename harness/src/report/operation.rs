@@ -1,5 +1,6 @@
 //! An operation in words.
 
+use super::figure::{at, length};
 use ordeal_checker::history::{EventKind, Process, Time};
 use ordeal_workloads::Key;
 use ordeal_workloads::pairing::Operation;
@@ -134,6 +135,26 @@ impl OperationExt for Operation {
             (Ending::Info, None) => "never answered".into(),
             (Ending::Info, Some(_)) => format!("unknown{code}"),
         }
+    }
+}
+
+/// `p1’s write k3 = 2`.
+pub(super) fn attributed(operation: &Operation) -> String {
+    format!("{}’s {}", operation.process(), operation.invocation_text())
+}
+
+/// `write k3 = 2 → ok`.
+pub(super) fn with_result(operation: &Operation) -> String {
+    let (invocation, completion) = (operation.invocation_text(), operation.completion_text());
+    format!("{invocation} → {completion}")
+}
+
+/// `4.000 s + 10 ms`: when it was invoked, and how long its client waited.
+pub(super) fn timing(operation: &Operation) -> String {
+    let invoked = at(operation.invoked());
+    match operation.latency() {
+        Some(latency) => format!("{invoked} + {}", length(latency)),
+        None => invoked,
     }
 }
 

@@ -6,8 +6,8 @@
 
 use super::RunView;
 use super::fault::{Band, bands, levels};
-use super::figure::{at, float, length};
-use super::operation::{Ending, OperationExt};
+use super::figure::{at, float};
+use super::operation::{Ending, OperationExt, timing, with_result};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use ordeal_workloads::pairing::Operation;
@@ -46,11 +46,11 @@ impl AnomalyRole {
 }
 
 /// Where each moment stands, in percent of the width; time between moments is compressed.
-struct Moments {
+struct CompressedAxis {
     places: BTreeMap<Time, f64>,
 }
 
-impl Moments {
+impl CompressedAxis {
     /// From the moments that must be told apart.
     fn of(times: impl IntoIterator<Item = Time>) -> Self {
         let mut places: BTreeMap<Time, f64> = times.into_iter().map(|time| (time, 0.0)).collect();
@@ -68,7 +68,7 @@ impl Moments {
         for at in places.values_mut() {
             *at = 4.0 + *at / whole * 88.0;
         }
-        Moments { places }
+        CompressedAxis { places }
     }
 
     /// The place of any time: in proportion between its neighbours, at the edge beyond them.
@@ -97,7 +97,7 @@ pub(super) fn diagram(run: &RunView<'_>, operations: &[DrawnOperation<'_>]) -> M
     let times = shown.iter().flat_map(|DrawnOperation { operation, .. }| {
         [Some(operation.invoked()), operation.completed()]
     });
-    let moments = Moments::of(times.flatten());
+    let moments = CompressedAxis::of(times.flatten());
     html! {
         div.scroll {
             div.drawing {
@@ -124,7 +124,7 @@ fn percent(place: f64) -> String {
 }
 
 /// The faults that were in force at some of these moments.
-fn faults(run: &RunView<'_>, moments: &Moments) -> Markup {
+fn faults(run: &RunView<'_>, moments: &CompressedAxis) -> Markup {
     let mut times = moments.places.keys();
     let Some(first) = times.next() else {
         return html! {};
@@ -151,7 +151,10 @@ fn faults(run: &RunView<'_>, moments: &Moments) -> Markup {
 ///
 /// An unknown result may have come about at any time after the invocation, whenever its client
 /// gave up: its bar does not end.
-fn lane(moments: &Moments, DrawnOperation { operation, role }: &DrawnOperation<'_>) -> Markup {
+fn lane(
+    moments: &CompressedAxis,
+    DrawnOperation { operation, role }: &DrawnOperation<'_>,
+) -> Markup {
     let from = operation.invoked();
     let open = operation.ending() == Ending::Info;
     let to = operation
@@ -175,10 +178,9 @@ fn lane(moments: &Moments, DrawnOperation { operation, role }: &DrawnOperation<'
                 div class={ "bar " (operation.ending().word()) }
                     style={ "left:" (percent(left)) ";width:" (percent(right - left)) } {}
                 div.words style={ (side) ":" (percent(place)) } {
-                    strong { (operation.invocation_text()) " → " (operation.completion_text()) }
+                    strong { (with_result(operation)) }
                     " " span.note {
-                        (at(from))
-                        @if let Some(latency) = operation.latency() { " + " (length(latency)) }
+                        (timing(operation))
                         @if let Some(term) = operation.term() { " · term " (term) }
                     }
                 }
@@ -194,7 +196,7 @@ mod tests {
     #[test]
     fn moments_keep_their_order_and_stay_on_the_page() {
         let times = [5, 6, 1_000, 1_001, 30_000_000_000].map(Time);
-        let moments = Moments::of(times);
+        let moments = CompressedAxis::of(times);
         let places: Vec<f64> = times.iter().map(|time| moments.place(*time)).collect();
         assert!(
             places.is_sorted() && places[0] >= 0.0 && places[4] <= 100.0,
@@ -212,7 +214,7 @@ mod tests {
 
     #[test]
     fn one_moment_alone_has_a_place() {
-        let place = Moments::of([Time(7)]).place(Time(7));
+        let place = CompressedAxis::of([Time(7)]).place(Time(7));
         assert!((0.0..=100.0).contains(&place), "{place}");
     }
 }

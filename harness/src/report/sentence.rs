@@ -1,7 +1,7 @@
 //! What happened, in words: the sentences that every form of the report shares.
 
 use super::fault::count_proven;
-use super::figure::{count, length, thousands};
+use super::figure::{count, length_ms, thousands};
 use super::{FaultStatus, FaultView, RunView};
 use crate::verdict::{Exit, RECOVERY, Verdict};
 use ordeal_checker::verdict::{Anomaly, Validity};
@@ -126,7 +126,7 @@ pub(super) fn recovery(run: &RunView<'_>) -> String {
     match (run.verdict.timing.recovery_ms, not_asked(run.verdict)) {
         (Some(ms), _) => format!(
             "Every node served a write and a read again within {} of the last heal.",
-            length(ms.saturating_mul(1_000_000))
+            length_ms(ms)
         ),
         (None, Some(why)) => {
             format!("Whether the nodes serve again was {why}.")
@@ -163,19 +163,18 @@ fn leadership(run: &RunView<'_>) -> Option<String> {
 pub(super) fn story(run: &RunView<'_>) -> Vec<String> {
     let verdict = run.verdict;
     let counts = &verdict.operations;
-    let total = counts.ok + counts.fail + counts.info;
     let mut story = vec![format!(
         "A {} cluster of {} served the {} workload for {} under the nemesis {}.",
         verdict.target,
         count(run.nodes.len() as u64, "node"),
         verdict.workload,
-        length(verdict.timing.main_ms.saturating_mul(1_000_000)),
+        length_ms(verdict.timing.main_ms),
         verdict.nemesis,
     )];
     story.push(format!(
         "Clients completed {}: {} succeeded, {} failed for certain and changed nothing, and of {} \
          nobody knows whether they happened.",
-        count(total, "operation"),
+        count(counts.total(), "operation"),
         thousands(counts.ok),
         thousands(counts.fail),
         thousands(counts.info),

@@ -1,7 +1,7 @@
 //! The tables: faults, nodes, and what the run was made of.
 
 use super::fault::count_proven;
-use super::figure::{at, count, length, thousands};
+use super::figure::{at, count, length, length_ms, thousands};
 use super::{FaultStatus, FaultView, NodeView, RunView};
 use maud::{Markup, Render, html};
 use ordeal_checker::history::Time;
@@ -168,18 +168,20 @@ fn node_row(run: &RunView<'_>, node: &NodeView) -> TableRow {
 pub(super) fn facts_section(run: &RunView<'_>) -> Markup {
     let verdict = run.verdict;
     let timing = &verdict.timing;
-    let ms = |ms: u64| length(ms.saturating_mul(1_000_000));
-    let recovery = timing.recovery_ms.map_or("not seen".into(), ms);
+    let recovery = timing.recovery_ms.map_or("not seen".into(), length_ms);
     let rows = [
         ("run", verdict.run.clone()),
         ("seed", verdict.seed.to_string()),
         ("target", verdict.target.clone()),
         ("workload", verdict.workload.clone()),
         ("nemesis", verdict.nemesis.clone()),
-        ("first acknowledged write after", ms(timing.first_write_ms)),
-        ("main phase", ms(timing.main_ms)),
+        (
+            "first acknowledged write after",
+            length_ms(timing.first_write_ms),
+        ),
+        ("main phase", length_ms(timing.main_ms)),
         ("recovery", recovery),
-        ("checking", ms(timing.checking_ms)),
+        ("checking", length_ms(timing.checking_ms)),
     ];
     html! {
         section #parameters {

@@ -3,7 +3,7 @@
 use super::RunView;
 use super::anomaly::explained;
 use super::figure::thousands;
-use super::sentence::{anomalies, defects, heading, headline, outcomes, proven, recovery};
+use super::sentence::{anomalies, defects, headline, outcomes, proven, recovery};
 use crate::printable;
 use ordeal_checker::verdict::Validity;
 use std::fmt::Write as _;
@@ -75,15 +75,13 @@ pub(crate) fn text(run: &RunView<'_>) -> String {
 
 fn write_anomalies(out: &mut String, run: &RunView<'_>) {
     let all = anomalies(run.verdict);
-    let explained = explained(run, ANOMALIES_MAX);
-    for (number, ((axis, _, anomaly), explained)) in (1..).zip(all.iter().zip(&explained)) {
+    for (number, explained) in (1..).zip(explained(run, ANOMALIES_MAX)) {
         out.push('\n');
-        let name = format!("anomaly {number}");
-        paragraph(out, &name, &format!("{} ({axis})", heading(anomaly)));
+        paragraph(out, &format!("anomaly {number}"), &explained.title());
         if let Some(background) = explained.background() {
             paragraph(out, "", &background);
         }
-        for line in anomaly.message.lines() {
+        for line in explained.anomaly.message.lines() {
             paragraph(out, "", line);
         }
     }

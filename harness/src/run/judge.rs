@@ -42,8 +42,8 @@ fn observe<'a>(
     evidence: &'a Evidence,
     workload: &'a dyn Load,
     probe: &'a [Request; 2],
-) -> Result<(Outcomes, Coverage<'a>, ProgressJudge<'a>), Failure> {
-    let mut outcomes = Outcomes::default();
+) -> Result<(OutcomeCounts, Coverage<'a>, ProgressJudge<'a>), Failure> {
+    let mut outcomes = OutcomeCounts::default();
     let mut coverage = Coverage::new(evidence, workload);
     let mut progress = ProgressJudge::new(evidence, probe);
     let mut see = |operation: &Operation| {
@@ -141,13 +141,13 @@ fn promised(mut found: Vec<Finding>, evidence: &Evidence) -> AxisVerdict {
 
 /// How many operations ended how.
 #[derive(Debug, Default)]
-struct Outcomes {
+struct OutcomeCounts {
     all: OperationCounts,
     /// Of the final reads, answered and not.
     last: (u64, u64),
 }
 
-impl Outcomes {
+impl OutcomeCounts {
     fn count(&mut self, event: &Event) {
         let is_ok = event.kind == EventKind::Ok;
         match event.kind {

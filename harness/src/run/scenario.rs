@@ -64,7 +64,7 @@ pub(super) struct ScenarioRunner<'a> {
 }
 
 /// A fault on its thread, and how it is told to heal.
-struct Running<'scope> {
+struct RunningFault<'scope> {
     planned: PlannedFault,
     heal: Stop,
     thread: ScopedJoinHandle<'scope, FaultRecord>,
@@ -135,7 +135,7 @@ impl ScenarioRunner<'_> {
         injector: &'env Injector<'env>,
         start: Instant,
         scope: &'scope Scope<'scope, 'env>,
-        running: &mut Vec<Running<'scope>>,
+        running: &mut Vec<RunningFault<'scope>>,
     ) {
         match act {
             Act::Hold => self.context.gate.close(),
@@ -158,7 +158,7 @@ impl ScenarioRunner<'_> {
                     self.fault_states.over(&record);
                     record
                 });
-                running.push(Running {
+                running.push(RunningFault {
                     planned,
                     heal,
                     thread,
@@ -213,7 +213,7 @@ impl ScenarioRunner<'_> {
 }
 
 /// What became of it, with the time that it really lasted as its plan.
-fn end(fault: Running<'_>) -> FaultRecord {
+fn end(fault: RunningFault<'_>) -> FaultRecord {
     // A lever that panics is caught where it is pulled.
     let mut record = fault.thread.join().unwrap_or_else(|_| FaultRecord {
         planned: fault.planned,

@@ -12,8 +12,7 @@ use std::path::{Path, PathBuf};
 /// The run whose verdict is asked for, if it is one: of a history alone, or with other questions,
 /// only what is asked can be said.
 pub(super) fn finished_run(path: &Path, args: &CheckArgs) -> Option<PathBuf> {
-    let is_foreign = args.model.is_some() || args.initial.is_some() || args.level.is_some();
-    let is_other = is_foreign || args.workload.is_some() || args.format.is_some();
+    let is_other = args.asks_for_model() || args.workload.is_some() || args.format.is_some();
     let run = Some(path).filter(|path| path.is_dir() && !is_other);
     run.and_then(run_in).filter(|run| is_finished(run))
 }

@@ -1,7 +1,7 @@
 //! Thins out old runs: the last ones stay, and those that found a violation.
 
 use super::super::check::counted;
-use super::{Tally, is_going_on};
+use super::{RemovalCounts, is_going_on};
 use crate::args::CleanArgs;
 use crate::console::say;
 use crate::evidence::is_finished;
@@ -29,7 +29,7 @@ enum RunState {
 
 /// Removes runs until only those are left that are to be kept, and says which, and how much room
 /// that gave.
-pub(super) fn prune(runs: &Path, folders: &[PathBuf], args: &CleanArgs, tally: &mut Tally) {
+pub(super) fn prune(runs: &Path, folders: &[PathBuf], args: &CleanArgs, tally: &mut RemovalCounts) {
     let all: Vec<&PathBuf> = folders.iter().filter(|folder| is_run(folder)).collect();
     let states: Vec<RunState> = all.iter().map(|run| state(run)).collect();
     let goes = to_remove(&states, args.keep, args.violated);

@@ -51,12 +51,12 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
         )),
         false => Ok(()),
     };
-    let exit = match (searched, pool.signal()) {
-        (Err(failure), _) => failure.report(),
-        (Ok(()), Some(signal)) => Exit::Interrupted(signal),
-        (Ok(()), None) if search.is_found => Exit::Valid,
-        (Ok(()), None) => Exit::Undecided,
+    let exit = match searched {
+        Err(failure) => failure.report(),
+        Ok(()) if search.is_found => Exit::Valid,
+        Ok(()) => Exit::Undecided,
     };
+    let exit = exit.or_interrupted(pool.signal());
     Ok(end(printed, exit))
 }
 

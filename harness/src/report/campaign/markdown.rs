@@ -1,7 +1,7 @@
 //! `summary.md` of a campaign, for a place that renders Markdown, like a job's summary.
 
 use super::{CampaignView, heading, in_words, report_of, word};
-use crate::report::figure::{count, length};
+use crate::report::figure::{count, length_ms};
 use crate::report::markdown::escaped;
 use std::fmt::Write as _;
 
@@ -26,7 +26,7 @@ pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
             "\n### {heading}\n\n{runs} {word}, the shortest first:\n"
         );
         for run in group.runs.iter().take(RUNS_MAX) {
-            let took = length(run.took_ms.saturating_mul(1_000_000));
+            let took = length_ms(run.took_ms);
             let says = escaped(&run.says);
             let link = report_of(run).map_or(format!("`{}`", run.case), |report| {
                 format!("[`{}`](<{report}>)", run.case)

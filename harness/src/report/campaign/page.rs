@@ -2,7 +2,7 @@
 
 use super::{CampaignView, heading, in_words, report_of, word};
 use crate::campaign::{CaseOutcome, Combination, Group};
-use crate::report::figure::{count, length, thousands};
+use crate::report::figure::{count, length_ms, thousands};
 use crate::report::html::document;
 use crate::report::table::{TableRow, figure, table};
 use maud::{Markup, html};
@@ -82,7 +82,7 @@ fn runs_table(runs: &[CaseOutcome]) -> Markup {
                 None => (run.case),
             } },
             html! { span.answer.(run.ended().validity()) { (word(run.ended())) } },
-            figure(length(run.took_ms.saturating_mul(1_000_000))),
+            figure(length_ms(run.took_ms)),
             figure(thousands(run.operations)),
             html! { (run.says) },
         ])

@@ -3,7 +3,7 @@
 use super::{CampaignView, heading, report_of, word};
 use crate::campaign::CaseOutcome;
 use crate::printable;
-use crate::report::figure::{count, length};
+use crate::report::figure::{count, length_ms};
 use std::fmt::Write as _;
 
 /// One run, as it ends.
@@ -26,7 +26,7 @@ pub(crate) fn text(view: &CampaignView<'_>) -> String {
     for group in &view.summary.groups {
         let first = &group.runs[0];
         let (runs, word) = (count(group.runs.len() as u64, "run"), word(first.ended()));
-        let took = length(first.took_ms.saturating_mul(1_000_000));
+        let took = length_ms(first.took_ms);
         let _ = write!(
             out,
             "\n{}\n  {runs} {word}; the shortest, {}, took {took}: {}\n",

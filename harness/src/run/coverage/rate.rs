@@ -13,6 +13,7 @@
 
 use super::majority::{IntervalNs, disturbing};
 use super::request::TimedRequest;
+use crate::clock::nanos;
 use crate::evidence::Evidence;
 use crate::latencies::Latencies;
 use crate::verdict::new_finding;
@@ -64,7 +65,7 @@ impl RequestRate {
         // A cluster may need a while until it serves as before; one that needs all the time that
         // it is given to recover misses the rate.
         let after = plan.recovery_bound.0 / SOON_PER_BOUND;
-        let bound_ns = u64::try_from(after.as_nanos()).unwrap_or(u64::MAX);
+        let bound_ns = nanos(after);
         let faults = disturbing(&evidence.record.faults).filter_map(|record| record.window_ns);
         let disturbed = faults.map(|(from, to)| (from, to.saturating_add(bound_ns)));
         RequestRate::within((at.main.0, at.stopped.0), disturbed.collect())

@@ -1,6 +1,6 @@
 //! Is every acknowledged write still there?
 
-use super::{Outcomes, promised};
+use super::{OutcomeCounts, promised};
 use crate::evidence::Evidence;
 use crate::verdict::{AxisVerdict, new_finding};
 use ordeal_checker::verdict::{Finding, Validity};
@@ -9,7 +9,7 @@ use ordeal_checker::verdict::{Finding, Validity};
 pub(super) fn axis(
     mut found: Vec<Finding>,
     evidence: &Evidence,
-    outcomes: &Outcomes,
+    outcomes: &OutcomeCounts,
 ) -> AxisVerdict {
     found.extend(final_reads(evidence, outcomes));
     promised(found, evidence)
@@ -17,7 +17,7 @@ pub(super) fn axis(
 
 /// What the final reads are worth where a fault was still in force while they were asked for: an
 /// answer is one all the same, and who got none knows nothing.
-fn final_reads(evidence: &Evidence, outcomes: &Outcomes) -> Option<Finding> {
+fn final_reads(evidence: &Evidence, outcomes: &OutcomeCounts) -> Option<Finding> {
     let why = evidence.record.not_asked.as_ref()?;
     let (answered, unanswered) = outcomes.last;
     let (validity, words) = match answered {

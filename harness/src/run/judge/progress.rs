@@ -1,5 +1,6 @@
 //! Did the cluster serve again within the bound after healing, and did every node live that was to?
 
+use crate::clock::nanos;
 use crate::evidence::{Evidence, NodeDeath};
 use crate::run::page_cache;
 use crate::run::recovery::{self, Diagnosis, ProbedKind, Recovery, RecoveryJudge};
@@ -89,7 +90,7 @@ const EXCUSED_WITHIN: Duration = Duration::from_secs(10);
 /// The deaths without a reason: a node that ends itself because its disk fails, or because it gets
 /// no memory, does what it should; but it must have met that fault, see `FaultRecord::explains`.
 pub(crate) fn unplanned_deaths(evidence: &Evidence) -> Vec<&NodeDeath> {
-    let grace = u64::try_from(EXCUSED_WITHIN.as_nanos()).unwrap_or(u64::MAX);
+    let grace = nanos(EXCUSED_WITHIN);
     let excuses = |record: &FaultRecord, node_death: &NodeDeath| {
         let during = record.window_ns.is_some_and(|(from, to)| {
             // What could not be healed goes on.

@@ -1,5 +1,6 @@
 //! What a client program is asked, one JSON object a line.
 
+use crate::clock::millis;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -52,7 +53,7 @@ impl ProgramRequest {
         let line = RequestLine {
             id,
             request: self,
-            within_ms: u64::try_from(within.as_millis()).unwrap_or(u64::MAX),
+            within_ms: millis(within),
         };
         let mut line = serde_json::to_string(&line).expect("text and numbers");
         line.push('\n');
