@@ -11,6 +11,7 @@ mod campaign;
 mod check;
 mod checked_target;
 mod clean;
+mod documented;
 mod ending;
 mod evidence;
 mod foreign;

@@ -1,0 +1,153 @@
+//! Every `ordeal …` command in any Markdown file of the repository, as far as it can be tried
+//! without a cluster: its plans are made, or at least its flags are parsed.
+
+use crate::pasted::toml;
+use crate::{Results, ordeal, stderr};
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+/// What a page writes in the place of a value, and a value.
+const PLACEHOLDERS: [(&str, &str); 9] = [
+    ("--seed N", "--seed 1"),
+    ("\"$seed\"", "1"),
+    ("--target NAME", "--target raft"),
+    ("--workload NAME", "--workload register"),
+    ("--nemesis NAME", "--nemesis kill"),
+    ("--defect NAME", "--defect ack_on_append"),
+    ("plans/NAME.toml", "plans/nats-lock.toml"),
+    ("plans/PLAN.toml", "plans/nats-lock.toml"),
+    ("FOLDER", "results/runs/latest"),
+];
+
+fn repository() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+}
+
+/// The Markdown files below a folder, but for what builds and runs have left.
+fn pages(folder: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        let is_hidden = path.file_name().unwrap().to_string_lossy().starts_with('.');
+        let is_result = folder.ends_with("results") && !path.ends_with("findings");
+        if path.extension().is_some_and(|end| end == "md") {
+            found.push(path);
+        } else if path.is_dir() && !is_hidden && !is_result && !path.join("CACHEDIR.TAG").exists() {
+            found.extend(pages(&path));
+        }
+    }
+    found
+}
+
+/// What a page has for a shell: the lines of `sh` blocks, those with a prompt of `console` blocks,
+/// and inline code.
+fn snippets(page: &str) -> Vec<String> {
+    let (mut found, mut prose, mut block) = (Vec::new(), String::new(), None);
+    for line in page.lines() {
+        match (line.trim_start().strip_prefix("```"), block) {
+            (Some(language), None) => block = Some(language),
+            (Some(_), Some(_)) => block = None,
+            (None, None) => prose.extend([line, "\n"]),
+            (None, Some("sh")) => found.push(line.to_owned()),
+            (None, Some(_)) => found.extend(line.strip_prefix("$ ").map(str::to_owned)),
+        }
+    }
+    for paragraph in prose.split("\n\n") {
+        let code = paragraph.split('`').skip(1).step_by(2);
+        found.extend(code.map(|code| code.replace('\n', " ")));
+    }
+    found
+}
+
+/// What a snippet passes to `ordeal`, if it calls it.
+fn arguments(snippet: &str) -> Option<Vec<String>> {
+    let mut text = snippet.replace("cargo run --release -- ", "ordeal ");
+    for (placeholder, value) in PLACEHOLDERS {
+        text = text.replace(placeholder, value);
+    }
+    let words: Vec<&str> = text.split_whitespace().collect();
+    let is_program = |word: &&str| ["ordeal", "<(ordeal", "target/release/ordeal"].contains(word);
+    let (before, call) = words.split_at(words.iter().position(is_program)?);
+    // The package, and the image.
+    if matches!(before.last(), Some(&("-p" | "--tag"))) {
+        return None;
+    }
+    let own = call[1..]
+        .iter()
+        .take_while(|word| !["#", ">", "|"].contains(word));
+    let own: Vec<String> = own
+        .map(|word| word.trim_end_matches(')').to_owned())
+        .collect();
+    (!own.is_empty()).then_some(own)
+}
+
+/// A folder with the files that the pages speak of.
+fn readers_folder() -> Results {
+    let (place, repository) = (Results::new(), repository());
+    let at = |name: &str| place.path().join(name);
+    let run = repository.join("harness/tests/runs/earlier");
+    fs::create_dir_all(at("results/runs")).unwrap();
+    symlink(&run, at("results/runs/latest")).unwrap();
+    symlink(run.join("plan.toml"), at("plan.toml")).unwrap();
+    for kept in ["results/plans", "results/findings"] {
+        symlink(repository.join(kept), at(kept)).unwrap();
+    }
+    for (file, page) in [
+        ("failover.toml", "docs/scenarios.md"),
+        ("nightly.toml", "docs/campaigns.md"),
+        ("mix.toml", "docs/workloads.md"),
+    ] {
+        let page = fs::read_to_string(repository.join(page)).unwrap();
+        fs::write(at(file), toml(&page)).unwrap();
+    }
+    let mut starter = ordeal(&["target", "new"]);
+    let made = starter.arg(at("my-system")).output().unwrap();
+    assert!(made.status.success(), "{}", stderr(&made));
+    place
+}
+
+/// The flags with which a command does all that needs no cluster, and its exit code then.
+fn without_cluster(arguments: &[&str]) -> (&'static [&'static str], i32) {
+    // Every plan is made, and no run begun.
+    const NO_BUDGET: (&[&str], i32) = (&["--budget", "0s"], 2);
+    match arguments {
+        ["run", flags @ ..] if flags.contains(&"--dry-run") => (&[], 0),
+        ["run", flags @ ..] if flags.contains(&"--runs") => NO_BUDGET,
+        ["campaign", "nightly.toml", ..] => NO_BUDGET,
+        ["run", ..] | ["scenario", _, ..] => (&["--dry-run"], 0),
+        ["target", "new", "DIR", ..] => (&[], 0),
+        // What stands before it is parsed first, and refused if it is wrong.
+        _ => (&["--help"], 0),
+    }
+}
+
+#[test]
+fn every_command_of_every_page_is_accepted() {
+    let mut commands = BTreeMap::new();
+    for page in pages(repository()) {
+        let snippets = snippets(&fs::read_to_string(&page).unwrap());
+        let found = snippets.iter().filter_map(|snippet| arguments(snippet));
+        commands.extend(found.map(|arguments| (arguments, page.clone())));
+    }
+    assert!(commands.len() >= 80, "only {} were found", commands.len());
+    let (place, mut refused) = (readers_folder(), String::new());
+    for (arguments, page) in &commands {
+        let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+        let (flags, code) = without_cluster(&arguments);
+        let mut command = ordeal(&arguments);
+        let output = command
+            .args(flags)
+            .current_dir(place.path())
+            .output()
+            .unwrap();
+        if output.status.code() != Some(code) {
+            let (page, arguments) = (page.display(), arguments.join(" "));
+            refused += &format!("{page}: ordeal {arguments}\n{}\n", stderr(&output));
+        }
+        // Only `target new` makes it, and wants it empty.
+        drop(fs::remove_dir_all(place.path().join("DIR")));
+    }
+    assert!(refused.is_empty(), "{refused}");
+}
