@@ -43,7 +43,7 @@ pub(crate) use markdown::markdown;
 pub(crate) use run_list::{Filter, ListedRun, comparison, run_list_page};
 pub(crate) use text::text;
 
-use crate::run::{ClockReading, Observation};
+use crate::evidence::{ClockReading, Observation};
 use crate::verdict::Verdict;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::scenario::StepEvent;

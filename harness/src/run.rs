@@ -40,7 +40,6 @@ mod unhealed;
 mod watch;
 mod worker;
 
-pub(crate) use crate::evidence::{ClockReading, Observation};
 pub(crate) use error::RunError;
 pub(crate) use finished::open_judged;
 pub(crate) use inspection::{InspectionResult, inspect};

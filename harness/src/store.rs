@@ -17,6 +17,7 @@ pub(crate) use temporary::{TemporaryFolder, abandoned};
 
 use crate::printable;
 use nix::sys::statvfs::statvfs;
+use ordeal_nemesis::Node;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::symlink;
@@ -117,6 +118,11 @@ impl RunFolder {
     /// The file of that name in it.
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.path.join(name)
+    }
+
+    /// Where that node's output is, all its starts one after another.
+    pub(crate) fn node_log(&self, node: Node) -> PathBuf {
+        self.path.join(format!("nodes/{node}/log.txt"))
     }
 
     /// The folder of one node, made if needed.

@@ -60,10 +60,8 @@ impl DefaultRun {
             Err(error) => return DefaultRun::Fails(error.to_string()),
         };
         let is_had = |class: &FaultClass| {
-            // What the target does itself, no machine lacks.
-            let is_order = matches!(class, FaultClass::Admin | FaultClass::Membership);
             let mut rows = rows.iter().filter(|row| row.fault == *class);
-            is_order || rows.any(Row::is_available)
+            class.is_offered_by_target() || rows.any(Row::is_available)
         };
         let mut left_out = Vec::new();
         loop {

@@ -56,7 +56,7 @@ pub(crate) fn run(args: &RunArgs, targets: &Targets) -> Exit {
     if args.with_parent.is_some_and(|parent| !ends_with(parent)) {
         return Exit::Interrupted(Signal::SIGKILL as u8);
     }
-    tried(args, targets, make_plan)
+    run_reporting(args, targets, make_plan)
 }
 
 /// Does one scripted run and tells what it found, and whether that is what the scenario announces.
@@ -65,7 +65,7 @@ pub(crate) fn scenario(args: &ScenarioArgs, targets: &Targets) -> Exit {
         say("ordeal: --runs is for `ordeal run`, which takes a plan file with a scenario, too");
         return Exit::Usage;
     }
-    tried(&args.run, targets, make_scripted_plan)
+    run_reporting(&args.run, targets, make_scripted_plan)
 }
 
 /// Has the kernel end this process with the one that started it; false where that is gone already.
@@ -77,7 +77,7 @@ fn ends_with(parent: u32) -> bool {
 /// How the plan comes about, and whether its faults were drawn just now.
 type PlanBuilder = fn(&RunArgs, &Targets) -> Result<(Plan, bool), PlanError>;
 
-fn tried(args: &RunArgs, targets: &Targets, make: PlanBuilder) -> Exit {
+fn run_reporting(args: &RunArgs, targets: &Targets, make: PlanBuilder) -> Exit {
     let clock = RunClock::start();
     attempt(args, targets, clock, make).unwrap_or_else(|failure| {
         let (meaning, exit) = (failure.meaning, failure.report());
@@ -102,7 +102,7 @@ fn attempt(
         let printed = dry_run(&plan, is_drawn, &*workload, args.operations);
         return Ok(end(printed, Exit::Valid));
     }
-    let mut setting = set(
+    let mut setting = set_up(
         &mut plan,
         is_drawn,
         &args.results,
@@ -119,7 +119,7 @@ fn attempt(
     let runtime = tokio::runtime::Runtime::new().map_err(no_runtime)?;
     let mut evidence = runtime.block_on(async {
         listen(&setting.interrupt).map_err(no_runtime)?;
-        ran(plan, &setting, args.keep_data).await
+        run_plan(plan, &setting, args.keep_data).await
     })?;
     let (verdict, stored) = judged(&mut evidence, &setting)?;
     if let Some(scenario) = &evidence.plan.scenario
@@ -198,7 +198,7 @@ fn dry_run(plan: &Plan, is_drawn: bool, workload: &dyn Load, operations: u32) ->
 }
 
 /// Enters the sandbox and makes the folder: all that a plan needs before anything is started.
-pub(super) fn set(
+pub(super) fn set_up(
     plan: &mut Plan,
     is_drawn: bool,
     results: &Path,
@@ -288,7 +288,7 @@ fn listen(interrupt: &Interrupt) -> io::Result<()> {
 }
 
 /// Runs the plan. One that was interrupted before it began leaves nothing to look into.
-async fn ran(plan: Plan, setting: &Setting, keep_data: bool) -> Result<Evidence, Failure> {
+async fn run_plan(plan: Plan, setting: &Setting, keep_data: bool) -> Result<Evidence, Failure> {
     let error = match run::run(plan, setting).await {
         Ok(evidence) => return Ok(evidence),
         Err(error) => error,

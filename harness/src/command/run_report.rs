@@ -143,8 +143,6 @@ fn for_a_person(path: &Path) -> String {
 }
 
 fn node_view(node: Node, folder: &RunFolder, record: &RunRecord) -> NodeView {
-    let name = node.to_string();
-    let log = folder.file("nodes").join(&name).join("log.txt");
     let deaths = record.deaths.iter();
     NodeView {
         restarts: restarts(node, record),
@@ -152,8 +150,8 @@ fn node_view(node: Node, folder: &RunFolder, record: &RunRecord) -> NodeView {
             .filter(|ended| ended.death.node == node)
             .map(|ended| (ended.time, how(&ended.death)))
             .collect(),
-        log_tail: last_lines(&log, LOG_LINES),
-        name,
+        log_tail: last_lines(&folder.node_log(node), LOG_LINES),
+        name: node.to_string(),
     }
 }
 

@@ -1,6 +1,6 @@
 //! `ordeal target`: a description and a client to begin with, and whether they are right.
 
-use super::run::{no_runtime, set};
+use super::run::{no_runtime, set_up};
 use super::run_report::quoted;
 use crate::args::{Language, NewArgs, TargetCheckArgs, TargetCommand};
 use crate::clock::RunClock;
@@ -29,9 +29,7 @@ pub(crate) fn target(command: &TargetCommand, targets: &Targets) -> Exit {
         TargetCommand::New(args) => match new(args) {
             Ok(told) => end(print(&told), Exit::Valid),
             Err(error) => {
-                let dir = args.dir.display();
-                say(format_args!("ordeal: cannot write to {dir}: {error}"));
-                Exit::Usage
+                Failure::usage(format!("cannot write to {}: {error}", args.dir.display())).report()
             }
         },
         TargetCommand::Check(args) => match check(args, targets) {
@@ -137,7 +135,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     // Once everything has ended, however it did, nobody writes there any more.
     let remove = || drop(passing.map(fs::remove_dir_all));
     let enter = || sandbox::enter_until(remove);
-    let setting = set(&mut plan, false, results, RunClock::start(), targets, enter)?;
+    let setting = set_up(&mut plan, false, results, RunClock::start(), targets, enter)?;
     let runtime = tokio::runtime::Runtime::new().map_err(no_runtime)?;
     let mut wrong = 0;
     let mut tell = |InspectionResult { what, result }: InspectionResult| {

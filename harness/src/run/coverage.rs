@@ -112,10 +112,8 @@ fn faults_of(
         .map(|(class, (planned, proven))| format!("{proven} of {planned} {class}"))
         .collect();
     let is_any_proven = classes.values().any(|(_, proven)| *proven > 0);
-    let is_dispensable = |class: FaultClass| {
-        let is_order = matches!(class, FaultClass::Admin | FaultClass::Membership);
-        has_orders_between && is_any_proven && is_order
-    };
+    let is_dispensable =
+        |class: FaultClass| has_orders_between && is_any_proven && class.is_offered_by_target();
     let missing: Vec<String> = classes
         .iter()
         .filter(|(class, (_, proven))| *proven == 0 && !is_dispensable(**class))

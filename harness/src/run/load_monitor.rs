@@ -45,7 +45,7 @@ impl LoadMonitor {
 }
 
 async fn look(clock: RunClock, stop: CancellationToken) -> MachineLoad {
-    let (mut load, mut threads) = (MachineLoad::default(), Threads::default());
+    let (mut load, mut threads) = (MachineLoad::default(), ThreadCpuTimes::default());
     let mut looks = 0;
     while !stop.is_cancelled() {
         let begun = clock.now();
@@ -71,9 +71,9 @@ async fn look(clock: RunClock, stop: CancellationToken) -> MachineLoad {
 
 /// What the kernel said last of each thread.
 #[derive(Debug, Default)]
-struct Threads(BTreeMap<PathBuf, CpuTime>);
+struct ThreadCpuTimes(BTreeMap<PathBuf, CpuTime>);
 
-impl Threads {
+impl ThreadCpuTimes {
     /// What came to the account of all processes below `proc` since the last time. In a sandbox
     /// these are the run's own; a kernel that keeps no account has nothing to tell.
     fn account(&mut self, proc: &Path) -> CpuTime {
@@ -131,7 +131,7 @@ mod tests {
         thread("7/task/7", "1000 50 3\n");
         thread("7/task/8", "1 1 1\n");
         thread("self/task/7", "9999 9999 9\n");
-        let mut threads = Threads::default();
+        let mut threads = ThreadCpuTimes::default();
         let nanos = |ran, waited| CpuTime {
             ran: Duration::from_nanos(ran),
             waited: Duration::from_nanos(waited),

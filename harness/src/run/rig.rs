@@ -223,14 +223,14 @@ impl Rig {
 }
 
 /// What makes disks ill, and what has to be done to a node's command for it.
-type IllDisks = (Option<Arc<dyn Disks>>, Option<Prepare>);
+type FaultyDisks = (Option<Arc<dyn Disks>>, Option<Prepare>);
 
 /// The disks under the nodes' data, if the plan has a fault that makes them ill.
 fn disks(
     plan: &Plan,
     setting: &Setting,
     clocks: Option<&Arc<VdsoClocks>>,
-) -> Result<IllDisks, RunError> {
+) -> Result<FaultyDisks, RunError> {
     let Some(means) = setting.disks else {
         return Ok((None, None));
     };
@@ -287,8 +287,8 @@ fn commands(
             program: program.program,
             args: program.args.into_iter().map(Into::into).collect(),
             env: Vec::new(),
-            cwd: folder.clone(),
-            log: folder.join("log.txt"),
+            cwd: folder,
+            log: setting.folder.node_log(node),
         };
         commands.insert(node, command);
     }

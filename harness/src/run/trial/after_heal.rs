@@ -42,15 +42,14 @@ impl Trial<'_> {
     /// How a node stands now: later its log ends with its shutdown.
     fn status(&self, node: Node) -> NodeStatus {
         let view = self.observers.cluster.view(node);
-        let (view, node) = (view.as_ref(), node.to_string());
-        let folder = self.setting.folder.file("nodes").join(&node);
+        let view = view.as_ref();
         NodeStatus {
-            node,
+            node: node.to_string(),
             role: view.map(|view| view.role.clone()),
             term: view.map(|view| view.term).filter(|term| *term > 0),
             applied: view.and_then(|view| view.applied),
             last: view.and_then(|view| view.applied.and(Some(view.last))),
-            log_tail: last_lines(&folder.join("log.txt"), LOG_LINES),
+            log_tail: last_lines(&self.setting.folder.node_log(node), LOG_LINES),
         }
     }
 

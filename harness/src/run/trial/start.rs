@@ -84,8 +84,7 @@ impl Trial<'_> {
         let Some(NodeDeath { death, .. }) = self.rig.deaths().into_iter().next() else {
             return Ok(());
         };
-        let nodes = self.setting.folder.file("nodes");
-        let log = nodes.join(death.node.to_string()).join("log.txt");
+        let log = self.setting.folder.node_log(death.node);
         let words = match death.last_words() {
             Some(words) => format!("its last words: {words}"),
             None => "it said nothing".to_owned(),

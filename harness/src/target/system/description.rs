@@ -11,7 +11,7 @@ use super::SystemError;
 use super::template;
 use crate::span::Span;
 use crate::target;
-use choice::Choice;
+use choice::TargetOption;
 pub(crate) use files::build_command;
 use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::network::NODES_MAX;
@@ -60,7 +60,7 @@ pub(crate) struct Description {
     /// What is a node.
     pub(crate) command: Vec<String>,
     /// The signal that asks it to end.
-    #[serde(default, skip_serializing_if = "StopSignal::is_usual")]
+    #[serde(default, skip_serializing_if = "is_usual")]
     pub(crate) stop_signal: StopSignal,
     /// Further exit codes of a node that ended as it was told.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -85,7 +85,7 @@ pub(crate) struct Description {
     pub(crate) lists: BTreeMap<String, NodeList>,
     /// What may be chosen for a run.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) options: BTreeMap<String, Choice>,
+    pub(crate) options: BTreeMap<String, TargetOption>,
     /// Flags that a run draws: one of each list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) vary: Vec<Vec<String>>,
@@ -95,8 +95,8 @@ pub(crate) struct Description {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) without: BTreeMap<FaultClass, String>,
     /// How long it may need for what.
-    #[serde(default, skip_serializing_if = "Times::is_usual")]
-    pub(crate) times: Times,
+    #[serde(default, skip_serializing_if = "is_usual")]
+    pub(crate) times: TimeLimits,
     /// The texts of its files, by name: filled in when a description is read.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) texts: BTreeMap<String, String>,
@@ -199,17 +199,10 @@ pub(crate) enum StopSignal {
     Usr2,
 }
 
-impl StopSignal {
-    #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde asks like this")]
-    pub(super) fn is_usual(&self) -> bool {
-        *self == StopSignal::Term
-    }
-}
-
 /// How long a system may need for what.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Times {
+pub(crate) struct TimeLimits {
     /// From its start to the first acknowledged write.
     pub(crate) start: Option<Span>,
     /// From the restart of a node until it answers.
@@ -224,10 +217,8 @@ pub(crate) struct Times {
     pub(crate) settle: Option<Span>,
 }
 
-impl Times {
-    fn is_usual(&self) -> bool {
-        *self == Times::default()
-    }
+fn is_usual<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl Description {
@@ -428,7 +419,8 @@ impl Description {
         &self,
         options: &BTreeMap<String, String>,
     ) -> Result<BTreeMap<String, String>, SystemError> {
-        let usual = |(name, choice): (&String, &Choice)| (name.clone(), choice.usual().to_owned());
+        let usual =
+            |(name, choice): (&String, &TargetOption)| (name.clone(), choice.usual().to_owned());
         let mut all: BTreeMap<String, String> = self.options.iter().map(usual).collect();
         for (name, value) in options {
             let names = self.options.keys().map(String::as_str);

@@ -153,15 +153,15 @@ impl Launch {
     fn start(&self) -> io::Result<ExitCode> {
         self.prepare()?;
         self.configure()?;
-        let is_plain = self.stop_signal.is_usual() && self.stop_codes.is_empty();
+        let is_plain = self.stop_signal == StopSignal::Term && self.stop_codes.is_empty();
         if let ([(_, words)], true) = (self.programs.as_slice(), is_plain) {
             return Err(named(words, &self.command(words).exec()));
         }
-        self.attend()
+        self.supervise()
     }
 
     /// Runs all programs until one ends, or until told to stop: then all do.
-    fn attend(&self) -> io::Result<ExitCode> {
+    fn supervise(&self) -> io::Result<ExitCode> {
         // Blocked before anybody is started, so that none is missed.
         let mut signals = SigSet::empty();
         for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGCHLD] {

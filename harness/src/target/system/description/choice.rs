@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 /// What may be chosen for a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Choice {
+pub(crate) struct TargetOption {
     /// What it does.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) summary: String,
@@ -44,7 +44,7 @@ fn at_least_one<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String
     }
 }
 
-impl Choice {
+impl TargetOption {
     /// What there is to choose, the usual one first, and what it does.
     pub(crate) fn in_words(&self) -> String {
         let usual = self.usual();
@@ -130,7 +130,7 @@ fn version(text: &str) -> Vec<u64> {
 mod tests {
     use super::*;
 
-    fn choice(text: &str) -> Choice {
+    fn choice(text: &str) -> TargetOption {
         toml::from_str(text).unwrap()
     }
 
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn a_list_of_values_has_some() {
-        let refused = toml::from_str::<Choice>("values = []").unwrap_err();
+        let refused = toml::from_str::<TargetOption>("values = []").unwrap_err();
         assert!(
             refused.to_string().contains("name at least one"),
             "{refused}"
