@@ -20,11 +20,11 @@ mod figure;
 mod html;
 mod junit;
 mod lane;
+mod linearizable_prefix;
 mod loss;
 mod markdown;
 mod operation;
 mod operation_diagram;
-mod order;
 mod plot;
 mod record;
 mod run_list;
@@ -35,7 +35,7 @@ mod table;
 mod text;
 mod timeline;
 
-pub(crate) use clients::Clients;
+pub(crate) use clients::HistoryView;
 pub(crate) use fault::{FaultStatus, FaultView};
 pub(crate) use html::html;
 pub(crate) use junit::junit;
@@ -43,7 +43,7 @@ pub(crate) use markdown::markdown;
 pub(crate) use run_list::{Filter, ListedRun, comparison, run_list_page};
 pub(crate) use text::text;
 
-use crate::run::{ClockReading, Observation};
+use crate::evidence::{ClockReading, Observation};
 use crate::verdict::Verdict;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::scenario::StepEvent;
@@ -54,7 +54,7 @@ pub(crate) struct RunView<'a> {
     /// What it amounts to.
     pub(crate) verdict: &'a Verdict,
     /// What clients did and saw, from `history.jsonl`.
-    pub(crate) clients: &'a Clients,
+    pub(crate) clients: &'a HistoryView,
     /// What was done to the target, on the same clock.
     pub(crate) faults: &'a [FaultView],
     /// What the nodes said of themselves, on the same clock.
@@ -69,6 +69,8 @@ pub(crate) struct RunView<'a> {
     pub(crate) facts: &'a [(String, String)],
     /// The run's folder, as a person would type it.
     pub(crate) folder: &'a str,
+    /// How ordeal is called there, as a shell takes it.
+    pub(crate) program: &'a str,
     /// The command that does all this again.
     pub(crate) reproduce: &'a str,
     /// What became of each step of its scenario.

@@ -117,7 +117,7 @@ pub(crate) fn check(args: &CheckArgs) -> Exit {
             }),
         };
         if !args.json {
-            printed = printed.and_then(|()| print(&outcome.told(args.explain)));
+            printed = printed.and_then(|()| print(&outcome.to_text(args.explain)));
         }
         outcomes.push(outcome);
     }
@@ -140,7 +140,7 @@ pub(super) fn torn(line: usize) -> String {
 }
 
 fn judge_one(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
-    if let Some(run) = run::asked(path, args) {
+    if let Some(run) = run::finished_run(path, args) {
         return run::judge(&run, args);
     }
     let path = history_in(path)?;
@@ -203,8 +203,7 @@ impl RunWorkload {
     /// That of a history, where it is a run's and no other question is asked: the workload of the
     /// plan beside it, or of the flag; where there is neither, one that has these operations.
     fn of(history: &Path, args: &CheckArgs) -> Result<Option<Self>, Failure> {
-        let is_foreign = args.model.is_some() || args.initial.is_some() || args.level.is_some();
-        if is_foreign || args.workload.is_none() && !is_of_a_run(history, args)? {
+        if args.asks_for_model() || args.workload.is_none() && !is_of_a_run(history, args)? {
             return Ok(None);
         }
         let plan = Plan::stored(&history.with_file_name("plan.toml")).ok();
@@ -358,7 +357,7 @@ mod tests {
             fs::write(folder.path().join("history.jsonl"), text).unwrap();
             match judge_one(folder.path(), &args) {
                 Ok(judged) => {
-                    let told = FileOutcome::Judged(Box::new(judged)).told(true);
+                    let told = FileOutcome::Judged(Box::new(judged)).to_text(true);
                     assert!(told.contains("judged as"), "{told}");
                     true
                 }

@@ -1,14 +1,14 @@
 //! `ordeal run`: one run, from the plan to the verdict.
 
 use super::doctor::RowText;
-use super::tell::{rerun, tell};
+use super::run_report::{publish, rerun};
 use crate::args::{RunArgs, ScenarioArgs};
-use crate::clock::Clock;
+use crate::clock::RunClock;
 use crate::console::{end, print, say};
 use crate::evidence::{Evidence, RECORD_FILE, Rerun};
 use crate::failure::Failure;
 use crate::plan::{self, Plan, PlanError};
-use crate::run::{self, Interrupt, RunError, Setting, Violation, on_signals};
+use crate::run::{self, FirstViolation, Interrupt, RunError, Setting, on_signals};
 use crate::store::{PROCESSES_FILE, ProcessIdentity, RunFolder, RunProcesses, StoreError};
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
@@ -56,7 +56,7 @@ pub(crate) fn run(args: &RunArgs, targets: &Targets) -> Exit {
     if args.with_parent.is_some_and(|parent| !ends_with(parent)) {
         return Exit::Interrupted(Signal::SIGKILL as u8);
     }
-    tried(args, targets, make_plan)
+    run_reporting(args, targets, make_plan)
 }
 
 /// Does one scripted run and tells what it found, and whether that is what the scenario announces.
@@ -65,7 +65,7 @@ pub(crate) fn scenario(args: &ScenarioArgs, targets: &Targets) -> Exit {
         say("ordeal: --runs is for `ordeal run`, which takes a plan file with a scenario, too");
         return Exit::Usage;
     }
-    tried(&args.run, targets, make_scripted_plan)
+    run_reporting(&args.run, targets, make_scripted_plan)
 }
 
 /// Has the kernel end this process with the one that started it; false where that is gone already.
@@ -75,10 +75,10 @@ fn ends_with(parent: u32) -> bool {
 }
 
 /// How the plan comes about, and whether its faults were drawn just now.
-type Make = fn(&RunArgs, &Targets) -> Result<(Plan, bool), PlanError>;
+type PlanBuilder = fn(&RunArgs, &Targets) -> Result<(Plan, bool), PlanError>;
 
-fn tried(args: &RunArgs, targets: &Targets, make: Make) -> Exit {
-    let clock = Clock::start();
+fn run_reporting(args: &RunArgs, targets: &Targets, make: PlanBuilder) -> Exit {
+    let clock = RunClock::start();
     attempt(args, targets, clock, make).unwrap_or_else(|failure| {
         let (meaning, exit) = (failure.meaning, failure.report());
         if let Some(why) = meaning {
@@ -90,14 +90,19 @@ fn tried(args: &RunArgs, targets: &Targets, make: Make) -> Exit {
     })
 }
 
-fn attempt(args: &RunArgs, targets: &Targets, clock: Clock, make: Make) -> Result<Exit, Failure> {
+fn attempt(
+    args: &RunArgs,
+    targets: &Targets,
+    clock: RunClock,
+    make: PlanBuilder,
+) -> Result<Exit, Failure> {
     let (mut plan, is_drawn) = make(args, targets)?;
     if args.dry_run {
         let workload = plan.load();
         let printed = dry_run(&plan, is_drawn, &*workload, args.operations);
         return Ok(end(printed, Exit::Valid));
     }
-    let mut setting = set(
+    let mut setting = set_up(
         &mut plan,
         is_drawn,
         &args.results,
@@ -114,7 +119,7 @@ fn attempt(args: &RunArgs, targets: &Targets, clock: Clock, make: Make) -> Resul
     let runtime = tokio::runtime::Runtime::new().map_err(no_runtime)?;
     let mut evidence = runtime.block_on(async {
         listen(&setting.interrupt).map_err(no_runtime)?;
-        ran(plan, &setting, args.keep_data).await
+        run_plan(plan, &setting, args.keep_data).await
     })?;
     let (verdict, stored) = judged(&mut evidence, &setting)?;
     if let Some(scenario) = &evidence.plan.scenario
@@ -128,7 +133,7 @@ fn attempt(args: &RunArgs, targets: &Targets, clock: Clock, make: Make) -> Resul
             verdict.exit().code()
         ));
     }
-    let told = tell(&setting.folder, &evidence, &verdict, args.keep_data);
+    let told = publish(&setting.folder, &evidence, &verdict, args.keep_data);
     if let Err(error) = stored.map_err(Failure::from).and(told) {
         let failure = Failure::harness(format!("the run is over, but {error}"));
         // A violation outranks everything, a full disk too.
@@ -193,11 +198,11 @@ fn dry_run(plan: &Plan, is_drawn: bool, workload: &dyn Load, operations: u32) ->
 }
 
 /// Enters the sandbox and makes the folder: all that a plan needs before anything is started.
-pub(super) fn set(
+pub(super) fn set_up(
     plan: &mut Plan,
     is_drawn: bool,
     results: &Path,
-    clock: Clock,
+    clock: RunClock,
     targets: &Targets,
     enter: impl FnOnce() -> Result<Sandbox, SandboxError>,
 ) -> Result<Setting, Failure> {
@@ -227,7 +232,7 @@ pub(super) fn set(
         backend,
         disks,
         interrupt: Interrupt::default(),
-        violation: Violation::default(),
+        violation: FirstViolation::default(),
         rerun: Rerun::default(),
     })
 }
@@ -283,7 +288,7 @@ fn listen(interrupt: &Interrupt) -> io::Result<()> {
 }
 
 /// Runs the plan. One that was interrupted before it began leaves nothing to look into.
-async fn ran(plan: Plan, setting: &Setting, keep_data: bool) -> Result<Evidence, Failure> {
+async fn run_plan(plan: Plan, setting: &Setting, keep_data: bool) -> Result<Evidence, Failure> {
     let error = match run::run(plan, setting).await {
         Ok(evidence) => return Ok(evidence),
         Err(error) => error,

@@ -1,11 +1,12 @@
 //! How it came to that, as far as it is seen from outside: who was cut off and still answered, who
 //! led by then, and what the one did not know of the other.
 
-use super::fault::Window;
+use super::fault::TimeInterval;
 use super::figure::at;
-use super::operation::{Ending, OperationExt};
+use super::operation::{Ending, OperationExt, attributed};
 use super::{FaultStatus, FaultView, RunView};
 use ordeal_checker::history::Time;
+use ordeal_nemesis::{Fault, Shape};
 use ordeal_workloads::pairing::Operation;
 
 /// Who was elected after a term, and by when that was seen.
@@ -43,7 +44,12 @@ pub(super) enum NodeFault<'a> {
 
 impl<'a> NodeFault<'a> {
     /// Of a node that acknowledged something at that time, in that term.
-    pub(super) fn of(run: &RunView<'a>, node: &str, during: Window, term: Option<u64>) -> Self {
+    pub(super) fn of(
+        run: &RunView<'a>,
+        node: &str,
+        during: TimeInterval,
+        term: Option<u64>,
+    ) -> Self {
         if let Some(fault) = in_force(run, node, during) {
             return NodeFault::During(fault);
         }
@@ -65,7 +71,7 @@ impl<'a> NodeFault<'a> {
 }
 
 /// The faults that hit a node, and from when to when.
-fn hits<'a>(run: &RunView<'a>, node: &str) -> impl Iterator<Item = (&'a FaultView, Window)> {
+fn hits<'a>(run: &RunView<'a>, node: &str) -> impl Iterator<Item = (&'a FaultView, TimeInterval)> {
     let end = run.clients.end;
     let hit = run.faults.iter().filter(move |fault| {
         fault.status != FaultStatus::NoEffect && fault.nodes.iter().any(|one| one == node)
@@ -74,7 +80,7 @@ fn hits<'a>(run: &RunView<'a>, node: &str) -> impl Iterator<Item = (&'a FaultVie
 }
 
 /// What was done to a node at that time: of several what keeps it from the others.
-fn in_force<'a>(run: &RunView<'a>, node: &str, (from, to): Window) -> Option<&'a FaultView> {
+fn in_force<'a>(run: &RunView<'a>, node: &str, (from, to): TimeInterval) -> Option<&'a FaultView> {
     let there = hits(run, node).filter(|(_, (begun, over))| *begun <= to && *over >= from);
     let worst = there.max_by_key(|(fault, (begun, _))| (separates(fault), *begun));
     worst.map(|(fault, _)| fault)
@@ -88,29 +94,29 @@ pub(super) fn is_under_fault(run: &RunView<'_>, operation: &Operation) -> bool {
 
 /// How surely a fault keeps a node from learning what others do.
 fn separates(fault: &FaultView) -> u8 {
-    match fault.class.as_str() {
-        "partition" => 2,
-        "packet" | "pause" => 1,
+    match fault.what {
+        Fault::Partition(_) => 2,
+        Fault::Packets(_) | Fault::Pause(_) => 1,
         _ => 0,
     }
 }
 
-/// What became of a node that a fault of that class hit.
+/// What became of a node that this fault hit.
 fn suffered(fault: &FaultView) -> &'static str {
-    match fault.class.as_str() {
-        "partition" if fault.what.starts_with("client") => "was cut off from clients",
-        "partition" if fault.what.starts_with("one-way") => "was cut off in one direction",
-        "partition" if fault.what.starts_with("ring") => "heard only its neighbours",
-        "partition" if fault.what.starts_with("bridge") => "was in a partial partition",
-        "partition" => "was cut off from the others",
-        "packet" => "lost or delayed packets",
-        "pause" => "was paused",
-        "kill" | "kill-starting" | "crash-loop" => "was killed",
-        "stop" => "was stopped",
-        "power-loss" => "lost power",
-        "disk" => "had a failing disk",
-        "damage" => "had its disk damaged",
-        "clock" => "had a wrong clock",
+    match fault.what {
+        Fault::Partition(Shape::ClientCut(_)) => "was cut off from clients",
+        Fault::Partition(Shape::OneWay { .. }) => "was cut off in one direction",
+        Fault::Partition(Shape::MajoritiesRing(_)) => "heard only its neighbours",
+        Fault::Partition(Shape::Bridge { .. }) => "was in a partial partition",
+        Fault::Partition(_) => "was cut off from the others",
+        Fault::Packets(_) => "lost or delayed packets",
+        Fault::Pause(_) => "was paused",
+        Fault::Kill(_) | Fault::StartKill(_) | Fault::CrashLoop(_) => "was killed",
+        Fault::Stop(_) | Fault::Restart(_) => "was stopped",
+        Fault::PowerLoss(_) => "lost power",
+        Fault::Disk(_) => "had a failing disk",
+        Fault::Damage(_) => "had its disk damaged",
+        Fault::Clock(_) => "had a wrong clock",
         _ => "was under a fault",
     }
 }
@@ -123,21 +129,20 @@ fn named(fault: &FaultView, end: Time) -> String {
     }
 }
 
-/// `p1’s write k3 = 2`.
-fn asked(operation: &Operation) -> String {
-    format!("{}’s {}", operation.process(), operation.asked())
-}
-
 /// Why an answer was wrong, where it is known what was missed.
 pub(super) fn cause(run: &RunView<'_>, wrong: &Operation, missed: &Operation) -> Option<String> {
     let (node, heard) = (wrong.node()?, wrong.completed()?);
     let (by, is_ok) = (missed.node()?, missed.ending() == Ending::Ok);
-    let answer = format!("it answered {} with “{}”", asked(wrong), wrong.answered());
+    let answer = format!(
+        "it answered {} with “{}”",
+        attributed(wrong),
+        wrong.completion_text()
+    );
     let acknowledged = match missed.completed() {
-        Some(time) if is_ok => format!("had acknowledged {} at {}", asked(missed), at(time)),
+        Some(time) if is_ok => format!("had acknowledged {} at {}", attributed(missed), at(time)),
         _ => format!(
             "had taken {}, of which its client heard nothing",
-            asked(missed)
+            attributed(missed)
         ),
     };
     let is_earlier = missed
@@ -173,9 +178,9 @@ pub(super) fn cause(run: &RunView<'_>, wrong: &Operation, missed: &Operation) ->
     });
     let rest = match next.filter(|next| next.by <= heard) {
         Some(next) if next.node == by => {
-            format!("{} and {acknowledged}", elected(next))
+            format!("by {} and {acknowledged}", elected(next))
         }
-        Some(next) => format!("{}, and {by} {acknowledged}", elected(next)),
+        Some(next) => format!("by {}, and {by} {acknowledged}", elected(next)),
         None => format!("{by} {acknowledged}"),
     };
     Some(format!("{opening} But {rest}: {node} did not know that."))
@@ -183,18 +188,13 @@ pub(super) fn cause(run: &RunView<'_>, wrong: &Operation, missed: &Operation) ->
 
 /// ` By 7.421 s n1 had been elected leader of term 3.`, or nothing where nobody was.
 pub(super) fn then(next: Option<Leader<'_>>) -> String {
-    next.map_or(String::new(), |next| {
-        format!(" By {}.", &elected(next)[3..])
-    })
+    next.map_or(String::new(), |next| format!(" By {}.", elected(next)))
 }
 
-/// `by 7.421 s n1 had been elected leader of term 3`.
+/// `7.421 s n1 had been elected leader of term 3`, to follow a “by”.
 fn elected(next: Leader<'_>) -> String {
     let Leader { node, term, by } = next;
-    format!(
-        "by {} {node} had been elected leader of term {term}",
-        at(by)
-    )
+    format!("{} {node} had been elected leader of term {term}", at(by))
 }
 
 /// What became of an acknowledged write that a later leader does not have.
@@ -204,7 +204,7 @@ fn lost(run: &RunView<'_>, write: &Operation, by: &str, seen: &str) -> String {
     let next = then(next_leader(run, write.term()));
     format!(
         "{by} acknowledged {} at {}. {}.{next} {seen}: what {by} had acknowledged was not there.",
-        asked(write),
+        attributed(write),
         at(until),
         node_fault.words(by, run.clients.end),
     )
@@ -213,13 +213,13 @@ fn lost(run: &RunView<'_>, write: &Operation, by: &str, seen: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::order::Order;
+    use crate::report::linearizable_prefix::LinearizablePrefix;
     use crate::report::sample::Sample;
 
-    fn told(sample: &Sample) -> String {
-        sample.told(|run| {
+    fn cause_of(sample: &Sample) -> String {
+        sample.render(|run| {
             let anomaly = &sample.verdict.consistency.findings[0].anomalies[0];
-            let order = Order::of(anomaly, &run.clients.operations).unwrap();
+            let order = LinearizablePrefix::of(anomaly, &run.clients.operations).unwrap();
             cause(run, order.impossible().unwrap(), order.writer().unwrap()).unwrap()
         })
     }
@@ -235,7 +235,7 @@ mod tests {
             event.term = Some(if is_read { 1 } else { 2 });
         }
         assert_eq!(
-            told(&sample),
+            cause_of(&sample),
             "n3 was cut off from the others (isolate n3, 3.000 s – 6.000 s) and still answered: at \
              5.304 s it answered p2’s read k3 with “1”. But by 1.440 s n2 had been elected leader \
              of term 2 and had acknowledged p1’s write k3 = 2 at 4.010 s: n3 did not know that."
@@ -250,7 +250,7 @@ mod tests {
             event.node = Some(if is_read { "n2" } else { "n1" }.into());
             event.term = Some(if is_read { 2 } else { 1 });
         }
-        let story = told(&sample);
+        let story = cause_of(&sample);
         assert!(
             story.starts_with("n1 acknowledged p1’s write k3 = 2 at 4.010 s."),
             "{story}"
@@ -270,7 +270,7 @@ mod tests {
             "bridge n1 | n2 | n3",
             "one-way n1 -> n3",
         ] {
-            fault.what = what.into();
+            fault.what = what.parse().unwrap();
             assert!(!suffered(&fault).contains("from the others"), "{what}");
         }
     }

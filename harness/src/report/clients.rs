@@ -2,7 +2,7 @@
 //!
 //! A history is read twice: once for who lived when and how much there is, once to draw it.
 
-use super::anomaly::TOLD_MAX;
+use super::anomaly::EXPLAINED_MAX;
 use super::figure::millis;
 use super::lane::Lane;
 use super::loss::{LostWrite, lost_write_invocations};
@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Above this, operations that touch on the screen are drawn as one where no script runs, and only
 /// those are kept whole that an anomaly is about.
-pub(super) const OPERATIONS_TOLD_MAX: u64 = 25_000;
+pub(super) const OPERATIONS_KEPT_MAX: u64 = 25_000;
 /// More lanes than an eye can follow: further ones are laid over the first.
 const LANES_MAX: usize = 64;
 /// How many boxes a lane has room for.
@@ -26,7 +26,7 @@ const LANE_BOXES_MAX: f64 = 1_500.0;
 
 /// What clients did.
 #[derive(Debug)]
-pub(crate) struct Clients {
+pub(crate) struct HistoryView {
     /// How many operations there were.
     pub(super) count: u64,
     /// The last instant that anything is known about.
@@ -48,7 +48,7 @@ pub(crate) struct Clients {
     lane_of: BTreeMap<Process, usize>,
 }
 
-impl Clients {
+impl HistoryView {
     /// Of a history that can be read as often as need be, in a run that lasted at least `until`.
     ///
     /// # Errors
@@ -61,15 +61,19 @@ impl Clients {
         let anomalies = anomalies(verdict);
         let events = |(_, _, anomaly): &(_, _, &Anomaly)| anomaly.events.clone();
         let witnesses: BTreeSet<u64> = anomalies.iter().flat_map(events).collect();
-        let mut survey = Survey {
-            explained: anomalies.iter().take(TOLD_MAX).flat_map(events).collect(),
+        let mut statistics = HistoryStatistics {
+            explained: anomalies
+                .iter()
+                .take(EXPLAINED_MAX)
+                .flat_map(events)
+                .collect(),
             lost_writes: lost_write_invocations(verdict),
-            ..Survey::default()
+            ..HistoryStatistics::default()
         };
         for event in history()? {
-            survey.see(&event?);
+            statistics.see(&event?);
         }
-        let mut builder = ClientsBuilder::new(survey, until, witnesses);
+        let mut builder = HistoryViewBuilder::new(statistics, until, witnesses);
         let mut pairing = Pairing::default();
         for event in history()? {
             let over = pairing.see(event?);
@@ -89,7 +93,7 @@ impl Clients {
 
     /// Whether all operations are kept whole.
     pub(super) fn are_all_kept(&self) -> bool {
-        self.count <= OPERATIONS_TOLD_MAX
+        self.count <= OPERATIONS_KEPT_MAX
     }
 
     /// In which lane an operation is drawn.
@@ -105,7 +109,7 @@ fn span(end: Time) -> f64 {
 
 /// What must be known of a history before it is drawn.
 #[derive(Default)]
-struct Survey {
+struct HistoryStatistics {
     invocations: u64,
     succeeded: u64,
     end: Time,
@@ -119,7 +123,7 @@ struct Survey {
     lost_writes: BTreeSet<u64>,
 }
 
-impl Survey {
+impl HistoryStatistics {
     fn see(&mut self, event: &Event) {
         self.end = self.end.max(event.time);
         self.succeeded += u64::from(event.kind == EventKind::Ok);
@@ -164,41 +168,41 @@ fn object(invocation: &Event) -> Option<String> {
 }
 
 /// Draws operation after operation.
-struct ClientsBuilder {
-    clients: Clients,
+struct HistoryViewBuilder {
+    clients: HistoryView,
     phases: BTreeMap<String, Time>,
     witnesses: BTreeSet<u64>,
-    survey: Survey,
+    statistics: HistoryStatistics,
     span: f64,
     /// Boxes closer than this become one.
     gap: f64,
 }
 
-impl ClientsBuilder {
-    fn new(survey: Survey, until: Time, witnesses: BTreeSet<u64>) -> Self {
-        let (lane_of, lanes) = survey.lanes();
-        let end = survey.end.max(until);
+impl HistoryViewBuilder {
+    fn new(statistics: HistoryStatistics, until: Time, witnesses: BTreeSet<u64>) -> Self {
+        let (lane_of, lanes) = statistics.lanes();
+        let end = statistics.end.max(until);
         let span = span(end);
-        let clients = Clients {
-            count: survey.invocations,
+        let clients = HistoryView {
+            count: statistics.invocations,
             end,
             phases: Vec::new(),
             lanes: (0..lanes.min(LANES_MAX)).map(|_| Lane::default()).collect(),
             series: Series::new(span),
             operations: Vec::new(),
             lost_writes: Vec::new(),
-            selection: Selection::of(survey.invocations, survey.succeeded),
+            selection: Selection::of(statistics.invocations, statistics.succeeded),
             lane_of,
         };
         let gap = match clients.are_all_kept() {
             true => 0.0,
             false => span / LANE_BOXES_MAX,
         };
-        ClientsBuilder {
+        HistoryViewBuilder {
             clients,
             phases: BTreeMap::new(),
             witnesses,
-            survey,
+            statistics,
             span,
             gap,
         }
@@ -220,7 +224,7 @@ impl ClientsBuilder {
             lane.lines.add(&operation, is_witness);
         }
         if self
-            .survey
+            .statistics
             .lost_writes
             .contains(&operation.invocation.index)
         {
@@ -228,15 +232,17 @@ impl ClientsBuilder {
         }
         let is_explained = || {
             let object = object(&operation.invocation);
-            self.survey.explained.contains(&operation.invocation.index)
-                || object.is_some_and(|object| self.survey.objects.contains(&object))
+            self.statistics
+                .explained
+                .contains(&operation.invocation.index)
+                || object.is_some_and(|object| self.statistics.objects.contains(&object))
         };
         if self.clients.are_all_kept() || is_explained() {
             self.clients.operations.push(operation);
         }
     }
 
-    fn finish(self) -> Clients {
+    fn finish(self) -> HistoryView {
         let mut clients = self.clients;
         clients.phases = self.phases.into_iter().collect();
         clients.phases.sort_by_key(|(_, begun)| *begun);
@@ -279,7 +285,7 @@ mod tests {
         let told = sample.clients().operations;
         assert_eq!(told.len(), 1);
         assert_eq!(told[0].ending(), Ending::Info);
-        assert_eq!(told[0].answered(), "never answered");
+        assert_eq!(told[0].completion_text(), "never answered");
     }
 
     #[test]

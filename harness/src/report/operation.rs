@@ -1,5 +1,6 @@
 //! An operation in words.
 
+use super::figure::{at, length};
 use ordeal_checker::history::{EventKind, Process, Time};
 use ordeal_workloads::Key;
 use ordeal_workloads::pairing::Operation;
@@ -51,9 +52,9 @@ pub(super) trait OperationExt {
     /// What it is done to, where that is one of several: `k3`.
     fn key(&self) -> Option<String>;
     /// What was asked: `write k3 = 5`.
-    fn asked(&self) -> String;
+    fn invocation_text(&self) -> String;
     /// What came of it: `5`, `nil`, `ok`, `fail: NOT_LEADER`, `unknown: TIMEOUT`.
-    fn answered(&self) -> String;
+    fn completion_text(&self) -> String;
 }
 
 impl OperationExt for Operation {
@@ -105,7 +106,7 @@ impl OperationExt for Operation {
         })
     }
 
-    fn asked(&self) -> String {
+    fn invocation_text(&self) -> String {
         if let Some(words) = asked(&self.invocation) {
             return words;
         }
@@ -119,7 +120,7 @@ impl OperationExt for Operation {
         words
     }
 
-    fn answered(&self) -> String {
+    fn completion_text(&self) -> String {
         let reads = self.invocation.value.is_null();
         let completion = self.completion.as_ref();
         let code = completion.and_then(|event| event.error.as_ref());
@@ -134,6 +135,26 @@ impl OperationExt for Operation {
             (Ending::Info, None) => "never answered".into(),
             (Ending::Info, Some(_)) => format!("unknown{code}"),
         }
+    }
+}
+
+/// `p1’s write k3 = 2`.
+pub(super) fn attributed(operation: &Operation) -> String {
+    format!("{}’s {}", operation.process(), operation.invocation_text())
+}
+
+/// `write k3 = 2 → ok`.
+pub(super) fn with_result(operation: &Operation) -> String {
+    let (invocation, completion) = (operation.invocation_text(), operation.completion_text());
+    format!("{invocation} → {completion}")
+}
+
+/// `4.000 s + 10 ms`: when it was invoked, and how long its client waited.
+pub(super) fn timing(operation: &Operation) -> String {
+    let invoked = at(operation.invoked());
+    match operation.latency() {
+        Some(latency) => format!("{invoked} + {}", length(latency)),
+        None => invoked,
     }
 }
 
@@ -171,7 +192,11 @@ mod tests {
                 invocation: asked,
                 completion: Some(answer),
             };
-            format!("{} → {}", operation.asked(), operation.answered())
+            format!(
+                "{} → {}",
+                operation.invocation_text(),
+                operation.completion_text()
+            )
         };
         assert_eq!(words("write", json!(5), json!(null)), "write k3 = 5 → ok");
         assert_eq!(words("read", json!(null), json!(null)), "read k3 → nil");

@@ -1,6 +1,6 @@
 //! Made-up runs for the tests of the report: a small one, a violated one, one as large as you like.
 
-use super::{Clients, FaultStatus, FaultView, NodeView, RunView, last_instant};
+use super::{FaultStatus, FaultView, HistoryView, NodeView, RunView, last_instant};
 use crate::evidence::{ClockReading, Observation};
 use crate::verdict::{AxisVerdict, FORMAT, OperationCounts, Timing, Verdict};
 use ordeal_checker::history::{Event, EventError, EventKind, Process, Time};
@@ -61,15 +61,15 @@ pub(super) struct Sample {
 }
 
 impl Sample {
-    pub(super) fn clients(&self) -> Clients {
+    pub(super) fn clients(&self) -> HistoryView {
         let until = last_instant(&self.faults, &self.observations);
         let events = || Ok::<_, Infallible>(self.history.iter().cloned().map(Ok));
-        let Ok(clients) = Clients::of(&self.verdict, until, events);
+        let Ok(clients) = HistoryView::of(&self.verdict, until, events);
         clients
     }
 
     /// What is told of it, that way.
-    pub(super) fn told<T>(&self, way: impl Fn(&RunView<'_>) -> T) -> T {
+    pub(super) fn render<T>(&self, way: impl Fn(&RunView<'_>) -> T) -> T {
         way(&RunView {
             verdict: &self.verdict,
             clients: &self.clients(),
@@ -80,6 +80,7 @@ impl Sample {
             plan: &self.plan,
             facts: &self.facts,
             folder: "results/runs/latest",
+            program: "ordeal",
             reproduce: "ordeal run --seed 7",
             steps: &self.steps,
         })
@@ -245,22 +246,19 @@ fn history(operations: u64, ms: u64, workers: u64) -> Vec<Event> {
 }
 
 fn faults(ms: u64) -> Vec<FaultView> {
-    let fault =
-        |class: &str, what: &str, nodes: &[&str], from: u64, to: u64, evidence: &str| FaultView {
-            class: class.into(),
-            what: what.into(),
-            nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
-            planned: Time(ms * MS * from / 100),
-            installed: Some(Time(ms * MS * from / 100 + 2 * MS)),
-            healed: Some(Time(ms * MS * to / 100)),
-            status: FaultStatus::Proven,
-            evidence: evidence.into(),
-        };
+    let fault = |what: &str, nodes: &[&str], from: u64, to: u64, evidence: &str| FaultView {
+        what: what.parse().unwrap(),
+        nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
+        planned: Time(ms * MS * from / 100),
+        installed: Some(Time(ms * MS * from / 100 + 2 * MS)),
+        healed: Some(Time(ms * MS * to / 100)),
+        status: FaultStatus::Proven,
+        evidence: evidence.into(),
+    };
     let gone = "n1 pid 41 gone, pid 77 serving";
     vec![
-        fault("kill", "kill leader", &["n1"], 15, 25, gone),
+        fault("kill leader", &["n1"], 15, 25, gone),
         fault(
-            "partition",
             "isolate n3",
             &["n3"],
             35,
@@ -268,7 +266,6 @@ fn faults(ms: u64) -> Vec<FaultView> {
             "812 packets dropped on 8 of 8 edges",
         ),
         fault(
-            "pause",
             "pause n2",
             &["n2"],
             45,

@@ -1,7 +1,7 @@
 //! What happened, in words: the sentences that every form of the report shares.
 
 use super::fault::count_proven;
-use super::figure::{count, length, thousands};
+use super::figure::{count, length_ms, thousands};
 use super::{FaultStatus, FaultView, RunView};
 use crate::verdict::{Exit, RECOVERY, Verdict};
 use ordeal_checker::verdict::{Anomaly, Validity};
@@ -102,9 +102,9 @@ pub(super) fn anomalies(verdict: &Verdict) -> Vec<(&'static str, Validity, &Anom
 
 /// `kill 4 of 4, partition 3 of 5`.
 pub(super) fn proven(faults: &[FaultView]) -> String {
-    let mut classes: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
+    let mut classes: BTreeMap<String, (u64, u64)> = BTreeMap::new();
     for fault in faults {
-        let (proven, planned) = classes.entry(&fault.class).or_default();
+        let (proven, planned) = classes.entry(fault.what.class().to_string()).or_default();
         *proven += u64::from(fault.status == FaultStatus::Proven);
         *planned += 1;
     }
@@ -126,7 +126,7 @@ pub(super) fn recovery(run: &RunView<'_>) -> String {
     match (run.verdict.timing.recovery_ms, not_asked(run.verdict)) {
         (Some(ms), _) => format!(
             "Every node served a write and a read again within {} of the last heal.",
-            length(ms.saturating_mul(1_000_000))
+            length_ms(ms)
         ),
         (None, Some(why)) => {
             format!("Whether the nodes serve again was {why}.")
@@ -163,19 +163,18 @@ fn leadership(run: &RunView<'_>) -> Option<String> {
 pub(super) fn story(run: &RunView<'_>) -> Vec<String> {
     let verdict = run.verdict;
     let counts = &verdict.operations;
-    let total = counts.ok + counts.fail + counts.info;
     let mut story = vec![format!(
         "A {} cluster of {} served the {} workload for {} under the nemesis {}.",
         verdict.target,
         count(run.nodes.len() as u64, "node"),
         verdict.workload,
-        length(verdict.timing.main_ms.saturating_mul(1_000_000)),
+        length_ms(verdict.timing.main_ms),
         verdict.nemesis,
     )];
     story.push(format!(
         "Clients completed {}: {} succeeded, {} failed for certain and changed nothing, and of {} \
          nobody knows whether they happened.",
-        count(total, "operation"),
+        count(counts.total(), "operation"),
         thousands(counts.ok),
         thousands(counts.fail),
         thousands(counts.info),
@@ -230,14 +229,14 @@ mod tests {
     #[test]
     fn the_headline_follows_the_exit() {
         let mut sample = Sample::small();
-        assert_eq!(sample.told(headline).0, "Valid");
+        assert_eq!(sample.render(headline).0, "Valid");
         sample.verdict.coverage.validity = Validity::Invalid;
-        assert_eq!(sample.told(headline).0, "Undecided");
+        assert_eq!(sample.render(headline).0, "Undecided");
         sample.verdict.progress.validity = Validity::Invalid;
-        assert_eq!(sample.told(headline).0, "No progress");
+        assert_eq!(sample.render(headline).0, "No progress");
         sample.verdict.durability.validity = Validity::Invalid;
         assert_eq!(
-            sample.told(headline).1,
+            sample.render(headline).1,
             "Writes that were acknowledged are gone."
         );
     }
@@ -284,7 +283,7 @@ mod tests {
 
     #[test]
     fn the_story_counts_and_names() {
-        let story = Sample::small().told(story).join(" ");
+        let story = Sample::small().render(story).join(" ");
         for part in [
             "A raft cluster of 3 nodes",
             "4 operations succeeded",

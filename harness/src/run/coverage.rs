@@ -17,7 +17,7 @@ use ordeal_nemesis::{Effect, FaultClass};
 use ordeal_workloads::Load;
 use ordeal_workloads::pairing::Operation;
 use rate::RequestRate;
-use request::Request;
+use request::TimedRequest;
 use serde_json::json;
 use service::ServiceCoverage;
 use std::collections::BTreeMap;
@@ -50,7 +50,7 @@ impl<'a> Coverage<'a> {
         let stride = workers + u64::from(plan.nodes);
         let worker = operation.invocation.process.0 % stride;
         if worker < workers {
-            let request = Request::of(operation, end);
+            let request = TimedRequest::of(operation, end);
             self.request_rate.see(&request);
             self.activity.see(&operation.invocation);
             // Who soon gives up has not shown that nobody is served.
@@ -112,10 +112,8 @@ fn faults_of(
         .map(|(class, (planned, proven))| format!("{proven} of {planned} {class}"))
         .collect();
     let is_any_proven = classes.values().any(|(_, proven)| *proven > 0);
-    let is_dispensable = |class: FaultClass| {
-        let is_order = matches!(class, FaultClass::Admin | FaultClass::Membership);
-        has_orders_between && is_any_proven && is_order
-    };
+    let is_dispensable =
+        |class: FaultClass| has_orders_between && is_any_proven && class.is_offered_by_target();
     let missing: Vec<String> = classes
         .iter()
         .filter(|(class, (_, proven))| *proven == 0 && !is_dispensable(**class))

@@ -11,6 +11,8 @@
 mod durability;
 mod progress;
 
+pub(crate) use progress::unplanned_deaths;
+
 use super::coverage::Coverage;
 use super::page_cache;
 use crate::clock::millis;
@@ -23,7 +25,7 @@ use ordeal_nemesis::allocator::release_free_memory;
 use ordeal_workloads::check::{Effort, Unjudgeable, judge_all};
 use ordeal_workloads::pairing::{Operation, Pairing};
 use ordeal_workloads::{Axis, Load, Request};
-use progress::Progress;
+use progress::ProgressJudge;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
@@ -40,10 +42,10 @@ fn observe<'a>(
     evidence: &'a Evidence,
     workload: &'a dyn Load,
     probe: &'a [Request; 2],
-) -> Result<(Outcomes, Coverage<'a>, Progress<'a>), Failure> {
-    let mut outcomes = Outcomes::default();
+) -> Result<(OutcomeCounts, Coverage<'a>, ProgressJudge<'a>), Failure> {
+    let mut outcomes = OutcomeCounts::default();
     let mut coverage = Coverage::new(evidence, workload);
-    let mut progress = Progress::new(evidence, probe);
+    let mut progress = ProgressJudge::new(evidence, probe);
     let mut see = |operation: &Operation| {
         coverage.see(operation);
         progress.see(operation);
@@ -139,13 +141,13 @@ fn promised(mut found: Vec<Finding>, evidence: &Evidence) -> AxisVerdict {
 
 /// How many operations ended how.
 #[derive(Debug, Default)]
-struct Outcomes {
+struct OutcomeCounts {
     all: OperationCounts,
     /// Of the final reads, answered and not.
     last: (u64, u64),
 }
 
-impl Outcomes {
+impl OutcomeCounts {
     fn count(&mut self, event: &Event) {
         let is_ok = event.kind == EventKind::Ok;
         match event.kind {

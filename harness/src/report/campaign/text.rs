@@ -1,13 +1,13 @@
 //! A campaign on a terminal: a line for each run as it ends, and in the end what looks alike.
 
 use super::{CampaignView, heading, report_of, word};
-use crate::campaign::Outcome;
+use crate::campaign::CaseOutcome;
 use crate::printable;
-use crate::report::figure::{count, length};
+use crate::report::figure::{count, length_ms};
 use std::fmt::Write as _;
 
 /// One run, as it ends.
-pub(crate) fn line(run: &Outcome, done: usize, planned: usize) -> String {
+pub(crate) fn line(run: &CaseOutcome, done: usize, planned: usize) -> String {
     let (case, word) = (&run.case, word(run.ended()));
     let says = match run.says.as_str() {
         "" => String::new(),
@@ -26,7 +26,7 @@ pub(crate) fn text(view: &CampaignView<'_>) -> String {
     for group in &view.summary.groups {
         let first = &group.runs[0];
         let (runs, word) = (count(group.runs.len() as u64, "run"), word(first.ended()));
-        let took = length(first.took_ms.saturating_mul(1_000_000));
+        let took = length_ms(first.took_ms);
         let _ = write!(
             out,
             "\n{}\n  {runs} {word}; the shortest, {}, took {took}: {}\n",

@@ -1,5 +1,6 @@
 //! Did the cluster serve again within the bound after healing, and did every node live that was to?
 
+use crate::clock::nanos;
 use crate::evidence::{Evidence, NodeDeath};
 use crate::run::page_cache;
 use crate::run::recovery::{self, Diagnosis, ProbedKind, Recovery, RecoveryJudge};
@@ -13,13 +14,13 @@ use ordeal_workloads::pairing::Operation;
 use std::time::Duration;
 
 /// How each node came back, by whoever asked it, while a history is read.
-pub(super) struct Progress<'a> {
+pub(super) struct ProgressJudge<'a> {
     evidence: &'a Evidence,
     recovery: RecoveryJudge<'a>,
     diagnosis: Diagnosis<'a>,
 }
 
-impl<'a> Progress<'a> {
+impl<'a> ProgressJudge<'a> {
     /// Of a history of which nothing was seen yet; the probe is what nodes were asked for.
     pub(super) fn new(evidence: &'a Evidence, probe: &'a [Request; 2]) -> Self {
         let plan = &evidence.plan;
@@ -27,7 +28,7 @@ impl<'a> Progress<'a> {
             .each_ref()
             .map(|request| ProbedKind::of(request, plan));
         let last_heal = evidence.record.phases.last_heal;
-        Progress {
+        ProgressJudge {
             evidence,
             recovery: RecoveryJudge::after(last_heal, kinds, plan.recovery_bound.0),
             diagnosis: Diagnosis::new(&evidence.record),
@@ -62,7 +63,7 @@ fn axis(evidence: &Evidence, recovery: &Recovery) -> AxisVerdict {
         finding = in_time(finding, evidence, at.last_heal, at.recovered);
     }
     let mut findings = vec![finding];
-    findings.extend(deaths(&unexcused(evidence)));
+    findings.extend(deaths(&unplanned_deaths(evidence)));
     let expectations = steps::expectations(evidence);
     findings.extend(expectations.map(|found| in_time(found, evidence, at.main, at.stopped)));
     findings.extend(page_cache::finding(&findings, &record.faults));
@@ -88,8 +89,8 @@ const EXCUSED_WITHIN: Duration = Duration::from_secs(10);
 
 /// The deaths without a reason: a node that ends itself because its disk fails, or because it gets
 /// no memory, does what it should; but it must have met that fault, see `FaultRecord::explains`.
-fn unexcused(evidence: &Evidence) -> Vec<&NodeDeath> {
-    let grace = u64::try_from(EXCUSED_WITHIN.as_nanos()).unwrap_or(u64::MAX);
+pub(crate) fn unplanned_deaths(evidence: &Evidence) -> Vec<&NodeDeath> {
+    let grace = nanos(EXCUSED_WITHIN);
     let excuses = |record: &FaultRecord, node_death: &NodeDeath| {
         let during = record.window_ns.is_some_and(|(from, to)| {
             // What could not be healed goes on.
@@ -160,7 +161,7 @@ mod tests {
         let statuses = json!([{ "node": "n2", "log_tail": "out of files" }]);
         evidence.record.statuses = serde_json::from_value(statuses).unwrap();
         let probe = WorkloadName::REGISTER.load(1).probes(0);
-        Progress::new(&evidence, &probe).finish().0
+        ProgressJudge::new(&evidence, &probe).finish().0
     }
 
     #[test]

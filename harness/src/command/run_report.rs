@@ -5,7 +5,7 @@ use crate::console::{print, say};
 use crate::evidence::{Evidence, Rerun, RunRecord};
 use crate::failure::Failure;
 use crate::printable;
-use crate::report::{self, Clients, FaultView, NodeView, RunView};
+use crate::report::{self, FaultView, HistoryView, NodeView, RunView};
 use crate::store::{HistoryError, RunFolder, StoreError, last_lines};
 use crate::verdict::{Exit, Verdict};
 use ordeal_nemesis::process::Death;
@@ -20,13 +20,13 @@ const LOG_LINES: usize = 40;
 ///
 /// # Errors
 /// If a file cannot be written, or the history not be read.
-pub(crate) fn tell(
+pub(crate) fn publish(
     folder: &RunFolder,
     evidence: &Evidence,
     verdict: &Verdict,
     keep_data: bool,
 ) -> Result<(), Failure> {
-    viewed(folder, evidence, verdict, |view| {
+    with_view(folder, evidence, verdict, |view| {
         // Before anything is written: it may make the room for that.
         folder.pack_node_data();
         let stored = store(folder, view);
@@ -48,7 +48,7 @@ pub(crate) fn tell(
 ///
 /// # Errors
 /// If the history cannot be read.
-pub(super) fn viewed<T>(
+pub(super) fn with_view<T>(
     folder: &RunFolder,
     evidence: &Evidence,
     verdict: &Verdict,
@@ -62,8 +62,16 @@ pub(super) fn viewed<T>(
         .map(|node| node_view(node, folder, record))
         .collect();
     let path = for_a_person(folder.path());
+    let program = quoted(match record.rerun.program.as_str() {
+        "" => "ordeal",
+        program => program,
+    });
+    // The very plan, faults included.
+    let plan = quoted(&format!("{path}/plan.toml"));
+    let flags = record.rerun.flags.iter();
+    let flags: String = flags.map(|flag| format!(" {}", quoted(flag))).collect();
     let until = report::last_instant(&faults, &evidence.cluster);
-    let clients = Clients::of(verdict, until, || evidence.history.events())?;
+    let clients = HistoryView::of(verdict, until, || evidence.history.events())?;
     Ok(show(&RunView {
         verdict,
         clients: &clients,
@@ -74,7 +82,8 @@ pub(super) fn viewed<T>(
         plan: &evidence.plan.to_toml(),
         facts: &record.facts,
         folder: &path,
-        reproduce: &reproduce(&path, &record.rerun),
+        program: &program,
+        reproduce: &format!("{program} run {plan}{flags}"),
         steps: &evidence.steps,
     }))
 }
@@ -107,23 +116,6 @@ pub(super) fn rerun(args: &RunArgs) -> Rerun {
     }
 }
 
-/// The very plan, faults included.
-fn reproduce(folder: &str, rerun: &Rerun) -> String {
-    let program = match rerun.program.as_str() {
-        "" => "ordeal",
-        program => program,
-    };
-    let plan = format!("{folder}/plan.toml");
-    let words = [program, "run", &plan];
-    let flags = rerun.flags.iter().map(String::as_str);
-    words
-        .into_iter()
-        .chain(flags)
-        .map(quoted)
-        .collect::<Vec<_>>()
-        .join(" ")
-}
-
 /// A word as a shell takes it for one, and a terminal for text.
 pub(super) fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);
@@ -151,8 +143,6 @@ fn for_a_person(path: &Path) -> String {
 }
 
 fn node_view(node: Node, folder: &RunFolder, record: &RunRecord) -> NodeView {
-    let name = node.to_string();
-    let log = folder.file("nodes").join(&name).join("log.txt");
     let deaths = record.deaths.iter();
     NodeView {
         restarts: restarts(node, record),
@@ -160,8 +150,8 @@ fn node_view(node: Node, folder: &RunFolder, record: &RunRecord) -> NodeView {
             .filter(|ended| ended.death.node == node)
             .map(|ended| (ended.time, how(&ended.death)))
             .collect(),
-        log_tail: last_lines(&log, LOG_LINES),
-        name,
+        log_tail: last_lines(&folder.node_log(node), LOG_LINES),
+        name: node.to_string(),
     }
 }
 
