@@ -1,14 +1,16 @@
 //! The injector: runs a schedule with the levers, and says of every fault what became of it.
 
+mod lag;
 mod targeting;
 mod unhealed;
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
-    thread,
+    thread::{self, ScopedJoinHandle},
     time::{Duration, Instant},
 };
 
+use self::lag::Lag;
 /// As the first release calls them.
 #[doc(no_inline)]
 pub use self::{FaultPhase as Step, Timeouts as Patience};
@@ -21,23 +23,42 @@ use crate::{
     schedule::{PlannedFault, Schedule},
 };
 
+/// Between two looks at whether an order is over.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The thread of a fault, or the record of one that got none.
+type Running<'scope> = Result<ScopedJoinHandle<'scope, FaultRecord>, FaultRecord>;
+
 impl Injector<'_> {
     /// Runs the schedule, counted from now; returns when every fault is healed, in the schedule's
     /// order. Blocks: call it on a thread of its own.
     ///
     /// Each fault has its own thread, so one that is slow holds up no other, but for those that
-    /// need a node which it has reserved: they wait until that serves again. When a stop is
-    /// requested, faults in force are healed at once and the others skipped.
+    /// need a node which it has reserved: they wait until that serves again. And what is planned
+    /// for after an order waits for that, a second at most. When a stop is requested, faults in
+    /// force are healed at once and the others skipped.
     pub fn run(&self, schedule: &Schedule) -> Vec<FaultRecord> {
         if let Some(disks) = &self.levers.disks {
             disks.remember();
         }
         let (start, reservations) = (Instant::now(), NodeReservations::default());
         let mut records = thread::scope(|scope| -> Vec<FaultRecord> {
-            let mut running = Vec::new();
+            let (mut running, mut lag) = (Vec::<Running<'_>>::new(), Lag::default());
             for planned in &schedule.faults {
-                let due = start + Duration::from_millis(planned.at_ms);
-                let stopped = self.stop.wait_until(due);
+                let due = start + Duration::from_millis(lag.due_ms(planned));
+                let is_held_up = || {
+                    let mut earlier = running.iter().zip(&schedule.faults);
+                    earlier.any(|(thread, earlier)| {
+                        lag::follows(planned, earlier)
+                            && thread.as_ref().is_ok_and(|thread| !thread.is_finished())
+                    })
+                };
+                let now_ms = || u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
+                let mut stopped = self.stop.wait_until(due);
+                while !stopped && is_held_up() && lag.grows(planned, now_ms()) {
+                    stopped = self.stop.wait_for(POLL_INTERVAL);
+                }
+                let start = start + Duration::from_millis(lag.ms());
                 let injection = || Injection::new(self, planned, start);
                 if stopped {
                     let abort = Abort::skipped("the run was stopped before its time");

@@ -8,8 +8,8 @@
 //!
 //! They have the first three fifths of a run, one after the other, or four where the target takes
 //! orders, which most of them need; what is drawn freely has the rest. A step begins at its time or
-//! later: one about `leader` waits until somebody leads, and one that hits a process until that
-//! node serves again.
+//! later: one about `leader` waits until somebody leads, one that hits a process until that node
+//! serves again, and one behind the end of an order until that is carried out.
 
 mod table;
 

@@ -119,7 +119,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
             (0, 400, "transfer $a"),
             (300, 3200, "packets $d $e: delay 50ms"),
             (600, 1500, "shrink $a $b"),
-            (650, 100, "snapshot $c"),
+            (650, 400, "snapshot $c"),
             (780, 100, "snapshot $d $e"),
         ],
         // Or that line is cut while the change is under way.
@@ -137,7 +137,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
             (0, 100, "snapshot all"),
             (150, 100, "snapshot all"),
             (300, 900, "disk $a $b $c: slow-fsync 300ms"),
-            (400, 100, "snapshot all"),
+            (400, 1000, "snapshot all"),
             (750, 700, "power-loss $a: torn"),
             (750, 700, "power-loss $b: torn"),
             (1050, 400, "power-loss $c: torn"),
@@ -226,15 +226,15 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         ],
         variant: &[],
     },
-    // A member comes back over a bad line when the log is gone, and loses the leader that feeds it.
+    // A node comes back over a bad line when the log is gone, and loses the leader that feeds it.
     Composition {
         least: 5,
-        takes_ms: 3200,
+        takes_ms: 2800,
         steps: &[
-            (0, 800, "shrink $a"),
-            (600, 100, "compact all"),
-            (700, 1300, "packets $a: delay 30ms, reset 2%"),
-            (1200, 700, "isolate leader"),
+            (0, 1000, "isolate $a"),
+            (500, 1000, "compact all"),
+            (900, 1300, "packets $a: delay 30ms, reset 5%"),
+            (1400, 700, "isolate leader"),
         ],
         variant: &[],
     },
@@ -258,13 +258,15 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         ],
         variant: &[],
     },
-    // A node that has never had a log takes the place of the leader.
+    // A node that has never had a log is to take the place of a member, and the leader is lost.
     Composition {
-        least: 3,
-        takes_ms: 3000,
+        least: 5,
+        takes_ms: 3400,
         steps: &[
             (0, 100, "compact all"),
-            (100, 1500, "replace leader -> $spare"),
+            (100, 700, "packets all: delay 30ms"),
+            (100, 2000, "replace $a -> $spare"),
+            (400, 700, "isolate leader"),
         ],
         variant: &[],
     },
