@@ -24,7 +24,7 @@ pub(crate) mod generator;
 pub(crate) mod injection;
 mod notation;
 pub(crate) mod packets;
-mod particulars;
+mod parameters;
 pub(crate) mod partition;
 mod planned;
 pub mod process;
@@ -41,34 +41,34 @@ pub use self::admin::{Addressee as Asked, Follower as Whom};
 pub use self::clock::{ClockFault, Skew};
 pub use self::disk::{Ailment, Damage, DamageFault, DiskFault, Keep, PowerLoss};
 pub use self::packets::{Packets, Scope};
-pub(crate) use self::particulars::Impossible;
+pub(crate) use self::parameters::InvalidFault;
 pub use self::partition::Shape;
 pub use self::planned::PlannedFault;
 pub use self::process::{CrashLoop, MemoryLimit, SlowCpu, StartKill};
 pub use self::target::Targets;
 use self::{
-    injection::{Injection, Outcome},
-    notation::Problem,
-    particulars::Particulars,
+    injection::{Injection, InjectionResult},
+    notation::NotationError,
+    parameters::FaultParameters,
 };
 pub use crate::shaping::{self, PacketEffect, Shaping};
 use crate::{node::Node, probe::Probe, text::stored_as_text};
 
 /// Declares the faults, by class: the class with its name and its probe, and for each of its faults
-/// the variant, the type that has its particulars, the first words of its text, and the method of
+/// the variant, the type that has its parameters, the first words of its text, and the method of
 /// [`Injection`] that injects it.
 macro_rules! faults {
     ($(
         $class:ident $name:literal $about:literal {
             probe: $probe:expr;
-            $($variant:ident($particulars:ty) $effect:literal $($word:literal)+ => $inject:ident;)+
+            $($variant:ident($parameters:ty) $effect:literal $($word:literal)+ => $inject:ident;)+
         }
     )*) => {
         /// Something to do to the cluster, and by implication to undo.
         #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(into = "String", try_from = "String")]
         pub enum Fault {
-            $($(#[doc = $effect] $variant($particulars),)+)*
+            $($(#[doc = $effect] $variant($parameters),)+)*
         }
 
         /// The classes that coverage asks for: what a plan promises is that each of them really
@@ -94,7 +94,7 @@ macro_rules! faults {
 
         impl Injection<'_> {
             /// Injects its fault, keeps it as long as planned and heals it.
-            pub(crate) fn inject(&mut self, nodes: &BTreeSet<Node>) -> Outcome {
+            pub(crate) fn inject(&mut self, nodes: &BTreeSet<Node>) -> InjectionResult {
                 match &self.planned.fault {
                     $($(Fault::$variant(fault) => self.$inject(nodes, fault),)+)*
                 }
@@ -110,8 +110,8 @@ macro_rules! faults {
                 match self { $($(Self::$variant(_) => FaultClass::$class,)+)* }
             }
 
-            fn particulars(&self) -> &dyn Particulars {
-                match self { $($(Self::$variant(particulars) => particulars,)+)* }
+            fn parameters(&self) -> &dyn FaultParameters {
+                match self { $($(Self::$variant(parameters) => parameters,)+)* }
             }
 
             /// The first word of its text, where all of its kind have the same.
@@ -119,10 +119,10 @@ macro_rules! faults {
                 match self { $($(Self::$variant(_) => [$($word),+][0],)+)* }
             }
 
-            fn read(word: &str, rest: &str) -> Result<Self, Problem> {
+            fn read(word: &str, rest: &str) -> Result<Self, NotationError> {
                 match word {
-                    $($($($word)|+ => Particulars::read(word, rest).map(Self::$variant),)+)*
-                    _ => Err(Problem::Kind(word.to_owned(), WORDS)),
+                    $($($($word)|+ => FaultParameters::read(word, rest).map(Self::$variant),)+)*
+                    _ => Err(NotationError::Kind(word.to_owned(), WORDS)),
                 }
             }
         }
@@ -225,17 +225,17 @@ impl fmt::Display for FaultClass {
 impl Fault {
     /// The nodes it is aimed at, unless it is the network's.
     pub fn targets(&self) -> Option<&Targets> {
-        self.particulars().targets()
+        self.parameters().targets()
     }
 
     /// Whether it may end a process: nothing else that may do so can be in force on the same node.
     pub fn hits_processes(&self) -> bool {
-        self.particulars().hits_processes()
+        self.parameters().hits_processes()
     }
 
     /// Whether somebody has to be asked who leads before this fault can be injected.
     pub fn needs_leader(&self) -> bool {
-        self.particulars().needs_leader()
+        self.parameters().needs_leader()
     }
 
     /// Whether it only sets the nodes apart, as those of a real cluster are.
@@ -245,18 +245,18 @@ impl Fault {
 
     /// The nodes that its text names.
     pub(crate) fn named(&self) -> BTreeSet<Node> {
-        self.particulars().named()
+        self.parameters().named()
     }
 
     /// Whether it can be done to a cluster of `count` nodes that has all that it names.
-    pub(crate) fn validate(&self, count: u16) -> Result<(), Impossible> {
-        self.particulars().validate(count)
+    pub(crate) fn validate(&self, count: u16) -> Result<(), InvalidFault> {
+        self.parameters().validate(count)
     }
 }
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.particulars().write(self.word(), f)
+        self.parameters().write(self.word(), f)
     }
 }
 
@@ -265,7 +265,7 @@ impl fmt::Display for Fault {
 #[error("fault `{text}`: {problem}")]
 pub struct FaultTextError {
     text: String,
-    problem: Problem,
+    problem: NotationError,
 }
 
 impl FromStr for Fault {

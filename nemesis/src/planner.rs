@@ -62,7 +62,7 @@ use self::{
 use crate::{
     fault::{
         Fault, FaultClass,
-        generator::{ClusterView, Draw, Generator, Hits, Lasts, Strength},
+        generator::{BlastRadius, ClusterView, Draw, DurationRule, Generator, Strength},
     },
     node::{NODES_MAX, Node},
     schedule::{PlannedFault, Schedule, missing},
@@ -90,7 +90,7 @@ pub fn plan(spec: &PlanSpec) -> Result<Schedule, PlanError> {
     }
     // There is no disk that a failed fsync and a power loss may destroy together.
     if atlas::expendable_most(nodes) == 0 && generators.iter().any(Generator::takes_power) {
-        generators.retain(|one| one.hits != Hits::Unsyncable);
+        generators.retain(|one| one.blast_radius != BlastRadius::Unsyncable);
     }
     if nodes == 0 || nodes > NODES_MAX || (generators.is_empty() && !all.is_empty()) {
         let least = all.iter().map(|one| one.least).min().unwrap_or(1);
@@ -175,10 +175,12 @@ impl<'a> ScheduleBuilder<'a> {
             // where few may be down at once.
             let is_late = |one: &Generator| one.class == FaultClass::Disk && !one.hits_processes();
             first_of_its_class(&mut queue, is_late);
-            first_of_its_class(&mut queue, |one| one.lasts == Lasts::UntilSucceeded);
+            first_of_its_class(&mut queue, |one| {
+                one.duration == DurationRule::UntilSucceeded
+            });
         }
         // A lie is worth nothing once it is over: it comes first and stays.
-        queue.sort_by_key(|one| one.lasts != Lasts::Throughout);
+        queue.sort_by_key(|one| one.duration != DurationRule::Throughout);
         let expendable = atlas::expendable(spec);
         let unsyncable = match generators.iter().any(Generator::takes_power) {
             true => expendable.clone(),
@@ -244,7 +246,7 @@ impl<'a> ScheduleBuilder<'a> {
             fresh.retain(|one| self.queue.is_empty() || !one.hits_processes());
             let is_clock = |one: &Generator| one.class == FaultClass::Clock;
             fresh.retain(|one| self.queue.is_empty() || view.clocks_are_right || !is_clock(one));
-            fresh.retain(|one| one.lasts != Lasts::Throughout);
+            fresh.retain(|one| one.duration != DurationRule::Throughout);
             fresh.shuffle(&mut self.rng);
             self.queue.append(&mut fresh);
         }
@@ -305,13 +307,13 @@ impl<'a> ScheduleBuilder<'a> {
             rng: &mut self.rng,
         });
         let drawn = self.rng.random_range(self.pace.duration_ms.clone());
-        let for_ms = match generator.lasts {
-            Lasts::Throughout => end_ms - at_ms,
-            Lasts::UntilUpAgain => {
+        let for_ms = match generator.duration {
+            DurationRule::Throughout => end_ms - at_ms,
+            DurationRule::UntilUpAgain => {
                 let longest = *self.pace.duration_ms.end();
                 drawn.max(COMING_UP_MS.min(longest)).min(end_ms - at_ms)
             }
-            Lasts::UntilSucceeded if self.is_followed_up(at_ms, end_ms) => {
+            DurationRule::UntilSucceeded if self.is_followed_up(at_ms, end_ms) => {
                 self.is_succession = true;
                 drawn.max(CUT_OF_SUCCESSION_MS).min(end_ms - at_ms)
             }

@@ -11,7 +11,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::process::Ended;
+pub(crate) use self::process::EndedProcess;
 /// As the first release calls them.
 #[doc(no_inline)]
 pub use self::{PacketCounts as Fates, SkewedClock as ClockSeen};
@@ -177,9 +177,9 @@ impl Proof {
     }
 }
 
-fn back(ended: &[impl Ended]) -> Vec<Node> {
+fn back(ended: &[impl EndedProcess]) -> Vec<Node> {
     let back = ended.iter().filter(|one| one.successor().is_some());
-    back.map(Ended::node).collect()
+    back.map(EndedProcess::node).collect()
 }
 
 /// Every kill but the last was followed by a start; the last one, where somebody serves.

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::fault::PlannedFault;
 use crate::{
-    fault::{Addressee, Ailment, Fault, FaultClass, Impossible, PacketEffect, Shaping},
+    fault::{Addressee, Ailment, Fault, FaultClass, InvalidFault, PacketEffect, Shaping},
     lever::OrderKind,
     node::Node,
 };
@@ -270,12 +270,12 @@ pub(crate) fn validate_targets(id: u32, fault: &Fault, count: u16) -> Result<(),
         return Err(ScheduleError::NoSuchNode { id, node, count });
     }
     fault.validate(count).map_err(|why| match why {
-        Impossible::NoOp => ScheduleError::NoOp {
+        InvalidFault::NoOp => ScheduleError::NoOp {
             id,
             fault: fault.to_string(),
             count,
         },
-        Impossible::Members(why) => ScheduleError::Members {
+        InvalidFault::Members(why) => ScheduleError::Members {
             id,
             fault: fault.to_string(),
             why,

@@ -7,17 +7,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-type Reply = Box<dyn FnOnce() + Send>;
+type SendReply = Box<dyn FnOnce() + Send>;
 
-enum Message {
-    Reply(Instant, Reply),
+enum TimerCommand {
+    Reply(Instant, SendReply),
     Flush,
     Quit,
 }
 
 /// Sends replies when their time has come, on a thread of its own.
 pub(super) struct DelayedReplies {
-    sender: Sender<Message>,
+    sender: Sender<TimerCommand>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -39,27 +39,27 @@ impl DelayedReplies {
             return reply();
         }
         let due = Instant::now() + delay;
-        let _ = self.sender.send(Message::Reply(due, Box::new(reply)));
+        let _ = self.sender.send(TimerCommand::Reply(due, Box::new(reply)));
     }
 
     /// What waits goes out now: nothing is slow any more.
     pub(super) fn flush(&self) {
-        let _ = self.sender.send(Message::Flush);
+        let _ = self.sender.send(TimerCommand::Flush);
     }
 }
 
 impl Drop for DelayedReplies {
     fn drop(&mut self) {
         self.flush();
-        let _ = self.sender.send(Message::Quit);
+        let _ = self.sender.send(TimerCommand::Quit);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
     }
 }
 
-fn run(receiver: &Receiver<Message>) {
-    let mut replies: Vec<(Instant, Reply)> = Vec::new();
+fn run(receiver: &Receiver<TimerCommand>) {
+    let mut replies: Vec<(Instant, SendReply)> = Vec::new();
     loop {
         let now = Instant::now();
         for (_, reply) in replies.extract_if(.., |(due, _)| *due <= now) {
@@ -67,9 +67,9 @@ fn run(receiver: &Receiver<Message>) {
         }
         let next = replies.iter().map(|(due, _)| *due - Instant::now()).min();
         match receiver.recv_timeout(next.unwrap_or(Duration::MAX)) {
-            Ok(Message::Reply(due, reply)) => replies.push((due, reply)),
-            Ok(Message::Flush) => replies.drain(..).for_each(|(_, reply)| reply()),
-            Ok(Message::Quit) | Err(RecvTimeoutError::Disconnected) => return,
+            Ok(TimerCommand::Reply(due, reply)) => replies.push((due, reply)),
+            Ok(TimerCommand::Flush) => replies.drain(..).for_each(|(_, reply)| reply()),
+            Ok(TimerCommand::Quit) | Err(RecvTimeoutError::Disconnected) => return,
             Err(RecvTimeoutError::Timeout) => {}
         }
     }

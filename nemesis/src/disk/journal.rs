@@ -24,13 +24,13 @@ use crate::proof::Lost;
 
 /// One name, and what it stands for from now on.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Edit {
+pub(super) struct DirectoryEdit {
     pub(super) parent: u64,
     pub(super) name: OsString,
     pub(super) to: Option<u64>,
 }
 
-impl Edit {
+impl DirectoryEdit {
     pub(super) fn put(parent: u64, name: &OsStr, number: u64) -> Self {
         let (name, to) = (name.to_owned(), Some(number));
         Self { parent, name, to }
@@ -46,7 +46,7 @@ impl Edit {
 #[derive(Debug, Clone)]
 pub(super) struct Journal {
     directories: Directories,
-    steps: Vec<Vec<Edit>>,
+    steps: Vec<Vec<DirectoryEdit>>,
 }
 
 impl Journal {
@@ -55,7 +55,7 @@ impl Journal {
         Self { directories, steps }
     }
 
-    pub(super) fn append(&mut self, edits: Vec<Edit>) {
+    pub(super) fn append(&mut self, edits: Vec<DirectoryEdit>) {
         self.steps.push(edits);
     }
 
@@ -73,7 +73,7 @@ impl Journal {
     }
 
     /// Takes out what an fsync of the directory `number` (of a file, if `None`) commits.
-    fn take(&mut self, number: Option<u64>) -> Vec<Edit> {
+    fn take(&mut self, number: Option<u64>) -> Vec<DirectoryEdit> {
         match (self.directories, number) {
             (Directories::Journalled, _) => std::mem::take(&mut self.steps).concat(),
             (Directories::Strict, None) => Vec::new(),
@@ -89,15 +89,20 @@ impl Journal {
     }
 
     /// What of it survives a power loss; counts what does not.
-    fn survivors(&mut self, keep: Keep, rng: &mut ChaCha8Rng, lost: &mut Lost) -> Vec<Edit> {
+    fn survivors(
+        &mut self,
+        keep: Keep,
+        rng: &mut ChaCha8Rng,
+        lost: &mut Lost,
+    ) -> Vec<DirectoryEdit> {
         let steps = std::mem::take(&mut self.steps);
         // One order of all steps, or one for each directory.
-        let mut orders: BTreeMap<u64, Vec<Vec<Edit>>> = BTreeMap::new();
+        let mut orders: BTreeMap<u64, Vec<Vec<DirectoryEdit>>> = BTreeMap::new();
         for step in steps {
             match self.directories {
                 Directories::Journalled => orders.entry(ROOT).or_default().push(step),
                 Directories::Strict => {
-                    let mut parts: BTreeMap<u64, Vec<Edit>> = BTreeMap::new();
+                    let mut parts: BTreeMap<u64, Vec<DirectoryEdit>> = BTreeMap::new();
                     for edit in step {
                         parts.entry(edit.parent).or_default().push(edit);
                     }
@@ -155,11 +160,11 @@ impl Volume {
         self.journal.steps.clear();
     }
 
-    fn commit(&mut self, edits: Vec<Edit>) {
+    fn commit(&mut self, edits: Vec<DirectoryEdit>) {
         if edits.is_empty() {
             return;
         }
-        for Edit { parent, name, to } in edits {
+        for DirectoryEdit { parent, name, to } in edits {
             // A directory that was removed since needs no names.
             let Ok(directory) = self.directory_mut(parent) else {
                 continue;

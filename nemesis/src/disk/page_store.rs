@@ -81,11 +81,11 @@ impl Slots {
 #[derive(Debug)]
 pub(super) struct Page {
     store: Arc<PageStore>,
-    place: Place,
+    place: PageLocation,
 }
 
 #[derive(Debug)]
-enum Place {
+enum PageLocation {
     /// The slot in the store's file.
     File(u64),
     /// Where that takes no more, memory has to do.
@@ -95,7 +95,10 @@ enum Place {
 impl Page {
     pub(super) fn new(store: &Arc<PageStore>, bytes: &PageBytes) -> Self {
         let slot = lock(&store.slots).put(&store.file, bytes);
-        let place = slot.map_or_else(|| Place::Memory(Box::new(*bytes)), Place::File);
+        let place = slot.map_or_else(
+            || PageLocation::Memory(Box::new(*bytes)),
+            PageLocation::File,
+        );
         let store = Arc::clone(store);
         Self { store, place }
     }
@@ -103,8 +106,8 @@ impl Page {
     /// Fills `bytes` with what lies in it from `from` on.
     pub(super) fn read(&self, from: usize, bytes: &mut [u8]) {
         match &self.place {
-            Place::Memory(page) => bytes.copy_from_slice(&page[from..from + bytes.len()]),
-            Place::File(slot) => {
+            PageLocation::Memory(page) => bytes.copy_from_slice(&page[from..from + bytes.len()]),
+            PageLocation::File(slot) => {
                 let at = offset(*slot) + from as u64;
                 let read = self.store.file.read_exact_at(bytes, at);
                 read.unwrap_or_else(|error| give_up(&error));
@@ -114,13 +117,13 @@ impl Page {
 
     pub(super) fn write(&mut self, from: usize, bytes: &[u8]) {
         match &mut self.place {
-            Place::Memory(page) => page[from..from + bytes.len()].copy_from_slice(bytes),
-            Place::File(slot) => {
+            PageLocation::Memory(page) => page[from..from + bytes.len()].copy_from_slice(bytes),
+            PageLocation::File(slot) => {
                 let (slot, at) = (*slot, offset(*slot) + from as u64);
                 if self.store.file.write_all_at(bytes, at).is_err() {
                     let mut page = Box::new(self.bytes());
                     page[from..from + bytes.len()].copy_from_slice(bytes);
-                    self.place = Place::Memory(page);
+                    self.place = PageLocation::Memory(page);
                     lock(&self.store.slots).free.push(slot);
                 }
             }
@@ -141,7 +144,7 @@ impl Page {
 
 impl Drop for Page {
     fn drop(&mut self) {
-        if let Place::File(slot) = self.place {
+        if let PageLocation::File(slot) = self.place {
             lock(&self.store.slots).free.push(slot);
         }
     }

@@ -16,7 +16,7 @@ use nix::errno::Errno;
 use super::{
     Directories,
     file::File,
-    journal::{Edit, Journal},
+    journal::{DirectoryEdit, Journal},
     page_store::PageStore,
 };
 
@@ -194,7 +194,7 @@ impl Volume {
             return Err(Errno::EEXIST);
         }
         let number = self.add(kind, with);
-        self.edit(vec![Edit::put(parent, name, number)], with.changed);
+        self.edit(vec![DirectoryEdit::put(parent, name, number)], with.changed);
         Ok(number)
     }
 
@@ -212,7 +212,7 @@ impl Volume {
         if self.directory(parent)?.current.contains_key(name) {
             return Err(Errno::EEXIST);
         }
-        self.edit(vec![Edit::put(parent, name, number)], now);
+        self.edit(vec![DirectoryEdit::put(parent, name, number)], now);
         Ok(())
     }
 
@@ -221,7 +221,7 @@ impl Volume {
         if matches!(self.inode(number)?.kind, InodeKind::Directory(_)) {
             return Err(Errno::EISDIR);
         }
-        self.edit(vec![Edit::remove(parent, name)], now);
+        self.edit(vec![DirectoryEdit::remove(parent, name)], now);
         Ok(())
     }
 
@@ -230,7 +230,7 @@ impl Volume {
         if !self.directory(number)?.current.is_empty() {
             return Err(Errno::ENOTEMPTY);
         }
-        self.edit(vec![Edit::remove(parent, name)], now);
+        self.edit(vec![DirectoryEdit::remove(parent, name)], now);
         Ok(())
     }
 
@@ -253,7 +253,10 @@ impl Volume {
         if self.is_within(to.0, number) {
             return Err(Errno::EINVAL);
         }
-        let edits = vec![Edit::remove(from.0, from.1), Edit::put(to.0, to.1, number)];
+        let edits = vec![
+            DirectoryEdit::remove(from.0, from.1),
+            DirectoryEdit::put(to.0, to.1, number),
+        ];
         self.edit(edits, now);
         Ok(())
     }
@@ -293,8 +296,8 @@ impl Volume {
             return Err(Errno::EINVAL);
         }
         let edits = vec![
-            Edit::put(one.0, one.1, second),
-            Edit::put(other.0, other.1, first),
+            DirectoryEdit::put(one.0, one.1, second),
+            DirectoryEdit::put(other.0, other.1, first),
         ];
         self.edit(edits, now);
         Ok(())
@@ -302,8 +305,8 @@ impl Volume {
 
     /// Changes what names stand for, now, and after a power loss as soon as the journal is
     /// committed.
-    fn edit(&mut self, edits: Vec<Edit>, now: Duration) {
-        for Edit { parent, name, to } in &edits {
+    fn edit(&mut self, edits: Vec<DirectoryEdit>, now: Duration) {
+        for DirectoryEdit { parent, name, to } in &edits {
             let directory = self.directory_mut(*parent).expect("looked at before");
             let before = match to {
                 Some(number) => directory.current.insert(name.clone(), *number),

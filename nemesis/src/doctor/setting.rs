@@ -93,7 +93,7 @@ fn of_kernel(
 }
 
 /// What comes of opening a device.
-enum Access {
+enum DeviceAccess {
     Given,
     /// Its mode forbids it to this user.
     ForOthers,
@@ -103,17 +103,17 @@ enum Access {
 
 /// The mode of a device, and whether this user gets it to read and write, as is tried: a mount
 /// with `nodev` refuses what the mode allows.
-fn look(path: &Path) -> io::Result<(u32, Access)> {
+fn look(path: &Path) -> io::Result<(u32, DeviceAccess)> {
     let metadata = fs::metadata(path)?;
     if !metadata.file_type().is_char_device() {
         return Err(io::Error::other("not a device"));
     }
     let mode = metadata.permissions().mode() & 0o7777;
     let access = match OpenOptions::new().read(true).write(true).open(path) {
-        Ok(_) => Access::Given,
+        Ok(_) => DeviceAccess::Given,
         Err(error) if error.kind() != io::ErrorKind::PermissionDenied => return Err(error),
-        Err(_) if mode == 0o666 || geteuid().is_root() => Access::Refused,
-        Err(_) => Access::ForOthers,
+        Err(_) if mode == 0o666 || geteuid().is_root() => DeviceAccess::Refused,
+        Err(_) => DeviceAccess::ForOthers,
     };
     Ok((mode, access))
 }
@@ -122,18 +122,18 @@ fn of_device(
     path: &'static str,
     module: &str,
     without: &str,
-    found: io::Result<(u32, Access)>,
+    found: io::Result<(u32, DeviceAccess)>,
 ) -> Setting {
     let (value, remedy) = match found {
-        Ok((mode, Access::Given)) => (format!("{mode:04o}"), None),
-        Ok((mode, Access::Refused)) => (
+        Ok((mode, DeviceAccess::Given)) => (format!("{mode:04o}"), None),
+        Ok((mode, DeviceAccess::Refused)) => (
             format!("{mode:04o}, and is refused all the same"),
             Some(format!(
                 "{without}; it is on a mount with `nodev` (`findmnt -T {path}` tells which): mount \
                  that without, or start the container with `--device {path}`"
             )),
         ),
-        Ok((mode, Access::ForOthers)) => (
+        Ok((mode, DeviceAccess::ForOthers)) => (
             format!("{mode:04o}, not for this user"),
             Some(format!(
                 "{without}; run as root (sudo), or `sudo chmod 0666 {path}` (the mode that udev \
@@ -179,8 +179,8 @@ mod tests {
     fn a_device_is_told_with_its_mode() {
         let [_, (path, module, without)] = DEVICES;
         let tell = |found| of_device(path, module, without, found);
-        assert_eq!(tell(Ok((0o666, Access::Given))).remedy, None);
-        let closed = tell(Ok((0o600, Access::ForOthers)));
+        assert_eq!(tell(Ok((0o666, DeviceAccess::Given))).remedy, None);
+        let closed = tell(Ok((0o600, DeviceAccess::ForOthers)));
         assert_eq!(closed.to_string(), "/dev/fuse is 0600, not for this user");
         assert!(
             closed
@@ -188,7 +188,7 @@ mod tests {
                 .unwrap()
                 .contains("`sudo chmod 0666 /dev/fuse`")
         );
-        let refused = tell(Ok((0o666, Access::Refused)));
+        let refused = tell(Ok((0o666, DeviceAccess::Refused)));
         assert_eq!(
             refused.to_string(),
             "/dev/fuse is 0666, and is refused all the same"

@@ -29,8 +29,8 @@ use std::{collections::BTreeSet, fmt};
 #[doc(no_inline)]
 pub use self::{Addressee as Asked, Follower as Whom};
 use super::{
-    notation::{Problem, nodes},
-    particulars::{Impossible, Particulars},
+    notation::{NotationError, nodes},
+    parameters::{FaultParameters, InvalidFault},
     target::{Targets, targets},
 };
 use crate::{
@@ -182,8 +182,8 @@ impl fmt::Display for Follower {
     }
 }
 
-impl Particulars for MemberFault {
-    fn read(word: &str, rest: &str) -> Result<Self, Problem> {
+impl FaultParameters for MemberFault {
+    fn read(word: &str, rest: &str) -> Result<Self, NotationError> {
         let parse = match word {
             "grow" => grow,
             "shrink" => shrink,
@@ -203,7 +203,7 @@ impl Particulars for MemberFault {
     }
 
     /// Whoever joins must be a spare, and somebody must stay.
-    fn validate(&self, count: u16) -> Result<(), Impossible> {
+    fn validate(&self, count: u16) -> Result<(), InvalidFault> {
         let joining = self.joining();
         let leaving = self.leaving().map_or(0, |old| old.most(count));
         let why = if joining.iter().any(|node| node.0 <= count) {
@@ -215,56 +215,56 @@ impl Particulars for MemberFault {
         } else {
             return Ok(());
         };
-        Err(Impossible::Members(why))
+        Err(InvalidFault::Members(why))
     }
 }
 
-fn grow(text: &str) -> Result<MemberChange, Problem> {
+fn grow(text: &str) -> Result<MemberChange, NotationError> {
     let new = nodes(text, "grow n6` or `grow n6 n7")?;
     Ok(MemberChange::Grow(new.into_iter().collect()))
 }
 
 const SHRINK: &str = "shrink n2` or `shrink leader` or `shrink n2: isolated";
 
-fn shrink(text: &str) -> Result<MemberChange, Problem> {
+fn shrink(text: &str) -> Result<MemberChange, NotationError> {
     leavers(text, SHRINK).map(MemberChange::Shrink)
 }
 
 /// Somebody has to stay.
-fn leavers(text: &str, form: &'static str) -> Result<Targets, Problem> {
+fn leavers(text: &str, form: &'static str) -> Result<Targets, NotationError> {
     match targets(text, form)? {
-        Targets::All => Err(Problem::Form(form)),
+        Targets::All => Err(NotationError::Form(form)),
         some => Ok(some),
     }
 }
 
-fn replace(text: &str) -> Result<MemberChange, Problem> {
+fn replace(text: &str) -> Result<MemberChange, NotationError> {
     const FORM: &str = "replace n2 -> n6` or `replace leader -> n6";
-    let (old, new) = text.split_once("->").ok_or(Problem::Form(FORM))?;
+    let (old, new) = text.split_once("->").ok_or(NotationError::Form(FORM))?;
     let old = leavers(old.trim(), FORM)?;
     let new: BTreeSet<Node> = nodes(new, FORM)?.into_iter().collect();
     if let Targets::Nodes(old) = &old
         && let Some(node) = old.intersection(&new).next()
     {
-        return Err(Problem::Twice(node.to_string()));
+        return Err(NotationError::Twice(node.to_string()));
     }
     Ok(MemberChange::Replace { old, new })
 }
 
 /// What stands before the colon, and who is asked.
-fn asked<'a>(text: &'a str, form: &'static str) -> Result<(&'a str, Addressee), Problem> {
+fn asked<'a>(text: &'a str, form: &'static str) -> Result<(&'a str, Addressee), NotationError> {
     match text.split_once(':') {
         None => Ok((text, Addressee::Leader)),
         Some((what, how)) if how.trim() == "isolated" => Ok((what.trim(), Addressee::Isolated)),
-        Some(_) => Err(Problem::Form(form)),
+        Some(_) => Err(NotationError::Form(form)),
     }
 }
 
 const TRANSFER: &str = "transfer n3` or `transfer any` or `transfer any: isolated";
 const CAMPAIGN: &str = "campaign n2` or `campaign any";
 
-impl Particulars for AdminFault {
-    fn read(word: &str, rest: &str) -> Result<Self, Problem> {
+impl FaultParameters for AdminFault {
+    fn read(word: &str, rest: &str) -> Result<Self, NotationError> {
         match word {
             "transfer" => {
                 let (to, asked) = asked(rest, TRANSFER)?;
@@ -273,7 +273,7 @@ impl Particulars for AdminFault {
             }
             "campaign" => whom(rest, CAMPAIGN).map(Self::Campaign),
             "step-down" if rest.is_empty() => Ok(Self::StepDown),
-            "step-down" => Err(Problem::Form("step-down")),
+            "step-down" => Err(NotationError::Form("step-down")),
             "snapshot" => targets(rest, "snapshot n1` or `snapshot leader` or `snapshot all")
                 .map(Self::Snapshot),
             _ => {
@@ -304,8 +304,8 @@ impl Particulars for AdminFault {
         false
     }
 
-    fn validate(&self, count: u16) -> Result<(), Impossible> {
-        Impossible::unless(match self {
+    fn validate(&self, count: u16) -> Result<(), InvalidFault> {
+        InvalidFault::unless(match self {
             Self::Transfer { .. } | Self::Campaign(_) => count > 1,
             Self::StepDown => count > 0,
             Self::Snapshot(targets) | Self::Compact(targets) => {
@@ -316,12 +316,12 @@ impl Particulars for AdminFault {
     }
 }
 
-fn whom(text: &str, form: &'static str) -> Result<Follower, Problem> {
+fn whom(text: &str, form: &'static str) -> Result<Follower, NotationError> {
     if text == "any" {
         return Ok(Follower::Any);
     }
     match nodes(text, form)?.as_slice() {
         [node] => Ok(Follower::Node(*node)),
-        _ => Err(Problem::Form(form)),
+        _ => Err(NotationError::Form(form)),
     }
 }

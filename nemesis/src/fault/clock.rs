@@ -13,8 +13,8 @@ pub(crate) mod probe;
 use std::fmt;
 
 use super::{
-    notation::Problem,
-    particulars::Particulars,
+    notation::NotationError,
+    parameters::FaultParameters,
     target::{Targets, targets},
 };
 pub use crate::clock::Skew;
@@ -51,10 +51,10 @@ const RATES: &str = "clock all: rate 1.05` (0.01 to 100 and not 1, at most six d
 const STROBE: &str = "clock n1: strobe +200ms every 10ms` (by 1ms to 315360000s, every 1ms to \
                       60000ms) or `clock all: strobe -5s every 40ms";
 
-impl Particulars for ClockFault {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
-        let (who, how) = text.split_once(':').ok_or(Problem::Form(CLOCK))?;
-        let skew = skew(how.trim()).ok_or(Problem::Form(form_of(how.trim())))?;
+impl FaultParameters for ClockFault {
+    fn read(_: &str, text: &str) -> Result<Self, NotationError> {
+        let (who, how) = text.split_once(':').ok_or(NotationError::Form(CLOCK))?;
+        let skew = skew(how.trim()).ok_or(NotationError::Form(form_of(how.trim())))?;
         let targets = targets(who.trim(), CLOCK)?;
         Ok(Self { targets, skew })
     }

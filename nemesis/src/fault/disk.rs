@@ -29,8 +29,8 @@ pub(crate) mod probe;
 use std::{fmt, time::Duration};
 
 use super::{
-    notation::Problem,
-    particulars::Particulars,
+    notation::NotationError,
+    parameters::FaultParameters,
     target::{Targets, targets},
 };
 pub use crate::disk::{Ailment, Damage, Keep};
@@ -87,14 +87,14 @@ impl fmt::Display for DamageFault {
 
 const POWER_LOSS: &str = "power-loss n1 n2` or `power-loss leader: some` or `power-loss all: torn";
 
-impl Particulars for PowerLoss {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
+impl FaultParameters for PowerLoss {
+    fn read(_: &str, text: &str) -> Result<Self, NotationError> {
         let (who, keep) = text.split_once(':').unwrap_or((text, "none"));
         let keep = match keep.trim() {
             "none" => Keep::Nothing,
             "some" => Keep::Some,
             "torn" => Keep::Torn,
-            _ => return Err(Problem::Form(POWER_LOSS)),
+            _ => return Err(NotationError::Form(POWER_LOSS)),
         };
         let targets = targets(who.trim(), POWER_LOSS)?;
         Ok(Self { targets, keep })
@@ -112,15 +112,15 @@ const SLOW: &str = "disk n1: slow-fsync 20ms` (1ms to 2000ms) or `disk leader: s
 const FULL: &str = "disk n1: full` or `disk n1: full after 64kb` (1kb to 4294967295kb) or \
                     `disk all: full after 1kb";
 
-impl Particulars for DiskFault {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
-        let (who, how) = text.split_once(':').ok_or(Problem::Form(DISK))?;
+impl FaultParameters for DiskFault {
+    fn read(_: &str, text: &str) -> Result<Self, NotationError> {
+        let (who, how) = text.split_once(':').ok_or(NotationError::Form(DISK))?;
         let form = match how.split_whitespace().next() {
             Some("slow-fsync") => SLOW,
             Some("full") => FULL,
             _ => DISK,
         };
-        let ailment = ailment(how.trim()).ok_or(Problem::Form(form))?;
+        let ailment = ailment(how.trim()).ok_or(NotationError::Form(form))?;
         let targets = targets(who.trim(), DISK)?;
         Ok(Self { targets, ailment })
     }
@@ -172,22 +172,22 @@ const DAMAGE: &str = "damage n1: bit-flip 3` or `damage n1: truncate` or `damage
                       `damage n1: wipe";
 const BIT_FLIP: &str = "damage n1: bit-flip 3` (1 to 65535 bits) or `damage leader: bit-flip 1";
 
-impl Particulars for DamageFault {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
-        let (who, damage) = text.split_once(':').ok_or(Problem::Form(DAMAGE))?;
+impl FaultParameters for DamageFault {
+    fn read(_: &str, text: &str) -> Result<Self, NotationError> {
+        let (who, damage) = text.split_once(':').ok_or(NotationError::Form(DAMAGE))?;
         let damage = match damage.trim().split_once(' ') {
             None => match damage.trim() {
-                "bit-flip" => return Err(Problem::Form(BIT_FLIP)),
+                "bit-flip" => return Err(NotationError::Form(BIT_FLIP)),
                 "truncate" => Damage::Truncate,
                 "restore" => Damage::Restore,
                 "wipe" => Damage::Wipe,
-                _ => return Err(Problem::Form(DAMAGE)),
+                _ => return Err(NotationError::Form(DAMAGE)),
             },
             Some(("bit-flip", bits)) => match bits.trim().parse() {
                 Ok(bits @ 1..) => Damage::BitFlip(bits),
-                _ => return Err(Problem::Form(BIT_FLIP)),
+                _ => return Err(NotationError::Form(BIT_FLIP)),
             },
-            Some(_) => return Err(Problem::Form(DAMAGE)),
+            Some(_) => return Err(NotationError::Form(DAMAGE)),
         };
         let targets = targets(who.trim(), DAMAGE)?;
         Ok(Self { targets, damage })

@@ -13,7 +13,7 @@ use crate::{
     node::{NODES_MAX, Node},
 };
 
-/// A kind of fault whose particulars are still to be drawn.
+/// A kind of fault whose parameters are still to be drawn.
 #[derive(Clone, Copy)]
 pub(crate) struct Generator {
     pub(crate) class: FaultClass,
@@ -21,17 +21,17 @@ pub(crate) struct Generator {
     pub(crate) least: u16,
     /// The largest cluster in which there is room for it.
     pub(crate) most: u16,
-    pub(crate) hits: Hits,
-    pub(crate) lasts: Lasts,
+    pub(crate) blast_radius: BlastRadius,
+    pub(crate) duration: DurationRule,
     /// Whether it leaves alone who has which copy, and who leads.
     pub(crate) is_beside: bool,
-    /// Draws the particulars.
+    /// Draws the parameters.
     pub(crate) draw: fn(&mut Draw<'_>) -> Fault,
 }
 
 /// Whose processes it may end or stop: for these it waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Hits {
+pub(crate) enum BlastRadius {
     /// Nobody's.
     Nobody,
     /// Those of some nodes that no other fault has in hand.
@@ -46,7 +46,7 @@ pub(crate) enum Hits {
 
 /// How long it lasts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Lasts {
+pub(crate) enum DurationRule {
     /// As long as is drawn.
     AsDrawn,
     /// Until who was killed can have come up, at least.
@@ -60,15 +60,15 @@ pub(crate) enum Lasts {
 impl Generator {
     pub(crate) const fn new(
         class: FaultClass,
-        hits: Hits,
+        blast_radius: BlastRadius,
         draw: fn(&mut Draw<'_>) -> Fault,
     ) -> Self {
         Self {
             class,
             least: 1,
             most: NODES_MAX,
-            hits,
-            lasts: Lasts::AsDrawn,
+            blast_radius,
+            duration: DurationRule::AsDrawn,
             is_beside: false,
             draw,
         }
@@ -86,7 +86,7 @@ impl Generator {
 
     /// Whether it has to wait for nodes, or for the members to be the first ones again.
     pub(crate) fn hits_processes(&self) -> bool {
-        self.hits != Hits::Nobody || self.class == FaultClass::Membership
+        self.blast_radius != BlastRadius::Nobody || self.class == FaultClass::Membership
     }
 
     /// Whether one may come now.
@@ -100,12 +100,12 @@ impl Generator {
         };
         let has_one = |among: &[Node]| view.budget > 0 && !among.is_empty();
         is_its_time
-            && match self.hits {
-                Hits::Nobody => true,
-                Hits::Some => has_one(&view.nodes),
-                Hits::Expendable => has_one(&view.among(&view.expendable)),
-                Hits::Unsyncable => has_one(&view.among(&view.unsyncable)),
-                Hits::Anybody => view.nobody_is_hit,
+            && match self.blast_radius {
+                BlastRadius::Nobody => true,
+                BlastRadius::Some => has_one(&view.nodes),
+                BlastRadius::Expendable => has_one(&view.among(&view.expendable)),
+                BlastRadius::Unsyncable => has_one(&view.among(&view.unsyncable)),
+                BlastRadius::Anybody => view.nobody_is_hit,
             }
     }
 }

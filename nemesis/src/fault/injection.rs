@@ -21,7 +21,9 @@ pub use self::{
     record::{FaultEvent, FaultPhase, FaultRecord},
 };
 pub(crate) use self::{
-    outcome::{Abort, Outcome, at_least_one, each, each_in_parallel, lingers, messages, proven},
+    outcome::{
+        Abort, InjectionResult, at_least_one, each, each_in_parallel, lingers, messages, proven,
+    },
     reservation::{NodeReservations, ReservationGuard, ReservedNode},
     serving::{LATE_EXIT, STARTS_MAX},
 };

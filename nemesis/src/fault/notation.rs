@@ -9,7 +9,7 @@ use crate::{
 
 /// What is wrong with a fault's text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Problem {
+pub(super) enum NotationError {
     /// Its first word is none of these.
     #[error("`{0}` is no fault: use {list}", list = listed(.1))]
     Kind(String, &'static [&'static str]),
@@ -32,11 +32,11 @@ fn listed(words: &[&str]) -> String {
 }
 
 /// At least one node, none twice.
-pub(super) fn nodes(text: &str, form: &'static str) -> Result<Vec<Node>, Problem> {
+pub(super) fn nodes(text: &str, form: &'static str) -> Result<Vec<Node>, NotationError> {
     distinct(text, form)
 }
 
-fn distinct<T>(text: &str, form: &'static str) -> Result<Vec<T>, Problem>
+fn distinct<T>(text: &str, form: &'static str) -> Result<Vec<T>, NotationError>
 where
     T: FromStr<Err = NameError> + PartialEq + ToString,
 {
@@ -44,18 +44,18 @@ where
     for word in text.split_whitespace() {
         let name: T = word.parse()?;
         if list.contains(&name) {
-            return Err(Problem::Twice(name.to_string()));
+            return Err(NotationError::Twice(name.to_string()));
         }
         list.push(name);
     }
     if list.is_empty() {
-        Err(Problem::Form(form))
+        Err(NotationError::Form(form))
     } else {
         Ok(list)
     }
 }
 
 /// At least one endpoint, none twice.
-pub(super) fn ends(text: &str, form: &'static str) -> Result<BTreeSet<Endpoint>, Problem> {
+pub(super) fn ends(text: &str, form: &'static str) -> Result<BTreeSet<Endpoint>, NotationError> {
     distinct(text, form).map(BTreeSet::from_iter)
 }

@@ -12,8 +12,8 @@ pub(crate) mod probe;
 use std::{collections::BTreeSet, fmt, time::Duration};
 
 use super::{
-    notation::{Problem, ends},
-    particulars::{Impossible, Particulars, validate_edges},
+    notation::{NotationError, ends},
+    parameters::{FaultParameters, InvalidFault, validate_edges},
     target::{Targets, targets},
 };
 use crate::{
@@ -105,16 +105,16 @@ const FORM: &str = "packets n1 n2: delay 50ms` or `packets leader: loss 20%` or 
 const CLIENTS: &str = "packets clients -> n1: loss 20%` (clients are an end of a direction) or \
                        `packets n1 n2 -> clients: delay 50ms";
 
-impl Particulars for Packets {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
-        let (scope, shaping) = text.split_once(':').ok_or(Problem::Form(FORM))?;
+impl FaultParameters for Packets {
+    fn read(_: &str, text: &str) -> Result<Self, NotationError> {
+        let (scope, shaping) = text.split_once(':').ok_or(NotationError::Form(FORM))?;
         let scope = match scope.split_once("->") {
             Some((from, to)) => Scope::Between {
                 from: ends(from, FORM)?,
                 to: ends(to, FORM)?,
             },
             None if scope.split_whitespace().any(|word| word == "clients") => {
-                return Err(Problem::Form(CLIENTS));
+                return Err(NotationError::Form(CLIENTS));
             }
             None => Scope::Around(targets(scope.trim(), FORM)?),
         };
@@ -137,7 +137,7 @@ impl Particulars for Packets {
         }
     }
 
-    fn validate(&self, count: u16) -> Result<(), Impossible> {
+    fn validate(&self, count: u16) -> Result<(), InvalidFault> {
         // Who leads does not matter here: any node stands for the leader.
         let leader = Node::first(count).next();
         validate_edges(self.scope.edges(count, leader, 0))

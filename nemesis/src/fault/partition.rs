@@ -18,8 +18,8 @@ pub(crate) mod probe;
 use std::{collections::BTreeSet, fmt};
 
 use super::{
-    notation::{Problem, ends, nodes},
-    particulars::{Impossible, Particulars, validate_edges},
+    notation::{NotationError, ends, nodes},
+    parameters::{FaultParameters, InvalidFault, validate_edges},
     target::Targets,
 };
 use crate::{
@@ -130,8 +130,8 @@ impl fmt::Display for Shape {
     }
 }
 
-impl Particulars for Shape {
-    fn read(word: &str, rest: &str) -> Result<Self, Problem> {
+impl FaultParameters for Shape {
+    fn read(word: &str, rest: &str) -> Result<Self, NotationError> {
         const ISOLATE: &str = "isolate n1` or `isolate leader";
         Ok(match (word, rest) {
             ("halves", _) => {
@@ -142,7 +142,7 @@ impl Particulars for Shape {
             ("isolate", "leaders") => Self::IsolateLeaders,
             ("isolate", _) => match nodes(rest, ISOLATE)?.as_slice() {
                 [node] => Self::Isolate(*node),
-                _ => return Err(Problem::Form(ISOLATE)),
+                _ => return Err(NotationError::Form(ISOLATE)),
             },
             ("bridge", _) => bridge(rest)?,
             ("ring", _) => Self::MajoritiesRing(nodes(rest, "ring n1 n2 n3 n4")?),
@@ -186,7 +186,7 @@ impl Particulars for Shape {
         matches!(self, Self::IsolateLeader | Self::IsolateLeaders)
     }
 
-    fn validate(&self, count: u16) -> Result<(), Impossible> {
+    fn validate(&self, count: u16) -> Result<(), InvalidFault> {
         // Who leads does not matter here: any node stands for the leader.
         let leader: Vec<Node> = Node::first(count).take(1).collect();
         let grudge = self.grudge(count, &leader).unwrap_or_default();
@@ -196,15 +196,15 @@ impl Particulars for Shape {
 
 const BRIDGE: &str = "bridge n1 n2 | n3 | n4 n5";
 
-fn bridge(text: &str) -> Result<Shape, Problem> {
-    let (left, rest) = text.split_once('|').ok_or(Problem::Form(BRIDGE))?;
+fn bridge(text: &str) -> Result<Shape, NotationError> {
+    let (left, rest) = text.split_once('|').ok_or(NotationError::Form(BRIDGE))?;
     let (middle, right) = sides(rest, "|", BRIDGE)?;
     let left: Side = nodes(left, BRIDGE)?.into_iter().collect();
     if let Some(node) = left
         .iter()
         .find(|node| middle.contains(node) || right.contains(node))
     {
-        return Err(Problem::Twice(node.to_string()));
+        return Err(NotationError::Twice(node.to_string()));
     }
     Ok(Shape::Bridge {
         left,
@@ -214,18 +214,18 @@ fn bridge(text: &str) -> Result<Shape, Problem> {
 }
 
 /// What a grudge prints: terms of `n1 -> n2` and `n1 | n2`.
-fn edges(text: &str) -> Result<Grudge, Problem> {
+fn edges(text: &str) -> Result<Grudge, NotationError> {
     const FORM: &str = "cut n1 -> n2 n3, n4 | clients";
     let mut grudge = Grudge::default();
     for term in text.split(',') {
         let (both, (from, to)) = match (term.split_once("->"), term.split_once('|')) {
             (Some(sides), None) => (false, sides),
             (None, Some(sides)) => (true, sides),
-            _ => return Err(Problem::Form(FORM)),
+            _ => return Err(NotationError::Form(FORM)),
         };
         let (from, to) = (ends(from, FORM)?, ends(to, FORM)?);
         if let Some(end) = from.intersection(&to).next() {
-            return Err(Problem::Twice(end.to_string()));
+            return Err(NotationError::Twice(end.to_string()));
         }
         let there = product(&from, &to);
         let back = product(&from, &to).map(Edge::reversed).filter(|_| both);
@@ -236,12 +236,12 @@ fn edges(text: &str) -> Result<Grudge, Problem> {
 
 type Side = BTreeSet<Node>;
 
-fn sides(text: &str, between: &str, form: &'static str) -> Result<(Side, Side), Problem> {
-    let (left, right) = text.split_once(between).ok_or(Problem::Form(form))?;
+fn sides(text: &str, between: &str, form: &'static str) -> Result<(Side, Side), NotationError> {
+    let (left, right) = text.split_once(between).ok_or(NotationError::Form(form))?;
     let left: Side = nodes(left, form)?.into_iter().collect();
     let right: Side = nodes(right, form)?.into_iter().collect();
     if let Some(node) = left.intersection(&right).next() {
-        return Err(Problem::Twice(node.to_string()));
+        return Err(NotationError::Twice(node.to_string()));
     }
     Ok((left, right))
 }

@@ -30,16 +30,16 @@ pub use self::{
     crash_loop::CrashLoop, kill_starting::StartKill, memory::MemoryLimit, slow_cpu::SlowCpu,
 };
 use crate::{
-    fault::generator::{Draw, Generator, Hits},
-    fault::{Fault, FaultClass, Particulars, Problem, Targets, target::targets},
+    fault::generator::{BlastRadius, Draw, Generator},
+    fault::{Fault, FaultClass, FaultParameters, NotationError, Targets, target::targets},
     network::Switch,
     probe::{N1, command},
     process::{Lifecycle, ProcessError, Processes},
 };
 
 /// Of `kill`, `pause`, `stop` and `restart`: the nodes are all there is.
-impl Particulars for Targets {
-    fn read(word: &str, text: &str) -> Result<Self, Problem> {
+impl FaultParameters for Targets {
+    fn read(word: &str, text: &str) -> Result<Self, NotationError> {
         let form = match word {
             "kill" => "kill n1 n2` or `kill leader` or `kill minority",
             "pause" => "pause n1 n2` or `pause leader` or `pause followers",
@@ -59,23 +59,23 @@ impl Particulars for Targets {
 }
 
 /// `n1 n2: 20UNIT`.
-fn parts(text: &str, unit: &str, form: &'static str) -> Result<(Targets, u32), Problem> {
-    let (who, how) = text.split_once(':').ok_or(Problem::Form(form))?;
+fn parts(text: &str, unit: &str, form: &'static str) -> Result<(Targets, u32), NotationError> {
+    let (who, how) = text.split_once(':').ok_or(NotationError::Form(form))?;
     let number = how.trim().strip_suffix(unit).unwrap_or_default();
     // `+5` is a number to `parse`, and would not be read back as it was written.
     if !number.chars().all(|digit| digit.is_ascii_digit()) {
-        return Err(Problem::Form(form));
+        return Err(NotationError::Form(form));
     }
-    let number = number.parse().map_err(|_| Problem::Form(form))?;
+    let number = number.parse().map_err(|_| NotationError::Form(form))?;
     Ok((targets(who.trim(), form)?, number))
 }
 
 const fn some(class: FaultClass, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(class, Hits::Some, draw)
+    Generator::new(class, BlastRadius::Some, draw)
 }
 
 const fn anybody(class: FaultClass, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(class, Hits::Anybody, draw)
+    Generator::new(class, BlastRadius::Anybody, draw)
 }
 
 /// Some of those that are free; where all are, the leader half of the time.

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt};
 
 use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
 
-use super::notation::{Problem, nodes};
+use super::notation::{NotationError, nodes};
 use crate::{node::Node, text::spaced};
 
 /// The nodes a fault of nodes hits.
@@ -102,7 +102,7 @@ impl fmt::Display for Targets {
 }
 
 /// Reads names, or one of the words.
-pub(super) fn targets(text: &str, form: &'static str) -> Result<Targets, Problem> {
+pub(super) fn targets(text: &str, form: &'static str) -> Result<Targets, NotationError> {
     match WORDS.into_iter().find(|(word, _)| *word == text) {
         Some((_, targets)) => Ok(targets),
         None => Ok(Targets::Nodes(nodes(text, form)?.into_iter().collect())),

@@ -14,7 +14,7 @@ pub(super) type Mac = [u8; 6];
 
 /// Sets how many packets wait in the queue of `interface`.
 pub(super) fn set_queue_length(interface: &str, packets: u32) -> io::Result<()> {
-    let mut request = Request::new(libc::RTM_NEWLINK, 0, interface, 0);
+    let mut request = LinkRequest::new(libc::RTM_NEWLINK, 0, interface, 0);
     request.attribute(libc::IFLA_TXQLEN, &packets.to_ne_bytes());
     request.ask()
 }
@@ -45,7 +45,7 @@ pub(super) fn add_bridge(name: &str) -> io::Result<()> {
 
 /// Makes `interface` a port of the bridge whose index is given, and raises it.
 pub(super) fn enslave(interface: &str, bridge: u32) -> io::Result<()> {
-    let mut request = Request::new(libc::RTM_NEWLINK, 0, interface, 0);
+    let mut request = LinkRequest::new(libc::RTM_NEWLINK, 0, interface, 0);
     request.attribute(libc::IFLA_MASTER, &bridge.to_ne_bytes());
     request.ask()?;
     raise(interface)
@@ -53,12 +53,12 @@ pub(super) fn enslave(interface: &str, bridge: u32) -> io::Result<()> {
 
 /// Raises an interface.
 pub(super) fn raise(interface: &str) -> io::Result<()> {
-    Request::new(libc::RTM_NEWLINK, 0, interface, libc::IFF_UP).ask()
+    LinkRequest::new(libc::RTM_NEWLINK, 0, interface, libc::IFF_UP).ask()
 }
 
 /// Has an interface resolve no addresses: whatever it sends is for whoever is at its other end.
 pub(super) fn set_no_arp(interface: &str) -> io::Result<()> {
-    Request::new(libc::RTM_NEWLINK, 0, interface, libc::IFF_NOARP).ask()
+    LinkRequest::new(libc::RTM_NEWLINK, 0, interface, libc::IFF_NOARP).ask()
 }
 
 /// Whether the kernel has found out that an interface can work, and has its queue take packets:
@@ -68,7 +68,7 @@ pub(super) fn set_no_arp(interface: &str) -> io::Result<()> {
 /// known to be down", while all that is sent is dropped.
 pub(super) fn is_in_operation(interface: &str) -> io::Result<bool> {
     const IF_OPER_UP: u8 = 6;
-    let answer = Request::new(libc::RTM_GETLINK, 0, interface, 0).exchange()?;
+    let answer = LinkRequest::new(libc::RTM_GETLINK, 0, interface, 0).exchange()?;
     let kind = answer.get(4..6).unwrap_or_default();
     if kind == libc::RTM_NEWLINK.to_ne_bytes() {
         let attributes = answer.get(16 + INTERFACE_INFO..).unwrap_or_default();
@@ -80,14 +80,14 @@ pub(super) fn is_in_operation(interface: &str) -> io::Result<bool> {
 
 /// Removes an interface, and with a veth its peer.
 pub(super) fn remove(interface: &str) -> io::Result<()> {
-    Request::new(libc::RTM_DELLINK, 0, interface, 0).ask()
+    LinkRequest::new(libc::RTM_DELLINK, 0, interface, 0).ask()
 }
 
 fn add(name: &str, kind: &str, data: &[u8]) -> io::Result<()> {
     const INFO_KIND: u16 = 1;
     const INFO_DATA: u16 = 2;
     let create = libc::NLM_F_CREATE | libc::NLM_F_EXCL;
-    let mut request = Request::new(libc::RTM_NEWLINK, create, name, 0);
+    let mut request = LinkRequest::new(libc::RTM_NEWLINK, create, name, 0);
     let mut info = Vec::new();
     attribute(&mut info, INFO_KIND, kind.as_bytes());
     if !data.is_empty() {
@@ -101,9 +101,9 @@ fn add(name: &str, kind: &str, data: &[u8]) -> io::Result<()> {
 const INTERFACE_INFO: usize = 16;
 
 /// A message in the making, without its leading length.
-struct Request(Vec<u8>);
+struct LinkRequest(Vec<u8>);
 
-impl Request {
+impl LinkRequest {
     /// `flags` are the request's; `set` are those of the interface that it switches on.
     fn new(kind: u16, flags: i32, interface: &str, set: i32) -> Self {
         let flags = flags | libc::NLM_F_REQUEST | libc::NLM_F_ACK;
@@ -196,7 +196,7 @@ mod tests {
     #[test]
     fn a_request_says_its_own_length_and_is_aligned() {
         for name in ["eth0", "lo", "a"] {
-            let request = Request::new(libc::RTM_NEWLINK, 0, name, 0).bytes();
+            let request = LinkRequest::new(libc::RTM_NEWLINK, 0, name, 0).bytes();
             let said = u32::from_ne_bytes(request[..4].try_into().unwrap());
             assert_eq!(usize::try_from(said).unwrap(), request.len());
             assert_eq!(request.len() % 4, 0);

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::node::Node;
 
 /// A node that a fault ended, and who serves in its place.
-pub(crate) trait Ended {
+pub(crate) trait EndedProcess {
     fn node(&self) -> Node;
 
     fn successor(&self) -> Option<&Successor>;
@@ -18,7 +18,7 @@ pub(crate) trait Ended {
 /// For types that have both, or a field that has them.
 macro_rules! ended {
     ($($type:ty $(, $field:ident)?;)+) => {$(
-        impl $crate::proof::Ended for $type {
+        impl $crate::proof::EndedProcess for $type {
             fn node(&self) -> Node {
                 self$(.$field)?.node
             }

@@ -27,8 +27,8 @@ use crate::sys;
 /// Returns in the harness; in init it never does.
 pub(super) fn run(outer: &OwnedFd, watched: &SigSet, report: OwnedFd) {
     let failed = match set_up(outer, watched) {
-        Ok(Role::Harness) => return,
-        Ok(Role::Init { harness, signals }) => {
+        Ok(ForkSide::Harness) => return,
+        Ok(ForkSide::Init { harness, signals }) => {
             drop(report);
             attend(outer, &signals, harness)
         }
@@ -40,14 +40,14 @@ pub(super) fn run(outer: &OwnedFd, watched: &SigSet, report: OwnedFd) {
     sys::exit_now(70)
 }
 
-enum Role {
+enum ForkSide {
     Init { harness: Pid, signals: SignalFd },
     Harness,
 }
 
-type Failed = (&'static str, Errno);
+type FailedCall = (&'static str, Errno);
 
-fn set_up(outer: &OwnedFd, watched: &SigSet) -> Result<Role, Failed> {
+fn set_up(outer: &OwnedFd, watched: &SigSet) -> Result<ForkSide, FailedCall> {
     set_pdeathsig(Signal::SIGKILL).map_err(|e| ("prctl PR_SET_PDEATHSIG", e))?;
     // Outer may have died before that request. Its pid tells nothing here (the parent of pid 1 is
     // always 0), its pidfd does; `attend` goes on watching it.
@@ -64,10 +64,10 @@ fn set_up(outer: &OwnedFd, watched: &SigSet) -> Result<Role, Failed> {
     let signals = SignalFd::with_flags(watched, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
         .map_err(|e| ("signalfd", e))?;
     match sys::fork_single_threaded() {
-        Ok(ForkResult::Parent { child: harness }) => Ok(Role::Init { harness, signals }),
+        Ok(ForkResult::Parent { child: harness }) => Ok(ForkSide::Init { harness, signals }),
         Ok(ForkResult::Child) => {
             setsid().map_err(|e| ("setsid", e))?;
-            Ok(Role::Harness)
+            Ok(ForkSide::Harness)
         }
         Err(error) => Err((
             "fork",

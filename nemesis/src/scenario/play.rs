@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 use rand::{SeedableRng, rngs::ChaCha8Rng};
 use serde::{Deserialize, Serialize};
 
-use self::progress::{Progress, StepRun, done, healed, in_force, unknown};
+use self::progress::{StepProgress, StepRun, done, healed, in_force, unknown};
 use super::{
     condition::Condition,
     duration::millis,
@@ -148,13 +148,13 @@ impl<'a> Play<'a> {
             });
             let progress = self.go_on(step, &mut run, observed, &mut turn.acts);
             match progress {
-                Progress::Pending => {
+                StepProgress::Pending => {
                     self.run = Some(run);
                     return turn;
                 }
-                Progress::Met(message) => tell(&mut turn, StepStatus::Met, message),
-                Progress::Failed(message) => tell(&mut turn, StepStatus::Failed, message),
-                Progress::Missed(message) => {
+                StepProgress::Met(message) => tell(&mut turn, StepStatus::Met, message),
+                StepProgress::Failed(message) => tell(&mut turn, StepStatus::Failed, message),
+                StepProgress::Missed(message) => {
                     tell(&mut turn, StepStatus::Missed, message);
                     turn.end = Some(End::Missed(number));
                     return turn;
@@ -202,13 +202,13 @@ impl<'a> Play<'a> {
         run: &mut StepRun,
         observed: &Observation,
         acts: &mut Vec<Act>,
-    ) -> Progress {
+    ) -> StepProgress {
         match step {
             Step::Let { name, nodes } => match nodes.nodes(&mut self.bindings(observed)) {
                 Ok(nodes) => {
                     let words = format!("${name} is {}", spaced(&nodes));
                     self.bound.insert(name.clone(), nodes);
-                    Progress::Met(words)
+                    StepProgress::Met(words)
                 }
                 Err(unbound) => unknown(unbound, run, observed),
             },
@@ -223,11 +223,11 @@ impl<'a> Play<'a> {
                 run.acted = true;
                 run.faults = self.meant(what, observed);
                 acts.push(Act::Heal(run.faults.clone()));
-                Progress::Pending
+                StepProgress::Pending
             }
             Step::Workload(Workload::Resume) => {
                 acts.push(Act::Resume);
-                Progress::Met(String::new())
+                StepProgress::Met(String::new())
             }
             Step::Workload(Workload::Hold) => hold(run, observed, acts),
             Step::Wait { until, within } => match self.find_nodes(until, run, observed) {
@@ -259,14 +259,14 @@ impl<'a> Play<'a> {
         run: &mut StepRun,
         observed: &Observation,
         acts: &mut Vec<Act>,
-    ) -> Progress {
+    ) -> StepProgress {
         let text = match template.fill(&mut self.bindings(observed)) {
             Ok(text) => text,
             Err(unbound) => return unknown(unbound, run, observed),
         };
         let fault: Fault = match text.parse() {
             Ok(fault) => fault,
-            Err(error) => return Progress::Missed(format!("{error}")),
+            Err(error) => return StepProgress::Missed(format!("{error}")),
         };
         // There is nothing of an order to keep in force until the end.
         let lasts = lasts.or(matches!(fault, Fault::Admin(_)).then_some(ORDER_LASTS));
@@ -278,7 +278,7 @@ impl<'a> Play<'a> {
         run.acted = true;
         run.faults = vec![id];
         acts.push(Act::Inject { id, fault, lasts });
-        Progress::Pending
+        StepProgress::Pending
     }
 
     /// The faults that a heal is about: those that are over need none.
@@ -308,7 +308,7 @@ impl<'a> Play<'a> {
         condition: &Condition,
         run: &mut StepRun,
         observed: &Observation,
-    ) -> Result<(), Progress> {
+    ) -> Result<(), StepProgress> {
         if let Some(template) = condition.nodes()
             && run.nodes.is_empty()
         {
@@ -320,18 +320,18 @@ impl<'a> Play<'a> {
 }
 
 /// Holds the workload, and waits until no operation is under way.
-fn hold(run: &mut StepRun, observed: &Observation, acts: &mut Vec<Act>) -> Progress {
+fn hold(run: &mut StepRun, observed: &Observation, acts: &mut Vec<Act>) -> StepProgress {
     if !run.acted {
         run.acted = true;
         acts.push(Act::Hold);
-        return Progress::Pending;
+        return StepProgress::Pending;
     }
     match observed.under_way {
-        0 => Progress::Met("no operation is under way".to_owned()),
+        0 => StepProgress::Met("no operation is under way".to_owned()),
         open if run.waited(observed) > HOLD_WITHIN_MS => {
-            Progress::Missed(format!("{open} operations are still under way"))
+            StepProgress::Missed(format!("{open} operations are still under way"))
         }
-        _ => Progress::Pending,
+        _ => StepProgress::Pending,
     }
 }
 

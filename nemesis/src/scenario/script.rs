@@ -41,7 +41,7 @@ pub struct ScriptError {
 
 /// What is known of the names while the steps are gone through.
 #[derive(Default)]
-struct Names {
+struct BoundNames {
     nodes: BTreeMap<String, Vec<Node>>,
     faults: BTreeSet<String>,
 }
@@ -70,7 +70,7 @@ impl Script {
                 why,
             });
         }
-        let mut names = Names::default();
+        let mut names = BoundNames::default();
         let mut faults = Vec::new();
         for (index, step) in self.steps.iter().enumerate() {
             let error = |(key, why)| ScriptError {
@@ -141,7 +141,7 @@ impl Script {
     }
 }
 
-impl Names {
+impl BoundNames {
     /// Goes through one step; the fault that it may inject.
     fn follow(&mut self, step: &Step, count: u16) -> Result<Option<Fault>, (&'static str, String)> {
         match step {

@@ -27,7 +27,7 @@ pub(crate) fn configure_interface(
     address: Ipv4Addr,
     mtu: u16,
 ) -> Result<OwnedFd, FailedCall> {
-    request(&tun, name, Request::Tun)?;
+    request(&tun, name, InterfaceIoctl::Tun)?;
     assign(name, address, mtu)?;
     Ok(tun.into())
 }
@@ -36,20 +36,20 @@ pub(crate) fn configure_interface(
 /// raises it.
 pub(crate) fn assign(name: &str, address: Ipv4Addr, mtu: u16) -> Result<(), FailedCall> {
     let (socket, netmask) = (socket()?, Ipv4Addr::new(255, 255, 255, 0));
-    request(&socket, name, Request::Address(address))?;
-    request(&socket, name, Request::Netmask(netmask))?;
-    request(&socket, name, Request::Mtu(mtu))?;
-    request(&socket, name, Request::Up)
+    request(&socket, name, InterfaceIoctl::Address(address))?;
+    request(&socket, name, InterfaceIoctl::Netmask(netmask))?;
+    request(&socket, name, InterfaceIoctl::Mtu(mtu))?;
+    request(&socket, name, InterfaceIoctl::Up)
 }
 
 /// Raises the loopback interface of the calling thread's namespace.
 pub(crate) fn raise_loopback() -> Result<(), FailedCall> {
-    request(&socket()?, "lo", Request::Up)
+    request(&socket()?, "lo", InterfaceIoctl::Up)
 }
 
 /// Sets the MTU of an interface of the calling thread's namespace.
 pub(crate) fn set_mtu(name: &str, mtu: u16) -> Result<(), FailedCall> {
-    request(&socket()?, name, Request::Mtu(mtu))
+    request(&socket()?, name, InterfaceIoctl::Mtu(mtu))
 }
 
 /// Has an interface of the calling thread's namespace leave nothing to a network card: a packet in
@@ -70,7 +70,7 @@ pub(crate) fn switch_offloads_off(name: &str) -> Result<(), FailedCall> {
         SCATTER_GATHER,
     ] {
         let mut value = EthtoolValue { command, value: 0 };
-        request(&socket, name, Request::Ethtool(&raw mut value))?;
+        request(&socket, name, InterfaceIoctl::Ethtool(&raw mut value))?;
     }
     Ok(())
 }
@@ -88,7 +88,7 @@ fn socket() -> Result<UdpSocket, FailedCall> {
 }
 
 #[derive(Clone, Copy)]
-enum Request {
+enum InterfaceIoctl {
     Tun,
     Up,
     Netmask(Ipv4Addr),
@@ -98,7 +98,7 @@ enum Request {
     Ethtool(*mut EthtoolValue),
 }
 
-fn request(through: &impl AsRawFd, name: &str, what: Request) -> Result<(), FailedCall> {
+fn request(through: &impl AsRawFd, name: &str, what: InterfaceIoctl) -> Result<(), FailedCall> {
     let name = name.as_bytes();
     assert!(name.len() < libc::IFNAMSIZ, "interface name too long");
     // SAFETY: ifreq is a C struct of integers and a union of such; all zeroes is a valid value.
@@ -109,19 +109,21 @@ fn request(through: &impl AsRawFd, name: &str, what: Request) -> Result<(), Fail
     let short = |flags| libc::c_short::try_from(flags).expect("interface flags are 16 bits");
     let argument = &mut request.ifr_ifru;
     match what {
-        Request::Tun => argument.ifru_flags = short(libc::IFF_TUN | libc::IFF_NO_PI),
-        Request::Up => argument.ifru_flags = short(libc::IFF_UP | libc::IFF_RUNNING),
-        Request::Mtu(mtu) => argument.ifru_mtu = mtu.into(),
-        Request::Address(ip) | Request::Netmask(ip) => argument.ifru_addr = sockaddr(ip),
-        Request::Ethtool(value) => argument.ifru_data = value.cast(),
+        InterfaceIoctl::Tun => argument.ifru_flags = short(libc::IFF_TUN | libc::IFF_NO_PI),
+        InterfaceIoctl::Up => argument.ifru_flags = short(libc::IFF_UP | libc::IFF_RUNNING),
+        InterfaceIoctl::Mtu(mtu) => argument.ifru_mtu = mtu.into(),
+        InterfaceIoctl::Address(ip) | InterfaceIoctl::Netmask(ip) => {
+            argument.ifru_addr = sockaddr(ip);
+        }
+        InterfaceIoctl::Ethtool(value) => argument.ifru_data = value.cast(),
     }
     let (code, call) = match what {
-        Request::Tun => (libc::TUNSETIFF, "TUNSETIFF"),
-        Request::Up => (libc::SIOCSIFFLAGS, "SIOCSIFFLAGS"),
-        Request::Mtu(_) => (libc::SIOCSIFMTU, "SIOCSIFMTU"),
-        Request::Address(_) => (libc::SIOCSIFADDR, "SIOCSIFADDR"),
-        Request::Netmask(_) => (libc::SIOCSIFNETMASK, "SIOCSIFNETMASK"),
-        Request::Ethtool(_) => (libc::SIOCETHTOOL, "SIOCETHTOOL"),
+        InterfaceIoctl::Tun => (libc::TUNSETIFF, "TUNSETIFF"),
+        InterfaceIoctl::Up => (libc::SIOCSIFFLAGS, "SIOCSIFFLAGS"),
+        InterfaceIoctl::Mtu(_) => (libc::SIOCSIFMTU, "SIOCSIFMTU"),
+        InterfaceIoctl::Address(_) => (libc::SIOCSIFADDR, "SIOCSIFADDR"),
+        InterfaceIoctl::Netmask(_) => (libc::SIOCSIFNETMASK, "SIOCSIFNETMASK"),
+        InterfaceIoctl::Ethtool(_) => (libc::SIOCETHTOOL, "SIOCETHTOOL"),
     };
     // SAFETY: the descriptor is open for the whole call, and each code used here takes a pointer
     // to an ifreq, which lives on this stack frame and is writable; what it may point to in turn is

@@ -7,14 +7,14 @@ use rand::{RngExt, seq::SliceRandom};
 use crate::{
     fault::{
         Addressee, AdminFault, Fault, FaultClass, Follower, MemberChange, MemberFault, Targets,
-        generator::{Draw, Generator, Hits},
+        generator::{BlastRadius, Draw, Generator},
     },
     node::{NODES_MAX, Node},
 };
 
 pub(crate) const GROW: Generator = Generator {
     most: NODES_MAX - 1,
-    ..members(Hits::Nobody, |draw| {
+    ..members(BlastRadius::Nobody, |draw| {
         let spares = spares(draw);
         let new = spares.len().min(draw.rng.random_range(1..=SPARES));
         let new = spares.into_iter().take(new).collect();
@@ -22,18 +22,18 @@ pub(crate) const GROW: Generator = Generator {
     })
 };
 
-pub(crate) const SHRINK: Generator = members(Hits::Some, |draw| {
+pub(crate) const SHRINK: Generator = members(BlastRadius::Some, |draw| {
     change(MemberChange::Shrink(draw.some()), Addressee::Leader)
 })
 .at_least(2);
 
-pub(crate) const SHRINK_LEADER: Generator = members(Hits::Anybody, |_| {
+pub(crate) const SHRINK_LEADER: Generator = members(BlastRadius::Anybody, |_| {
     change(MemberChange::Shrink(Targets::Leader), Addressee::Leader)
 })
 .at_least(2);
 
 /// The leader is asked when nobody hears it.
-pub(crate) const SHRINK_ISOLATED: Generator = members(Hits::Nobody, |draw| {
+pub(crate) const SHRINK_ISOLATED: Generator = members(BlastRadius::Nobody, |draw| {
     // All others at most: a majority of what is left could be the leader alone. Two at least:
     // whoever leads is asked, and stays.
     let leaving = match usize::from(draw.view.count) {
@@ -49,7 +49,7 @@ pub(crate) const SHRINK_ISOLATED: Generator = members(Hits::Nobody, |draw| {
 
 pub(crate) const REPLACE: Generator = Generator {
     most: NODES_MAX - 1,
-    ..members(Hits::Some, |draw| {
+    ..members(BlastRadius::Some, |draw| {
         let old = Targets::one(draw.one_of(&draw.view.nodes));
         replace(draw, old)
     })
@@ -57,7 +57,7 @@ pub(crate) const REPLACE: Generator = Generator {
 
 pub(crate) const REPLACE_LEADER: Generator = Generator {
     most: NODES_MAX - 1,
-    ..members(Hits::Anybody, |draw| replace(draw, Targets::Leader))
+    ..members(BlastRadius::Anybody, |draw| replace(draw, Targets::Leader))
 };
 
 pub(crate) const TRANSFER: Generator = order(|_| transfer(Addressee::Leader)).at_least(2);
@@ -97,12 +97,12 @@ pub(crate) const ORDERS: [Generator; 6] = [
 /// How many nodes run besides the cluster's, where it may grow.
 const SPARES: usize = 2;
 
-const fn members(hits: Hits, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Membership, hits, draw)
+const fn members(blast_radius: BlastRadius, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
+    Generator::new(FaultClass::Membership, blast_radius, draw)
 }
 
 const fn order(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Admin, Hits::Nobody, draw)
+    Generator::new(FaultClass::Admin, BlastRadius::Nobody, draw)
 }
 
 fn spares(draw: &Draw<'_>) -> BTreeSet<Node> {

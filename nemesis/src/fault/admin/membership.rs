@@ -16,7 +16,7 @@ use std::{
 use super::MemberFault;
 use super::strategy::ChangeStrategy;
 use crate::{
-    fault::injection::{Abort, Injection, Outcome, proven},
+    fault::injection::{Abort, Injection, InjectionResult, proven},
     fault::{
         Addressee,
         partition::injection::{heal, nodes},
@@ -33,7 +33,7 @@ use crate::{
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why no leader has committed other members in time.
-struct Uncommitted {
+struct UncommittedChange {
     /// Whether any order may have been taken.
     may_have_begun: bool,
     /// What the last attempt heard.
@@ -41,7 +41,11 @@ struct Uncommitted {
 }
 
 impl Injection<'_> {
-    pub(crate) fn reconfigure(&mut self, old: &BTreeSet<Node>, fault: &MemberFault) -> Outcome {
+    pub(crate) fn reconfigure(
+        &mut self,
+        old: &BTreeSet<Node>,
+        fault: &MemberFault,
+    ) -> InjectionResult {
         let (new, asked) = (&fault.joining(), fault.asked);
         let admin = self.admin()?;
         let first: BTreeSet<Node> = Node::first(self.injector.nodes).collect();
@@ -90,7 +94,7 @@ impl Injection<'_> {
         admin: &dyn Admin,
         first: &BTreeSet<Node>,
         wanted: &BTreeSet<Node>,
-    ) -> Outcome {
+    ) -> InjectionResult {
         let order = |leader: Node| {
             // Whoever is asked stays: a cluster without it could not hear of the order.
             let mut voters = wanted.clone();
@@ -185,7 +189,7 @@ impl Injection<'_> {
         admin: &dyn Admin,
         wanted: &BTreeSet<Node>,
         is_over: &dyn Fn() -> bool,
-    ) -> Result<Members, Uncommitted> {
+    ) -> Result<Members, UncommittedChange> {
         let mut strategy = ChangeStrategy::default();
         let mut may_have_begun = false;
         let mut why = "nobody was known to lead".to_owned();
@@ -211,7 +215,7 @@ impl Injection<'_> {
                 Err(said) => why = said.map_or(why, |said| said.why),
             }
             if is_over() {
-                return Err(Uncommitted {
+                return Err(UncommittedChange {
                     may_have_begun,
                     why,
                 });

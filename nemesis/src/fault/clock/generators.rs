@@ -4,7 +4,7 @@ use rand::RngExt;
 
 use crate::fault::{
     ClockFault, Fault, FaultClass, Skew,
-    generator::{Draw, Generator, Hits, StrengthStream},
+    generator::{BlastRadius, Draw, Generator, StrengthStream},
 };
 
 /// A few milliseconds, about an election, some minutes, an hour: what a bad time server, a
@@ -49,7 +49,7 @@ pub(crate) const STROBE: Generator = clock(|draw| {
 pub(crate) const ALL: [Generator; 3] = [OFFSET, RATE, STROBE];
 
 const fn clock(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Clock, Hits::Nobody, draw)
+    Generator::new(FaultClass::Clock, BlastRadius::Nobody, draw)
 }
 
 /// Clocks of anybody that are wrong, ahead or behind.

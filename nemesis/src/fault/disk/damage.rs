@@ -9,7 +9,7 @@ use super::DamageFault;
 use crate::{
     disk::Disks,
     fault::Damage,
-    fault::injection::{Injection, Outcome, at_least_one, each, messages, proven},
+    fault::injection::{Injection, InjectionResult, at_least_one, each, messages, proven},
     node::Node,
     process::{Lifecycle, State},
     proof::{Damaged, DamagedNode, Effect, Killed, Proof},
@@ -23,7 +23,11 @@ const OLD_LOOK: Duration = Duration::from_millis(300);
 const LEVEL_AFTER: Duration = Duration::from_millis(500);
 
 impl Injection<'_> {
-    pub(crate) fn damage(&mut self, nodes: &BTreeSet<Node>, fault: &DamageFault) -> Outcome {
+    pub(crate) fn damage(
+        &mut self,
+        nodes: &BTreeSet<Node>,
+        fault: &DamageFault,
+    ) -> InjectionResult {
         let damage = fault.damage;
         let processes = self.processes("that can be killed")?;
         let disks = self.disks()?;

@@ -6,11 +6,11 @@ use rand::RngExt;
 
 use crate::fault::{
     Ailment, Damage, DamageFault, DiskFault, Fault, FaultClass, Keep, PowerLoss, Targets,
-    generator::{Draw, Generator, Hits, Lasts, StrengthStream},
+    generator::{BlastRadius, Draw, DurationRule, Generator, StrengthStream},
 };
 
 pub(crate) const POWER_LOSS: Generator =
-    Generator::new(FaultClass::PowerLoss, Hits::Some, |draw| {
+    Generator::new(FaultClass::PowerLoss, BlastRadius::Some, |draw| {
         let targets = draw.some();
         power_loss(draw, targets)
     });
@@ -23,16 +23,19 @@ pub(crate) const BLACKOUT: Generator = blackout(|_| {
     Fault::PowerLoss(PowerLoss { targets, keep })
 });
 
-pub(crate) const READ_ERROR: Generator =
-    failing(Hits::Some, |draw| disk(draw.some(), Ailment::ReadError));
-pub(crate) const WRITE_ERROR: Generator =
-    failing(Hits::Some, |draw| disk(draw.some(), Ailment::WriteError));
-pub(crate) const FSYNC_ERROR: Generator = failing(Hits::Unsyncable, |draw| {
+pub(crate) const READ_ERROR: Generator = failing(BlastRadius::Some, |draw| {
+    disk(draw.some(), Ailment::ReadError)
+});
+pub(crate) const WRITE_ERROR: Generator = failing(BlastRadius::Some, |draw| {
+    disk(draw.some(), Ailment::WriteError)
+});
+pub(crate) const FSYNC_ERROR: Generator = failing(BlastRadius::Unsyncable, |draw| {
     let targets = draw.some_of(draw.view.among(&draw.view.unsyncable));
     disk(targets, Ailment::FsyncError)
 });
-pub(crate) const FULL: Generator = failing(Hits::Some, |draw| disk(draw.some(), Ailment::Full));
-pub(crate) const SLOW_FSYNC: Generator = failing(Hits::Nobody, |draw| {
+pub(crate) const FULL: Generator =
+    failing(BlastRadius::Some, |draw| disk(draw.some(), Ailment::Full));
+pub(crate) const SLOW_FSYNC: Generator = failing(BlastRadius::Nobody, |draw| {
     let late = draw.strength(StrengthStream(5), &[5, 20, 100]);
     disk(
         draw.anybody(),
@@ -42,9 +45,11 @@ pub(crate) const SLOW_FSYNC: Generator = failing(Hits::Nobody, |draw| {
 
 /// On every disk: what a power loss then takes was acknowledged.
 pub(crate) const LYING_FSYNC: Generator = Generator {
-    lasts: Lasts::Throughout,
+    duration: DurationRule::Throughout,
     is_beside: true,
-    ..failing(Hits::Nobody, |_| disk(Targets::All, Ailment::LyingFsync))
+    ..failing(BlastRadius::Nobody, |_| {
+        disk(Targets::All, Ailment::LyingFsync)
+    })
 };
 
 pub(crate) const BIT_FLIP: Generator = damaged(|draw| {
@@ -64,16 +69,16 @@ pub(crate) const FAILING: [Generator; 5] = [READ_ERROR, WRITE_ERROR, FSYNC_ERROR
 pub(crate) const DAMAGES: [Generator; 4] = [BIT_FLIP, TRUNCATE, RESTORE, WIPE];
 
 const fn blackout(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::PowerLoss, Hits::Anybody, draw)
+    Generator::new(FaultClass::PowerLoss, BlastRadius::Anybody, draw)
 }
 
-const fn failing(hits: Hits, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Disk, hits, draw)
+const fn failing(blast_radius: BlastRadius, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
+    Generator::new(FaultClass::Disk, blast_radius, draw)
 }
 
 /// In a cluster of less than three there is no minority whose disks may go.
 const fn damaged(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Damage, Hits::Expendable, draw).at_least(3)
+    Generator::new(FaultClass::Damage, BlastRadius::Expendable, draw).at_least(3)
 }
 
 /// These machines, and what of the unsynced they keep.

@@ -10,7 +10,7 @@ use crate::{
     disk::{AilmentId, Disks},
     fault::{
         Ailment,
-        injection::{Abort, Injection, Outcome, proven},
+        injection::{Abort, Injection, InjectionResult, proven},
     },
     lever::Order,
     node::Node,
@@ -20,7 +20,11 @@ use crate::{
 };
 
 impl Injection<'_> {
-    pub(crate) fn disk_failure(&mut self, nodes: &BTreeSet<Node>, fault: &DiskFault) -> Outcome {
+    pub(crate) fn disk_failure(
+        &mut self,
+        nodes: &BTreeSet<Node>,
+        fault: &DiskFault,
+    ) -> InjectionResult {
         let ailment = fault.ailment;
         let disks = self.disks()?;
         let what = format!("{ailment} on the disk of {}", spaced(nodes));

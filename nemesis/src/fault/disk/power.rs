@@ -16,7 +16,7 @@ use crate::{
     disk::Disks,
     fault::{
         Keep,
-        injection::{Abort, Injection, Outcome, each, lingers, messages, proven},
+        injection::{Abort, Injection, InjectionResult, each, lingers, messages, proven},
         partition::injection::unhealed,
     },
     grudge::Grudge,
@@ -27,7 +27,11 @@ use crate::{
 };
 
 impl Injection<'_> {
-    pub(crate) fn power_loss(&mut self, nodes: &BTreeSet<Node>, fault: &PowerLoss) -> Outcome {
+    pub(crate) fn power_loss(
+        &mut self,
+        nodes: &BTreeSet<Node>,
+        fault: &PowerLoss,
+    ) -> InjectionResult {
         let keep = fault.keep;
         let processes = self.processes("that can be killed")?;
         let network = self.network("that can be cut")?;

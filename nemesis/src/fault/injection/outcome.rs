@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// What a fault came to, and whether nothing of it is left.
-pub(crate) type Outcome = Result<(Effect, bool), Abort>;
+pub(crate) type InjectionResult = Result<(Effect, bool), Abort>;
 
 /// Why a fault ends before it is in force.
 pub(crate) struct Abort {
@@ -58,10 +58,10 @@ impl Abort {
 }
 
 /// What was done to some nodes, and what went wrong at the others.
-type Done<T> = (Vec<T>, Vec<ProcessError>);
+type NodeResults<T> = (Vec<T>, Vec<ProcessError>);
 
 /// Ends the fault unless it hit somebody.
-pub(crate) fn at_least_one<T>((done, errors): Done<T>) -> Result<Done<T>, Abort> {
+pub(crate) fn at_least_one<T>((done, errors): NodeResults<T>) -> Result<NodeResults<T>, Abort> {
     match done.is_empty() {
         true => Err(Abort::nothing_done(&errors)),
         false => Ok((done, errors)),
@@ -72,7 +72,7 @@ pub(crate) fn at_least_one<T>((done, errors): Done<T>) -> Result<Done<T>, Abort>
 pub(crate) fn each<T>(
     nodes: &BTreeSet<Node>,
     mut pull: impl FnMut(Node) -> Result<T, ProcessError>,
-) -> Done<T> {
+) -> NodeResults<T> {
     let mut done = Vec::new();
     let mut trouble = Vec::new();
     for node in nodes {
@@ -88,7 +88,7 @@ pub(crate) fn each<T>(
 pub(crate) fn each_in_parallel<T: Send>(
     nodes: &BTreeSet<Node>,
     pull: impl Fn(Node) -> Result<T, ProcessError> + Sync,
-) -> Done<T> {
+) -> NodeResults<T> {
     thread::scope(|scope| {
         let pull = &pull;
         let start = |&node| (node, scope.spawn(move || pull(node)));

@@ -6,7 +6,7 @@ use super::Injection;
 use crate::{
     node::Node,
     process::{Lifecycle, State},
-    proof::{Ended, Successor},
+    proof::{EndedProcess, Successor},
 };
 
 /// How long after the heal a process may still end by what it met before.
@@ -17,7 +17,7 @@ pub(crate) const STARTS_MAX: u32 = 5;
 
 impl Injection<'_> {
     /// Starts these again, all at once, then waits until each serves. Returns whether all run.
-    pub(crate) fn bring_up<'a, T: Ended + 'a>(
+    pub(crate) fn bring_up<'a, T: EndedProcess + 'a>(
         &self,
         processes: &dyn Lifecycle,
         ended: impl IntoIterator<Item = &'a mut T>,

@@ -3,7 +3,7 @@
 
 use crate::fault::{
     Fault, FaultClass, PacketEffect, Packets, Scope,
-    generator::{Draw, Generator, Hits, StrengthPoint, StrengthStream},
+    generator::{BlastRadius, Draw, Generator, StrengthPoint, StrengthStream},
 };
 
 pub(crate) const DELAY: Generator = packets(|draw| {
@@ -66,7 +66,7 @@ pub(crate) const EFFECTS: [Generator; 9] = [
 ];
 
 const fn packets(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Packet, Hits::Nobody, draw).at_least(2)
+    Generator::new(FaultClass::Packet, BlastRadius::Nobody, draw).at_least(2)
 }
 
 /// One effect, with its value for how hard it hits.

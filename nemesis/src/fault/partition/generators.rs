@@ -7,7 +7,7 @@ use rand::RngExt;
 use crate::{
     fault::{
         Fault, FaultClass, Shape,
-        generator::{Draw, Generator, Hits, Lasts},
+        generator::{BlastRadius, Draw, DurationRule, Generator},
     },
     node::Node,
 };
@@ -26,7 +26,7 @@ pub(crate) const ISOLATE: Generator =
     cut(|draw| Fault::Partition(Shape::Isolate(draw.one()))).at_least(2);
 
 pub(crate) const ISOLATE_LEADER: Generator = Generator {
-    lasts: Lasts::UntilSucceeded,
+    duration: DurationRule::UntilSucceeded,
     ..cut(|_| Fault::Partition(Shape::IsolateLeader)).at_least(2)
 };
 
@@ -83,7 +83,7 @@ pub(crate) const SHAPES: [Generator; 6] = [HALVES, ISOLATE, ISOLATE_LEADER, RING
 pub(crate) const MORE_SHAPES: [Generator; 3] = [MINORITY_THIRD, BRIDGE, ISOLATE_LEADERS];
 
 const fn cut(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Partition, Hits::Nobody, draw)
+    Generator::new(FaultClass::Partition, BlastRadius::Nobody, draw)
 }
 
 /// Two random sides, the first of `size` nodes.

@@ -4,11 +4,11 @@ use std::{collections::BTreeSet, fmt, time::Instant};
 
 use super::{parts, sleeper, small, some, whom};
 use crate::{
-    fault::generator::{Generator, Lasts, StrengthStream},
+    fault::generator::{DurationRule, Generator, StrengthStream},
     fault::injection::{
-        Injection, Outcome, at_least_one, each, each_in_parallel, lingers, messages, proven,
+        Injection, InjectionResult, at_least_one, each, each_in_parallel, lingers, messages, proven,
     },
-    fault::{Fault, FaultClass, Particulars, Problem, Targets},
+    fault::{Fault, FaultClass, FaultParameters, NotationError, Targets},
     network::Switch,
     node::Node,
     probe::{N1, Probe, ProbeBudget, ProbeResult, cannot},
@@ -35,12 +35,12 @@ impl fmt::Display for CrashLoop {
     }
 }
 
-impl Particulars for CrashLoop {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
+impl FaultParameters for CrashLoop {
+    fn read(_: &str, text: &str) -> Result<Self, NotationError> {
         let (targets, kills) = parts(text, "", FORM)?;
         match u16::try_from(kills) {
             Ok(kills @ 2..=1000) => Ok(Self { targets, kills }),
-            _ => Err(Problem::Form(FORM)),
+            _ => Err(NotationError::Form(FORM)),
         }
     }
 
@@ -50,7 +50,7 @@ impl Particulars for CrashLoop {
 }
 
 pub(crate) const SOME: Generator = Generator {
-    lasts: Lasts::UntilUpAgain,
+    duration: DurationRule::UntilUpAgain,
     ..some(FaultClass::CrashLoop, |draw| {
         Fault::CrashLoop(CrashLoop {
             targets: whom(draw),
@@ -60,7 +60,11 @@ pub(crate) const SOME: Generator = Generator {
 };
 
 impl Injection<'_> {
-    pub(crate) fn crash_loop(&mut self, nodes: &BTreeSet<Node>, fault: &CrashLoop) -> Outcome {
+    pub(crate) fn crash_loop(
+        &mut self,
+        nodes: &BTreeSet<Node>,
+        fault: &CrashLoop,
+    ) -> InjectionResult {
         let processes = self.processes("that can be ended")?;
         let what = format!("kill {} as often as it comes up", spaced(nodes));
         self.injecting_at(nodes, &what);

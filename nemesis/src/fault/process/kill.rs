@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{anybody, sleeper, some};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{Injection, Outcome, at_least_one, each, lingers, messages, proven},
+    fault::injection::{Injection, InjectionResult, at_least_one, each, lingers, messages, proven},
     fault::{Fault, FaultClass, Targets},
     network::Switch,
     node::Node,
@@ -23,7 +23,7 @@ pub(crate) const LEADER: Generator = anybody(FaultClass::Kill, |_| Fault::Kill(T
 pub(crate) const ALL: Generator = anybody(FaultClass::Kill, |_| Fault::Kill(Targets::All));
 
 impl Injection<'_> {
-    pub(crate) fn kill(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> Outcome {
+    pub(crate) fn kill(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> InjectionResult {
         let processes = self.processes("that can be killed")?;
         let what = format!("kill {}", spaced(nodes));
         self.injecting_at(nodes, &what);

@@ -12,9 +12,9 @@ use super::{parts, sleeper, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{
-        Injection, Outcome, at_least_one, each, each_in_parallel, lingers, messages, proven,
+        Injection, InjectionResult, at_least_one, each, each_in_parallel, lingers, messages, proven,
     },
-    fault::{Fault, FaultClass, Particulars, Problem, Targets},
+    fault::{Fault, FaultClass, FaultParameters, NotationError, Targets},
     network::Switch,
     node::Node,
     probe::{N1, Probe, ProbeBudget, ProbeResult, cannot},
@@ -45,11 +45,11 @@ impl fmt::Display for StartKill {
     }
 }
 
-impl Particulars for StartKill {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
+impl FaultParameters for StartKill {
+    fn read(_: &str, text: &str) -> Result<Self, NotationError> {
         let (targets, within_ms) = parts(text, "ms", FORM)?;
         if !(1..=10_000).contains(&within_ms) {
-            return Err(Problem::Form(FORM));
+            return Err(NotationError::Form(FORM));
         }
         let within = Duration::from_millis(within_ms.into());
         Ok(Self { targets, within })
@@ -68,7 +68,11 @@ pub(crate) const SOME: Generator = some(FaultClass::StartKill, |draw| {
 });
 
 impl Injection<'_> {
-    pub(crate) fn kill_starting(&mut self, nodes: &BTreeSet<Node>, fault: &StartKill) -> Outcome {
+    pub(crate) fn kill_starting(
+        &mut self,
+        nodes: &BTreeSet<Node>,
+        fault: &StartKill,
+    ) -> InjectionResult {
         let processes = self.processes("that can be ended")?;
         let what = format!("kill {}, and once more while it starts", spaced(nodes));
         self.injecting_at(nodes, &what);

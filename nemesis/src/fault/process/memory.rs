@@ -6,9 +6,9 @@ use super::{parts, small, some, started, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{
-        Injection, LATE_EXIT, Outcome, STARTS_MAX, at_least_one, each, messages, proven,
+        Injection, InjectionResult, LATE_EXIT, STARTS_MAX, at_least_one, each, messages, proven,
     },
-    fault::{Fault, FaultClass, Particulars, Problem, Targets},
+    fault::{Fault, FaultClass, FaultParameters, NotationError, Targets},
     network::Switch,
     node::Node,
     probe::{N1, Probe, ProbeBudget, ProbeResult, cannot},
@@ -38,11 +38,11 @@ impl fmt::Display for MemoryLimit {
     }
 }
 
-impl Particulars for MemoryLimit {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
+impl FaultParameters for MemoryLimit {
+    fn read(_: &str, text: &str) -> Result<Self, NotationError> {
         let (targets, room_mb) = parts(text, "mb", FORM)?;
         if room_mb > 1 << 20 {
-            return Err(Problem::Form(FORM));
+            return Err(NotationError::Form(FORM));
         }
         Ok(Self { targets, room_mb })
     }
@@ -60,7 +60,11 @@ pub(crate) const SOME: Generator = some(FaultClass::Memory, |draw| {
 });
 
 impl Injection<'_> {
-    pub(crate) fn limit_memory(&mut self, nodes: &BTreeSet<Node>, fault: &MemoryLimit) -> Outcome {
+    pub(crate) fn limit_memory(
+        &mut self,
+        nodes: &BTreeSet<Node>,
+        fault: &MemoryLimit,
+    ) -> InjectionResult {
         let room = u64::from(fault.room_mb) << 20;
         let processes = self.processes("whose memory can be limited")?;
         let what = format!("no more than {} MiB more for {}", room >> 20, spaced(nodes));

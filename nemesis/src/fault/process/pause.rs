@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{anybody, sleeper, some};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{Abort, Injection, Outcome, each, messages, proven},
+    fault::injection::{Abort, Injection, InjectionResult, each, messages, proven},
     fault::{Fault, FaultClass, Targets},
     network::Switch,
     node::Node,
@@ -23,7 +23,7 @@ pub(crate) const LEADER: Generator = anybody(FaultClass::Pause, |_| Fault::Pause
 pub(crate) const ALL: Generator = anybody(FaultClass::Pause, |_| Fault::Pause(Targets::All));
 
 impl Injection<'_> {
-    pub(crate) fn pause(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> Outcome {
+    pub(crate) fn pause(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> InjectionResult {
         let processes = self.processes("that can be paused")?;
         let what = format!("pause {}", spaced(nodes));
         self.injecting_at(nodes, &what);

@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, fmt};
 use super::{parts, small, some, started, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
-    fault::injection::{Injection, Outcome, at_least_one, each, messages, proven},
-    fault::{Fault, FaultClass, Particulars, Problem, Targets},
+    fault::injection::{Injection, InjectionResult, at_least_one, each, messages, proven},
+    fault::{Fault, FaultClass, FaultParameters, NotationError, Targets},
     network::Switch,
     node::Node,
     probe::{N1, Probe, ProbeBudget, ProbeResult},
@@ -33,12 +33,12 @@ impl fmt::Display for SlowCpu {
     }
 }
 
-impl Particulars for SlowCpu {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
+impl FaultParameters for SlowCpu {
+    fn read(_: &str, text: &str) -> Result<Self, NotationError> {
         let (targets, percent) = parts(text, "%", FORM)?;
         match u8::try_from(percent) {
             Ok(percent @ 1..=99) => Ok(Self { targets, percent }),
-            _ => Err(Problem::Form(FORM)),
+            _ => Err(NotationError::Form(FORM)),
         }
     }
 
@@ -55,7 +55,7 @@ pub(crate) const SOME: Generator = some(FaultClass::SlowCpu, |draw| {
 });
 
 impl Injection<'_> {
-    pub(crate) fn slow_cpu(&mut self, nodes: &BTreeSet<Node>, fault: &SlowCpu) -> Outcome {
+    pub(crate) fn slow_cpu(&mut self, nodes: &BTreeSet<Node>, fault: &SlowCpu) -> InjectionResult {
         let percent = fault.percent;
         let processes = self.processes("that can be slowed down")?;
         let what = format!("let {} run {percent} % of the time", spaced(nodes));

@@ -6,7 +6,7 @@ use super::{anybody, sleeper, some, whom};
 use crate::{
     fault::generator::Generator,
     fault::injection::{
-        Injection, Outcome, at_least_one, each_in_parallel, lingers, messages, proven,
+        Injection, InjectionResult, at_least_one, each_in_parallel, lingers, messages, proven,
     },
     fault::{Fault, FaultClass, Targets},
     network::Switch,
@@ -30,7 +30,7 @@ pub(crate) const RESTART_ALL: Generator =
 
 impl Injection<'_> {
     /// SIGTERM; started again when healed, or at once.
-    pub(crate) fn stop(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> Outcome {
+    pub(crate) fn stop(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> InjectionResult {
         let at_once = matches!(self.planned.fault, Fault::Restart(_));
         let processes = self.processes("that can be ended")?;
         let what = format!("stop {}", spaced(nodes));

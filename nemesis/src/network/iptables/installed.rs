@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     queues::{Egress, EgressLine},
-    rules::{self, CountedPackets, Means, RuleCount, means},
+    rules::{self, CountedPackets, KernelMechanism, RuleCount, kernel_mechanism},
 };
 use crate::{
     network::{CutId, NetworkError, ShapingId},
@@ -109,7 +109,7 @@ fn egress<'a>(site: Endpoint, shapings: impl IntoIterator<Item = &'a InstalledSh
 /// The effects that no rule and no qdisc has.
 pub(super) fn check_effects(shaping: &Shaping) -> Result<(), NetworkError> {
     let mut effects = shaping.effects();
-    match effects.find(|effect| means(*effect) == Means::Nothing) {
+    match effects.find(|effect| kernel_mechanism(*effect) == KernelMechanism::Unsupported) {
         Some(effect) => Err(NetworkError::Cannot { effect }),
         None => Ok(()),
     }

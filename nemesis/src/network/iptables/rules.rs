@@ -173,33 +173,33 @@ pub(super) fn batch(lines: &str) -> String {
 
 /// Whether packets are met on their way out too: the queues are at the sender's interface.
 pub(super) fn is_queued(shaping: &Shaping) -> bool {
-    let is_queue = |effect| matches!(means(effect), Means::Queue(_));
+    let is_queue = |effect| matches!(kernel_mechanism(effect), KernelMechanism::Queue(_));
     shaping.effects().any(is_queue)
 }
 
 /// How iptables and tc bring an effect about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Means {
+pub(super) enum KernelMechanism {
     /// By a rule where packets come in: which of them meet it, and its target.
     Rule(&'static str, &'static str),
     /// By a queue at the sender's interface, for which a share of the packets gets these marks; all
     /// are for it where there are none.
     Queue(u32),
     /// Not at all.
-    Nothing,
+    Unsupported,
 }
 
-pub(super) fn means(effect: PacketEffect) -> Means {
+pub(super) fn kernel_mechanism(effect: PacketEffect) -> KernelMechanism {
     match effect {
-        PacketEffect::Loss => Means::Rule("", "DROP"),
-        PacketEffect::Duplicate => Means::Rule("", "TEE --gateway RECEIVER"),
+        PacketEffect::Loss => KernelMechanism::Rule("", "DROP"),
+        PacketEffect::Duplicate => KernelMechanism::Rule("", "TEE --gateway RECEIVER"),
         // The reset that answers the other end's next segment must pass.
-        PacketEffect::Reset => Means::Rule("-p tcp -m tcp ! --tcp-flags RST RST", REJECT),
-        PacketEffect::Refuse => Means::Rule("-p tcp -m tcp --syn", REJECT),
-        PacketEffect::Delay | PacketEffect::Rate => Means::Queue(0),
-        PacketEffect::Reorder => Means::Queue(HELD),
-        PacketEffect::Corrupt => Means::Queue(CORRUPTED),
-        PacketEffect::CorruptDeliver => Means::Nothing,
+        PacketEffect::Reset => KernelMechanism::Rule("-p tcp -m tcp ! --tcp-flags RST RST", REJECT),
+        PacketEffect::Refuse => KernelMechanism::Rule("-p tcp -m tcp --syn", REJECT),
+        PacketEffect::Delay | PacketEffect::Rate => KernelMechanism::Queue(0),
+        PacketEffect::Reorder => KernelMechanism::Queue(HELD),
+        PacketEffect::Corrupt => KernelMechanism::Queue(CORRUPTED),
+        PacketEffect::CorruptDeliver => KernelMechanism::Unsupported,
     }
 }
 
@@ -211,7 +211,7 @@ fn shape_in(text: &mut String, chain: &str, edge: Edge, shaping: &Shaping) {
     }
     let receiver = address_of(edge.to).to_string();
     for effect in shaping.effects() {
-        let Means::Rule(which, target) = means(effect) else {
+        let KernelMechanism::Rule(which, target) = kernel_mechanism(effect) else {
             continue;
         };
         let target = target.replace("RECEIVER", &receiver);
@@ -231,7 +231,7 @@ fn shape_out(text: &mut String, chain: &str, edge: Edge, shaping: &Shaping) {
     let says = comment(edge, ALL);
     text.push_str(&format!("{matches} {says} -j MARK --or-mark {QUEUED:#x}\n"));
     for effect in shaping.effects() {
-        let Means::Queue(marks) = means(effect) else {
+        let KernelMechanism::Queue(marks) = kernel_mechanism(effect) else {
             continue;
         };
         let says = comment(edge, effect.name());

@@ -67,7 +67,7 @@ impl LinkOutput {
 }
 
 #[derive(Debug)]
-pub(super) struct Link {
+pub(super) struct ShapedLink {
     shaping: Shaping,
     rng: ChaCha8Rng,
     counts: PacketCounts,
@@ -77,7 +77,7 @@ pub(super) struct Link {
     under_way: BTreeSet<(Instant, u64)>,
 }
 
-impl Link {
+impl ShapedLink {
     pub(super) fn new(edge: Edge, shaping: &Shaping, seed: PacketSeed) -> Self {
         let effects: BTreeMap<_, _> = shaping.effects().map(|effect| (effect, 0)).collect();
         Self {
@@ -202,14 +202,14 @@ mod tests {
     use super::*;
     use crate::node::Node;
 
-    fn link(text: &str, fault: u32) -> Link {
+    fn link(text: &str, fault: u32) -> ShapedLink {
         let edge = Edge::new(Node(1), Node(2));
-        Link::new(edge, &text.parse().unwrap(), PacketSeed { seed: 5, fault })
+        ShapedLink::new(edge, &text.parse().unwrap(), PacketSeed { seed: 5, fault })
     }
 
     /// Sends 1000 packets of 125 bytes, one every `every_us`; says when each arrives, from the
     /// first one's sending, and its number.
-    fn arrivals(link: &mut Link, every_us: u64) -> Vec<(Duration, u64)> {
+    fn arrivals(link: &mut ShapedLink, every_us: u64) -> Vec<(Duration, u64)> {
         let start = Instant::now();
         let mut arrived = Vec::new();
         for number in 0..1000_u64 {

@@ -8,7 +8,7 @@ use std::{
     },
 };
 
-use super::{link::Link, lock};
+use super::{link::ShapedLink, lock};
 use crate::{
     grudge::Grudge,
     network::{PacketSeed, veth::endpoint_index},
@@ -37,7 +37,7 @@ impl CutCounters {
 
 /// One installed shaping: a link for each of its edges.
 #[derive(Debug)]
-pub(super) struct ShapedLinks(BTreeMap<Edge, Arc<Mutex<Link>>>);
+pub(super) struct ShapedLinks(BTreeMap<Edge, Arc<Mutex<ShapedLink>>>);
 
 impl ShapedLinks {
     pub(super) fn new(
@@ -45,12 +45,12 @@ impl ShapedLinks {
         shaping: &Shaping,
         seed: PacketSeed,
     ) -> Self {
-        let link = |edge| Arc::new(Mutex::new(Link::new(edge, shaping, seed)));
+        let link = |edge| Arc::new(Mutex::new(ShapedLink::new(edge, shaping, seed)));
         Self(edges.into_iter().map(|edge| (edge, link(edge))).collect())
     }
 
     pub(super) fn shaped(&self) -> Shaped {
-        let counts = |(edge, link): (&Edge, &Arc<Mutex<Link>>)| (*edge, lock(link).counts());
+        let counts = |(edge, link): (&Edge, &Arc<Mutex<ShapedLink>>)| (*edge, lock(link).counts());
         Shaped {
             edges: self.0.iter().map(counts).collect(),
         }
@@ -73,7 +73,7 @@ struct EdgeFaults {
     /// The counters of the cuts that block it; none: it is open.
     cuts: Vec<Arc<AtomicU64>>,
     /// Its links, which a packet passes one after the other; none: it arrives at once.
-    links: Vec<Arc<Mutex<Link>>>,
+    links: Vec<Arc<Mutex<ShapedLink>>>,
 }
 
 impl Matrix {
@@ -108,7 +108,7 @@ impl Matrix {
     }
 
     /// The links on the way from port `from` to port `to`.
-    pub(super) fn links(&self, from: usize, to: usize) -> &[Arc<Mutex<Link>>] {
+    pub(super) fn links(&self, from: usize, to: usize) -> &[Arc<Mutex<ShapedLink>>] {
         &self.edges[from * self.ports + to].links
     }
 

@@ -30,22 +30,22 @@ pub(super) struct StepRun {
 }
 
 /// What a step has come to at one look.
-pub(super) enum Progress {
+pub(super) enum StepProgress {
     Pending,
     Met(String),
     Missed(String),
     Failed(String),
 }
 
-impl Progress {
+impl StepProgress {
     /// What fails while a fault goes on that could not be healed says nothing of the target.
     pub(super) fn blaming(self, observed: &Observation) -> Self {
         let mut faults = observed.faults.iter();
         let left =
             faults.find(|(_, state)| matches!(state, FaultState::Over { healed: false, .. }));
         match (self, left) {
-            (Progress::Failed(seen), Some((id, _))) => {
-                Progress::Missed(format!("{seen}; but fault {id} could not be healed"))
+            (StepProgress::Failed(seen), Some((id, _))) => {
+                StepProgress::Missed(format!("{seen}; but fault {id} could not be healed"))
             }
             (progress, _) => progress,
         }
@@ -58,16 +58,16 @@ impl StepRun {
         until: &Condition,
         within_ms: u64,
         observed: &Observation,
-    ) -> Progress {
+    ) -> StepProgress {
         let (holds, seen) = until.holds(observed, &self.baseline, &self.nodes);
         let waited = self.waited(observed);
         if holds {
-            return Progress::Met(format!("after {waited} ms: {seen}"));
+            return StepProgress::Met(format!("after {waited} ms: {seen}"));
         }
         if waited >= within_ms {
-            return Progress::Missed(format!("not within {within_ms} ms: {seen}"));
+            return StepProgress::Missed(format!("not within {within_ms} ms: {seen}"));
         }
-        Progress::Pending
+        StepProgress::Pending
     }
 
     pub(super) fn expect(
@@ -76,37 +76,39 @@ impl StepRun {
         within_ms: u64,
         for_ms: u64,
         observed: &Observation,
-    ) -> Progress {
+    ) -> StepProgress {
         let (holds, seen) = that.holds(observed, &self.baseline, &self.nodes);
         let waited = self.waited(observed);
         if that.adds_up() {
             // What adds up over a time is looked at when the time is over.
             let limit = within_ms.max(for_ms);
             return match (holds, waited >= limit) {
-                (true, _) if for_ms == 0 => Progress::Met(format!("after {waited} ms: {seen}")),
-                (true, true) => Progress::Met(seen),
-                (false, true) => Progress::Failed(format!("not within {limit} ms: {seen}")),
-                (_, false) => Progress::Pending,
+                (true, _) if for_ms == 0 => StepProgress::Met(format!("after {waited} ms: {seen}")),
+                (true, true) => StepProgress::Met(seen),
+                (false, true) => StepProgress::Failed(format!("not within {limit} ms: {seen}")),
+                (_, false) => StepProgress::Pending,
             };
         }
         match (holds, self.holds_since_ms) {
             (true, None) => self.holds_since_ms = Some(observed.now_ms),
             (false, Some(since)) => {
                 let held = observed.now_ms.saturating_sub(since);
-                return Progress::Failed(format!("held for {held} ms only: {seen}"));
+                return StepProgress::Failed(format!("held for {held} ms only: {seen}"));
             }
             (false, None) if waited >= within_ms => {
                 let words = match within_ms {
                     0 => seen,
                     _ => format!("not within {within_ms} ms: {seen}"),
                 };
-                return Progress::Failed(words);
+                return StepProgress::Failed(words);
             }
             _ => {}
         }
         match self.holds_since_ms {
-            Some(since) if observed.now_ms.saturating_sub(since) >= for_ms => Progress::Met(seen),
-            _ => Progress::Pending,
+            Some(since) if observed.now_ms.saturating_sub(since) >= for_ms => {
+                StepProgress::Met(seen)
+            }
+            _ => StepProgress::Pending,
         }
     }
 
@@ -116,62 +118,62 @@ impl StepRun {
 }
 
 /// A name that means nobody now: a leader may yet be found, the rest may not.
-pub(super) fn unknown(unbound: Unbound, run: &StepRun, observed: &Observation) -> Progress {
+pub(super) fn unknown(unbound: Unbound, run: &StepRun, observed: &Observation) -> StepProgress {
     match unbound {
-        Unbound::NoLeader if run.waited(observed) < LEADER_WITHIN_MS => Progress::Pending,
-        Unbound::NoLeader => Progress::Missed(format!("nobody led for {LEADER_WITHIN_MS} ms")),
-        Unbound::Nobody(why) => Progress::Missed(why),
+        Unbound::NoLeader if run.waited(observed) < LEADER_WITHIN_MS => StepProgress::Pending,
+        Unbound::NoLeader => StepProgress::Missed(format!("nobody led for {LEADER_WITHIN_MS} ms")),
+        Unbound::Nobody(why) => StepProgress::Missed(why),
     }
 }
 
-pub(super) fn in_force(run: &StepRun, observed: &Observation) -> Progress {
+pub(super) fn in_force(run: &StepRun, observed: &Observation) -> StepProgress {
     let id = run.faults[0];
     match observed.faults.get(&id) {
-        Some(FaultState::Installed) => Progress::Met(format!("fault {id} is in force")),
+        Some(FaultState::Installed) => StepProgress::Met(format!("fault {id} is in force")),
         Some(FaultState::Over {
             proven: true,
             words,
             ..
-        }) => Progress::Met(words.clone()),
-        Some(FaultState::Over { words, .. }) => Progress::Missed(words.clone()),
+        }) => StepProgress::Met(words.clone()),
+        Some(FaultState::Over { words, .. }) => StepProgress::Missed(words.clone()),
         Some(FaultState::Begun) if run.waited(observed) >= PROOF_WITHIN_MS => {
-            Progress::Met(format!("fault {id} is not proven yet"))
+            StepProgress::Met(format!("fault {id} is not proven yet"))
         }
         _ if run.waited(observed) >= HEAL_WITHIN_MS => {
-            Progress::Missed(format!("fault {id} was not injected"))
+            StepProgress::Missed(format!("fault {id} was not injected"))
         }
-        _ => Progress::Pending,
+        _ => StepProgress::Pending,
     }
 }
 
 /// An order is done when it is over: there is nothing to heal.
-pub(super) fn done(run: &StepRun, observed: &Observation) -> Progress {
+pub(super) fn done(run: &StepRun, observed: &Observation) -> StepProgress {
     let id = run.faults[0];
     match observed.faults.get(&id) {
-        Some(FaultState::Installed) => Progress::Met(format!("order {id} is taken")),
+        Some(FaultState::Installed) => StepProgress::Met(format!("order {id} is taken")),
         Some(FaultState::Over {
             proven: true,
             words,
             ..
-        }) => Progress::Met(words.clone()),
-        Some(FaultState::Over { words, .. }) => Progress::Missed(words.clone()),
+        }) => StepProgress::Met(words.clone()),
+        Some(FaultState::Over { words, .. }) => StepProgress::Missed(words.clone()),
         _ if run.waited(observed) >= HEAL_WITHIN_MS => {
-            Progress::Missed(format!("order {id} was not taken"))
+            StepProgress::Missed(format!("order {id} was not taken"))
         }
-        _ => Progress::Pending,
+        _ => StepProgress::Pending,
     }
 }
 
-pub(super) fn healed(run: &StepRun, observed: &Observation) -> Progress {
+pub(super) fn healed(run: &StepRun, observed: &Observation) -> StepProgress {
     let mut words = Vec::new();
     for id in &run.faults {
         match observed.faults.get(id) {
             Some(FaultState::Over { healed: true, .. }) => words.push(format!("fault {id}")),
-            Some(FaultState::Over { words, .. }) => return Progress::Missed(words.clone()),
+            Some(FaultState::Over { words, .. }) => return StepProgress::Missed(words.clone()),
             _ if run.waited(observed) >= HEAL_WITHIN_MS => {
-                return Progress::Missed(format!("fault {id} is not healed"));
+                return StepProgress::Missed(format!("fault {id} is not healed"));
             }
-            _ => return Progress::Pending,
+            _ => return StepProgress::Pending,
         }
     }
     let words = if words.is_empty() {
@@ -179,5 +181,5 @@ pub(super) fn healed(run: &StepRun, observed: &Observation) -> Progress {
     } else {
         words.join(", ")
     };
-    Progress::Met(words)
+    StepProgress::Met(words)
 }

@@ -1,14 +1,14 @@
-//! What a fault is besides its kind, and what all of that can tell of itself.
+//! The parameters of a fault: all but its kind, such as `n1: 5` of `crash-loop n1: 5`.
 
 use std::{collections::BTreeSet, fmt};
 
-use super::{notation::Problem, target::Targets};
+use super::{notation::NotationError, target::Targets};
 use crate::node::{Edge, Endpoint, Node};
 
 /// Each type that stands in the table of faults.
-pub(super) trait Particulars: fmt::Display {
+pub(super) trait FaultParameters: fmt::Display {
     /// Reads what follows the fault's first word.
-    fn read(word: &str, rest: &str) -> Result<Self, Problem>
+    fn read(word: &str, rest: &str) -> Result<Self, NotationError>
     where
         Self: Sized;
 
@@ -39,31 +39,31 @@ pub(super) trait Particulars: fmt::Display {
     }
 
     /// Whether it can be done to a cluster of `count` nodes that has all that it names.
-    fn validate(&self, count: u16) -> Result<(), Impossible> {
+    fn validate(&self, count: u16) -> Result<(), InvalidFault> {
         let nodes = self.targets().map(|targets| targets.possible(count));
         let is_somebody = |nodes: BTreeSet<Node>| !nodes.is_empty() && !nodes.contains(&Node(0));
-        Impossible::unless(nodes.is_some_and(is_somebody))
+        InvalidFault::unless(nodes.is_some_and(is_somebody))
     }
 }
 
 /// Why a fault cannot be done to a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Impossible {
+pub(crate) enum InvalidFault {
     /// It would change nothing.
     NoOp,
     /// The members cannot change so.
     Members(&'static str),
 }
 
-impl Impossible {
+impl InvalidFault {
     pub(super) fn unless(changes: bool) -> Result<(), Self> {
         if changes { Ok(()) } else { Err(Self::NoOp) }
     }
 }
 
 /// There must be some, and no end may be a node 0: nodes are counted from 1.
-pub(super) fn validate_edges(edges: impl IntoIterator<Item = Edge>) -> Result<(), Impossible> {
+pub(super) fn validate_edges(edges: impl IntoIterator<Item = Edge>) -> Result<(), InvalidFault> {
     let mut edges = edges.into_iter().peekable();
     let is_one = |edge: Edge| ![edge.from, edge.to].contains(&Endpoint::Node(Node(0)));
-    Impossible::unless(edges.peek().is_some() && edges.all(is_one))
+    InvalidFault::unless(edges.peek().is_some() && edges.all(is_one))
 }
