@@ -396,14 +396,8 @@ fn no_shape_is_planned_that_makes_no_sense_for_the_size() {
                 Fault::Admin(AdminFault::Transfer { .. } | AdminFault::Campaign(_)) => {
                     assert!(spec.nodes >= 2);
                 }
-                Fault::Kill(_)
-                | Fault::Pause(_)
-                | Fault::PowerLoss(_)
-                | Fault::Disk(_)
-                | Fault::Clock(_)
-                | Fault::Admin(_) => {}
-                Fault::Stop(_) | Fault::Restart(_) | Fault::CrashLoop(_) => {}
-                Fault::StartKill(_) | Fault::SlowCpu(_) | Fault::Memory(_) => {}
+                // Any cluster has a node to do these to.
+                _ => {}
             }
         }
     });

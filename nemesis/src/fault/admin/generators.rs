@@ -75,25 +75,6 @@ pub(crate) const COMPACT: Generator = Generator {
     ..order(|draw| Fault::Admin(AdminFault::Compact(running(draw))))
 };
 
-pub(crate) const MEMBERSHIPS: [Generator; 6] = [
-    GROW,
-    SHRINK,
-    SHRINK_LEADER,
-    SHRINK_ISOLATED,
-    REPLACE,
-    REPLACE_LEADER,
-];
-
-/// What an administrator orders, but members.
-pub(crate) const ORDERS: [Generator; 6] = [
-    TRANSFER,
-    TRANSFER_ISOLATED,
-    CAMPAIGN,
-    STEP_DOWN,
-    SNAPSHOT,
-    COMPACT,
-];
-
 /// How many nodes run besides the cluster's, where it may grow.
 const SPARES: usize = 2;
 

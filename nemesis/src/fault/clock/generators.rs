@@ -46,8 +46,6 @@ pub(crate) const STROBE: Generator = clock(|draw| {
     })
 });
 
-pub(crate) const ALL: [Generator; 3] = [OFFSET, RATE, STROBE];
-
 const fn clock(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
     Generator::new(FaultClass::Clock, BlastRadius::Nobody, draw)
 }

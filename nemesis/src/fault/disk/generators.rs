@@ -61,13 +61,6 @@ pub(crate) const TRUNCATE: Generator = damaged(|draw| damage(draw, Damage::Trunc
 pub(crate) const RESTORE: Generator = damaged(|draw| damage(draw, Damage::Restore));
 pub(crate) const WIPE: Generator = damaged(|draw| damage(draw, Damage::Wipe));
 
-pub(crate) const POWER_LOSSES: [Generator; 3] = [POWER_LOSS, POWER_LOSS_LEADER, POWER_LOSS_ALL];
-
-/// All but lies, which with a power loss take what was acknowledged from any cluster.
-pub(crate) const FAILING: [Generator; 5] = [READ_ERROR, WRITE_ERROR, FSYNC_ERROR, FULL, SLOW_FSYNC];
-
-pub(crate) const DAMAGES: [Generator; 4] = [BIT_FLIP, TRUNCATE, RESTORE, WIPE];
-
 const fn blackout(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
     Generator::new(FaultClass::PowerLoss, BlastRadius::Anybody, draw)
 }

@@ -60,11 +60,6 @@ pub(crate) const FLAKY: Generator = packets(|draw| {
     around(draw, &shaping)
 });
 
-/// All but altered payloads: TCP promises that there are none, so few clusters look for them.
-pub(crate) const EFFECTS: [Generator; 9] = [
-    DELAY, LOSS, DUPLICATE, REORDER, CORRUPT, RESET, REFUSE, RATE, FLAKY,
-];
-
 const fn packets(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
     Generator::new(FaultClass::Packet, BlastRadius::Nobody, draw).at_least(2)
 }

@@ -76,12 +76,6 @@ pub(crate) const CLIENTS: Generator = Generator {
     })
 };
 
-/// Those that `partition` takes in turn.
-pub(crate) const SHAPES: [Generator; 6] = [HALVES, ISOLATE, ISOLATE_LEADER, RING, ONE_WAY, CLIENTS];
-
-/// The others.
-pub(crate) const MORE_SHAPES: [Generator; 3] = [MINORITY_THIRD, BRIDGE, ISOLATE_LEADERS];
-
 const fn cut(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
     Generator::new(FaultClass::Partition, BlastRadius::Nobody, draw)
 }
