@@ -16,7 +16,7 @@ use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::text::stored_as_text;
+use crate::text::{fixed_point, stored_as_text, unsigned};
 
 /// Declares the effects, in the order in which they are written: a variant, its word, what happens.
 macro_rules! effects {
@@ -249,14 +249,7 @@ fn read_span(text: &str) -> Option<u32> {
 fn quantity(text: &str, units: [(&str, u64); 3]) -> Option<u64> {
     let split = |(unit, factor)| Some((text.strip_suffix(unit)?, factor));
     let (digits, factor) = units.into_iter().find_map(split)?;
-    factor.checked_mul(digits_only(digits)?.parse().ok()?)
-}
-
-/// `u32::from_str` would take a sign too.
-fn digits_only(text: &str) -> Option<&str> {
-    text.bytes()
-        .all(|byte| byte.is_ascii_digit())
-        .then_some(text)
+    factor.checked_mul(unsigned(digits)?)
 }
 
 impl fmt::Display for Share {
@@ -273,15 +266,7 @@ impl fmt::Display for Share {
 impl Share {
     /// `20%`, `0.5%`: at most four decimals.
     fn read(text: &str) -> Option<Self> {
-        let number = text.strip_suffix('%')?;
-        let (percent, decimals) = number.split_once('.').unwrap_or((number, "0"));
-        let parts = (digits_only(percent)?, digits_only(decimals)?);
-        if decimals.len() > 4 {
-            return None;
-        }
-        let millionths: u32 = format!("{:0<4}", parts.1).parse().ok()?;
-        let whole = parts.0.parse::<u32>().ok()?.checked_mul(10_000)?;
-        let share = whole.checked_add(millionths)?;
+        let share = fixed_point(text.strip_suffix('%')?, 4)?;
         (1..=WHOLE).contains(&share).then_some(Self(share))
     }
 }

@@ -1,12 +1,24 @@
 //! Values that are text in every format, with one spelling: what they print is what is stored, and
 //! is read back by their `FromStr`.
 
-use std::fmt;
+use std::{fmt, str::FromStr};
 
 /// These names with a space between any two.
 pub(crate) fn spaced<'a, T: fmt::Display + 'a>(names: impl IntoIterator<Item = &'a T>) -> String {
     let names: Vec<String> = names.into_iter().map(T::to_string).collect();
     names.join(" ")
+}
+
+/// A number of digits alone: `parse` would take `+5` too, which is not printed as it was read.
+pub(crate) fn unsigned<T: FromStr>(text: &str) -> Option<T> {
+    text.parse().ok().filter(|_| !text.starts_with(['+', '-']))
+}
+
+/// `1.05` in units of its last allowed decimal: 10500, where there may be four.
+pub(crate) fn fixed_point(text: &str, decimals: usize) -> Option<u32> {
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let is_well_formed = !whole.is_empty() && fraction.len() <= decimals;
+    unsigned(&format!("{whole}{fraction:0<decimals$}")).filter(|_| is_well_formed)
 }
 
 /// For `#[serde(into = "String", try_from = "String")]`: each value as what it displays.

@@ -18,6 +18,7 @@ use super::{
     target::{Targets, targets},
 };
 pub use crate::clock::Skew;
+use crate::text::fixed_point;
 
 /// A clock that is wrong.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -120,12 +121,6 @@ fn offset_ns(text: &str) -> Option<i64> {
 
 /// `1.05`, `2`: at most six digits behind the point, and other than 1.
 fn millionths(text: &str) -> Option<u32> {
-    let (whole, part) = text.split_once('.').unwrap_or((text, "0"));
-    let is_number = |digits: &str| !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
-    if !is_number(whole) || !is_number(part) || part.len() > 6 {
-        return None;
-    }
-    let (whole, part): (u32, u32) = (whole.parse().ok()?, format!("{part:0<6}").parse().ok()?);
-    let rate = whole.checked_mul(1_000_000)?.checked_add(part)?;
+    let rate = fixed_point(text, 6).filter(|_| !text.ends_with('.'))?;
     (rate != 1_000_000 && RATE.contains(&rate)).then_some(rate)
 }

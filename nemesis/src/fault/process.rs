@@ -22,7 +22,7 @@ pub(crate) mod pause;
 pub(crate) mod slow_cpu;
 pub(crate) mod stop;
 
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, ops::RangeInclusive};
 
 use rand::RngExt;
 
@@ -35,6 +35,7 @@ use crate::{
     network::Switch,
     probe::{N1, command},
     process::{Lifecycle, ProcessError, Processes},
+    text::unsigned,
 };
 
 /// Of `kill`, `pause`, `stop` and `restart`: the nodes are all there is.
@@ -58,16 +59,51 @@ impl FaultParameters for Targets {
     }
 }
 
-/// `n1 n2: 20UNIT`.
-fn parts(text: &str, unit: &str, form: &'static str) -> Result<(Targets, u32), NotationError> {
-    let (who, how) = text.split_once(':').ok_or(NotationError::Form(form))?;
-    let number = how.trim().strip_suffix(unit).unwrap_or_default();
-    // `+5` is a number to `parse`, and would not be read back as it was written.
-    if !number.chars().all(|digit| digit.is_ascii_digit()) {
-        return Err(NotationError::Form(form));
-    }
-    let number = number.parse().map_err(|_| NotationError::Form(form))?;
-    Ok((targets(who.trim(), form)?, number))
+/// The text of a fault that has targets and one number, `WORD n1 n2: 20UNIT`: its type and word,
+/// the number's field, range and unit, and the form to show for a wrong text. Behind `as` stand the
+/// conversions of a field that is no number.
+macro_rules! notation {
+    (
+        $type:ident $word:literal, $field:ident $(as $from:path | $to:path)?: $range:expr,
+        $unit:literal, $form:literal
+    ) => {
+        impl std::fmt::Display for $type {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                let number = &self.$field;
+                $(let number = $to(number);)?
+                write!(f, "{} {}: {number}{}", $word, self.targets, $unit)
+            }
+        }
+
+        impl $crate::fault::FaultParameters for $type {
+            fn read(_: &str, text: &str) -> Result<Self, $crate::fault::NotationError> {
+                let (targets, $field) = super::targets_and_number(text, $range, $unit, $form)?;
+                $(let $field = $from($field);)?
+                Ok(Self { targets, $field })
+            }
+
+            fn targets(&self) -> Option<&Targets> {
+                Some(&self.targets)
+            }
+        }
+    };
+}
+
+use notation;
+
+fn targets_and_number<T: TryFrom<u32> + PartialOrd>(
+    text: &str,
+    range: RangeInclusive<T>,
+    unit: &str,
+    form: &'static str,
+) -> Result<(Targets, T), NotationError> {
+    let wrong = || NotationError::Form(form);
+    let (who, how) = text.split_once(':').ok_or_else(wrong)?;
+    let number = how.trim().strip_suffix(unit).and_then(unsigned::<u32>);
+    let number = number.ok_or_else(wrong)?;
+    let targets = targets(who.trim(), form)?;
+    let number = T::try_from(number).ok().filter(|it| range.contains(it));
+    Ok((targets, number.ok_or_else(wrong)?))
 }
 
 const fn some(class: FaultClass, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {

@@ -1,14 +1,14 @@
 //! `crash-loop`: proven by the processes reaped, and by the one that serves in the end.
 
-use std::{collections::BTreeSet, fmt, time::Instant};
+use std::{collections::BTreeSet, time::Instant};
 
-use super::{parts, sleeper, small, some, whom};
+use super::{notation, sleeper, small, some, whom};
 use crate::{
     fault::generator::{DurationRule, Generator, StrengthStream},
     fault::injection::{
         Injection, InjectionResult, at_least_one, each, each_in_parallel, lingers, messages, proven,
     },
-    fault::{Fault, FaultClass, FaultParameters, NotationError, Targets},
+    fault::{Fault, FaultClass, Targets},
     network::Switch,
     node::Node,
     probe::{N1, Probe, ProbeBudget, ProbeResult, cannot},
@@ -17,8 +17,6 @@ use crate::{
     sandbox::Sandbox,
     text::spaced,
 };
-
-const FORM: &str = "crash-loop n1: 5` (2 to 1000 kills) or `crash-loop leader: 3";
 
 /// A node that is killed as often as it comes up.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,24 +27,9 @@ pub struct CrashLoop {
     pub kills: u16,
 }
 
-impl fmt::Display for CrashLoop {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "crash-loop {}: {}", self.targets, self.kills)
-    }
-}
-
-impl FaultParameters for CrashLoop {
-    fn read(_: &str, text: &str) -> Result<Self, NotationError> {
-        let (targets, kills) = parts(text, "", FORM)?;
-        match u16::try_from(kills) {
-            Ok(kills @ 2..=1000) => Ok(Self { targets, kills }),
-            _ => Err(NotationError::Form(FORM)),
-        }
-    }
-
-    fn targets(&self) -> Option<&Targets> {
-        Some(&self.targets)
-    }
+notation! {
+    CrashLoop "crash-loop", kills: 2..=1000, "",
+    "crash-loop n1: 5` (2 to 1000 kills) or `crash-loop leader: 3"
 }
 
 pub(crate) const SOME: Generator = Generator {

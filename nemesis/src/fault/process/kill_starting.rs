@@ -2,19 +2,19 @@
 
 use std::{
     collections::BTreeSet,
-    fmt, thread,
+    thread,
     time::{Duration, Instant},
 };
 
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 
-use super::{parts, sleeper, some, whom};
+use super::{notation, sleeper, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{
         Injection, InjectionResult, at_least_one, each, each_in_parallel, lingers, messages, proven,
     },
-    fault::{Fault, FaultClass, FaultParameters, NotationError, Targets},
+    fault::{Fault, FaultClass, Targets},
     network::Switch,
     node::Node,
     probe::{N1, Probe, ProbeBudget, ProbeResult, cannot},
@@ -27,8 +27,6 @@ use crate::{
 /// How often a start is tried to be met before it is over, each time in half the time.
 const START_KILLS_MAX: u32 = 6;
 
-const FORM: &str = "kill-starting n1: 20ms` (1ms to 10000ms) or `kill-starting all: 5ms";
-
 /// A node that is killed while it starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartKill {
@@ -38,26 +36,9 @@ pub struct StartKill {
     pub within: Duration,
 }
 
-impl fmt::Display for StartKill {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let within_ms = self.within.as_millis();
-        write!(f, "kill-starting {}: {within_ms}ms", self.targets)
-    }
-}
-
-impl FaultParameters for StartKill {
-    fn read(_: &str, text: &str) -> Result<Self, NotationError> {
-        let (targets, within_ms) = parts(text, "ms", FORM)?;
-        if !(1..=10_000).contains(&within_ms) {
-            return Err(NotationError::Form(FORM));
-        }
-        let within = Duration::from_millis(within_ms.into());
-        Ok(Self { targets, within })
-    }
-
-    fn targets(&self) -> Option<&Targets> {
-        Some(&self.targets)
-    }
+notation! {
+    StartKill "kill-starting", within as Duration::from_millis | Duration::as_millis: 1..=10_000, "ms",
+    "kill-starting n1: 20ms` (1ms to 10000ms) or `kill-starting all: 5ms"
 }
 
 pub(crate) const SOME: Generator = some(FaultClass::StartKill, |draw| {

@@ -1,14 +1,14 @@
 //! `memory`: proven by a process that met its limit.
 
-use std::{collections::BTreeSet, fmt};
+use std::collections::BTreeSet;
 
-use super::{parts, small, some, started, whom};
+use super::{notation, small, some, started, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{
         Injection, InjectionResult, LATE_EXIT, STARTS_MAX, at_least_one, each, messages, proven,
     },
-    fault::{Fault, FaultClass, FaultParameters, NotationError, Targets},
+    fault::{Fault, FaultClass, Targets},
     network::Switch,
     node::Node,
     probe::{N1, Probe, ProbeBudget, ProbeResult, cannot},
@@ -21,8 +21,6 @@ use crate::{
 /// How much room at most a node is taken to need when it starts, beyond what it has when it runs.
 const NARROW: u64 = 64 << 20;
 
-const FORM: &str = "memory n1: 4mb` (0mb to 1048576mb) or `memory leader: 0mb";
-
 /// A node that gets little more memory than it has.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemoryLimit {
@@ -32,24 +30,9 @@ pub struct MemoryLimit {
     pub room_mb: u32,
 }
 
-impl fmt::Display for MemoryLimit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "memory {}: {}mb", self.targets, self.room_mb)
-    }
-}
-
-impl FaultParameters for MemoryLimit {
-    fn read(_: &str, text: &str) -> Result<Self, NotationError> {
-        let (targets, room_mb) = parts(text, "mb", FORM)?;
-        if room_mb > 1 << 20 {
-            return Err(NotationError::Form(FORM));
-        }
-        Ok(Self { targets, room_mb })
-    }
-
-    fn targets(&self) -> Option<&Targets> {
-        Some(&self.targets)
-    }
+notation! {
+    MemoryLimit "memory", room_mb: 0..=1 << 20, "mb",
+    "memory n1: 4mb` (0mb to 1048576mb) or `memory leader: 0mb"
 }
 
 pub(crate) const SOME: Generator = some(FaultClass::Memory, |draw| {

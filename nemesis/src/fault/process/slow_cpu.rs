@@ -1,12 +1,12 @@
 //! `slow-cpu`: proven by the stops that were seen.
 
-use std::{collections::BTreeSet, fmt};
+use std::collections::BTreeSet;
 
-use super::{parts, small, some, started, whom};
+use super::{notation, small, some, started, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{Injection, InjectionResult, at_least_one, each, messages, proven},
-    fault::{Fault, FaultClass, FaultParameters, NotationError, Targets},
+    fault::{Fault, FaultClass, Targets},
     network::Switch,
     node::Node,
     probe::{N1, Probe, ProbeBudget, ProbeResult},
@@ -15,8 +15,6 @@ use crate::{
     sandbox::Sandbox,
     text::spaced,
 };
-
-const FORM: &str = "slow-cpu n1: 20%` (1% to 99%) or `slow-cpu leader: 5%";
 
 /// A node that gets a share of the processor.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,24 +25,9 @@ pub struct SlowCpu {
     pub percent: u8,
 }
 
-impl fmt::Display for SlowCpu {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "slow-cpu {}: {}%", self.targets, self.percent)
-    }
-}
-
-impl FaultParameters for SlowCpu {
-    fn read(_: &str, text: &str) -> Result<Self, NotationError> {
-        let (targets, percent) = parts(text, "%", FORM)?;
-        match u8::try_from(percent) {
-            Ok(percent @ 1..=99) => Ok(Self { targets, percent }),
-            _ => Err(NotationError::Form(FORM)),
-        }
-    }
-
-    fn targets(&self) -> Option<&Targets> {
-        Some(&self.targets)
-    }
+notation! {
+    SlowCpu "slow-cpu", percent: 1..=99, "%",
+    "slow-cpu n1: 20%` (1% to 99%) or `slow-cpu leader: 5%"
 }
 
 pub(crate) const SOME: Generator = some(FaultClass::SlowCpu, |draw| {
