@@ -23,7 +23,7 @@ pub use self::{
 use crate::{
     fault::{FaultClass, PacketEffect, packets::probe as packets},
     network::{Backend, Choice, Switch, SwitchOptions, Wanted},
-    probe::{Probe, in_time},
+    probe::{Probe, ProbeRig, in_time},
     sandbox::Sandbox,
     schedule::Schedule,
 };
@@ -99,7 +99,13 @@ fn examine_effects(
             Ok(switch) if is_of_packets => {
                 in_time(|budget| packets::attempt(switch, effects.iter().copied(), budget))
             }
-            Ok(switch) => in_time(|budget| (probe.attempt)(inside, switch, budget)),
+            Ok(switch) => in_time(|budget| {
+                (probe.attempt)(&ProbeRig {
+                    sandbox: inside,
+                    switch,
+                    budget,
+                })
+            }),
             Err(why) => Err(why.clone()),
         };
         let is_of_network = is_of_packets || class == FaultClass::Partition;

@@ -3,11 +3,18 @@
 mod budget;
 mod sockets;
 
+use std::collections::BTreeMap;
+
 pub(crate) use self::{
     budget::{ProbeBudget, ProbeError, in_time},
     sockets::ProbeSockets,
 };
-use crate::{network::Switch, node::Node, process::NodeCommand, sandbox::Sandbox};
+use crate::{
+    network::Switch,
+    node::Node,
+    process::{Lifecycle, NodeCommand, ProcessError, Processes},
+    sandbox::Sandbox,
+};
 
 /// Whom it is tried on.
 pub(crate) const N1: Node = Node(1);
@@ -21,7 +28,29 @@ pub(crate) struct Probe {
     pub(crate) mechanism: &'static str,
     /// How they are tried, in a few words.
     pub(crate) description: &'static str,
-    pub(crate) attempt: fn(&Sandbox, &Switch, &ProbeBudget) -> ProbeResult,
+    pub(crate) attempt: fn(&ProbeRig<'_>) -> ProbeResult,
+}
+
+/// What a probe is given: a scratch network with n1 in it, and its time.
+pub(crate) struct ProbeRig<'a> {
+    pub(crate) sandbox: &'a Sandbox,
+    pub(crate) switch: &'a Switch,
+    pub(crate) budget: &'a ProbeBudget,
+}
+
+impl ProbeRig<'_> {
+    /// Starts a program as n1.
+    pub(crate) fn start(&self, program: &str, args: &[&str]) -> Result<Processes, ProcessError> {
+        let commands = BTreeMap::from([(N1, command(program, args))]);
+        let processes = Processes::new(self.switch, commands, |_| {});
+        processes.start(N1)?;
+        Ok(processes)
+    }
+
+    /// Starts an n1 that does nothing.
+    pub(crate) fn sleeper(&self) -> Result<Processes, ProcessError> {
+        self.start("sleep", &["60"])
+    }
 }
 
 /// A program for a probe to run, whose output goes nowhere.

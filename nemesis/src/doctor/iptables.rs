@@ -1,6 +1,6 @@
 //! What iptables and tc can do here, effect by effect: each needs something of its own.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Row;
 use crate::{
@@ -15,22 +15,19 @@ use crate::{
 };
 
 const CUT: &str = "iptables: a chain that marks, DROP";
-const STATISTIC: &str = "iptables -m statistic, DROP";
-const TEE: &str = "iptables TEE";
-const REJECT: &str = "iptables REJECT --reject-with tcp-reset";
-const HTB: &str = "tc htb";
 const NETEM: &str = "tc netem";
-const NONE: &str = "none";
 
-/// By which means an effect comes about.
-fn mechanism(effect: PacketEffect) -> &'static str {
+/// By which means an effect comes about, behind the place of its row in what is printed.
+fn mechanism(effect: PacketEffect) -> (u8, &'static str) {
     match effect {
-        PacketEffect::Loss => STATISTIC,
-        PacketEffect::Duplicate => TEE,
-        PacketEffect::Reset | PacketEffect::Refuse => REJECT,
-        PacketEffect::Rate => HTB,
-        PacketEffect::Delay | PacketEffect::Reorder | PacketEffect::Corrupt => NETEM,
-        PacketEffect::CorruptDeliver => NONE,
+        PacketEffect::Loss => (1, "iptables -m statistic, DROP"),
+        PacketEffect::Duplicate => (2, "iptables TEE"),
+        PacketEffect::Reset | PacketEffect::Refuse => {
+            (3, "iptables REJECT --reject-with tcp-reset")
+        }
+        PacketEffect::Rate => (4, "tc htb"),
+        PacketEffect::Delay | PacketEffect::Reorder | PacketEffect::Corrupt => (5, NETEM),
+        PacketEffect::CorruptDeliver => (6, "none"),
     }
 }
 
@@ -40,24 +37,20 @@ pub(super) fn examine(
     classes: &BTreeSet<FaultClass>,
     effects: &BTreeSet<PacketEffect>,
 ) -> Vec<Row> {
-    let mut needed: Vec<(&'static str, Vec<PacketEffect>)> = Vec::new();
+    let mut needed = BTreeMap::new();
     if classes.contains(&FaultClass::Partition) {
-        needed.push((CUT, Vec::new()));
+        needed.insert((0, CUT), Vec::new());
     }
     if classes.contains(&FaultClass::Packet) {
-        for means in [STATISTIC, TEE, REJECT, HTB, NETEM, NONE] {
-            let mut wanted: Vec<PacketEffect> = effects.iter().copied().collect();
-            wanted.retain(|effect| mechanism(*effect) == means);
-            if !wanted.is_empty() {
-                needed.push((means, wanted));
-            }
+        for effect in effects {
+            needed.entry(mechanism(*effect)).or_default().push(*effect);
         }
     }
     if needed.is_empty() {
         return Vec::new();
     }
     let network = in_time(|_| Ok(Iptables::create(inside, 1, &IptablesOptions::default())?));
-    let row = |(mechanism, effects): (&'static str, Vec<PacketEffect>)| {
+    let row = |((_, mechanism), effects): (_, Vec<PacketEffect>)| {
         let (fault, probe) = match effects.is_empty() {
             true => (FaultClass::Partition, PARTITION.description.to_owned()),
             false => (FaultClass::Packet, packets::probes(&effects)),
@@ -84,7 +77,7 @@ fn attempt(network: &Iptables, effects: &[PacketEffect], budget: &ProbeBudget) -
     }
     let tried = packets::attempt(network, effects.iter().copied(), budget);
     tried.map_err(|error| match error {
-        ProbeError::Failed(why) if mechanism(effects[0]) == NETEM => {
+        ProbeError::Failed(why) if mechanism(effects[0]).1 == NETEM => {
             ProbeError::Failed(with_netem(why))
         }
         other => other,

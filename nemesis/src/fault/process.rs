@@ -22,7 +22,7 @@ pub(crate) mod pause;
 pub(crate) mod slow_cpu;
 pub(crate) mod stop;
 
-use std::{collections::BTreeMap, fmt, ops::RangeInclusive};
+use std::{fmt, ops::RangeInclusive};
 
 use rand::RngExt;
 
@@ -32,9 +32,6 @@ pub use self::{
 use crate::{
     fault::generator::{BlastRadius, Draw, Generator},
     fault::{Fault, FaultClass, FaultParameters, NotationError, Targets, target::targets},
-    network::Switch,
-    probe::{N1, command},
-    process::{Lifecycle, ProcessError, Processes},
     text::unsigned,
 };
 
@@ -125,16 +122,4 @@ fn whom(draw: &mut Draw<'_>) -> Targets {
 
 fn small(number: u64) -> u8 {
     u8::try_from(number).expect("a share of a hundred")
-}
-
-/// A process for a probe to try its fault on.
-fn started(switch: &Switch, program: &str, args: &[&str]) -> Result<Processes, ProcessError> {
-    let commands = BTreeMap::from([(N1, command(program, args))]);
-    let processes = Processes::new(switch, commands, |_| {});
-    processes.start(N1)?;
-    Ok(processes)
-}
-
-fn sleeper(switch: &Switch) -> Result<Processes, ProcessError> {
-    started(switch, "sleep", &["60"])
 }

@@ -7,10 +7,8 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 use crate::{
     clock::{Clocks, VdsoClocks, now_ns},
     fault::Skew,
-    network::Switch,
-    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult, command},
+    probe::{N1, Probe, ProbeError, ProbeResult, ProbeRig, command},
     process::{Lifecycle, Processes, SpawnOptions, State},
-    sandbox::Sandbox,
 };
 
 pub(crate) const CLOCK: Probe = Probe {
@@ -22,7 +20,7 @@ pub(crate) const CLOCK: Probe = Probe {
 const HOUR_S: i64 = 3600;
 
 /// What `date` prints with a clock that is an hour ahead, and with one that is right again.
-fn an_hour_ahead(_: &Sandbox, switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
+fn an_hour_ahead(rig: &ProbeRig<'_>) -> ProbeResult {
     // In memory, and under no name that anybody else has.
     let log = memfd_create(c"date", MFdFlags::MFD_CLOEXEC);
     let log =
@@ -36,7 +34,7 @@ fn an_hour_ahead(_: &Sandbox, switch: &Switch, budget: &ProbeBudget) -> ProbeRes
         prepare: None,
         clocks: Some(Arc::clone(&clocks)),
     };
-    let processes = Processes::fitted(switch, commands, |_| {}, &fittings);
+    let processes = Processes::fitted(rig.switch, commands, |_| {}, &fittings);
     let hour = Skew::Offset {
         ns: HOUR_S * 1_000_000_000,
     };
@@ -47,7 +45,7 @@ fn an_hour_ahead(_: &Sandbox, switch: &Switch, budget: &ProbeBudget) -> ProbeRes
         processes.start(N1)?;
         // It ends by itself, which of a node would be a finding.
         let has_ended = || matches!(processes.state(N1), State::Died(_));
-        budget.until("`date` did not end", has_ended)?;
+        rig.budget.until("`date` did not end", has_ended)?;
         let mut said = String::new();
         let read = log.read_to_string(&mut said);
         read.map_err(|error| cannot(&error))?;

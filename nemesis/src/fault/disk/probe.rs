@@ -10,8 +10,8 @@ use std::{
 use crate::{
     disk::{Directories, Disks, FuseDisks},
     fault::{Ailment, Damage, Keep},
-    network::{Network, Switch},
-    probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult, cannot},
+    network::Network,
+    probe::{N1, Probe, ProbeError, ProbeResult, ProbeRig, cannot},
     sandbox::Sandbox,
 };
 
@@ -50,23 +50,23 @@ fn disk(inside: &Sandbox) -> Result<(FuseDisks, PathBuf), ProbeError> {
     Ok((disks, mount_point.join("probe")))
 }
 
-fn power_loss(inside: &Sandbox, switch: &Switch, _: &ProbeBudget) -> ProbeResult {
-    let (disks, path) = disk(inside)?;
+fn power_loss(rig: &ProbeRig<'_>) -> ProbeResult {
+    let (disks, path) = disk(rig.sandbox)?;
     let mut file = File::create(&path)?;
     file.write_all(b"synced")?;
     file.sync_all()?;
     file.write_all(b" unsynced")?;
     drop(file);
     let lost = disks.lose_power(N1, Keep::Nothing, 0)?;
-    switch.renew(N1)?;
+    rig.switch.renew(N1)?;
     match fs::read_to_string(&path)?.as_str() {
         "synced" => Ok(format!("lost {lost}")),
         other => cannot(format!("the file held `{other}` afterwards")),
     }
 }
 
-fn fail(inside: &Sandbox, _: &Switch, _: &ProbeBudget) -> ProbeResult {
-    let (disks, path) = disk(inside)?;
+fn fail(rig: &ProbeRig<'_>) -> ProbeResult {
+    let (disks, path) = disk(rig.sandbox)?;
     let mut file = File::create(&path)?;
     file.write_all(b"bytes")?;
     let id = disks.install(N1, Ailment::FsyncError)?;
@@ -90,8 +90,8 @@ fn fail(inside: &Sandbox, _: &Switch, _: &ProbeBudget) -> ProbeResult {
     }
 }
 
-fn damage(inside: &Sandbox, _: &Switch, _: &ProbeBudget) -> ProbeResult {
-    let (disks, path) = disk(inside)?;
+fn damage(rig: &ProbeRig<'_>) -> ProbeResult {
+    let (disks, path) = disk(rig.sandbox)?;
     fs::write(&path, [0; 64])?;
     let _ = disks.damage(N1, Damage::BitFlip(1), 0)?;
     let flipped: u32 = fs::read(&path)?.iter().map(|byte| byte.count_ones()).sum();

@@ -20,7 +20,7 @@ use crate::{
 pub(crate) const PACKETS: Probe = Probe {
     mechanism: SWITCH,
     description: "each effect",
-    attempt: |_, switch, budget| attempt(switch, PacketEffect::ALL, budget),
+    attempt: |rig| attempt(rig.switch, PacketEffect::ALL, rig.budget),
 };
 
 type Attempt = fn(&dyn Network, &ProbeSockets<'_>) -> ProbeResult;

@@ -11,7 +11,7 @@ pub(crate) const SWITCH: &str = "userspace switch, over TUN or packet sockets";
 pub(crate) const PARTITION: Probe = Probe {
     mechanism: SWITCH,
     description: "cut clients -> n1, see a datagram stopped, heal",
-    attempt: |_, switch, budget| cut(switch, budget),
+    attempt: |rig| cut(rig.switch, rig.budget),
 };
 
 /// The same on any network.

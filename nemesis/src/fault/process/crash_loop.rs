@@ -2,19 +2,17 @@
 
 use std::{collections::BTreeSet, time::Instant};
 
-use super::{notation, sleeper, small, some, whom};
+use super::{notation, small, some, whom};
 use crate::{
     fault::generator::{DurationRule, Generator, StrengthStream},
     fault::injection::{
         Injection, InjectionResult, at_least_one, each, each_in_parallel, lingers, messages, proven,
     },
     fault::{Fault, FaultClass, Targets},
-    network::Switch,
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeResult, cannot},
+    probe::{N1, Probe, cannot},
     process::{Lifecycle, State},
     proof::{CrashLooped, Effect, Proof},
-    sandbox::Sandbox,
     text::spaced,
 };
 
@@ -121,19 +119,17 @@ impl Injection<'_> {
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGKILL, held by pidfd",
     description: "kill a process three times, starting it in between",
-    attempt,
+    attempt: |rig| {
+        let processes = rig.sleeper()?;
+        let mut pids = vec![processes.kill(N1)?.pid];
+        for _ in 0..2 {
+            processes.start(N1)?;
+            pids.push(processes.kill(N1)?.pid);
+        }
+        pids.dedup();
+        match pids.len() {
+            3 => Ok("three processes in turn, each reaped".to_owned()),
+            _ => cannot(format!("one process was reaped twice: {pids:?}")),
+        }
+    },
 };
-
-fn attempt(_: &Sandbox, switch: &Switch, _: &ProbeBudget) -> ProbeResult {
-    let processes = sleeper(switch)?;
-    let mut pids = vec![processes.kill(N1)?.pid];
-    for _ in 0..2 {
-        processes.start(N1)?;
-        pids.push(processes.kill(N1)?.pid);
-    }
-    pids.dedup();
-    match pids.len() {
-        3 => Ok("three processes in turn, each reaped".to_owned()),
-        _ => cannot(format!("one process was reaped twice: {pids:?}")),
-    }
-}

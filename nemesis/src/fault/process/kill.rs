@@ -2,17 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use super::{anybody, sleeper, some};
+use super::{anybody, some};
 use crate::{
     fault::generator::Generator,
     fault::injection::{Injection, InjectionResult, at_least_one, each, lingers, messages, proven},
     fault::{Fault, FaultClass, Targets},
-    network::Switch,
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeResult},
+    probe::{N1, Probe},
     process::Lifecycle,
     proof::Proof,
-    sandbox::Sandbox,
     text::spaced,
 };
 
@@ -44,13 +42,11 @@ impl Injection<'_> {
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGKILL, held by pidfd",
     description: "kill a process, start another in its place",
-    attempt,
+    attempt: |rig| {
+        let processes = rig.sleeper()?;
+        let killed = processes.kill(N1)?;
+        processes.start(N1)?;
+        let _ = processes.kill(N1)?;
+        Ok(format!("gone after {} µs", killed.gone_after_us))
+    },
 };
-
-fn attempt(_: &Sandbox, switch: &Switch, _: &ProbeBudget) -> ProbeResult {
-    let processes = sleeper(switch)?;
-    let killed = processes.kill(N1)?;
-    processes.start(N1)?;
-    let _ = processes.kill(N1)?;
-    Ok(format!("gone after {} µs", killed.gone_after_us))
-}

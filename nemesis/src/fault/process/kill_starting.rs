@@ -8,19 +8,17 @@ use std::{
 
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 
-use super::{notation, sleeper, some, whom};
+use super::{notation, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{
         Injection, InjectionResult, at_least_one, each, each_in_parallel, lingers, messages, proven,
     },
     fault::{Fault, FaultClass, Targets},
-    network::Switch,
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeResult, cannot},
+    probe::{N1, Probe, cannot},
     process::{Lifecycle, ProcessError},
     proof::{Effect, Proof, StartKilled},
-    sandbox::Sandbox,
     text::spaced,
 };
 
@@ -127,19 +125,17 @@ impl Injection<'_> {
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGSTOP, a look at its sockets, SIGKILL",
     description: "start a process, kill it before it listens",
-    attempt,
+    attempt: |rig| {
+        let processes = rig.sleeper()?;
+        let _ = processes.pause(N1)?;
+        let listens = processes.listens(N1)?;
+        let killed = processes.kill(N1)?;
+        if listens {
+            return cannot("a `sleep` was seen to listen");
+        }
+        Ok(format!(
+            "gone after {} µs, not listening yet",
+            killed.gone_after_us
+        ))
+    },
 };
-
-fn attempt(_: &Sandbox, switch: &Switch, _: &ProbeBudget) -> ProbeResult {
-    let processes = sleeper(switch)?;
-    let _ = processes.pause(N1)?;
-    let listens = processes.listens(N1)?;
-    let killed = processes.kill(N1)?;
-    if listens {
-        return cannot("a `sleep` was seen to listen");
-    }
-    Ok(format!(
-        "gone after {} µs, not listening yet",
-        killed.gone_after_us
-    ))
-}

@@ -2,19 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use super::{notation, small, some, started, whom};
+use super::{notation, small, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{
         Injection, InjectionResult, LATE_EXIT, STARTS_MAX, at_least_one, each, messages, proven,
     },
     fault::{Fault, FaultClass, Targets},
-    network::Switch,
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeResult, cannot},
+    probe::{N1, Probe, cannot},
     process::{Lifecycle, State},
     proof::{Effect, Proof, Starved},
-    sandbox::Sandbox,
     text::spaced,
 };
 
@@ -173,22 +171,21 @@ const GROWS: &str = "a=x; for i in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "RLIMIT_DATA, set from outside",
     description: "limit a process that takes more and more, see it refused",
-    attempt,
+    attempt: |rig| {
+        let processes = rig.start("sh", &["-c", GROWS])?;
+        let _ = processes.pause(N1)?;
+        let limited = processes.limit_memory(N1, 8 << 20)?;
+        processes.resume(N1)?;
+        let most = || processes.memory(N1).unwrap_or_default();
+        let died = || matches!(processes.state(N1), State::Died(_)) || most() > limited.limit;
+        rig.budget
+            .until("it did not ask for more memory than it was allowed", died)?;
+        let kib = limited.limit >> 10;
+        match processes.state(N1) {
+            State::Died(_) => Ok(format!("refused above {kib} KiB of data, and ended by it")),
+            _ => cannot(format!(
+                "it got more than the {kib} KiB of data that it was allowed"
+            )),
+        }
+    },
 };
-
-fn attempt(_: &Sandbox, switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
-    let processes = started(switch, "sh", &["-c", GROWS])?;
-    let _ = processes.pause(N1)?;
-    let limited = processes.limit_memory(N1, 8 << 20)?;
-    processes.resume(N1)?;
-    let most = || processes.memory(N1).unwrap_or_default();
-    let died = || matches!(processes.state(N1), State::Died(_)) || most() > limited.limit;
-    budget.until("it did not ask for more memory than it was allowed", died)?;
-    let kib = limited.limit >> 10;
-    match processes.state(N1) {
-        State::Died(_) => Ok(format!("refused above {kib} KiB of data, and ended by it")),
-        _ => cannot(format!(
-            "it got more than the {kib} KiB of data that it was allowed"
-        )),
-    }
-}

@@ -2,17 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use super::{anybody, sleeper, some};
+use super::{anybody, some};
 use crate::{
     fault::generator::Generator,
     fault::injection::{Abort, Injection, InjectionResult, each, messages, proven},
     fault::{Fault, FaultClass, Targets},
-    network::Switch,
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeResult},
+    probe::{N1, Probe},
     process::{Lifecycle, ProcessError, State},
     proof::Proof,
-    sandbox::Sandbox,
     text::spaced,
 };
 
@@ -60,13 +58,11 @@ fn refuses(error: &ProcessError, which: Node) -> bool {
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGSTOP, held by pidfd",
     description: "stop a process, see all its threads in state T",
-    attempt,
+    attempt: |rig| {
+        let processes = rig.sleeper()?;
+        let paused = processes.pause(N1)?;
+        processes.resume(N1)?;
+        let _ = processes.kill(N1)?;
+        Ok(format!("stopped after {} µs", paused.stopped_after_us))
+    },
 };
-
-fn attempt(_: &Sandbox, switch: &Switch, _: &ProbeBudget) -> ProbeResult {
-    let processes = sleeper(switch)?;
-    let paused = processes.pause(N1)?;
-    processes.resume(N1)?;
-    let _ = processes.kill(N1)?;
-    Ok(format!("stopped after {} µs", paused.stopped_after_us))
-}

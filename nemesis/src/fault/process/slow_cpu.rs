@@ -2,17 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use super::{notation, small, some, started, whom};
+use super::{notation, small, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{Injection, InjectionResult, at_least_one, each, messages, proven},
     fault::{Fault, FaultClass, Targets},
-    network::Switch,
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeResult},
+    probe::{N1, Probe},
     process::Lifecycle,
     proof::{Effect, Proof, Slowed},
-    sandbox::Sandbox,
     text::spaced,
 };
 
@@ -83,21 +81,19 @@ impl Injection<'_> {
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGSTOP and SIGCONT, in turn",
     description: "let a process that is never idle run 20 % of the time",
-    attempt,
+    attempt: |rig| {
+        let processes = rig.start("sh", &["-c", "while :; do :; done"])?;
+        processes.slow(N1, 20)?;
+        let seen = || processes.slowed(N1).is_some_and(|so_far| so_far.stops >= 4);
+        let seen = rig.budget.until("it was not seen to stop and go", seen);
+        let slowed = processes.hasten(N1)?;
+        let _ = processes.kill(N1)?;
+        seen?;
+        let ms = |us: u64| us / 1000;
+        let (had, of) = (ms(slowed.cpu_us), ms(slowed.lasted_us));
+        Ok(format!(
+            "{} stops, {had} of {of} ms of processor time",
+            slowed.stops
+        ))
+    },
 };
-
-fn attempt(_: &Sandbox, switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
-    let processes = started(switch, "sh", &["-c", "while :; do :; done"])?;
-    processes.slow(N1, 20)?;
-    let seen = || processes.slowed(N1).is_some_and(|so_far| so_far.stops >= 4);
-    let seen = budget.until("it was not seen to stop and go", seen);
-    let slowed = processes.hasten(N1)?;
-    let _ = processes.kill(N1)?;
-    seen?;
-    let ms = |us: u64| us / 1000;
-    let (had, of) = (ms(slowed.cpu_us), ms(slowed.lasted_us));
-    Ok(format!(
-        "{} stops, {had} of {of} ms of processor time",
-        slowed.stops
-    ))
-}

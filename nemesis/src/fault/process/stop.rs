@@ -2,19 +2,17 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use super::{anybody, sleeper, some, whom};
+use super::{anybody, some, whom};
 use crate::{
     fault::generator::Generator,
     fault::injection::{
         Injection, InjectionResult, at_least_one, each_in_parallel, lingers, messages, proven,
     },
     fault::{Fault, FaultClass, Targets},
-    network::Switch,
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeResult},
+    probe::{N1, Probe},
     process::Lifecycle,
     proof::{Effect, Proof},
-    sandbox::Sandbox,
     text::spaced,
 };
 
@@ -70,17 +68,17 @@ impl Injection<'_> {
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGTERM, held by pidfd",
     description: "tell a process to end, see how it ended",
-    attempt,
+    attempt: |rig| {
+        let processes = rig.sleeper()?;
+        let stopped = processes.terminate(N1, rig.budget.wait)?;
+        if !stopped.in_order {
+            return Err(rig
+                .budget
+                .timed_out("`sleep` did not end when it was told to"));
+        }
+        Ok(format!(
+            "{} after {} µs",
+            stopped.status, stopped.gone_after_us
+        ))
+    },
 };
-
-fn attempt(_: &Sandbox, switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
-    let processes = sleeper(switch)?;
-    let stopped = processes.terminate(N1, budget.wait)?;
-    if !stopped.in_order {
-        return Err(budget.timed_out("`sleep` did not end when it was told to"));
-    }
-    Ok(format!(
-        "{} after {} µs",
-        stopped.status, stopped.gone_after_us
-    ))
-}
