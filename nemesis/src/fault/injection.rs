@@ -21,9 +21,7 @@ pub use self::{
     record::{FaultEvent, FaultPhase, FaultRecord},
 };
 pub(crate) use self::{
-    outcome::{
-        Abort, InjectionResult, at_least_one, each, each_in_parallel, lingers, messages, proven,
-    },
+    outcome::{Abort, Failures, InjectionResult, at_least_one, each, each_in_parallel},
     reservation::{NodeReservations, ReservationGuard, ReservedNode},
     serving::{LATE_EXIT, STARTS_MAX},
 };
@@ -107,6 +105,8 @@ pub(crate) struct Injection<'a> {
     nodes: Vec<Node>,
     edges: Vec<Edge>,
     window_ns: Option<(u64, u64)>,
+    /// Whether a proof was announced.
+    pub(crate) is_installed: bool,
     /// The processes that met it, of a fault that may end one.
     pub(crate) met_by: Vec<(Node, u32)>,
 }
@@ -130,6 +130,7 @@ impl<'a> Injection<'a> {
             nodes: Vec::new(),
             edges: Vec::new(),
             window_ns: None,
+            is_installed: false,
             met_by: Vec::new(),
         }
     }
@@ -230,9 +231,10 @@ impl<'a> Injection<'a> {
         self.heal_at = moment + Duration::from_millis(self.planned.for_ms);
     }
 
-    /// Waits until it is time to heal.
-    pub(crate) fn await_heal_time(&self) {
+    /// Keeps the fault until it is time to heal, and announces that.
+    pub(crate) fn await_healing(&mut self) {
         self.injector.stop.wait_until(self.heal_at);
+        self.healing();
     }
 
     /// Announces that the lever is about to be pulled.
@@ -282,7 +284,11 @@ impl<'a> Injection<'a> {
         self.window_ns = Some((time_ns, time_ns));
     }
 
-    pub(crate) fn installed(&self, proof: &Proof) {
+    /// Announces the proof, unless one was announced before.
+    pub(crate) fn installed(&mut self, proof: &Proof) {
+        if std::mem::replace(&mut self.is_installed, true) {
+            return;
+        }
         let message = self.with_triggers(&proof.to_string());
         self.emit(FaultPhase::Installed, Some(proof.clone()), message);
     }
@@ -313,14 +319,11 @@ impl<'a> Injection<'a> {
     }
 
     /// The end of a fault that was tried: emits its last event.
-    pub(crate) fn finish(self, effect: Effect, healed: bool) -> FaultRecord {
+    pub(crate) fn finish(self, mut effect: Effect, healed: bool) -> FaultRecord {
         let left = if healed { "" } else { "; it may not be undone" };
-        let effect = match effect {
-            Effect::Installed(proof) => Effect::Installed(proof),
-            Effect::Skipped(why) => Effect::Skipped(why),
-            Effect::NoEffect(why) => Effect::NoEffect(self.with_triggers(&why)),
-            Effect::Indeterminate(why) => Effect::Indeterminate(self.with_triggers(&why)),
-        };
+        if let Effect::NoEffect(why) | Effect::Indeterminate(why) = &mut effect {
+            *why = self.with_triggers(why);
+        }
         let (step, proof, message) = match &effect {
             Effect::Installed(proof) => {
                 let step = match healed {

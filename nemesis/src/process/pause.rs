@@ -9,11 +9,12 @@ use rustix::process::Signal;
 
 use super::{
     ProcessError,
-    supervisor::{SIGNAL_DEADLINE, Supervisor, micros},
+    supervisor::{SIGNAL_DEADLINE, Supervisor},
 };
 use crate::{
     process_tree::{ProcessScan, ProcessTree},
     proof::Paused,
+    sync::micros,
 };
 
 /// Between two looks at a condition that the kernel offers no way to wait for with a deadline.

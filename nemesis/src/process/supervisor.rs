@@ -28,8 +28,12 @@ use super::{
     throttle::Throttle,
 };
 use crate::{
-    clock::NodeClock, network::Namespace, node::Node, process_tree::ProcessTree, proof::Killed,
-    sync::lock,
+    clock::NodeClock,
+    network::Namespace,
+    node::Node,
+    process_tree::ProcessTree,
+    proof::Killed,
+    sync::{lock, micros},
 };
 
 /// How long the kernel is given to carry a signal out. It takes microseconds; only a process stuck
@@ -324,8 +328,4 @@ fn reap(pid: Pid) {
 
 pub(super) fn number(pid: Pid) -> u32 {
     pid.as_raw_nonzero().get().unsigned_abs()
-}
-
-pub(super) fn micros(duration: Duration) -> u64 {
-    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }

@@ -14,9 +14,9 @@ use rustix::process::{Pid, Signal};
 
 use super::{
     ProcessError,
-    supervisor::{ExitRequest, ProcessState, SIGNAL_DEADLINE, Supervisor, micros, number},
+    supervisor::{ExitRequest, ProcessState, SIGNAL_DEADLINE, Supervisor, number},
 };
-use crate::proof::Stopped;
+use crate::{proof::Stopped, sync::micros};
 
 /// How a node ended that was asked to.
 struct Termination {

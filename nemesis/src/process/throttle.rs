@@ -16,12 +16,12 @@ use rustix::process::Signal;
 
 use super::{
     ProcessError,
-    supervisor::{ProcessState, Supervisor, micros},
+    supervisor::{ProcessState, Supervisor},
 };
 use crate::{
     process_tree::ProcessTree,
     proof::Slowed,
-    sync::{Stop, lock},
+    sync::{Stop, lock, micros},
 };
 
 /// From one stop to the next: short enough for heartbeats to come late rather than not at all,

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+pub(super) use crate::sync::millis;
+
 /// An hour: a scenario is watched from its beginning to its end.
 const MOST: Duration = Duration::from_secs(3600);
 
@@ -27,11 +29,6 @@ pub(super) fn print(time: Duration) -> String {
         ms if ms % 1000 == 0 => format!("{}s", ms / 1000),
         ms => format!("{ms}ms"),
     }
-}
-
-/// Whole milliseconds.
-pub(super) fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -137,8 +137,7 @@ impl Injection<'_> {
         if let Effect::Installed(proof) = &effect {
             self.installed(proof);
         }
-        self.await_heal_time();
-        self.healing();
+        self.await_healing();
         Ok((effect, true))
     }
 

@@ -16,7 +16,7 @@ use std::{
 use super::MemberFault;
 use super::strategy::ChangeStrategy;
 use crate::{
-    fault::injection::{Abort, Injection, InjectionResult, proven},
+    fault::injection::{Abort, Injection, InjectionResult},
     fault::{
         Addressee,
         partition::injection::{heal, nodes},
@@ -68,8 +68,7 @@ impl Injection<'_> {
                 after: None,
             });
         }
-        self.await_heal_time();
-        self.healing();
+        self.await_healing();
         let back = self.bring_members_back(admin, &first);
         let healed = back.is_ok();
         let effect = match (change, back) {
@@ -79,7 +78,10 @@ impl Injection<'_> {
                     during,
                     after: back.as_ref().ok().cloned(),
                 };
-                proven(proof, back.err().as_slice())
+                match back {
+                    Ok(_) => Effect::Installed(proof),
+                    Err(why) => Effect::Indeterminate(format!("{proof}; {why}")),
+                }
             }
             (Err(change), Ok(_)) if !change.may_have_begun => Effect::NoEffect(change.why),
             (Err(change), Ok(_)) => Effect::Indeterminate(change.why),
@@ -139,8 +141,7 @@ impl Injection<'_> {
             let first = Node::first(self.injector.nodes).collect();
             drop(admin.order(leader, &Order::Change(first)));
         }
-        self.await_heal_time();
-        self.healing();
+        self.await_healing();
         let (dropped, is_healed) = heal(network, cut, &grudge);
         Ok(IsolatedOrder {
             leader,

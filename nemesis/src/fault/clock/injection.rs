@@ -10,7 +10,7 @@ use super::ClockFault;
 use crate::{
     clock::{Clocks, time_report::TimeReports},
     fault::Skew,
-    fault::injection::{Abort, Injection, InjectionResult},
+    fault::injection::{Abort, Failures, Injection, InjectionResult},
     node::Node,
     proof::{Effect, Proof, SkewedClock},
     text::spaced,
@@ -32,7 +32,8 @@ impl Injection<'_> {
         };
         let what = format!("clock {skew} of {}", spaced(nodes));
         self.injecting_at(nodes, &what);
-        let (mut seen, mut trouble, mut reports) = (Vec::new(), Vec::new(), ReportsByNode::new());
+        let (mut seen, mut failures, mut reports) =
+            (Vec::new(), Failures::default(), ReportsByNode::new());
         for node in nodes {
             let before_ns = (self.injector.clock)();
             let set = clocks.set(*node, Some(skew));
@@ -48,34 +49,30 @@ impl Injection<'_> {
                 }),
                 // Its next process starts with that clock.
                 Ok(None) => {}
-                Err(error) => trouble.push(error.to_string()),
+                Err(error) => failures.push(error),
             }
         }
         self.mark_in_force();
         self.watch_reports(skew, &mut reports, &seen);
         self.read_again(clocks, &reports, &mut seen);
         self.healing();
-        let healed = self.set_right(clocks, nodes, &mut trouble);
+        set_right(clocks, nodes, &mut failures);
         // A clock that is wrong and right in turn may have been right when it was looked at.
         let strobes = matches!(skew, Skew::Strobe { .. }) && !seen.is_empty();
         let all_right = !strobes && seen.iter().all(is_right);
         let doubt = contradiction(&seen, &reports).or_else(|| unconfirmed(&seen, &reports));
         let proof = Proof::Clocks { nodes: seen };
-        let effect = match doubt {
-            _ if !trouble.is_empty() => {
-                Effect::Indeterminate(format!("{proof}; {}", trouble.join("; ")))
+        Ok(match doubt {
+            Some(why) if failures.is_empty() && !all_right => {
+                failures.conclude(Effect::Indeterminate(why))
             }
-            _ if all_right => Effect::NoEffect("no process had a wrong clock".to_owned()),
-            Some(why) => Effect::Indeterminate(why),
-            None => Effect::Installed(proof),
-        };
-        Ok((effect, healed))
+            _ => failures.proven_if(!all_right, proof, "no process had a wrong clock"),
+        })
     }
 
     /// Hears what the nodes say until it is time to heal. It is in force once everybody who tells
     /// the time has told a wrong one; where nobody does, at once.
-    fn watch_reports(&self, skew: Skew, reports: &mut ReportsByNode, seen: &[SkewedClock]) {
-        let mut is_announced = seen.is_empty();
+    fn watch_reports(&mut self, skew: Skew, reports: &mut ReportsByNode, seen: &[SkewedClock]) {
         loop {
             let mut waits = false;
             for (node, (set_ns, of_node)) in reports.iter_mut() {
@@ -85,12 +82,11 @@ impl Injection<'_> {
                     waits |= of_node.skewed_ns.is_none();
                 }
             }
-            if !is_announced && !waits {
+            if !waits && !seen.is_empty() {
                 let nodes = seen.iter().map(|one| with_report(one, reports));
                 self.installed(&Proof::Clocks {
                     nodes: nodes.collect(),
                 });
-                is_announced = true;
             }
             if self.is_over() || self.wait_to_poll_after(REPORT_INTERVAL) {
                 return;
@@ -125,26 +121,15 @@ impl Injection<'_> {
             *one = with_report(one, reports);
         }
     }
+}
 
-    /// Makes every clock right, and looks that it is.
-    fn set_right(
-        &self,
-        clocks: &dyn Clocks,
-        nodes: &BTreeSet<Node>,
-        trouble: &mut Vec<String>,
-    ) -> bool {
-        let mut healed = true;
-        for node in nodes {
-            match clocks.set(*node, None).and_then(|_| clocks.read(*node)) {
-                Ok(None) => {}
-                Ok(Some(reading)) => healed &= reading.ahead_ns == 0,
-                Err(error) => {
-                    healed = false;
-                    trouble.push(error.to_string());
-                }
-            }
+/// Makes every clock right, and looks that it is.
+fn set_right(clocks: &dyn Clocks, nodes: &BTreeSet<Node>, failures: &mut Failures) {
+    for node in nodes {
+        match clocks.set(*node, None).and_then(|_| clocks.read(*node)) {
+            Ok(reading) => failures.note_healed(reading.is_none_or(|it| it.ahead_ns == 0)),
+            Err(error) => failures.push_unhealed(error),
         }
-        healed
     }
 }
 

@@ -9,10 +9,10 @@ use super::DamageFault;
 use crate::{
     disk::Disks,
     fault::Damage,
-    fault::injection::{Injection, InjectionResult, at_least_one, each, messages, proven},
+    fault::injection::{Failures, Injection, InjectionResult, at_least_one, each},
     node::Node,
     process::{Lifecycle, State},
-    proof::{Damaged, DamagedNode, Effect, Killed, Proof},
+    proof::{Damaged, DamagedNode, Killed, Proof},
     text::spaced,
 };
 
@@ -35,8 +35,8 @@ impl Injection<'_> {
         self.injecting_at(nodes, &what);
         let had_leader = self.injector.observer.leader().is_some();
         let (killed, errors) = at_least_one(each(nodes, |node| processes.kill(node)))?;
-        let mut trouble = messages(&errors);
-        let mut done = self.damage_each(disks, killed, damage, &mut trouble);
+        let mut failures = Failures::of(&errors);
+        let mut done = self.damage_each(disks, killed, damage, &mut failures);
         self.mark_in_force();
         if had_leader {
             self.stay_away(nodes);
@@ -45,28 +45,25 @@ impl Injection<'_> {
             match processes.start(one.killed.node) {
                 Ok(pid) if one.damaged.bytes > 0 => self.has_met(one.killed.node, pid),
                 Ok(_) => {}
-                Err(error) => trouble.push(error.to_string()),
+                Err(error) => failures.push(error),
             }
         }
-        if done.iter().any(|one| one.damaged.bytes > 0) {
+        let met = done.iter().any(|one| one.damaged.bytes > 0);
+        if met {
             self.installed(&Proof::Damaged {
                 nodes: done.clone(),
             });
         }
-        self.await_heal_time();
-        self.healing();
-        let mut healed = true;
+        self.await_healing();
         for one in &mut done {
             if let Err(why) = self.bring_back(processes, disks, one) {
-                healed &= matches!(processes.state(one.killed.node), State::Running { .. });
-                trouble.push(why);
+                let state = processes.state(one.killed.node);
+                failures.note_healed(matches!(state, State::Running { .. }));
+                failures.push(why);
             }
         }
-        if done.iter().all(|one| one.damaged.bytes == 0) && trouble.is_empty() {
-            let why = "not a byte is other than it was".to_owned();
-            return Ok((Effect::NoEffect(why), healed));
-        }
-        Ok((proven(Proof::Damaged { nodes: done }, &trouble), healed))
+        let otherwise = "not a byte is other than it was";
+        Ok(failures.proven_if(met, Proof::Damaged { nodes: done }, otherwise))
     }
 
     /// Who has forgotten what it had comes back when the others have a leader, and had the time to
@@ -95,13 +92,13 @@ impl Injection<'_> {
         disks: &dyn Disks,
         killed: Vec<Killed>,
         damage: Damage,
-        trouble: &mut Vec<String>,
+        failures: &mut Failures,
     ) -> Vec<DamagedNode> {
         let mut done = Vec::new();
         for killed in killed {
             let damaged = disks.damage(killed.node, damage, self.seed_of(killed.node));
             let damaged = damaged.unwrap_or_else(|error| {
-                trouble.push(error.to_string());
+                failures.push(error);
                 Damaged::default()
             });
             done.push(DamagedNode {

@@ -10,12 +10,12 @@ use crate::{
     disk::{AilmentId, Disks},
     fault::{
         Ailment,
-        injection::{Abort, Injection, InjectionResult, proven},
+        injection::{Abort, Failures, Injection, InjectionResult},
     },
     lever::Order,
     node::Node,
     process::State,
-    proof::{DiskMet, Effect, Proof},
+    proof::{DiskMet, Proof},
     text::spaced,
 };
 
@@ -30,22 +30,19 @@ impl Injection<'_> {
         let what = format!("{ailment} on the disk of {}", spaced(nodes));
         self.injecting_at(nodes, &what);
         let mut installed = Vec::new();
-        let mut trouble = Vec::new();
+        let mut failures = Failures::default();
         for node in nodes {
             match disks.install(*node, ailment) {
                 Ok(id) => installed.push((*node, id)),
-                Err(error) => trouble.push(error.to_string()),
+                Err(error) => failures.push(error),
             }
         }
         if installed.is_empty() {
-            return Err(Abort::failed(format!(
-                "installing failed: {}",
-                trouble.join("; ")
-            )));
+            return Err(Abort::failed(format!("installing failed: {failures}")));
         }
         self.mark_in_force();
         let mut before = BTreeMap::new();
-        let (seen, restarted) = self.watch_requests(disks, &installed, ailment, &mut before);
+        let restarted = self.watch_requests(disks, &installed, ailment, &mut before);
         self.healing();
         let mut met = Vec::new();
         for (node, id) in &installed {
@@ -58,38 +55,34 @@ impl Injection<'_> {
                         successor: None,
                     });
                 }
-                Err(error) => trouble.push(format!("healing failed: {error}")),
+                Err(error) => failures.push(format!("healing failed: {error}")),
             }
         }
         let left = disks.ailments();
-        let mut healed = !installed.iter().any(|(_, id)| left.contains(id));
+        failures.note_healed(!installed.iter().any(|(_, id)| left.contains(id)));
         if ailment.is_noticed() {
-            healed &= self.start_what_ended(&mut met, &restarted, &mut trouble);
+            self.start_what_ended(&mut met, &restarted, &mut failures);
         }
-        if met.iter().all(|one| one.requests == 0) && trouble.is_empty() {
-            let why = "no request met it while it was there".to_owned();
-            return Ok((Effect::NoEffect(why), healed));
-        }
+        let is_met = met.iter().any(|one| one.requests > 0);
         let proof = Proof::DiskMet { nodes: met };
-        if !seen {
+        if is_met || !failures.is_empty() {
             self.installed(&proof);
         }
-        Ok((proven(proof, &trouble), healed))
+        Ok(failures.proven_if(is_met, proof, "no request met it while it was there"))
     }
 
     /// Looks on until it is time to heal: announces the proof as soon as there is one, and takes
-    /// down which processes met it. Returns whether there was a proof, in time, and whom it took to
-    /// start again for that.
+    /// down which processes met it. Returns whom it took to start again for that.
     fn watch_requests(
         &mut self,
         disks: &dyn Disks,
         installed: &[(Node, AilmentId)],
         ailment: Ailment,
         before: &mut BTreeMap<Node, u64>,
-    ) -> (bool, BTreeSet<Node>) {
-        let (mut seen, mut restarted) = (false, BTreeSet::new());
+    ) -> BTreeSet<Node> {
+        let mut restarted = BTreeSet::new();
         let nodes: BTreeSet<Node> = installed.iter().map(|(node, _)| *node).collect();
-        while !(if seen {
+        while !(if self.is_installed {
             self.is_over()
         } else {
             self.is_over_unmet(&nodes)
@@ -103,16 +96,17 @@ impl Injection<'_> {
             for one in &met {
                 self.count(one.node, one.requests, before);
             }
-            if !seen && met.iter().any(|one| one.requests > 0) {
+            if met.iter().any(|one| one.requests > 0) {
                 self.installed(&Proof::DiskMet { nodes: met });
-                seen = true;
             }
-            if !seen && let Some(round) = self.next_trigger() {
+            if !self.is_installed
+                && let Some(round) = self.next_trigger()
+            {
                 restarted.extend(self.trigger_disk_use(&nodes, ailment, round));
             }
             self.wait_to_poll();
         }
-        (seen, restarted)
+        restarted
     }
 
     /// Whoever runs, or did last, met it where more requests did than before.
@@ -126,17 +120,16 @@ impl Injection<'_> {
     }
 
     /// Starts those that ended themselves because of it, now that their disks are well, and sees
-    /// that those serve that were restarted for it. Returns whether all run.
+    /// that those serve that were restarted for it.
     fn start_what_ended(
         &self,
         met: &mut [DiskMet],
         restarted: &BTreeSet<Node>,
-        trouble: &mut Vec<String>,
-    ) -> bool {
+        failures: &mut Failures,
+    ) {
         let Some(processes) = self.injector.levers.processes.as_deref() else {
-            return true;
+            return;
         };
-        let mut all_run = true;
         for one in met {
             if one.requests == 0 && !restarted.contains(&one.node) {
                 continue;
@@ -145,12 +138,12 @@ impl Injection<'_> {
             match self.settle(processes, one.node, restarted) {
                 Ok(successor) => one.successor = successor,
                 Err(why) => {
-                    all_run &= matches!(processes.state(one.node), State::Running { .. });
-                    trouble.push(why);
+                    let state = processes.state(one.node);
+                    failures.note_healed(matches!(state, State::Running { .. }));
+                    failures.push(why);
                 }
             }
         }
-        all_run
     }
 
     /// Has nodes use their failing disks, which they have not done so far. Returns those that were

@@ -16,7 +16,7 @@ use crate::{
     disk::Disks,
     fault::{
         Keep,
-        injection::{Abort, Injection, InjectionResult, each, lingers, messages, proven},
+        injection::{Abort, Failures, Injection, InjectionResult, each},
         partition::injection::unhealed,
     },
     grudge::Grudge,
@@ -54,26 +54,23 @@ impl Injection<'_> {
             abort.healed = network.heal(cut).err().is_none_or(|e| unhealed(&e).1);
             return Err(abort);
         }
-        let mut trouble = messages(&errors);
-        let mut lost = self.lose_power(disks, network, killed, keep, &mut trouble);
+        let mut failures = Failures::of_kills(&errors);
+        let mut lost = self.lose_power(disks, network, killed, keep, &mut failures);
         self.mark_in_force_since(cut_ns);
         // Whoever was not killed, kept what it was to lose or could still be heard lost no power.
-        if trouble.is_empty() {
+        if failures.is_empty() {
             self.installed(&Proof::PowerLost {
                 nodes: lost.clone(),
             });
         }
-        self.await_heal_time();
-        self.healing();
-        let mut healed = !lingers(&errors);
+        self.await_healing();
         if let Err(error) = network.heal(cut) {
             let (why, is_healed) = unhealed(&error);
-            trouble.push(format!("the cut: {why}"));
-            healed &= is_healed;
+            failures.push(format!("the cut: {why}"));
+            failures.note_healed(is_healed);
         }
-        healed &= self.bring_up(processes, &mut lost, &mut trouble);
-        let proof = Proof::PowerLost { nodes: lost };
-        Ok((proven(proof, &trouble), healed))
+        self.bring_up(processes, &mut lost, &mut failures);
+        Ok(failures.proven(Proof::PowerLost { nodes: lost }))
     }
 
     /// What each machine loses, besides its process.
@@ -83,19 +80,19 @@ impl Injection<'_> {
         network: &dyn Network,
         killed: Vec<Killed>,
         keep: Keep,
-        trouble: &mut Vec<String>,
+        failures: &mut Failures,
     ) -> Vec<PowerLost> {
         let mut lost = Vec::new();
         for killed in killed {
             let node = killed.node;
             let of_disk = disks.lose_power(node, keep, self.seed_of(node));
-            trouble.extend(of_disk.as_ref().err().map(ToString::to_string));
+            let of_disk = of_disk.inspect_err(|error| failures.push(error));
             lost.push(PowerLost {
                 killed,
                 lost: of_disk.unwrap_or_default(),
             });
             if let Err(error) = network.renew(node) {
-                trouble.push(error.to_string());
+                failures.push(error);
             }
         }
         lost

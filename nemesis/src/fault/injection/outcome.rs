@@ -1,15 +1,12 @@
 //! What came of a fault, and of doing one thing to several nodes.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    panic::resume_unwind,
-    thread,
-};
+use std::{collections::BTreeSet, fmt};
 
 use crate::{
     node::Node,
     process::ProcessError,
     proof::{Effect, Proof},
+    sync::in_parallel,
 };
 
 /// What a fault came to, and whether nothing of it is left.
@@ -48,7 +45,7 @@ impl Abort {
     /// The end of a fault that hit nobody.
     pub(crate) fn nothing_done(errors: &[ProcessError]) -> Self {
         let is_refusal = |error| matches!(error, &ProcessError::State { .. });
-        let why = messages(errors).join("; ");
+        let why = Failures::of(errors).to_string();
         match (why.is_empty(), errors.iter().all(is_refusal)) {
             (true, _) => Self::skipped("it has no target"),
             (false, true) => Self::skipped(why),
@@ -71,17 +68,9 @@ pub(crate) fn at_least_one<T>((done, errors): NodeResults<T>) -> Result<NodeResu
 /// Does one thing to each node; what came of it, and what went wrong.
 pub(crate) fn each<T>(
     nodes: &BTreeSet<Node>,
-    mut pull: impl FnMut(Node) -> Result<T, ProcessError>,
+    pull: impl FnMut(Node) -> Result<T, ProcessError>,
 ) -> NodeResults<T> {
-    let mut done = Vec::new();
-    let mut trouble = Vec::new();
-    for node in nodes {
-        match pull(*node) {
-            Ok(one) => done.push(one),
-            Err(error) => trouble.push(error),
-        }
-    }
-    (done, trouble)
+    split(nodes.iter().copied().map(pull))
 }
 
 /// The same, to all at the same time.
@@ -89,32 +78,89 @@ pub(crate) fn each_in_parallel<T: Send>(
     nodes: &BTreeSet<Node>,
     pull: impl Fn(Node) -> Result<T, ProcessError> + Sync,
 ) -> NodeResults<T> {
-    thread::scope(|scope| {
-        let pull = &pull;
-        let start = |&node| (node, scope.spawn(move || pull(node)));
-        let mut threads: BTreeMap<_, _> = nodes.iter().map(start).collect();
-        each(nodes, |node| {
-            let thread = threads.remove(&node).expect("each node has a thread");
-            thread.join().unwrap_or_else(|panic| resume_unwind(panic))
-        })
-    })
+    split(in_parallel(nodes, pull).into_values())
 }
 
-/// The proof, unless something else went wrong: then it cannot be said what happened.
-pub(crate) fn proven(proof: Proof, trouble: &[String]) -> Effect {
-    if trouble.is_empty() {
-        Effect::Installed(proof)
-    } else {
-        Effect::Indeterminate(format!("{proof}; {}", trouble.join("; ")))
+fn split<T>(results: impl Iterator<Item = Result<T, ProcessError>>) -> NodeResults<T> {
+    let (mut done, mut errors) = (Vec::new(), Vec::new());
+    for result in results {
+        match result {
+            Ok(one) => done.push(one),
+            Err(error) => errors.push(error),
+        }
+    }
+    (done, errors)
+}
+
+/// What went wrong while a fault was injected or healed.
+#[derive(Default)]
+pub(crate) struct Failures {
+    messages: Vec<String>,
+    /// Whether something of the fault may be left.
+    is_unhealed: bool,
+}
+
+impl Failures {
+    pub(crate) fn of(errors: &[ProcessError]) -> Self {
+        Self {
+            messages: errors.iter().map(ToString::to_string).collect(),
+            is_unhealed: false,
+        }
+    }
+
+    /// The same of processes that were to end: one that did not go in time may go yet, and nobody
+    /// would start it again.
+    pub(crate) fn of_kills(errors: &[ProcessError]) -> Self {
+        let is_late = |error: &ProcessError| matches!(error, ProcessError::Deadline { .. });
+        Self {
+            is_unhealed: errors.iter().any(is_late),
+            ..Self::of(errors)
+        }
+    }
+
+    pub(crate) fn push(&mut self, why: impl fmt::Display) {
+        self.messages.push(why.to_string());
+    }
+
+    /// One because of which the fault is not healed.
+    pub(crate) fn push_unhealed(&mut self, why: impl fmt::Display) {
+        self.push(why);
+        self.is_unhealed = true;
+    }
+
+    /// Takes down whether one part of the fault is healed.
+    pub(crate) fn note_healed(&mut self, is_healed: bool) {
+        self.is_unhealed |= !is_healed;
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.messages.is_empty()
+    }
+
+    /// This effect, and whether nothing of the fault is left.
+    pub(crate) fn conclude(&self, effect: Effect) -> (Effect, bool) {
+        (effect, !self.is_unhealed)
+    }
+
+    /// The proof, unless something went wrong: then it cannot be said what happened.
+    pub(crate) fn proven(&self, proof: Proof) -> (Effect, bool) {
+        self.conclude(match self.is_empty() {
+            true => Effect::Installed(proof),
+            false => Effect::Indeterminate(format!("{proof}; {self}")),
+        })
+    }
+
+    /// The same of a fault that somebody has to meet; it has no effect `otherwise`.
+    pub(crate) fn proven_if(&self, is_met: bool, proof: Proof, otherwise: &str) -> (Effect, bool) {
+        match is_met || !self.is_empty() {
+            true => self.proven(proof),
+            false => self.conclude(Effect::NoEffect(otherwise.to_owned())),
+        }
     }
 }
 
-/// One that did not go in time may go yet, and nobody would start it again.
-pub(crate) fn lingers(errors: &[ProcessError]) -> bool {
-    let is_late = |error: &ProcessError| matches!(error, ProcessError::Deadline { .. });
-    errors.iter().any(is_late)
-}
-
-pub(crate) fn messages<'a>(errors: impl IntoIterator<Item = &'a ProcessError>) -> Vec<String> {
-    errors.into_iter().map(ToString::to_string).collect()
+impl fmt::Display for Failures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.messages.join("; "))
+    }
 }

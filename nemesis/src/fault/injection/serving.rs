@@ -2,11 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use super::Injection;
+use super::{Failures, Injection};
 use crate::{
     node::Node,
     process::{Lifecycle, State},
     proof::{EndedProcess, Successor},
+    sync::millis,
 };
 
 /// How long after the heal a process may still end by what it met before.
@@ -16,15 +17,14 @@ pub(crate) const LATE_EXIT: Duration = Duration::from_millis(500);
 pub(crate) const STARTS_MAX: u32 = 5;
 
 impl Injection<'_> {
-    /// Starts these again, all at once, then waits until each serves. Returns whether all run.
+    /// Starts these again, all at once, then waits until each serves.
     pub(crate) fn bring_up<'a, T: EndedProcess + 'a>(
         &self,
         processes: &dyn Lifecycle,
         ended: impl IntoIterator<Item = &'a mut T>,
-        trouble: &mut Vec<String>,
-    ) -> bool {
+        failures: &mut Failures,
+    ) {
         let started = Instant::now();
-        let mut all_run = true;
         let mut waiting = Vec::new();
         for one in ended {
             let pid = match processes.state(one.node()) {
@@ -34,19 +34,15 @@ impl Injection<'_> {
             };
             match pid {
                 Ok(pid) => waiting.push((one, pid)),
-                Err(error) => {
-                    all_run = false;
-                    trouble.push(error.to_string());
-                }
+                Err(error) => failures.push_unhealed(error),
             }
         }
         for (one, pid) in waiting {
             match self.await_back(processes, one.node(), pid, started) {
                 Ok(successor) => one.replace(successor),
-                Err(why) => trouble.push(why),
+                Err(why) => failures.push(why),
             }
         }
-        all_run
     }
 
     pub(crate) fn start_one(
@@ -150,8 +146,4 @@ impl Injection<'_> {
         }
         Ok(successor)
     }
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

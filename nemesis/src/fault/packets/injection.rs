@@ -41,9 +41,8 @@ impl Injection<'_> {
             }
         };
         self.mark_in_force();
-        let seen = self.await_effects(network, id, edges);
-        self.await_heal_time();
-        self.healing();
+        self.await_effects(network, id, edges);
+        self.await_healing();
         let shaped = match network.unshape(id) {
             Ok(shaped) => shaped,
             Err(error) => {
@@ -56,19 +55,12 @@ impl Injection<'_> {
             return Ok((Effect::NoEffect(why), healed));
         }
         let proof = Proof::Shaped(shaped);
-        if !seen {
-            self.installed(&proof);
-        }
+        self.installed(&proof);
         Ok((Effect::Installed(proof), healed))
     }
 
-    /// Announces the proof as soon as there is one; returns whether there was, in time.
-    fn await_effects(
-        &mut self,
-        network: &dyn Network,
-        id: ShapingId,
-        edges: &BTreeSet<Edge>,
-    ) -> bool {
+    /// Announces the proof as soon as there is one.
+    fn await_effects(&mut self, network: &dyn Network, id: ShapingId, edges: &BTreeSet<Edge>) {
         let senders = senders(edges);
         while !self.is_over_unmet(&senders) {
             let shaped = network.shaped(id);
@@ -76,7 +68,7 @@ impl Injection<'_> {
                 && unproven(shaped).is_none()
             {
                 self.installed(&Proof::Shaped(shaped.clone()));
-                return true;
+                return;
             }
             // A backend that cannot count now may do so at the end; that count decides.
             self.wait_to_poll_after(network.look_interval());
@@ -89,7 +81,6 @@ impl Injection<'_> {
                 self.trigger_traffic(edges, round);
             }
         }
-        false
     }
 
     /// Resets the connections over these edges, so that they are opened anew.

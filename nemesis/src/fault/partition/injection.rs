@@ -10,6 +10,7 @@ use crate::{
     network::{CutId, Network, NetworkError, last_attempt},
     node::{Edge, Endpoint, Node},
     proof::{Dropped, Effect, Proof},
+    sync::millis,
 };
 
 /// Heals a cut: what it dropped, and whether nothing of it is left.
@@ -39,8 +40,7 @@ pub(crate) fn heal(
                 return (Err(why), is_healed);
             }
         };
-        let after = last.map(|last| last.saturating_duration_since(healing).as_millis());
-        dropped.resumed_after_ms = after.map(|ms| u64::try_from(ms).unwrap_or(u64::MAX));
+        dropped.resumed_after_ms = last.map(|last| millis(last.saturating_duration_since(healing)));
     }
     (Ok(dropped), is_healed)
 }
@@ -74,9 +74,8 @@ impl Injection<'_> {
             }
         };
         self.mark_in_force();
-        let seen = self.await_first_drop(network, cut, grudge);
-        self.await_heal_time();
-        self.healing();
+        self.await_first_drop(network, cut, grudge);
+        self.await_healing();
         let (dropped, healed) = heal(network, cut, grudge);
         let dropped = match dropped {
             Ok(dropped) => dropped,
@@ -87,9 +86,7 @@ impl Injection<'_> {
             return Ok((Effect::NoEffect(why), healed));
         }
         let proof = Proof::Cut(dropped);
-        if !seen {
-            self.installed(&proof);
-        }
+        self.installed(&proof);
         Ok((Effect::Installed(proof), healed))
     }
 
@@ -105,8 +102,7 @@ impl Injection<'_> {
             return Err(Abort::failed(why.to_owned()));
         };
         self.mark_in_force();
-        self.await_heal_time();
-        self.healing();
+        self.await_healing();
         let (why, healed) = match heal(*id) {
             Ok(()) => (format!("{why}; it was healed later"), true),
             Err(error) => {
@@ -117,15 +113,15 @@ impl Injection<'_> {
         Ok((Effect::Indeterminate(why), healed))
     }
 
-    /// Announces the proof as soon as there is one; returns whether there was, in time.
-    fn await_first_drop(&mut self, network: &dyn Network, cut: CutId, grudge: &Grudge) -> bool {
+    /// Announces the proof as soon as there is one.
+    fn await_first_drop(&mut self, network: &dyn Network, cut: CutId, grudge: &Grudge) {
         let edges: BTreeSet<Edge> = grudge.edges().collect();
         let senders = senders(&edges);
         while !self.is_over_unmet(&senders) {
             match network.dropped(cut) {
                 Ok(dropped) if dropped.total() > 0 => {
                     self.installed(&Proof::Cut(dropped));
-                    return true;
+                    return;
                 }
                 // A backend that cannot count now may do so at the end; that count decides.
                 Ok(_) | Err(_) => self.wait_to_poll_after(network.look_interval()),
@@ -134,7 +130,6 @@ impl Injection<'_> {
                 self.trigger_traffic(&edges, round);
             }
         }
-        false
     }
 
     /// Has somebody talk across these edges, over which nobody has sent anything: who is told to

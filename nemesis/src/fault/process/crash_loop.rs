@@ -6,13 +6,13 @@ use super::{notation, small, some, whom};
 use crate::{
     fault::generator::{DurationRule, Generator, StrengthStream},
     fault::injection::{
-        Injection, InjectionResult, at_least_one, each, each_in_parallel, lingers, messages, proven,
+        Failures, Injection, InjectionResult, at_least_one, each, each_in_parallel,
     },
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe, cannot},
     process::{Lifecycle, State},
-    proof::{CrashLooped, Effect, Proof},
+    proof::{CrashLooped, Proof},
     text::spaced,
 };
 
@@ -56,10 +56,12 @@ impl Injection<'_> {
             Ok(self.kill_again(processes, node, fault.kills))
         });
         let mut looped: Vec<CrashLooped> = Vec::new();
-        let mut trouble = messages(&errors);
+        let mut failures = Failures::of_kills(&errors);
         for (first, (mut pids, why)) in killed.into_iter().zip(again) {
             pids.insert(0, first.pid);
-            trouble.extend(why);
+            if let Some(why) = why {
+                failures.push(why);
+            }
             looped.push(CrashLooped {
                 node: first.node,
                 pids,
@@ -73,16 +75,9 @@ impl Injection<'_> {
             });
         }
         self.healing();
-        let all_run = self.bring_up(processes, &mut looped, &mut trouble);
-        let healed = all_run && !lingers(&errors);
-        if !is_loop && trouble.is_empty() {
-            let why = "it did not come up a second time while there was time to kill it".to_owned();
-            return Ok((Effect::NoEffect(why), healed));
-        }
-        Ok((
-            proven(Proof::CrashLooped { nodes: looped }, &trouble),
-            healed,
-        ))
+        self.bring_up(processes, &mut looped, &mut failures);
+        let otherwise = "it did not come up a second time while there was time to kill it";
+        Ok(failures.proven_if(is_loop, Proof::CrashLooped { nodes: looped }, otherwise))
     }
 
     /// Starts a node and kills it once it serves, until it was killed often enough (it was once) or

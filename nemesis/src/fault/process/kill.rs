@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{anybody, some};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{Injection, InjectionResult, at_least_one, each, lingers, messages, proven},
+    fault::injection::{Failures, Injection, InjectionResult, at_least_one, each},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe},
@@ -30,12 +30,10 @@ impl Injection<'_> {
         self.installed(&Proof::Killed {
             processes: killed.clone(),
         });
-        self.await_heal_time();
-        self.healing();
-        let mut trouble = messages(&errors);
-        let healed = self.bring_up(processes, &mut killed, &mut trouble) && !lingers(&errors);
-        let proof = Proof::Killed { processes: killed };
-        Ok((proven(proof, &trouble), healed))
+        self.await_healing();
+        let mut failures = Failures::of_kills(&errors);
+        self.bring_up(processes, &mut killed, &mut failures);
+        Ok(failures.proven(Proof::Killed { processes: killed }))
     }
 }
 

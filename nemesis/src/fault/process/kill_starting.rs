@@ -12,13 +12,14 @@ use super::{notation, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{
-        Injection, InjectionResult, at_least_one, each, each_in_parallel, lingers, messages, proven,
+        Failures, Injection, InjectionResult, at_least_one, each, each_in_parallel,
     },
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe, cannot},
     process::{Lifecycle, ProcessError},
-    proof::{Effect, Proof, StartKilled},
+    proof::{Proof, StartKilled},
+    sync::micros,
     text::spaced,
 };
 
@@ -67,23 +68,15 @@ impl Injection<'_> {
                 processes: done.clone(),
             });
         }
-        self.await_heal_time();
-        self.healing();
-        let mut trouble = messages(&errors);
-        let all_run = self.bring_up(processes, &mut killed, &mut trouble);
+        self.await_healing();
+        let mut failures = Failures::of_kills(&errors);
+        self.bring_up(processes, &mut killed, &mut failures);
         for one in &mut done {
             let first = killed.iter().find(|first| first.node == one.node);
             one.successor = first.and_then(|first| first.successor.clone());
         }
-        let healed = all_run && !lingers(&errors);
-        if !met && trouble.is_empty() {
-            let why = "it was up before it was killed, however soon".to_owned();
-            return Ok((Effect::NoEffect(why), healed));
-        }
-        Ok((
-            proven(Proof::StartKilled { processes: done }, &trouble),
-            healed,
-        ))
+        let otherwise = "it was up before it was killed, however soon";
+        Ok(failures.proven_if(met, Proof::StartKilled { processes: done }, otherwise))
     }
 
     /// Starts a node and kills it after a drawn time. One that is up by then is started once more,
@@ -108,11 +101,10 @@ impl Injection<'_> {
             let was_up = processes.listens(node)? || serves;
             let killed = processes.kill(node)?;
             if !was_up || tries == START_KILLS_MAX {
-                let killed_after_us = killed_after.as_micros();
                 return Ok(StartKilled {
                     node,
                     pid: killed.pid,
-                    killed_after_us: u64::try_from(killed_after_us).unwrap_or(u64::MAX),
+                    killed_after_us: micros(killed_after),
                     was_up,
                     successor: None,
                 });

@@ -6,7 +6,7 @@ use super::{notation, small, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{
-        Injection, InjectionResult, LATE_EXIT, STARTS_MAX, at_least_one, each, messages, proven,
+        Failures, Injection, InjectionResult, LATE_EXIT, STARTS_MAX, at_least_one, each,
     },
     fault::{Fault, FaultClass, Targets},
     node::Node,
@@ -56,46 +56,38 @@ impl Injection<'_> {
         for one in &limited {
             self.has_met(one.node, one.pid);
         }
-        let mut seen = false;
         while !self.is_over() {
             for one in &mut limited {
                 self.sample(processes, one);
             }
-            if !seen && limited.iter().any(Starved::met) {
-                seen = true;
+            if !self.is_installed && limited.iter().any(Starved::met) {
                 self.installed(&Proof::Starved {
                     processes: limited.clone(),
                 });
             }
-            if !seen && self.next_trigger().is_some_and(|round| round < 2) {
+            if !self.is_installed && self.next_trigger().is_some_and(|round| round < 2) {
                 self.restart_within(processes, &mut limited);
             }
             self.wait_to_poll();
         }
         self.healing();
-        let mut trouble = messages(&errors);
-        let mut healed = true;
+        let mut failures = Failures::of(&errors);
         for one in &mut limited {
             if let Some(error) = self.allow(processes, one) {
-                healed = false;
-                trouble.push(error);
+                failures.push_unhealed(error);
             }
         }
         let down = limited.iter_mut().filter(|one| one.ended.is_some());
-        healed &= self.bring_up(processes, down, &mut trouble);
+        self.bring_up(processes, down, &mut failures);
         let met = limited.iter().any(Starved::met);
-        if !met && trouble.is_empty() {
-            let why = "it asked for no more memory than it was allowed".to_owned();
-            return Ok((Effect::NoEffect(why), healed));
-        }
         let proof = Proof::Starved { processes: limited };
-        if met && !seen {
-            self.installed(&proof);
-        }
         if met {
-            return Ok((proven(proof, &trouble), healed));
+            self.installed(&proof);
+        } else if !failures.is_empty() {
+            return Ok(failures.conclude(Effect::Indeterminate(failures.to_string())));
         }
-        Ok((Effect::Indeterminate(trouble.join("; ")), healed))
+        let otherwise = "it asked for no more memory than it was allowed";
+        Ok(failures.proven_if(met, proof, otherwise))
     }
 
     /// Lifts the limit, after a last look at it; tells what is wrong where it stays.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{anybody, some};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{Abort, Injection, InjectionResult, each, messages, proven},
+    fault::injection::{Abort, Failures, Injection, InjectionResult, each},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe},
@@ -25,28 +25,27 @@ impl Injection<'_> {
         let processes = self.processes("that can be paused")?;
         let what = format!("pause {}", spaced(nodes));
         self.injecting_at(nodes, &what);
-        let (paused, trouble) = each(nodes, |node| processes.pause(node));
+        let (paused, errors) = each(nodes, |node| processes.pause(node));
         self.mark_in_force();
         let proof = (!paused.is_empty()).then_some(Proof::Paused { processes: paused });
         if let Some(proof) = &proof {
             self.installed(proof);
-            self.await_heal_time();
-            self.healing();
+            self.await_healing();
         }
         // Resumes by state, so that one that was stopped but could not be proven to be is resumed
         // too; one that somebody else paused was refused and is not in `ours`.
-        let refused = |node: &Node| trouble.iter().any(|error| refuses(error, *node));
+        let refused = |node: &Node| errors.iter().any(|error| refuses(error, *node));
         let ours = nodes.iter().copied().filter(|node| !refused(node));
         let ours: BTreeSet<Node> = ours
             .filter(|node| matches!(processes.state(*node), State::Paused { .. }))
             .collect();
         let (_, stuck) = each(&ours, |node| processes.resume(node));
-        let healed = stuck.is_empty();
-        let Some(proof) = proof else {
-            return Err(Abort::nothing_done(&trouble));
-        };
-        let trouble = messages(trouble.iter().chain(&stuck));
-        Ok((proven(proof, &trouble), healed))
+        let proof = proof.ok_or_else(|| Abort::nothing_done(&errors))?;
+        let mut failures = Failures::of(&errors);
+        for error in stuck {
+            failures.push_unhealed(error);
+        }
+        Ok(failures.proven(proof))
     }
 }
 

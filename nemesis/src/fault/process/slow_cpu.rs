@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use super::{notation, small, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
-    fault::injection::{Injection, InjectionResult, at_least_one, each, messages, proven},
+    fault::injection::{Failures, Injection, InjectionResult, at_least_one, each},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe},
     process::Lifecycle,
-    proof::{Effect, Proof, Slowed},
+    proof::{Proof, Slowed},
     text::spaced,
 };
 
@@ -45,36 +45,28 @@ impl Injection<'_> {
             processes.slow(node, percent).map(|_| node)
         }))?;
         self.mark_in_force();
-        let mut seen = false;
-        while !self.is_over() && !seen {
-            let so_far: Vec<Slowed> = slowed
-                .iter()
-                .filter_map(|node| processes.slowed(*node))
-                .collect();
-            seen = so_far.iter().any(|one| one.stops > 0);
-            if seen {
+        while !self.is_over() && !self.is_installed {
+            let so_far = slowed.iter().filter_map(|node| processes.slowed(*node));
+            let so_far: Vec<Slowed> = so_far.collect();
+            if so_far.iter().any(|one| one.stops > 0) {
                 self.installed(&Proof::Slowed { processes: so_far });
             } else {
                 self.wait_to_poll();
             }
         }
-        self.await_heal_time();
-        self.healing();
+        self.await_healing();
         let slowed: BTreeSet<Node> = slowed.into_iter().collect();
-        let (hastened, stuck) = each(&slowed, |node| processes.hasten(node));
-        let healed = stuck.is_empty();
-        let trouble = messages(errors.iter().chain(&stuck));
-        if hastened.iter().all(|one| one.stops == 0) && trouble.is_empty() {
-            let why = "it was never seen to stand still".to_owned();
-            return Ok((Effect::NoEffect(why), healed));
+        let (processes, stuck) = each(&slowed, |node| processes.hasten(node));
+        let mut failures = Failures::of(&errors);
+        for error in stuck {
+            failures.push_unhealed(error);
         }
-        let proof = Proof::Slowed {
-            processes: hastened,
-        };
-        if !seen {
+        let met = processes.iter().any(|one| one.stops > 0);
+        let proof = Proof::Slowed { processes };
+        if met || !failures.is_empty() {
             self.installed(&proof);
         }
-        Ok((proven(proof, &trouble), healed))
+        Ok(failures.proven_if(met, proof, "it was never seen to stand still"))
     }
 }
 

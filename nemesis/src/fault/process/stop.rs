@@ -5,9 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use super::{anybody, some, whom};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{
-        Injection, InjectionResult, at_least_one, each_in_parallel, lingers, messages, proven,
-    },
+    fault::injection::{Failures, Injection, InjectionResult, at_least_one, each_in_parallel},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe},
@@ -44,24 +42,19 @@ impl Injection<'_> {
             });
         }
         if !at_once {
-            self.await_heal_time();
-            self.healing();
+            self.await_healing();
         }
-        let mut healed = !lingers(&errors);
-        let mut trouble = messages(&errors);
-
-        healed &= self.bring_up(processes, &mut stopped, &mut trouble);
+        let mut failures = Failures::of_kills(&errors);
+        self.bring_up(processes, &mut stopped, &mut failures);
         if at_once {
             // Who is back may have led: what that does to clients shows now.
-            self.await_heal_time();
-            self.healing();
+            self.await_healing();
         }
         let proof = Proof::Stopped { processes: stopped };
-        if in_order {
-            return Ok((proven(proof, &trouble), healed));
+        if !in_order && failures.is_empty() {
+            return Ok(failures.conclude(Effect::Indeterminate(proof.to_string())));
         }
-        trouble.insert(0, proof.to_string());
-        Ok((Effect::Indeterminate(trouble.join("; ")), healed))
+        Ok(failures.proven(proof))
     }
 }
 

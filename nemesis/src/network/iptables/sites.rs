@@ -1,10 +1,7 @@
 //! One fault at its sites, the namespaces that it concerns: all at once, and where one fails, taken
 //! back at the others.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    thread,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Iptables,
@@ -16,6 +13,7 @@ use super::{
 use crate::{
     network::{Namespace, Network as _, NetworkError},
     node::Endpoint,
+    sync::in_parallel,
 };
 
 /// A fault that is not there as it was to be, and where something of it is there nevertheless.
@@ -65,18 +63,7 @@ impl Iptables {
         T: Send,
         F: Fn(&Namespace, Endpoint) -> T + Sync,
     {
-        thread::scope(|scope| {
-            let work = &work;
-            let running: Vec<_> = sites
-                .iter()
-                .map(|site| (*site, scope.spawn(move || work(self.inside(*site), *site))))
-                .collect();
-            let ended = running.into_iter().map(|(site, thread)| {
-                let done = thread.join().expect("running a program does not panic");
-                (site, done)
-            });
-            ended.collect()
-        })
+        in_parallel(sites, |site| work(self.inside(site), site))
     }
 
     /// What a fault's rules have counted, wherever they are and were.
