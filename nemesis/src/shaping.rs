@@ -16,44 +16,31 @@ use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::text::{fixed_point, stored_as_text, unsigned};
+use crate::text::{fixed_point, named_enum, stored_as_text, unsigned};
 
-/// Declares the effects, in the order in which they are written: a variant, its word, what happens.
-macro_rules! effects {
-    ($($variant:ident $name:literal $what:literal;)*) => {
-        /// A kind of thing that can be done to packets.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-        pub enum PacketEffect {
-            $(#[doc = $what] #[serde(rename = $name)] $variant,)*
-        }
-
-        impl PacketEffect {
-            /// Every effect, in the order in which they are written.
-            pub const ALL: [PacketEffect; [$($name),*].len()] = [$(Self::$variant,)*];
-
-            /// Its word in a shaping's text.
-            pub fn name(self) -> &'static str {
-                match self { $(Self::$variant => $name,)* }
-            }
-        }
-    };
-}
-
-effects! {
-    Delay "delay" "It arrives later.";
-    Loss "loss" "It never arrives.";
-    Duplicate "duplicate" "It arrives twice.";
-    Reorder "reorder" "It arrives after one that was sent later.";
-    Corrupt "corrupt" "It arrives broken, and is dropped by its receiver's checksum.";
-    CorruptDeliver "corrupt-deliver" "It arrives with another payload, and a checksum that fits.";
-    Reset "reset" "Its TCP connection is reset.";
-    Refuse "refuse" "It was to open a TCP connection, and is refused.";
-    Rate "rate" "It waits until there is room for it on the line.";
-}
-
-impl fmt::Display for PacketEffect {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
+named_enum! {
+    /// A kind of thing that can be done to packets, in the order in which they are written.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    #[serde(rename_all = "kebab-case")]
+    pub enum PacketEffect {
+        /// It arrives later.
+        Delay = "delay",
+        /// It never arrives.
+        Loss = "loss",
+        /// It arrives twice.
+        Duplicate = "duplicate",
+        /// It arrives after one that was sent later.
+        Reorder = "reorder",
+        /// It arrives broken, and is dropped by its receiver's checksum.
+        Corrupt = "corrupt",
+        /// It arrives with another payload, and a checksum that fits.
+        CorruptDeliver = "corrupt-deliver",
+        /// Its TCP connection is reset.
+        Reset = "reset",
+        /// It was to open a TCP connection, and is refused.
+        Refuse = "refuse",
+        /// It waits until there is room for it on the line.
+        Rate = "rate",
     }
 }
 

@@ -21,6 +21,37 @@ pub(crate) fn fixed_point(text: &str, decimals: usize) -> Option<u32> {
     unsigned(&format!("{whole}{fraction:0<decimals$}")).filter(|_| is_well_formed)
 }
 
+/// Declares an enum whose variants each have a word: with `ALL`, `name` and `Display`.
+macro_rules! named_enum {
+    (
+        $(#[$attribute:meta])*
+        pub enum $type:ident { $($(#[$of_variant:meta])* $variant:ident = $name:literal,)+ }
+    ) => {
+        $(#[$attribute])*
+        pub enum $type {
+            $($(#[$of_variant])* $variant,)+
+        }
+
+        impl $type {
+            /// Every one, in order.
+            pub const ALL: [$type; [$($name),+].len()] = [$(Self::$variant),+];
+
+            /// The word by which it is written.
+            pub fn name(self) -> &'static str {
+                match self { $(Self::$variant => $name,)+ }
+            }
+        }
+
+        impl ::std::fmt::Display for $type {
+            fn fmt(&self, f: &mut ::std::fmt::Formatter<'_>) -> ::std::fmt::Result {
+                f.pad(self.name())
+            }
+        }
+    };
+}
+
+pub(crate) use named_enum;
+
 /// For `#[serde(into = "String", try_from = "String")]`: each value as what it displays.
 macro_rules! stored_as_text {
     ($($name:ty),+ $(,)?) => {$(

@@ -4,17 +4,21 @@ use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-/// What a plan asks for.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum DiskWanted {
-    /// FUSE where it was seen to work, else seccomp where all that is planned can be done with it.
-    #[default]
-    Auto,
-    /// FUSE, or nothing.
-    Fuse,
-    /// seccomp, or nothing.
-    Seccomp,
+use crate::text::named_enum;
+
+named_enum! {
+    /// What a plan asks for.
+    #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+    #[serde(rename_all = "kebab-case")]
+    pub enum DiskWanted {
+        /// FUSE where it was seen to work, else seccomp where all that is planned can be done with it.
+        #[default]
+        Auto = "auto",
+        /// FUSE, or nothing.
+        Fuse = "fuse",
+        /// seccomp, or nothing.
+        Seccomp = "seccomp",
+    }
 }
 
 /// What makes them ill.
@@ -34,26 +38,6 @@ pub struct DiskChoice {
     pub backend: DiskBackend,
     /// Why, in a few words.
     pub why: String,
-}
-
-impl DiskWanted {
-    /// Every choice.
-    pub const ALL: [DiskWanted; 3] = [Self::Auto, Self::Fuse, Self::Seccomp];
-
-    /// Its word on the command line and in a plan.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Auto => "auto",
-            Self::Fuse => "fuse",
-            Self::Seccomp => "seccomp",
-        }
-    }
-}
-
-impl fmt::Display for DiskWanted {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
-    }
 }
 
 impl fmt::Display for DiskChoice {

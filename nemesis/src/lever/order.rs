@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{node::Node, text::stored_as_text};
+use crate::{
+    node::Node,
+    text::{named_enum, stored_as_text},
+};
 
 /// Something that an administrator can tell a node to do; its text is read back from what it
 /// prints: `add-learner n6`, `change n1 n2 n6`, `transfer n3`, `compact`.
@@ -31,45 +34,22 @@ pub enum Order {
     Compact,
 }
 
-/// The kinds of orders: what a target says that it takes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum OrderKind {
-    /// Who is a member.
-    Membership,
-    /// [`Order::Transfer`].
-    Transfer,
-    /// [`Order::Campaign`].
-    Campaign,
-    /// [`Order::StepDown`].
-    StepDown,
-    /// [`Order::Snapshot`].
-    Snapshot,
-    /// [`Order::Compact`].
-    Compact,
-}
-
-impl OrderKind {
-    /// Every kind, in order.
-    pub const ALL: [OrderKind; 6] = [
-        Self::Membership,
-        Self::Transfer,
-        Self::Campaign,
-        Self::StepDown,
-        Self::Snapshot,
-        Self::Compact,
-    ];
-}
-
-impl fmt::Display for OrderKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Self::Membership => "membership",
-            Self::Transfer => "transfer",
-            Self::Campaign => "campaign",
-            Self::StepDown => "step-down",
-            Self::Snapshot => "snapshot",
-            Self::Compact => "compact",
-        })
+named_enum! {
+    /// The kinds of orders: what a target says that it takes.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum OrderKind {
+        /// Who is a member.
+        Membership = "membership",
+        /// [`Order::Transfer`].
+        Transfer = "transfer",
+        /// [`Order::Campaign`].
+        Campaign = "campaign",
+        /// [`Order::StepDown`].
+        StepDown = "step-down",
+        /// [`Order::Snapshot`].
+        Snapshot = "snapshot",
+        /// [`Order::Compact`].
+        Compact = "compact",
     }
 }
 

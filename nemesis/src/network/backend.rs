@@ -5,19 +5,21 @@ use std::{fmt, str::FromStr};
 use serde::{Deserialize, Serialize};
 
 use super::{Iptables, IptablesOptions, Network, NetworkError, Switch, SwitchOptions, TcpBackoff};
-use crate::sandbox::Sandbox;
+use crate::{sandbox::Sandbox, text::named_enum};
 
-/// What a plan asks for.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Wanted {
-    /// iptables and tc where all that the plan needs was seen to work with them, else the switch.
-    #[default]
-    Auto,
-    /// iptables and tc, or nothing.
-    Iptables,
-    /// The userspace switch.
-    Switch,
+named_enum! {
+    /// What a plan asks for.
+    #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+    #[serde(rename_all = "kebab-case")]
+    pub enum Wanted {
+        /// iptables and tc where all that the plan needs was seen to work with them, else the switch.
+        #[default]
+        Auto = "auto",
+        /// iptables and tc, or nothing.
+        Iptables = "iptables",
+        /// The userspace switch.
+        Switch = "switch",
+    }
 }
 
 /// Who carries the packets.
@@ -67,26 +69,6 @@ impl Backend {
                 Box::new(Switch::create(inside, nodes, &options)?)
             }
         })
-    }
-}
-
-impl Wanted {
-    /// Every choice.
-    pub const ALL: [Wanted; 3] = [Self::Auto, Self::Iptables, Self::Switch];
-
-    /// Its word on the command line and in a plan.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Auto => "auto",
-            Self::Iptables => "iptables",
-            Self::Switch => "switch",
-        }
-    }
-}
-
-impl fmt::Display for Wanted {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
     }
 }
 

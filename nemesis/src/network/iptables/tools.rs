@@ -1,43 +1,25 @@
 //! The programs that this backend needs, and what they are asked: in a node's namespace, with a
 //! batch on stdin.
 
-use std::{env, fmt, path::PathBuf, process::Command};
+use std::{env, path::PathBuf, process::Command};
 
 use super::{removal, run};
-use crate::network::{Namespace, NetworkError};
+use crate::{
+    network::{Namespace, NetworkError},
+    text::named_enum,
+};
 
-/// Which kernel interface `iptables` talks to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Variant {
-    /// Whichever the machine's `iptables` is.
-    #[default]
-    Installed,
-    /// nf_tables.
-    Nft,
-    /// The older one.
-    Legacy,
-}
-
-impl Variant {
-    /// Every variant.
-    pub const ALL: [Variant; 3] = [Self::Installed, Self::Nft, Self::Legacy];
-
-    fn program(self, verb: &str) -> String {
-        match self {
-            Self::Installed => format!("iptables-{verb}"),
-            Self::Nft => format!("iptables-nft-{verb}"),
-            Self::Legacy => format!("iptables-legacy-{verb}"),
-        }
-    }
-}
-
-impl fmt::Display for Variant {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Installed => "iptables",
-            Self::Nft => "iptables-nft",
-            Self::Legacy => "iptables-legacy",
-        })
+named_enum! {
+    /// Which kernel interface `iptables` talks to.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+    pub enum Variant {
+        /// Whichever the machine's `iptables` is.
+        #[default]
+        Installed = "iptables",
+        /// nf_tables.
+        Nft = "iptables-nft",
+        /// The older one.
+        Legacy = "iptables-legacy",
     }
 }
 
@@ -51,7 +33,7 @@ pub(super) struct Tools {
 
 impl Tools {
     pub(super) fn find(variant: Variant) -> Result<Self, NetworkError> {
-        let iptables = |verb| find(&variant.program(verb), "iptables");
+        let iptables = |verb| find(&format!("{variant}-{verb}"), "iptables");
         Ok(Self {
             restore: iptables("restore")?,
             save: iptables("save")?,
