@@ -16,7 +16,7 @@ use std::{io, os::fd::OwnedFd, os::unix::process::CommandExt, process::Command, 
 
 use nix::{
     sched::{CloneFlags, setns},
-    sys::signal::{SigHandler, Signal, signal},
+    sys::signal::{SigHandler, SigSet, Signal, signal},
     unistd::{ForkResult, fork},
 };
 
@@ -72,14 +72,7 @@ pub(crate) fn enter_before_exec(command: &mut Command, namespace: Arc<OwnedFd>) 
             // their default action already.
             unsafe { libc::signal(number, libc::SIG_DFL) };
         }
-        // SAFETY: an all-zero sigset_t is a valid value, which sigemptyset then initialises;
-        // both calls are async-signal-safe and get pointers to a live local.
-        unsafe {
-            let mut none: libc::sigset_t = std::mem::zeroed();
-            libc::sigemptyset(&raw mut none);
-            libc::pthread_sigmask(libc::SIG_SETMASK, &raw const none, std::ptr::null_mut());
-        }
-        Ok(())
+        Ok(SigSet::empty().thread_set_mask()?)
     };
     // SAFETY: between fork and exec the closure calls setns, signal, sigemptyset and
     // pthread_sigmask only: no allocation, no lock, no access to what other threads share.

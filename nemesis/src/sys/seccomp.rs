@@ -83,10 +83,7 @@ pub(crate) fn follow_before_exec(command: &mut Command, socket: OwnedFd) {
 pub(crate) fn filter_before_exec(command: &mut Command, calls: &[i64], socket: OwnedFd) {
     let filter = program(calls, &[libc::SYS_io_uring_setup]);
     let install = move || {
-        // SAFETY: prctl with these arguments takes no pointers.
-        if unsafe { libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) } != 0 {
-            return Err(io::Error::last_os_error());
-        }
+        nix::sys::prctl::set_no_new_privs()?;
         let listener = install(&filter)?;
         send(&socket, &listener)
     };
