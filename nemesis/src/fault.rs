@@ -101,10 +101,10 @@ macro_rules! faults {
             }
         }
 
-        /// The first words of all faults.
-        const WORDS: &[&str] = &[$($($($word,)+)+)*];
-
         impl Fault {
+            /// Every word that the text of a fault may begin with.
+            pub const WORDS: &[&str] = &[$($($($word,)+)+)*];
+
             /// The class that this fault counts towards.
             pub fn class(&self) -> FaultClass {
                 match self { $($(Self::$variant(_) => FaultClass::$class,)+)* }
@@ -122,7 +122,7 @@ macro_rules! faults {
             fn read(word: &str, rest: &str) -> Result<Self, NotationError> {
                 match word {
                     $($($($word)|+ => FaultParameters::read(word, rest).map(Self::$variant),)+)*
-                    _ => Err(NotationError::Kind(word.to_owned(), WORDS)),
+                    _ => Err(NotationError::Kind(word.to_owned(), Self::WORDS)),
                 }
             }
         }
@@ -422,14 +422,12 @@ mod tests {
 
     #[test]
     fn a_wrong_text_is_refused_with_the_form_to_use() {
+        let unknown = "".parse::<Fault>().unwrap_err().to_string();
+        let (last, others) = Fault::WORDS.split_last().unwrap();
+        let list = format!("{} or {last}", others.join(", "));
+        assert_eq!(unknown, format!("fault ``: `` is no fault: use {list}"));
+        assert!(list.starts_with("kill, pause, stop, restart, "), "{list}");
         for (text, message) in [
-            (
-                "",
-                "fault ``: `` is no fault: use kill, pause, stop, restart, crash-loop, \
-                 kill-starting, slow-cpu, memory, halves, isolate, bridge, ring, \
-                 one-way, clients, cut, packets, power-loss, disk, damage, clock, \
-                 grow, shrink, replace, transfer, campaign, step-down, snapshot or compact",
-            ),
             (
                 "power-loss n1: half",
                 "fault `power-loss n1: half`: write it as `power-loss n1 n2` or \

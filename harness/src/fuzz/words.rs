@@ -8,53 +8,43 @@ use ordeal_nemesis::lever::Order;
 use ordeal_nemesis::network::Wanted;
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::scenario::{Condition, Template};
-use ordeal_nemesis::{Edge, Endpoint, Fault, Node, PlannedFault, Schedule, Shaping};
+use ordeal_nemesis::{Edge, Endpoint, Fault, Node, PacketEffect, PlannedFault, Schedule, Shaping};
 use std::fmt::{Debug, Display};
 use std::str::FromStr;
 
-/// One of each form, as the manual has them.
-const FAULTS: &[&str] = &[
-    "kill n1 n3",
+/// What the manual does not show in one piece.
+const COMBINED: &[&str] = &[
     "kill leader",
     "kill minority",
     "pause followers",
-    "stop all",
     "restart one",
-    "crash-loop n1: 5",
     "kill-starting n1 n2: 20ms",
-    "slow-cpu leader: 20%",
-    "memory n2: 4mb",
-    "halves n1 n2 | n3 n4 n5",
-    "isolate n3",
-    "isolate leaders",
-    "bridge n1 n2 | n3 | n4 n5",
     "cut clients | n4, n1 -> n2 n3, n5 -> n1",
-    "ring n3 n1 n5 n2 n4",
-    "one-way n1 n2 -> n3",
-    "clients n1 n2",
-    "packets leader: delay 50ms ±10ms, loss 20%, reorder 0.5%",
     "packets clients n1 -> n2: rate 1mbit",
-    "packets all: duplicate 5%, corrupt 1%",
-    "power-loss all: torn",
-    "power-loss n1 n3",
-    "disk n2: fsync-error",
-    "disk all: slow-fsync 20ms",
-    "disk n2: full after 64kb",
-    "disk n1: read-flip",
-    "damage n1: bit-flip 3",
-    "damage n1 n2: wipe",
-    "clock n1 n2: +288s",
-    "clock all: rate 1.05",
-    "clock n1: strobe -200ms every 10ms",
-    "grow n6 n7",
-    "shrink n2 n3: isolated",
-    "replace leader -> n6",
-    "transfer any: isolated",
-    "campaign any",
-    "step-down",
-    "snapshot all",
-    "compact n1 n2",
+    "packets leader: delay 50ms ±10ms, loss 20%, reorder 0.5%",
 ];
+
+/// The faults that the manual shows; what it shows to be done to packets, done to all of them.
+fn documented_faults() -> Vec<String> {
+    let manual = include_str!("../../../docs/faults.md").replace("\\|", "|");
+    let rows = manual.lines().filter(|line| line.starts_with('|'));
+    let code = rows.flat_map(|row| row.split('`').skip(1).step_by(2));
+    let texts = code.flat_map(|text| [text.to_owned(), format!("packets all: {text}")]);
+    texts.filter(|text| text.parse::<Fault>().is_ok()).collect()
+}
+
+#[test]
+fn the_manual_shows_every_fault_and_every_effect_on_packets() {
+    let faults = documented_faults();
+    let effects = PacketEffect::ALL.map(|effect| format!("packets all: {effect}"));
+    for words in owned(Fault::WORDS).into_iter().chain(effects) {
+        let begins_so = |text: &String| *text == words || text.starts_with(&format!("{words} "));
+        assert!(
+            faults.iter().any(begins_so),
+            "no table of docs/faults.md has `{words}`"
+        );
+    }
+}
 
 fn owned(samples: &[&str]) -> Vec<String> {
     samples.iter().map(ToString::to_string).collect()
@@ -82,7 +72,8 @@ where
 
 #[test]
 fn faults_fuzzed() {
-    fuzz("faults", owned(FAULTS), |text| {
+    let samples = [documented_faults(), owned(COMBINED)].concat();
+    fuzz("faults", samples, |text| {
         let Some(fault) = prints_itself::<Fault>(text) else {
             return false;
         };
