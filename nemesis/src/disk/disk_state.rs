@@ -21,22 +21,28 @@ pub(super) struct DiskState {
     ailments: BTreeMap<AilmentId, ActiveAilment>,
 }
 
-#[derive(Debug)]
-struct ActiveAilment {
-    ailment: Ailment,
+/// An ailment in force, on a disk of ours or behind a filter of calls.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ActiveAilment {
+    pub(super) ailment: Ailment,
     /// How many requests met it.
-    met: u64,
-    /// How many bytes were on the disk when it began.
-    began_with: u64,
+    pub(super) met: u64,
+    /// How many bytes the disk has room for, if it is this that limits it.
+    pub(super) capacity: Option<u64>,
 }
 
 impl ActiveAilment {
-    /// How many bytes the disk has room for, if it is this that limits it.
-    fn capacity(&self) -> Option<u64> {
-        match self.ailment {
+    /// `length` tells how long the files of the disk are now, all together.
+    pub(super) fn new(ailment: Ailment, length: impl FnOnce() -> u64) -> Self {
+        let capacity = match ailment {
             Ailment::Full => Some(0),
-            Ailment::FullAfter(kb) => Some(self.began_with.saturating_add(u64::from(kb) << 10)),
+            Ailment::FullAfter(kb) => Some(length().saturating_add(u64::from(kb) << 10)),
             _ => None,
+        };
+        Self {
+            ailment,
+            met: 0,
+            capacity,
         }
     }
 }
@@ -63,11 +69,7 @@ impl DiskState {
     }
 
     pub(super) fn install(&mut self, id: AilmentId, ailment: Ailment) {
-        let active = ActiveAilment {
-            ailment,
-            met: 0,
-            began_with: self.volume.length(),
-        };
+        let active = ActiveAilment::new(ailment, || self.volume.length());
         self.ailments.insert(id, active);
     }
 
@@ -156,7 +158,7 @@ impl DiskState {
             return bytes;
         };
         let left = |active: &ActiveAilment| {
-            let capacity = active.capacity();
+            let capacity = active.capacity;
             capacity.map_or(u64::MAX, |capacity| capacity.saturating_sub(length))
         };
         let room = self.ailments.values().map(left).min();
@@ -176,7 +178,7 @@ impl DiskState {
         let Some(length) = self.length_where_it_counts() else {
             return Ok(());
         };
-        let is_full = |active: &ActiveAilment| active.capacity().is_some_and(|most| most <= length);
+        let is_full = |active: &ActiveAilment| active.capacity.is_some_and(|most| most <= length);
         match self.meet_active(is_full).is_empty() {
             true => Ok(()),
             false => Err(Errno::ENOSPC),

@@ -34,7 +34,7 @@ use std::{
 };
 
 use self::operation::DiskOperation;
-use super::{Ailment, AilmentId, Damage, DiskError, Disks, Keep, lock};
+use super::{Ailment, AilmentId, Damage, DiskError, Disks, Keep, disk_state::ActiveAilment, lock};
 use crate::{
     clock::VdsoClocks,
     node::Node,
@@ -55,15 +55,7 @@ pub struct SeccompDisks {
 /// What ails one node's disk.
 struct FilteredDisk {
     path: PathBuf,
-    ailments: Mutex<BTreeMap<AilmentId, FilteredAilment>>,
-}
-
-struct FilteredAilment {
-    ailment: Ailment,
-    /// How many calls met it.
-    met: u64,
-    /// How long the files may be, all together, where it is about that.
-    capacity: u64,
+    ailments: Mutex<BTreeMap<AilmentId, ActiveAilment>>,
 }
 
 impl SeccompDisks {
@@ -167,17 +159,7 @@ impl Disks for SeccompDisks {
             });
         }
         let id = AilmentId(self.next.fetch_add(1, Relaxed));
-        let capacity = match ailment {
-            Ailment::FullAfter(kb) => {
-                operation::length(&disk.path).saturating_add(u64::from(kb) << 10)
-            }
-            _ => 0,
-        };
-        let installed = FilteredAilment {
-            ailment,
-            met: 0,
-            capacity,
-        };
+        let installed = ActiveAilment::new(ailment, || operation::length(&disk.path));
         lock(&disk.ailments).insert(id, installed);
         Ok(id)
     }

@@ -97,13 +97,9 @@ fn answer(listener: &OwnedFd, filtered: &FilteredDisk, call: &Syscall) -> Option
 
 fn judge(filtered: &FilteredDisk, call: &Syscall) -> SyscallVerdict {
     let mut verdict = SyscallVerdict::default();
-    let ill: Vec<(AilmentId, Ailment, u64)> = {
-        let ailments = lock(&filtered.ailments);
-        let ill = ailments.iter();
-        ill.map(|(id, one)| (*id, one.ailment, one.capacity))
-            .collect()
-    };
-    for (id, ailment, capacity) in ill {
+    let ailments = lock(&filtered.ailments).clone();
+    for (id, active) in ailments {
+        let (ailment, capacity) = (active.ailment, active.capacity.unwrap_or(0));
         let mut operations = DiskOperation::met_by(ailment).iter();
         let target = operations.find_map(|operation| operation.target(call));
         let Some(target) = target.filter(|target| is_below(&filtered.path, call, *target)) else {
