@@ -47,7 +47,7 @@ pub use self::planned::PlannedFault;
 pub use self::process::{CrashLoop, MemoryLimit, SlowCpu, StartKill};
 pub use self::target::Targets;
 use self::{
-    injection::{Injection, InjectionResult},
+    injection::{FaultResult, Injection},
     notation::NotationError,
     parameters::FaultParameters,
 };
@@ -94,7 +94,7 @@ macro_rules! faults {
 
         impl Injection<'_> {
             /// Injects its fault, keeps it as long as planned and heals it.
-            pub(crate) fn inject(&mut self, nodes: &BTreeSet<Node>) -> InjectionResult {
+            pub(crate) fn inject(&mut self, nodes: &BTreeSet<Node>) -> FaultResult {
                 match &self.planned.fault {
                     $($(Fault::$variant(fault) => self.$inject(nodes, fault),)+)*
                 }

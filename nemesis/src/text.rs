@@ -1,5 +1,5 @@
 //! Values that are text in every format, with one spelling: what they print is what is stored, and
-//! is read back by their `FromStr`.
+//! is read back by their `FromStr`. And the words and numbers that such texts are made of.
 
 use std::{fmt, str::FromStr};
 

@@ -11,7 +11,8 @@ named_enum! {
     #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
     pub enum DiskWanted {
-        /// FUSE where it was seen to work, else seccomp where all that is planned can be done with it.
+        /// FUSE where it was seen to work, else seccomp where all that is planned can be done with
+        /// it.
         #[default]
         Auto = "auto",
         /// FUSE, or nothing.

@@ -21,7 +21,7 @@ pub use self::{
     record::{FaultEvent, FaultPhase, FaultRecord},
 };
 pub(crate) use self::{
-    outcome::{Abort, Failures, InjectionResult, at_least_one, each, each_in_parallel},
+    outcome::{Abort, Failures, FaultResult, at_least_one, each, each_in_parallel},
     reservation::{NodeReservations, ReservationGuard, ReservedNode},
     serving::{LATE_EXIT, STARTS_MAX},
 };

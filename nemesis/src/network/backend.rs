@@ -12,7 +12,8 @@ named_enum! {
     #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
     pub enum Wanted {
-        /// iptables and tc where all that the plan needs was seen to work with them, else the switch.
+        /// iptables and tc where all that the plan needs was seen to work with them, else the
+        /// switch.
         #[default]
         Auto = "auto",
         /// iptables and tc, or nothing.

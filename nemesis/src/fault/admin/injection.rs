@@ -10,7 +10,7 @@ use rand::{SeedableRng, rngs::ChaCha8Rng, seq::IteratorRandom};
 use crate::{
     fault::{
         Addressee, AdminFault, Follower,
-        injection::{Abort, Injection, InjectionResult},
+        injection::{Abort, FaultResult, Injection},
     },
     lever::{Admin, Order, OrderError, Standing},
     node::Node,
@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Injection<'_> {
     /// Has it done, by the leader or by these nodes.
-    pub(crate) fn order(&mut self, nodes: &BTreeSet<Node>, fault: &AdminFault) -> InjectionResult {
+    pub(crate) fn order(&mut self, nodes: &BTreeSet<Node>, fault: &AdminFault) -> FaultResult {
         match fault {
             AdminFault::Transfer { to, asked } => self.transfer(*to, *asked),
             AdminFault::Campaign(who) => self.campaign(*who),
@@ -33,7 +33,7 @@ impl Injection<'_> {
         }
     }
 
-    fn transfer(&mut self, to: Follower, asked: Addressee) -> InjectionResult {
+    fn transfer(&mut self, to: Follower, asked: Addressee) -> FaultResult {
         let admin = self.admin()?;
         if asked == Addressee::Isolated {
             let members: BTreeSet<Node> = Node::first(self.injector.nodes).collect();
@@ -57,7 +57,7 @@ impl Injection<'_> {
         self.new_term(admin, leader, (leader, standing.term), &order, Some(heir))
     }
 
-    fn step_down(&mut self) -> InjectionResult {
+    fn step_down(&mut self) -> FaultResult {
         let admin = self.admin()?;
         let (leader, standing) = self.await_leader(admin)?;
         self.injecting(
@@ -69,7 +69,7 @@ impl Injection<'_> {
         self.new_term(admin, leader, before, &Order::StepDown, None)
     }
 
-    fn campaign(&mut self, who: Follower) -> InjectionResult {
+    fn campaign(&mut self, who: Follower) -> FaultResult {
         let admin = self.admin()?;
         let (leader, standing) = self.await_leader(admin)?;
         let seed = self.seed_of(leader);
@@ -92,7 +92,7 @@ impl Injection<'_> {
         mut before: (Node, u64),
         order: &Order,
         heir: Option<Node>,
-    ) -> InjectionResult {
+    ) -> FaultResult {
         let mut reply = admin.order(asked, order);
         // Whoever has just been started reads back its log first.
         while reply.as_ref().is_err_and(OrderError::is_refusal) && !self.is_over_and_led() {
@@ -133,7 +133,7 @@ impl Injection<'_> {
     }
 
     /// The end of an order, once its time is over.
-    fn hold(&mut self, effect: Effect) -> InjectionResult {
+    fn hold(&mut self, effect: Effect) -> FaultResult {
         if let Effect::Installed(proof) = &effect {
             self.installed(proof);
         }
@@ -188,7 +188,7 @@ impl Injection<'_> {
     }
 
     /// Gives each node these orders, and sees what it keeps of its log then.
-    fn cut_logs(&mut self, nodes: &BTreeSet<Node>, orders: &[Order]) -> InjectionResult {
+    fn cut_logs(&mut self, nodes: &BTreeSet<Node>, orders: &[Order]) -> FaultResult {
         let admin = self.admin()?;
         let messages: Vec<String> = orders.iter().map(ToString::to_string).collect();
         let what = format!("{} on {}", messages.join(" and "), spaced(nodes));

@@ -16,7 +16,7 @@ use std::{
 use super::MemberFault;
 use super::strategy::ChangeStrategy;
 use crate::{
-    fault::injection::{Abort, Injection, InjectionResult},
+    fault::injection::{Abort, FaultResult, Injection},
     fault::{
         Addressee,
         partition::injection::{heal, nodes},
@@ -41,11 +41,7 @@ struct UncommittedChange {
 }
 
 impl Injection<'_> {
-    pub(crate) fn reconfigure(
-        &mut self,
-        old: &BTreeSet<Node>,
-        fault: &MemberFault,
-    ) -> InjectionResult {
+    pub(crate) fn reconfigure(&mut self, old: &BTreeSet<Node>, fault: &MemberFault) -> FaultResult {
         let (new, asked) = (&fault.joining(), fault.asked);
         let admin = self.admin()?;
         let first: BTreeSet<Node> = Node::first(self.injector.nodes).collect();
@@ -96,7 +92,7 @@ impl Injection<'_> {
         admin: &dyn Admin,
         first: &BTreeSet<Node>,
         wanted: &BTreeSet<Node>,
-    ) -> InjectionResult {
+    ) -> FaultResult {
         let order = |leader: Node| {
             // Whoever is asked stays: a cluster without it could not hear of the order.
             let mut voters = wanted.clone();

@@ -10,7 +10,7 @@ use super::ClockFault;
 use crate::{
     clock::{Clocks, time_report::TimeReports},
     fault::Skew,
-    fault::injection::{Abort, Failures, Injection, InjectionResult},
+    fault::injection::{Abort, Failures, FaultResult, Injection},
     node::Node,
     proof::{Effect, Proof, SkewedClock},
     text::spaced,
@@ -23,7 +23,7 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(10);
 type ReportsByNode = BTreeMap<Node, ((u64, u64), TimeReports)>;
 
 impl Injection<'_> {
-    pub(crate) fn skew(&mut self, nodes: &BTreeSet<Node>, fault: &ClockFault) -> InjectionResult {
+    pub(crate) fn skew(&mut self, nodes: &BTreeSet<Node>, fault: &ClockFault) -> FaultResult {
         let skew = fault.skew;
         let Some(clocks) = self.injector.levers.clocks.as_deref() else {
             return Err(Abort::skipped(

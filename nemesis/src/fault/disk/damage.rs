@@ -9,7 +9,7 @@ use super::DamageFault;
 use crate::{
     disk::Disks,
     fault::Damage,
-    fault::injection::{Failures, Injection, InjectionResult, at_least_one, each},
+    fault::injection::{Failures, FaultResult, Injection, at_least_one, each},
     node::Node,
     process::{Lifecycle, State},
     proof::{Damaged, DamagedNode, Killed, Proof},
@@ -23,11 +23,7 @@ const OLD_LOOK: Duration = Duration::from_millis(300);
 const LEVEL_AFTER: Duration = Duration::from_millis(500);
 
 impl Injection<'_> {
-    pub(crate) fn damage(
-        &mut self,
-        nodes: &BTreeSet<Node>,
-        fault: &DamageFault,
-    ) -> InjectionResult {
+    pub(crate) fn damage(&mut self, nodes: &BTreeSet<Node>, fault: &DamageFault) -> FaultResult {
         let damage = fault.damage;
         let processes = self.processes("that can be killed")?;
         let disks = self.disks()?;

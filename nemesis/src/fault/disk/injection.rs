@@ -10,7 +10,7 @@ use crate::{
     disk::{AilmentId, Disks},
     fault::{
         Ailment,
-        injection::{Abort, Failures, Injection, InjectionResult},
+        injection::{Abort, Failures, FaultResult, Injection},
     },
     lever::Order,
     node::Node,
@@ -24,7 +24,7 @@ impl Injection<'_> {
         &mut self,
         nodes: &BTreeSet<Node>,
         fault: &DiskFault,
-    ) -> InjectionResult {
+    ) -> FaultResult {
         let ailment = fault.ailment;
         let disks = self.disks()?;
         let what = format!("{ailment} on the disk of {}", spaced(nodes));

@@ -16,7 +16,7 @@ use crate::{
     disk::Disks,
     fault::{
         Keep,
-        injection::{Abort, Failures, Injection, InjectionResult, each},
+        injection::{Abort, Failures, FaultResult, Injection, each},
         partition::injection::unhealed,
     },
     grudge::Grudge,
@@ -27,11 +27,7 @@ use crate::{
 };
 
 impl Injection<'_> {
-    pub(crate) fn power_loss(
-        &mut self,
-        nodes: &BTreeSet<Node>,
-        fault: &PowerLoss,
-    ) -> InjectionResult {
+    pub(crate) fn power_loss(&mut self, nodes: &BTreeSet<Node>, fault: &PowerLoss) -> FaultResult {
         let keep = fault.keep;
         let processes = self.processes("that can be killed")?;
         let network = self.network("that can be cut")?;

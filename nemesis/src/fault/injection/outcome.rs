@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// What a fault came to, and whether nothing of it is left.
-pub(crate) type InjectionResult = Result<(Effect, bool), Abort>;
+pub(crate) type FaultResult = Result<(Effect, bool), Abort>;
 
 /// Why a fault ends before it is in force.
 pub(crate) struct Abort {

@@ -6,7 +6,7 @@ use super::Packets;
 use crate::{
     fault::{
         PacketEffect,
-        injection::{Abort, Injection, InjectionResult},
+        injection::{Abort, FaultResult, Injection},
         partition::injection::{nodes, senders, unhealed},
     },
     network::{Network, PacketSeed, ShapingId},
@@ -18,7 +18,7 @@ use crate::{
 const RESETTING: Duration = Duration::from_millis(100);
 
 impl Injection<'_> {
-    pub(crate) fn shape(&mut self, _: &BTreeSet<Node>, fault: &Packets) -> InjectionResult {
+    pub(crate) fn shape(&mut self, _: &BTreeSet<Node>, fault: &Packets) -> FaultResult {
         let Packets { scope, shaping } = fault;
         let leader = self.leaders.first().copied();
         let edges = &scope.edges(self.node_count(), leader, self.seed_of(Node(0)));

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Instant};
 
 use super::Shape;
 use crate::{
-    fault::injection::{Abort, Injection, InjectionResult},
+    fault::injection::{Abort, FaultResult, Injection},
     grudge::Grudge,
     lever::Order,
     network::{CutId, Network, NetworkError, last_attempt},
@@ -54,7 +54,7 @@ pub(crate) fn unhealed(error: &NetworkError) -> (String, bool) {
 }
 
 impl Injection<'_> {
-    pub(crate) fn cut(&mut self, _: &BTreeSet<Node>, shape: &Shape) -> InjectionResult {
+    pub(crate) fn cut(&mut self, _: &BTreeSet<Node>, shape: &Shape) -> FaultResult {
         let grudge = shape.grudge(self.node_count(), &self.leaders);
         let grudge = &grudge.unwrap_or_default();
         if grudge.is_empty() {
@@ -97,7 +97,7 @@ impl Injection<'_> {
         why: &str,
         error: &NetworkError,
         heal: impl FnOnce(u64) -> Result<(), NetworkError>,
-    ) -> InjectionResult {
+    ) -> FaultResult {
         let NetworkError::Half { id, .. } = error else {
             return Err(Abort::failed(why.to_owned()));
         };

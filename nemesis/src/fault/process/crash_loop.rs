@@ -5,9 +5,7 @@ use std::{collections::BTreeSet, time::Instant};
 use super::{notation, small, some, whom};
 use crate::{
     fault::generator::{DurationRule, Generator, StrengthStream},
-    fault::injection::{
-        Failures, Injection, InjectionResult, at_least_one, each, each_in_parallel,
-    },
+    fault::injection::{Failures, FaultResult, Injection, at_least_one, each, each_in_parallel},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe, cannot},
@@ -41,11 +39,7 @@ pub(crate) const SOME: Generator = Generator {
 };
 
 impl Injection<'_> {
-    pub(crate) fn crash_loop(
-        &mut self,
-        nodes: &BTreeSet<Node>,
-        fault: &CrashLoop,
-    ) -> InjectionResult {
+    pub(crate) fn crash_loop(&mut self, nodes: &BTreeSet<Node>, fault: &CrashLoop) -> FaultResult {
         let processes = self.processes("that can be ended")?;
         let what = format!("kill {} as often as it comes up", spaced(nodes));
         self.injecting_at(nodes, &what);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{anybody, some};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{Failures, Injection, InjectionResult, at_least_one, each},
+    fault::injection::{Failures, FaultResult, Injection, at_least_one, each},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe},
@@ -21,7 +21,7 @@ pub(crate) const LEADER: Generator = anybody(FaultClass::Kill, |_| Fault::Kill(T
 pub(crate) const ALL: Generator = anybody(FaultClass::Kill, |_| Fault::Kill(Targets::All));
 
 impl Injection<'_> {
-    pub(crate) fn kill(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> InjectionResult {
+    pub(crate) fn kill(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {
         let processes = self.processes("that can be killed")?;
         let what = format!("kill {}", spaced(nodes));
         self.injecting_at(nodes, &what);

@@ -11,9 +11,7 @@ use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 use super::{notation, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
-    fault::injection::{
-        Failures, Injection, InjectionResult, at_least_one, each, each_in_parallel,
-    },
+    fault::injection::{Failures, FaultResult, Injection, at_least_one, each, each_in_parallel},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe, cannot},
@@ -36,7 +34,8 @@ pub struct StartKill {
 }
 
 notation! {
-    StartKill "kill-starting", within as Duration::from_millis | Duration::as_millis: 1..=10_000, "ms",
+    StartKill "kill-starting",
+    within as Duration::from_millis | Duration::as_millis: 1..=10_000, "ms",
     "kill-starting n1: 20ms` (1ms to 10000ms) or `kill-starting all: 5ms"
 }
 
@@ -52,7 +51,7 @@ impl Injection<'_> {
         &mut self,
         nodes: &BTreeSet<Node>,
         fault: &StartKill,
-    ) -> InjectionResult {
+    ) -> FaultResult {
         let processes = self.processes("that can be ended")?;
         let what = format!("kill {}, and once more while it starts", spaced(nodes));
         self.injecting_at(nodes, &what);

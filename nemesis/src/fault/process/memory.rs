@@ -6,7 +6,7 @@ use super::{notation, small, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{
-        Failures, Injection, InjectionResult, LATE_EXIT, STARTS_MAX, at_least_one, each,
+        Failures, FaultResult, Injection, LATE_EXIT, STARTS_MAX, at_least_one, each,
     },
     fault::{Fault, FaultClass, Targets},
     node::Node,
@@ -45,7 +45,7 @@ impl Injection<'_> {
         &mut self,
         nodes: &BTreeSet<Node>,
         fault: &MemoryLimit,
-    ) -> InjectionResult {
+    ) -> FaultResult {
         let room = u64::from(fault.room_mb) << 20;
         let processes = self.processes("whose memory can be limited")?;
         let what = format!("no more than {} MiB more for {}", room >> 20, spaced(nodes));

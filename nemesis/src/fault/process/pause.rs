@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{anybody, some};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{Abort, Failures, Injection, InjectionResult, each},
+    fault::injection::{Abort, Failures, FaultResult, Injection, each},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe},
@@ -21,7 +21,7 @@ pub(crate) const LEADER: Generator = anybody(FaultClass::Pause, |_| Fault::Pause
 pub(crate) const ALL: Generator = anybody(FaultClass::Pause, |_| Fault::Pause(Targets::All));
 
 impl Injection<'_> {
-    pub(crate) fn pause(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> InjectionResult {
+    pub(crate) fn pause(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {
         let processes = self.processes("that can be paused")?;
         let what = format!("pause {}", spaced(nodes));
         self.injecting_at(nodes, &what);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{notation, small, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
-    fault::injection::{Failures, Injection, InjectionResult, at_least_one, each},
+    fault::injection::{Failures, FaultResult, Injection, at_least_one, each},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe},
@@ -36,7 +36,7 @@ pub(crate) const SOME: Generator = some(FaultClass::SlowCpu, |draw| {
 });
 
 impl Injection<'_> {
-    pub(crate) fn slow_cpu(&mut self, nodes: &BTreeSet<Node>, fault: &SlowCpu) -> InjectionResult {
+    pub(crate) fn slow_cpu(&mut self, nodes: &BTreeSet<Node>, fault: &SlowCpu) -> FaultResult {
         let percent = fault.percent;
         let processes = self.processes("that can be slowed down")?;
         let what = format!("let {} run {percent} % of the time", spaced(nodes));

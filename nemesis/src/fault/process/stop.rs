@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use super::{anybody, some, whom};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{Failures, Injection, InjectionResult, at_least_one, each_in_parallel},
+    fault::injection::{Failures, FaultResult, Injection, at_least_one, each_in_parallel},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe},
@@ -26,7 +26,7 @@ pub(crate) const RESTART_ALL: Generator =
 
 impl Injection<'_> {
     /// SIGTERM; started again when healed, or at once.
-    pub(crate) fn stop(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> InjectionResult {
+    pub(crate) fn stop(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {
         let at_once = matches!(self.planned.fault, Fault::Restart(_));
         let processes = self.processes("that can be ended")?;
         let what = format!("stop {}", spaced(nodes));
