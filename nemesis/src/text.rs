@@ -1,13 +1,56 @@
 //! Values that are text in every format, with one spelling: what they print is what is stored, and
-//! is read back by their `FromStr`.
+//! is read back by their `FromStr`. And the words and numbers that such texts are made of.
 
-use std::fmt;
+use std::{fmt, str::FromStr};
 
 /// These names with a space between any two.
 pub(crate) fn spaced<'a, T: fmt::Display + 'a>(names: impl IntoIterator<Item = &'a T>) -> String {
     let names: Vec<String> = names.into_iter().map(T::to_string).collect();
     names.join(" ")
 }
+
+/// A number of digits alone: `parse` would take `+5` too, which is not printed as it was read.
+pub(crate) fn unsigned<T: FromStr>(text: &str) -> Option<T> {
+    text.parse().ok().filter(|_| !text.starts_with(['+', '-']))
+}
+
+/// `1.05` in units of its last allowed decimal: 10500, where there may be four.
+pub(crate) fn fixed_point(text: &str, decimals: usize) -> Option<u32> {
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let is_well_formed = !whole.is_empty() && fraction.len() <= decimals;
+    unsigned(&format!("{whole}{fraction:0<decimals$}")).filter(|_| is_well_formed)
+}
+
+/// Declares an enum whose variants each have a word: with `ALL`, `name` and `Display`.
+macro_rules! named_enum {
+    (
+        $(#[$attribute:meta])*
+        pub enum $type:ident { $($(#[$of_variant:meta])* $variant:ident = $name:literal,)+ }
+    ) => {
+        $(#[$attribute])*
+        pub enum $type {
+            $($(#[$of_variant])* $variant,)+
+        }
+
+        impl $type {
+            /// Every one, in order.
+            pub const ALL: [$type; [$($name),+].len()] = [$(Self::$variant),+];
+
+            /// The word by which it is written.
+            pub fn name(self) -> &'static str {
+                match self { $(Self::$variant => $name,)+ }
+            }
+        }
+
+        impl ::std::fmt::Display for $type {
+            fn fmt(&self, f: &mut ::std::fmt::Formatter<'_>) -> ::std::fmt::Result {
+                f.pad(self.name())
+            }
+        }
+    };
+}
+
+pub(crate) use named_enum;
 
 /// For `#[serde(into = "String", try_from = "String")]`: each value as what it displays.
 macro_rules! stored_as_text {

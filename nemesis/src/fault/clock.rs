@@ -13,11 +13,12 @@ pub(crate) mod probe;
 use std::fmt;
 
 use super::{
-    notation::Problem,
-    particulars::Particulars,
+    notation::NotationError,
+    parameters::FaultParameters,
     target::{Targets, targets},
 };
 pub use crate::clock::Skew;
+use crate::text::fixed_point;
 
 /// A clock that is wrong.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,10 +52,10 @@ const RATES: &str = "clock all: rate 1.05` (0.01 to 100 and not 1, at most six d
 const STROBE: &str = "clock n1: strobe +200ms every 10ms` (by 1ms to 315360000s, every 1ms to \
                       60000ms) or `clock all: strobe -5s every 40ms";
 
-impl Particulars for ClockFault {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
-        let (who, how) = text.split_once(':').ok_or(Problem::Form(CLOCK))?;
-        let skew = skew(how.trim()).ok_or(Problem::Form(form_of(how.trim())))?;
+impl FaultParameters for ClockFault {
+    fn read(_: &str, text: &str) -> Result<Self, NotationError> {
+        let (who, how) = text.split_once(':').ok_or(NotationError::Form(CLOCK))?;
+        let skew = skew(how.trim()).ok_or(NotationError::Form(form_of(how.trim())))?;
         let targets = targets(who.trim(), CLOCK)?;
         Ok(Self { targets, skew })
     }
@@ -120,12 +121,6 @@ fn offset_ns(text: &str) -> Option<i64> {
 
 /// `1.05`, `2`: at most six digits behind the point, and other than 1.
 fn millionths(text: &str) -> Option<u32> {
-    let (whole, part) = text.split_once('.').unwrap_or((text, "0"));
-    let is_number = |digits: &str| !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
-    if !is_number(whole) || !is_number(part) || part.len() > 6 {
-        return None;
-    }
-    let (whole, part): (u32, u32) = (whole.parse().ok()?, format!("{part:0<6}").parse().ok()?);
-    let rate = whole.checked_mul(1_000_000)?.checked_add(part)?;
+    let rate = fixed_point(text, 6).filter(|_| !text.ends_with('.'))?;
     (rate != 1_000_000 && RATE.contains(&rate)).then_some(rate)
 }

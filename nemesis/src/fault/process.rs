@@ -22,7 +22,7 @@ pub(crate) mod pause;
 pub(crate) mod slow_cpu;
 pub(crate) mod stop;
 
-use std::{collections::BTreeMap, fmt};
+use std::{fmt, ops::RangeInclusive};
 
 use rand::RngExt;
 
@@ -30,16 +30,14 @@ pub use self::{
     crash_loop::CrashLoop, kill_starting::StartKill, memory::MemoryLimit, slow_cpu::SlowCpu,
 };
 use crate::{
-    fault::generator::{Draw, Generator, Hits},
-    fault::{Fault, FaultClass, Particulars, Problem, Targets, target::targets},
-    network::Switch,
-    probe::{N1, command},
-    process::{Lifecycle, ProcessError, Processes},
+    fault::generator::{BlastRadius, Draw, Generator},
+    fault::{Fault, FaultClass, FaultParameters, NotationError, Targets, target::targets},
+    text::unsigned,
 };
 
 /// Of `kill`, `pause`, `stop` and `restart`: the nodes are all there is.
-impl Particulars for Targets {
-    fn read(word: &str, text: &str) -> Result<Self, Problem> {
+impl FaultParameters for Targets {
+    fn read(word: &str, text: &str) -> Result<Self, NotationError> {
         let form = match word {
             "kill" => "kill n1 n2` or `kill leader` or `kill minority",
             "pause" => "pause n1 n2` or `pause leader` or `pause followers",
@@ -58,24 +56,59 @@ impl Particulars for Targets {
     }
 }
 
-/// `n1 n2: 20UNIT`.
-fn parts(text: &str, unit: &str, form: &'static str) -> Result<(Targets, u32), Problem> {
-    let (who, how) = text.split_once(':').ok_or(Problem::Form(form))?;
-    let number = how.trim().strip_suffix(unit).unwrap_or_default();
-    // `+5` is a number to `parse`, and would not be read back as it was written.
-    if !number.chars().all(|digit| digit.is_ascii_digit()) {
-        return Err(Problem::Form(form));
-    }
-    let number = number.parse().map_err(|_| Problem::Form(form))?;
-    Ok((targets(who.trim(), form)?, number))
+/// The text of a fault that has targets and one number, `WORD n1 n2: 20UNIT`: its type and word,
+/// the number's field, range and unit, and the form to show for a wrong text. Behind `as` stand the
+/// conversions of a field that is no number.
+macro_rules! notation {
+    (
+        $type:ident $word:literal, $field:ident $(as $from:path | $to:path)?: $range:expr,
+        $unit:literal, $form:literal
+    ) => {
+        impl std::fmt::Display for $type {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                let number = &self.$field;
+                $(let number = $to(number);)?
+                write!(f, "{} {}: {number}{}", $word, self.targets, $unit)
+            }
+        }
+
+        impl $crate::fault::FaultParameters for $type {
+            fn read(_: &str, text: &str) -> Result<Self, $crate::fault::NotationError> {
+                let (targets, $field) = super::targets_and_number(text, $range, $unit, $form)?;
+                $(let $field = $from($field);)?
+                Ok(Self { targets, $field })
+            }
+
+            fn targets(&self) -> Option<&Targets> {
+                Some(&self.targets)
+            }
+        }
+    };
+}
+
+use notation;
+
+fn targets_and_number<T: TryFrom<u32> + PartialOrd>(
+    text: &str,
+    range: RangeInclusive<T>,
+    unit: &str,
+    form: &'static str,
+) -> Result<(Targets, T), NotationError> {
+    let wrong = || NotationError::Form(form);
+    let (who, how) = text.split_once(':').ok_or_else(wrong)?;
+    let number = how.trim().strip_suffix(unit).and_then(unsigned::<u32>);
+    let number = number.ok_or_else(wrong)?;
+    let targets = targets(who.trim(), form)?;
+    let number = T::try_from(number).ok().filter(|it| range.contains(it));
+    Ok((targets, number.ok_or_else(wrong)?))
 }
 
 const fn some(class: FaultClass, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(class, Hits::Some, draw)
+    Generator::new(class, BlastRadius::Some, draw)
 }
 
 const fn anybody(class: FaultClass, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(class, Hits::Anybody, draw)
+    Generator::new(class, BlastRadius::Anybody, draw)
 }
 
 /// Some of those that are free; where all are, the leader half of the time.
@@ -89,16 +122,4 @@ fn whom(draw: &mut Draw<'_>) -> Targets {
 
 fn small(number: u64) -> u8 {
     u8::try_from(number).expect("a share of a hundred")
-}
-
-/// A process for a probe to try its fault on.
-fn started(switch: &Switch, program: &str, args: &[&str]) -> Result<Processes, ProcessError> {
-    let commands = BTreeMap::from([(N1, command(program, args))]);
-    let processes = Processes::new(switch, commands, |_| {});
-    processes.start(N1)?;
-    Ok(processes)
-}
-
-fn sleeper(switch: &Switch) -> Result<Processes, ProcessError> {
-    started(switch, "sleep", &["60"])
 }

@@ -16,7 +16,7 @@ use std::{
 use super::MemberFault;
 use super::strategy::ChangeStrategy;
 use crate::{
-    fault::injection::{Abort, Injection, Outcome, proven},
+    fault::injection::{Abort, FaultResult, Injection},
     fault::{
         Addressee,
         partition::injection::{heal, nodes},
@@ -33,7 +33,7 @@ use crate::{
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why no leader has committed other members in time.
-struct Uncommitted {
+struct UncommittedChange {
     /// Whether any order may have been taken.
     may_have_begun: bool,
     /// What the last attempt heard.
@@ -41,7 +41,7 @@ struct Uncommitted {
 }
 
 impl Injection<'_> {
-    pub(crate) fn reconfigure(&mut self, old: &BTreeSet<Node>, fault: &MemberFault) -> Outcome {
+    pub(crate) fn reconfigure(&mut self, old: &BTreeSet<Node>, fault: &MemberFault) -> FaultResult {
         let (new, asked) = (&fault.joining(), fault.asked);
         let admin = self.admin()?;
         let first: BTreeSet<Node> = Node::first(self.injector.nodes).collect();
@@ -64,8 +64,7 @@ impl Injection<'_> {
                 after: None,
             });
         }
-        self.await_heal_time();
-        self.healing();
+        self.await_healing();
         let back = self.bring_members_back(admin, &first);
         let healed = back.is_ok();
         let effect = match (change, back) {
@@ -75,7 +74,10 @@ impl Injection<'_> {
                     during,
                     after: back.as_ref().ok().cloned(),
                 };
-                proven(proof, back.err().as_slice())
+                match back {
+                    Ok(_) => Effect::Installed(proof),
+                    Err(why) => Effect::Indeterminate(format!("{proof}; {why}")),
+                }
             }
             (Err(change), Ok(_)) if !change.may_have_begun => Effect::NoEffect(change.why),
             (Err(change), Ok(_)) => Effect::Indeterminate(change.why),
@@ -90,7 +92,7 @@ impl Injection<'_> {
         admin: &dyn Admin,
         first: &BTreeSet<Node>,
         wanted: &BTreeSet<Node>,
-    ) -> Outcome {
+    ) -> FaultResult {
         let order = |leader: Node| {
             // Whoever is asked stays: a cluster without it could not hear of the order.
             let mut voters = wanted.clone();
@@ -135,8 +137,7 @@ impl Injection<'_> {
             let first = Node::first(self.injector.nodes).collect();
             drop(admin.order(leader, &Order::Change(first)));
         }
-        self.await_heal_time();
-        self.healing();
+        self.await_healing();
         let (dropped, is_healed) = heal(network, cut, &grudge);
         Ok(IsolatedOrder {
             leader,
@@ -185,7 +186,7 @@ impl Injection<'_> {
         admin: &dyn Admin,
         wanted: &BTreeSet<Node>,
         is_over: &dyn Fn() -> bool,
-    ) -> Result<Members, Uncommitted> {
+    ) -> Result<Members, UncommittedChange> {
         let mut strategy = ChangeStrategy::default();
         let mut may_have_begun = false;
         let mut why = "nobody was known to lead".to_owned();
@@ -211,7 +212,7 @@ impl Injection<'_> {
                 Err(said) => why = said.map_or(why, |said| said.why),
             }
             if is_over() {
-                return Err(Uncommitted {
+                return Err(UncommittedChange {
                     may_have_begun,
                     why,
                 });

@@ -3,7 +3,7 @@
 
 use crate::fault::{
     Fault, FaultClass, PacketEffect, Packets, Scope,
-    generator::{Draw, Generator, Hits, StrengthPoint, StrengthStream},
+    generator::{BlastRadius, Draw, Generator, StrengthPoint, StrengthStream},
 };
 
 pub(crate) const DELAY: Generator = packets(|draw| {
@@ -60,13 +60,8 @@ pub(crate) const FLAKY: Generator = packets(|draw| {
     around(draw, &shaping)
 });
 
-/// All but altered payloads: TCP promises that there are none, so few clusters look for them.
-pub(crate) const EFFECTS: [Generator; 9] = [
-    DELAY, LOSS, DUPLICATE, REORDER, CORRUPT, RESET, REFUSE, RATE, FLAKY,
-];
-
 const fn packets(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Packet, Hits::Nobody, draw).at_least(2)
+    Generator::new(FaultClass::Packet, BlastRadius::Nobody, draw).at_least(2)
 }
 
 /// One effect, with its value for how hard it hits.

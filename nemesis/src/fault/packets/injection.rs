@@ -6,7 +6,7 @@ use super::Packets;
 use crate::{
     fault::{
         PacketEffect,
-        injection::{Abort, Injection, Outcome},
+        injection::{Abort, FaultResult, Injection},
         partition::injection::{nodes, senders, unhealed},
     },
     network::{Network, PacketSeed, ShapingId},
@@ -18,7 +18,7 @@ use crate::{
 const RESETTING: Duration = Duration::from_millis(100);
 
 impl Injection<'_> {
-    pub(crate) fn shape(&mut self, _: &BTreeSet<Node>, fault: &Packets) -> Outcome {
+    pub(crate) fn shape(&mut self, _: &BTreeSet<Node>, fault: &Packets) -> FaultResult {
         let Packets { scope, shaping } = fault;
         let leader = self.leaders.first().copied();
         let edges = &scope.edges(self.node_count(), leader, self.seed_of(Node(0)));
@@ -41,9 +41,8 @@ impl Injection<'_> {
             }
         };
         self.mark_in_force();
-        let seen = self.await_effects(network, id, edges);
-        self.await_heal_time();
-        self.healing();
+        self.await_effects(network, id, edges);
+        self.await_healing();
         let shaped = match network.unshape(id) {
             Ok(shaped) => shaped,
             Err(error) => {
@@ -56,19 +55,12 @@ impl Injection<'_> {
             return Ok((Effect::NoEffect(why), healed));
         }
         let proof = Proof::Shaped(shaped);
-        if !seen {
-            self.installed(&proof);
-        }
+        self.installed(&proof);
         Ok((Effect::Installed(proof), healed))
     }
 
-    /// Announces the proof as soon as there is one; returns whether there was, in time.
-    fn await_effects(
-        &mut self,
-        network: &dyn Network,
-        id: ShapingId,
-        edges: &BTreeSet<Edge>,
-    ) -> bool {
+    /// Announces the proof as soon as there is one.
+    fn await_effects(&mut self, network: &dyn Network, id: ShapingId, edges: &BTreeSet<Edge>) {
         let senders = senders(edges);
         while !self.is_over_unmet(&senders) {
             let shaped = network.shaped(id);
@@ -76,7 +68,7 @@ impl Injection<'_> {
                 && unproven(shaped).is_none()
             {
                 self.installed(&Proof::Shaped(shaped.clone()));
-                return true;
+                return;
             }
             // A backend that cannot count now may do so at the end; that count decides.
             self.wait_to_poll_after(network.look_interval());
@@ -89,7 +81,6 @@ impl Injection<'_> {
                 self.trigger_traffic(edges, round);
             }
         }
-        false
     }
 
     /// Resets the connections over these edges, so that they are opened anew.

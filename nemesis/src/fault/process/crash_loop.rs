@@ -1,24 +1,18 @@
 //! `crash-loop`: proven by the processes reaped, and by the one that serves in the end.
 
-use std::{collections::BTreeSet, fmt, time::Instant};
+use std::{collections::BTreeSet, time::Instant};
 
-use super::{parts, sleeper, small, some, whom};
+use super::{notation, small, some, whom};
 use crate::{
-    fault::generator::{Generator, Lasts, StrengthStream},
-    fault::injection::{
-        Injection, Outcome, at_least_one, each, each_in_parallel, lingers, messages, proven,
-    },
-    fault::{Fault, FaultClass, Particulars, Problem, Targets},
-    network::Switch,
+    fault::generator::{DurationRule, Generator, StrengthStream},
+    fault::injection::{Failures, FaultResult, Injection, at_least_one, each, each_in_parallel},
+    fault::{Fault, FaultClass, Targets},
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeResult, cannot},
+    probe::{N1, Probe, cannot},
     process::{Lifecycle, State},
-    proof::{CrashLooped, Effect, Proof},
-    sandbox::Sandbox,
+    proof::{CrashLooped, Proof},
     text::spaced,
 };
-
-const FORM: &str = "crash-loop n1: 5` (2 to 1000 kills) or `crash-loop leader: 3";
 
 /// A node that is killed as often as it comes up.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,28 +23,13 @@ pub struct CrashLoop {
     pub kills: u16,
 }
 
-impl fmt::Display for CrashLoop {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "crash-loop {}: {}", self.targets, self.kills)
-    }
-}
-
-impl Particulars for CrashLoop {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
-        let (targets, kills) = parts(text, "", FORM)?;
-        match u16::try_from(kills) {
-            Ok(kills @ 2..=1000) => Ok(Self { targets, kills }),
-            _ => Err(Problem::Form(FORM)),
-        }
-    }
-
-    fn targets(&self) -> Option<&Targets> {
-        Some(&self.targets)
-    }
+notation! {
+    CrashLoop "crash-loop", kills: 2..=1000, "",
+    "crash-loop n1: 5` (2 to 1000 kills) or `crash-loop leader: 3"
 }
 
 pub(crate) const SOME: Generator = Generator {
-    lasts: Lasts::UntilUpAgain,
+    duration: DurationRule::UntilUpAgain,
     ..some(FaultClass::CrashLoop, |draw| {
         Fault::CrashLoop(CrashLoop {
             targets: whom(draw),
@@ -60,7 +39,7 @@ pub(crate) const SOME: Generator = Generator {
 };
 
 impl Injection<'_> {
-    pub(crate) fn crash_loop(&mut self, nodes: &BTreeSet<Node>, fault: &CrashLoop) -> Outcome {
+    pub(crate) fn crash_loop(&mut self, nodes: &BTreeSet<Node>, fault: &CrashLoop) -> FaultResult {
         let processes = self.processes("that can be ended")?;
         let what = format!("kill {} as often as it comes up", spaced(nodes));
         self.injecting_at(nodes, &what);
@@ -71,10 +50,12 @@ impl Injection<'_> {
             Ok(self.kill_again(processes, node, fault.kills))
         });
         let mut looped: Vec<CrashLooped> = Vec::new();
-        let mut trouble = messages(&errors);
+        let mut failures = Failures::of_kills(&errors);
         for (first, (mut pids, why)) in killed.into_iter().zip(again) {
             pids.insert(0, first.pid);
-            trouble.extend(why);
+            if let Some(why) = why {
+                failures.push(why);
+            }
             looped.push(CrashLooped {
                 node: first.node,
                 pids,
@@ -88,16 +69,9 @@ impl Injection<'_> {
             });
         }
         self.healing();
-        let all_run = self.bring_up(processes, &mut looped, &mut trouble);
-        let healed = all_run && !lingers(&errors);
-        if !is_loop && trouble.is_empty() {
-            let why = "it did not come up a second time while there was time to kill it".to_owned();
-            return Ok((Effect::NoEffect(why), healed));
-        }
-        Ok((
-            proven(Proof::CrashLooped { nodes: looped }, &trouble),
-            healed,
-        ))
+        self.bring_up(processes, &mut looped, &mut failures);
+        let otherwise = "it did not come up a second time while there was time to kill it";
+        Ok(failures.proven_if(is_loop, Proof::CrashLooped { nodes: looped }, otherwise))
     }
 
     /// Starts a node and kills it once it serves, until it was killed often enough (it was once) or
@@ -134,19 +108,17 @@ impl Injection<'_> {
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGKILL, held by pidfd",
     description: "kill a process three times, starting it in between",
-    attempt,
+    attempt: |rig| {
+        let processes = rig.sleeper()?;
+        let mut pids = vec![processes.kill(N1)?.pid];
+        for _ in 0..2 {
+            processes.start(N1)?;
+            pids.push(processes.kill(N1)?.pid);
+        }
+        pids.dedup();
+        match pids.len() {
+            3 => Ok("three processes in turn, each reaped".to_owned()),
+            _ => cannot(format!("one process was reaped twice: {pids:?}")),
+        }
+    },
 };
-
-fn attempt(_: &Sandbox, switch: &Switch, _: &ProbeBudget) -> ProbeResult {
-    let processes = sleeper(switch)?;
-    let mut pids = vec![processes.kill(N1)?.pid];
-    for _ in 0..2 {
-        processes.start(N1)?;
-        pids.push(processes.kill(N1)?.pid);
-    }
-    pids.dedup();
-    match pids.len() {
-        3 => Ok("three processes in turn, each reaped".to_owned()),
-        _ => cannot(format!("one process was reaped twice: {pids:?}")),
-    }
-}

@@ -2,17 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use super::{anybody, sleeper, some};
+use super::{anybody, some};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{Injection, Outcome, at_least_one, each, lingers, messages, proven},
+    fault::injection::{Failures, FaultResult, Injection, at_least_one, each},
     fault::{Fault, FaultClass, Targets},
-    network::Switch,
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeResult},
+    probe::{N1, Probe},
     process::Lifecycle,
     proof::Proof,
-    sandbox::Sandbox,
     text::spaced,
 };
 
@@ -23,7 +21,7 @@ pub(crate) const LEADER: Generator = anybody(FaultClass::Kill, |_| Fault::Kill(T
 pub(crate) const ALL: Generator = anybody(FaultClass::Kill, |_| Fault::Kill(Targets::All));
 
 impl Injection<'_> {
-    pub(crate) fn kill(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> Outcome {
+    pub(crate) fn kill(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {
         let processes = self.processes("that can be killed")?;
         let what = format!("kill {}", spaced(nodes));
         self.injecting_at(nodes, &what);
@@ -32,25 +30,21 @@ impl Injection<'_> {
         self.installed(&Proof::Killed {
             processes: killed.clone(),
         });
-        self.await_heal_time();
-        self.healing();
-        let mut trouble = messages(&errors);
-        let healed = self.bring_up(processes, &mut killed, &mut trouble) && !lingers(&errors);
-        let proof = Proof::Killed { processes: killed };
-        Ok((proven(proof, &trouble), healed))
+        self.await_healing();
+        let mut failures = Failures::of_kills(&errors);
+        self.bring_up(processes, &mut killed, &mut failures);
+        Ok(failures.proven(Proof::Killed { processes: killed }))
     }
 }
 
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGKILL, held by pidfd",
     description: "kill a process, start another in its place",
-    attempt,
+    attempt: |rig| {
+        let processes = rig.sleeper()?;
+        let killed = processes.kill(N1)?;
+        processes.start(N1)?;
+        let _ = processes.kill(N1)?;
+        Ok(format!("gone after {} µs", killed.gone_after_us))
+    },
 };
-
-fn attempt(_: &Sandbox, switch: &Switch, _: &ProbeBudget) -> ProbeResult {
-    let processes = sleeper(switch)?;
-    let killed = processes.kill(N1)?;
-    processes.start(N1)?;
-    let _ = processes.kill(N1)?;
-    Ok(format!("gone after {} µs", killed.gone_after_us))
-}

@@ -2,32 +2,27 @@
 
 use std::{
     collections::BTreeSet,
-    fmt, thread,
+    thread,
     time::{Duration, Instant},
 };
 
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 
-use super::{parts, sleeper, some, whom};
+use super::{notation, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
-    fault::injection::{
-        Injection, Outcome, at_least_one, each, each_in_parallel, lingers, messages, proven,
-    },
-    fault::{Fault, FaultClass, Particulars, Problem, Targets},
-    network::Switch,
+    fault::injection::{Failures, FaultResult, Injection, at_least_one, each, each_in_parallel},
+    fault::{Fault, FaultClass, Targets},
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeResult, cannot},
+    probe::{N1, Probe, cannot},
     process::{Lifecycle, ProcessError},
-    proof::{Effect, Proof, StartKilled},
-    sandbox::Sandbox,
+    proof::{Proof, StartKilled},
+    sync::micros,
     text::spaced,
 };
 
 /// How often a start is tried to be met before it is over, each time in half the time.
 const START_KILLS_MAX: u32 = 6;
-
-const FORM: &str = "kill-starting n1: 20ms` (1ms to 10000ms) or `kill-starting all: 5ms";
 
 /// A node that is killed while it starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,26 +33,10 @@ pub struct StartKill {
     pub within: Duration,
 }
 
-impl fmt::Display for StartKill {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let within_ms = self.within.as_millis();
-        write!(f, "kill-starting {}: {within_ms}ms", self.targets)
-    }
-}
-
-impl Particulars for StartKill {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
-        let (targets, within_ms) = parts(text, "ms", FORM)?;
-        if !(1..=10_000).contains(&within_ms) {
-            return Err(Problem::Form(FORM));
-        }
-        let within = Duration::from_millis(within_ms.into());
-        Ok(Self { targets, within })
-    }
-
-    fn targets(&self) -> Option<&Targets> {
-        Some(&self.targets)
-    }
+notation! {
+    StartKill "kill-starting",
+    within as Duration::from_millis | Duration::as_millis: 1..=10_000, "ms",
+    "kill-starting n1: 20ms` (1ms to 10000ms) or `kill-starting all: 5ms"
 }
 
 pub(crate) const SOME: Generator = some(FaultClass::StartKill, |draw| {
@@ -68,7 +47,11 @@ pub(crate) const SOME: Generator = some(FaultClass::StartKill, |draw| {
 });
 
 impl Injection<'_> {
-    pub(crate) fn kill_starting(&mut self, nodes: &BTreeSet<Node>, fault: &StartKill) -> Outcome {
+    pub(crate) fn kill_starting(
+        &mut self,
+        nodes: &BTreeSet<Node>,
+        fault: &StartKill,
+    ) -> FaultResult {
         let processes = self.processes("that can be ended")?;
         let what = format!("kill {}, and once more while it starts", spaced(nodes));
         self.injecting_at(nodes, &what);
@@ -84,23 +67,15 @@ impl Injection<'_> {
                 processes: done.clone(),
             });
         }
-        self.await_heal_time();
-        self.healing();
-        let mut trouble = messages(&errors);
-        let all_run = self.bring_up(processes, &mut killed, &mut trouble);
+        self.await_healing();
+        let mut failures = Failures::of_kills(&errors);
+        self.bring_up(processes, &mut killed, &mut failures);
         for one in &mut done {
             let first = killed.iter().find(|first| first.node == one.node);
             one.successor = first.and_then(|first| first.successor.clone());
         }
-        let healed = all_run && !lingers(&errors);
-        if !met && trouble.is_empty() {
-            let why = "it was up before it was killed, however soon".to_owned();
-            return Ok((Effect::NoEffect(why), healed));
-        }
-        Ok((
-            proven(Proof::StartKilled { processes: done }, &trouble),
-            healed,
-        ))
+        let otherwise = "it was up before it was killed, however soon";
+        Ok(failures.proven_if(met, Proof::StartKilled { processes: done }, otherwise))
     }
 
     /// Starts a node and kills it after a drawn time. One that is up by then is started once more,
@@ -125,11 +100,10 @@ impl Injection<'_> {
             let was_up = processes.listens(node)? || serves;
             let killed = processes.kill(node)?;
             if !was_up || tries == START_KILLS_MAX {
-                let killed_after_us = killed_after.as_micros();
                 return Ok(StartKilled {
                     node,
                     pid: killed.pid,
-                    killed_after_us: u64::try_from(killed_after_us).unwrap_or(u64::MAX),
+                    killed_after_us: micros(killed_after),
                     was_up,
                     successor: None,
                 });
@@ -142,19 +116,17 @@ impl Injection<'_> {
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGSTOP, a look at its sockets, SIGKILL",
     description: "start a process, kill it before it listens",
-    attempt,
+    attempt: |rig| {
+        let processes = rig.sleeper()?;
+        let _ = processes.pause(N1)?;
+        let listens = processes.listens(N1)?;
+        let killed = processes.kill(N1)?;
+        if listens {
+            return cannot("a `sleep` was seen to listen");
+        }
+        Ok(format!(
+            "gone after {} µs, not listening yet",
+            killed.gone_after_us
+        ))
+    },
 };
-
-fn attempt(_: &Sandbox, switch: &Switch, _: &ProbeBudget) -> ProbeResult {
-    let processes = sleeper(switch)?;
-    let _ = processes.pause(N1)?;
-    let listens = processes.listens(N1)?;
-    let killed = processes.kill(N1)?;
-    if listens {
-        return cannot("a `sleep` was seen to listen");
-    }
-    Ok(format!(
-        "gone after {} µs, not listening yet",
-        killed.gone_after_us
-    ))
-}

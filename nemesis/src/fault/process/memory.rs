@@ -1,27 +1,23 @@
 //! `memory`: proven by a process that met its limit.
 
-use std::{collections::BTreeSet, fmt};
+use std::collections::BTreeSet;
 
-use super::{parts, small, some, started, whom};
+use super::{notation, small, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{
-        Injection, LATE_EXIT, Outcome, STARTS_MAX, at_least_one, each, messages, proven,
+        Failures, FaultResult, Injection, LATE_EXIT, STARTS_MAX, at_least_one, each,
     },
-    fault::{Fault, FaultClass, Particulars, Problem, Targets},
-    network::Switch,
+    fault::{Fault, FaultClass, Targets},
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeResult, cannot},
+    probe::{N1, Probe, cannot},
     process::{Lifecycle, State},
     proof::{Effect, Proof, Starved},
-    sandbox::Sandbox,
     text::spaced,
 };
 
 /// How much room at most a node is taken to need when it starts, beyond what it has when it runs.
 const NARROW: u64 = 64 << 20;
-
-const FORM: &str = "memory n1: 4mb` (0mb to 1048576mb) or `memory leader: 0mb";
 
 /// A node that gets little more memory than it has.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,24 +28,9 @@ pub struct MemoryLimit {
     pub room_mb: u32,
 }
 
-impl fmt::Display for MemoryLimit {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "memory {}: {}mb", self.targets, self.room_mb)
-    }
-}
-
-impl Particulars for MemoryLimit {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
-        let (targets, room_mb) = parts(text, "mb", FORM)?;
-        if room_mb > 1 << 20 {
-            return Err(Problem::Form(FORM));
-        }
-        Ok(Self { targets, room_mb })
-    }
-
-    fn targets(&self) -> Option<&Targets> {
-        Some(&self.targets)
-    }
+notation! {
+    MemoryLimit "memory", room_mb: 0..=1 << 20, "mb",
+    "memory n1: 4mb` (0mb to 1048576mb) or `memory leader: 0mb"
 }
 
 pub(crate) const SOME: Generator = some(FaultClass::Memory, |draw| {
@@ -60,7 +41,11 @@ pub(crate) const SOME: Generator = some(FaultClass::Memory, |draw| {
 });
 
 impl Injection<'_> {
-    pub(crate) fn limit_memory(&mut self, nodes: &BTreeSet<Node>, fault: &MemoryLimit) -> Outcome {
+    pub(crate) fn limit_memory(
+        &mut self,
+        nodes: &BTreeSet<Node>,
+        fault: &MemoryLimit,
+    ) -> FaultResult {
         let room = u64::from(fault.room_mb) << 20;
         let processes = self.processes("whose memory can be limited")?;
         let what = format!("no more than {} MiB more for {}", room >> 20, spaced(nodes));
@@ -71,46 +56,38 @@ impl Injection<'_> {
         for one in &limited {
             self.has_met(one.node, one.pid);
         }
-        let mut seen = false;
         while !self.is_over() {
             for one in &mut limited {
                 self.sample(processes, one);
             }
-            if !seen && limited.iter().any(Starved::met) {
-                seen = true;
+            if !self.is_installed && limited.iter().any(Starved::met) {
                 self.installed(&Proof::Starved {
                     processes: limited.clone(),
                 });
             }
-            if !seen && self.next_trigger().is_some_and(|round| round < 2) {
+            if !self.is_installed && self.next_trigger().is_some_and(|round| round < 2) {
                 self.restart_within(processes, &mut limited);
             }
             self.wait_to_poll();
         }
         self.healing();
-        let mut trouble = messages(&errors);
-        let mut healed = true;
+        let mut failures = Failures::of(&errors);
         for one in &mut limited {
             if let Some(error) = self.allow(processes, one) {
-                healed = false;
-                trouble.push(error);
+                failures.push_unhealed(error);
             }
         }
         let down = limited.iter_mut().filter(|one| one.ended.is_some());
-        healed &= self.bring_up(processes, down, &mut trouble);
+        self.bring_up(processes, down, &mut failures);
         let met = limited.iter().any(Starved::met);
-        if !met && trouble.is_empty() {
-            let why = "it asked for no more memory than it was allowed".to_owned();
-            return Ok((Effect::NoEffect(why), healed));
-        }
         let proof = Proof::Starved { processes: limited };
-        if met && !seen {
-            self.installed(&proof);
-        }
         if met {
-            return Ok((proven(proof, &trouble), healed));
+            self.installed(&proof);
+        } else if !failures.is_empty() {
+            return Ok(failures.conclude(Effect::Indeterminate(failures.to_string())));
         }
-        Ok((Effect::Indeterminate(trouble.join("; ")), healed))
+        let otherwise = "it asked for no more memory than it was allowed";
+        Ok(failures.proven_if(met, proof, otherwise))
     }
 
     /// Lifts the limit, after a last look at it; tells what is wrong where it stays.
@@ -186,22 +163,21 @@ const GROWS: &str = "a=x; for i in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "RLIMIT_DATA, set from outside",
     description: "limit a process that takes more and more, see it refused",
-    attempt,
+    attempt: |rig| {
+        let processes = rig.start("sh", &["-c", GROWS])?;
+        let _ = processes.pause(N1)?;
+        let limited = processes.limit_memory(N1, 8 << 20)?;
+        processes.resume(N1)?;
+        let most = || processes.memory(N1).unwrap_or_default();
+        let died = || matches!(processes.state(N1), State::Died(_)) || most() > limited.limit;
+        rig.budget
+            .until("it did not ask for more memory than it was allowed", died)?;
+        let kib = limited.limit >> 10;
+        match processes.state(N1) {
+            State::Died(_) => Ok(format!("refused above {kib} KiB of data, and ended by it")),
+            _ => cannot(format!(
+                "it got more than the {kib} KiB of data that it was allowed"
+            )),
+        }
+    },
 };
-
-fn attempt(_: &Sandbox, switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
-    let processes = started(switch, "sh", &["-c", GROWS])?;
-    let _ = processes.pause(N1)?;
-    let limited = processes.limit_memory(N1, 8 << 20)?;
-    processes.resume(N1)?;
-    let most = || processes.memory(N1).unwrap_or_default();
-    let died = || matches!(processes.state(N1), State::Died(_)) || most() > limited.limit;
-    budget.until("it did not ask for more memory than it was allowed", died)?;
-    let kib = limited.limit >> 10;
-    match processes.state(N1) {
-        State::Died(_) => Ok(format!("refused above {kib} KiB of data, and ended by it")),
-        _ => cannot(format!(
-            "it got more than the {kib} KiB of data that it was allowed"
-        )),
-    }
-}

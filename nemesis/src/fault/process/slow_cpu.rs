@@ -1,22 +1,18 @@
 //! `slow-cpu`: proven by the stops that were seen.
 
-use std::{collections::BTreeSet, fmt};
+use std::collections::BTreeSet;
 
-use super::{parts, small, some, started, whom};
+use super::{notation, small, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
-    fault::injection::{Injection, Outcome, at_least_one, each, messages, proven},
-    fault::{Fault, FaultClass, Particulars, Problem, Targets},
-    network::Switch,
+    fault::injection::{Failures, FaultResult, Injection, at_least_one, each},
+    fault::{Fault, FaultClass, Targets},
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeResult},
+    probe::{N1, Probe},
     process::Lifecycle,
-    proof::{Effect, Proof, Slowed},
-    sandbox::Sandbox,
+    proof::{Proof, Slowed},
     text::spaced,
 };
-
-const FORM: &str = "slow-cpu n1: 20%` (1% to 99%) or `slow-cpu leader: 5%";
 
 /// A node that gets a share of the processor.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,24 +23,9 @@ pub struct SlowCpu {
     pub percent: u8,
 }
 
-impl fmt::Display for SlowCpu {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "slow-cpu {}: {}%", self.targets, self.percent)
-    }
-}
-
-impl Particulars for SlowCpu {
-    fn read(_: &str, text: &str) -> Result<Self, Problem> {
-        let (targets, percent) = parts(text, "%", FORM)?;
-        match u8::try_from(percent) {
-            Ok(percent @ 1..=99) => Ok(Self { targets, percent }),
-            _ => Err(Problem::Form(FORM)),
-        }
-    }
-
-    fn targets(&self) -> Option<&Targets> {
-        Some(&self.targets)
-    }
+notation! {
+    SlowCpu "slow-cpu", percent: 1..=99, "%",
+    "slow-cpu n1: 20%` (1% to 99%) or `slow-cpu leader: 5%"
 }
 
 pub(crate) const SOME: Generator = some(FaultClass::SlowCpu, |draw| {
@@ -55,7 +36,7 @@ pub(crate) const SOME: Generator = some(FaultClass::SlowCpu, |draw| {
 });
 
 impl Injection<'_> {
-    pub(crate) fn slow_cpu(&mut self, nodes: &BTreeSet<Node>, fault: &SlowCpu) -> Outcome {
+    pub(crate) fn slow_cpu(&mut self, nodes: &BTreeSet<Node>, fault: &SlowCpu) -> FaultResult {
         let percent = fault.percent;
         let processes = self.processes("that can be slowed down")?;
         let what = format!("let {} run {percent} % of the time", spaced(nodes));
@@ -64,57 +45,47 @@ impl Injection<'_> {
             processes.slow(node, percent).map(|_| node)
         }))?;
         self.mark_in_force();
-        let mut seen = false;
-        while !self.is_over() && !seen {
-            let so_far: Vec<Slowed> = slowed
-                .iter()
-                .filter_map(|node| processes.slowed(*node))
-                .collect();
-            seen = so_far.iter().any(|one| one.stops > 0);
-            if seen {
+        while !self.is_over() && !self.is_installed {
+            let so_far = slowed.iter().filter_map(|node| processes.slowed(*node));
+            let so_far: Vec<Slowed> = so_far.collect();
+            if so_far.iter().any(|one| one.stops > 0) {
                 self.installed(&Proof::Slowed { processes: so_far });
             } else {
                 self.wait_to_poll();
             }
         }
-        self.await_heal_time();
-        self.healing();
+        self.await_healing();
         let slowed: BTreeSet<Node> = slowed.into_iter().collect();
-        let (hastened, stuck) = each(&slowed, |node| processes.hasten(node));
-        let healed = stuck.is_empty();
-        let trouble = messages(errors.iter().chain(&stuck));
-        if hastened.iter().all(|one| one.stops == 0) && trouble.is_empty() {
-            let why = "it was never seen to stand still".to_owned();
-            return Ok((Effect::NoEffect(why), healed));
+        let (processes, stuck) = each(&slowed, |node| processes.hasten(node));
+        let mut failures = Failures::of(&errors);
+        for error in stuck {
+            failures.push_unhealed(error);
         }
-        let proof = Proof::Slowed {
-            processes: hastened,
-        };
-        if !seen {
+        let met = processes.iter().any(|one| one.stops > 0);
+        let proof = Proof::Slowed { processes };
+        if met || !failures.is_empty() {
             self.installed(&proof);
         }
-        Ok((proven(proof, &trouble), healed))
+        Ok(failures.proven_if(met, proof, "it was never seen to stand still"))
     }
 }
 
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGSTOP and SIGCONT, in turn",
     description: "let a process that is never idle run 20 % of the time",
-    attempt,
+    attempt: |rig| {
+        let processes = rig.start("sh", &["-c", "while :; do :; done"])?;
+        processes.slow(N1, 20)?;
+        let seen = || processes.slowed(N1).is_some_and(|so_far| so_far.stops >= 4);
+        let seen = rig.budget.until("it was not seen to stop and go", seen);
+        let slowed = processes.hasten(N1)?;
+        let _ = processes.kill(N1)?;
+        seen?;
+        let ms = |us: u64| us / 1000;
+        let (had, of) = (ms(slowed.cpu_us), ms(slowed.lasted_us));
+        Ok(format!(
+            "{} stops, {had} of {of} ms of processor time",
+            slowed.stops
+        ))
+    },
 };
-
-fn attempt(_: &Sandbox, switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
-    let processes = started(switch, "sh", &["-c", "while :; do :; done"])?;
-    processes.slow(N1, 20)?;
-    let seen = || processes.slowed(N1).is_some_and(|so_far| so_far.stops >= 4);
-    let seen = budget.until("it was not seen to stop and go", seen);
-    let slowed = processes.hasten(N1)?;
-    let _ = processes.kill(N1)?;
-    seen?;
-    let ms = |us: u64| us / 1000;
-    let (had, of) = (ms(slowed.cpu_us), ms(slowed.lasted_us));
-    Ok(format!(
-        "{} stops, {had} of {of} ms of processor time",
-        slowed.stops
-    ))
-}

@@ -2,19 +2,15 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use super::{anybody, sleeper, some, whom};
+use super::{anybody, some, whom};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{
-        Injection, Outcome, at_least_one, each_in_parallel, lingers, messages, proven,
-    },
+    fault::injection::{Failures, FaultResult, Injection, at_least_one, each_in_parallel},
     fault::{Fault, FaultClass, Targets},
-    network::Switch,
     node::Node,
-    probe::{N1, Probe, ProbeBudget, ProbeResult},
+    probe::{N1, Probe},
     process::Lifecycle,
     proof::{Effect, Proof},
-    sandbox::Sandbox,
     text::spaced,
 };
 
@@ -30,7 +26,7 @@ pub(crate) const RESTART_ALL: Generator =
 
 impl Injection<'_> {
     /// SIGTERM; started again when healed, or at once.
-    pub(crate) fn stop(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> Outcome {
+    pub(crate) fn stop(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {
         let at_once = matches!(self.planned.fault, Fault::Restart(_));
         let processes = self.processes("that can be ended")?;
         let what = format!("stop {}", spaced(nodes));
@@ -46,41 +42,36 @@ impl Injection<'_> {
             });
         }
         if !at_once {
-            self.await_heal_time();
-            self.healing();
+            self.await_healing();
         }
-        let mut healed = !lingers(&errors);
-        let mut trouble = messages(&errors);
-
-        healed &= self.bring_up(processes, &mut stopped, &mut trouble);
+        let mut failures = Failures::of_kills(&errors);
+        self.bring_up(processes, &mut stopped, &mut failures);
         if at_once {
             // Who is back may have led: what that does to clients shows now.
-            self.await_heal_time();
-            self.healing();
+            self.await_healing();
         }
         let proof = Proof::Stopped { processes: stopped };
-        if in_order {
-            return Ok((proven(proof, &trouble), healed));
+        if !in_order && failures.is_empty() {
+            return Ok(failures.conclude(Effect::Indeterminate(proof.to_string())));
         }
-        trouble.insert(0, proof.to_string());
-        Ok((Effect::Indeterminate(trouble.join("; ")), healed))
+        Ok(failures.proven(proof))
     }
 }
 
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGTERM, held by pidfd",
     description: "tell a process to end, see how it ended",
-    attempt,
+    attempt: |rig| {
+        let processes = rig.sleeper()?;
+        let stopped = processes.terminate(N1, rig.budget.wait)?;
+        if !stopped.in_order {
+            return Err(rig
+                .budget
+                .timed_out("`sleep` did not end when it was told to"));
+        }
+        Ok(format!(
+            "{} after {} µs",
+            stopped.status, stopped.gone_after_us
+        ))
+    },
 };
-
-fn attempt(_: &Sandbox, switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
-    let processes = sleeper(switch)?;
-    let stopped = processes.terminate(N1, budget.wait)?;
-    if !stopped.in_order {
-        return Err(budget.timed_out("`sleep` did not end when it was told to"));
-    }
-    Ok(format!(
-        "{} after {} µs",
-        stopped.status, stopped.gone_after_us
-    ))
-}
