@@ -43,7 +43,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     // Two want to lead, and the members change.
     Composition {
         least: 4,
-        takes_ms: 3500,
+        takes_ms: 2700,
         steps: &[
             (0, 1000, "campaign $a"),
             (0, 1000, "campaign $b"),
@@ -74,7 +74,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     // A machine that moves: it stands still, and its addresses follow later.
     Composition {
         least: 3,
-        takes_ms: 3500,
+        takes_ms: 3000,
         steps: &[(0, 1200, "pause leader"), (100, 1900, "isolate leader")],
         // Or whoever is elected next is killed at once, before it can commit anything.
         variant: &[
@@ -103,7 +103,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     // A change that nobody else hears of has to outlast a crash, and then to be forgotten.
     Composition {
         least: 5,
-        takes_ms: 4000,
+        takes_ms: 3400,
         steps: &[
             (0, 400, "transfer $c"),
             (500, 2000, "shrink $a $b: isolated"),
@@ -203,6 +203,17 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         ],
         variant: &[],
     },
+    // A vote cannot be stored, and then a snapshot finds no room.
+    Composition {
+        least: 5,
+        takes_ms: 2000,
+        steps: &[
+            (0, 400, "disk $a: write-error"),
+            (0, 800, "campaign $b"),
+            (300, 400, "disk $c: full after 1kb"),
+        ],
+        variant: &[],
+    },
     // The heir never hears that it is one.
     Composition {
         least: 3,
@@ -271,18 +282,20 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         variant: &[],
     },
     // The clients stay with a leader that is cut off, and whose clock is set back. Its successor
-    // hardly begins, and it campaigns with the longest log, whose end only it has.
+    // hardly begins, and it campaigns with the longest log, whose end only it has, among nodes that
+    // have dropped theirs.
     Composition {
         least: 5,
         takes_ms: 3000,
         steps: &[
             (0, 300, "transfer $a"),
-            (300, 1500, "clients $b $c $d $e"),
-            (300, 1100, "isolate $a"),
+            (300, 1900, "clients $b $c $d $e"),
+            (300, 1300, "isolate $a"),
             (400, 1600, "clock $a: -30s"),
             (400, 1600, "clock $b $c: +30s"),
-            (1300, 900, "isolate leader"),
-            (1500, 700, "campaign $a"),
+            (1150, 600, "compact $b $c $d $e"),
+            (1500, 900, "isolate leader"),
+            (1650, 700, "campaign $a"),
         ],
         variant: &[],
     },
