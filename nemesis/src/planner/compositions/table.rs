@@ -169,7 +169,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         variant: &[],
     },
     // A node misses the removal of the leader and the log that has it, crashes twice while it
-    // catches up, and is to lead with what it has then.
+    // catches up on a slow disk, and is to lead with what it has then.
     Composition {
         least: 5,
         takes_ms: 4500,
@@ -179,7 +179,8 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
             (400, 2600, "shrink $b"),
             (1000, 100, "compact $c $d $e"),
             (1100, 1000, "packets $a: delay 30ms"),
-            (1600, 200, "kill $a"),
+            (1400, 400, "disk $a: slow-fsync 150ms"),
+            (1800, 200, "kill $a"),
             (2500, 200, "power-loss $a"),
             (2500, 200, "kill $e"),
             (3900, 600, "transfer $a"),
