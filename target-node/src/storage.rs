@@ -51,7 +51,7 @@ use thiserror::Error;
 pub(crate) use identity::Identity;
 pub(crate) use inspect::{Condition, inspect};
 pub(crate) use recover::Repair;
-pub(crate) use simulated::{End, SimulatedStorage};
+pub(crate) use simulated::{ExitKind, SimulatedStorage};
 pub(crate) use writer::Writer;
 
 use crate::defect::Defects;

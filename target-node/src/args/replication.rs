@@ -10,8 +10,8 @@ use crate::quorum::Repair;
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct ReplicationArgs {
     /// Who decides what is written, and how many nodes must have it
-    #[arg(long, value_enum, default_value_t = Kind::Raft)]
-    replication: Kind,
+    #[arg(long, value_enum, default_value_t = ReplicationMode::Raft)]
+    replication: ReplicationMode,
     /// semisync: go on without the backups when none answers in this time [default: 500]
     #[arg(long, value_name = "MS")]
     semisync_timeout_ms: Option<u64>,
@@ -34,7 +34,7 @@ pub(super) struct ReplicationArgs {
 
 /// A mode of replication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Kind {
+enum ReplicationMode {
     /// A majority elects a leader, which orders everything
     Raft,
     /// A primary; a write must be on all backups
@@ -79,7 +79,7 @@ pub(crate) enum Conditional {
 impl ReplicationArgs {
     /// Refuses flags of a mode that is not chosen: they would be without effect.
     pub(super) fn into_mode(self, nodes: usize) -> Result<Replication, ArgsError> {
-        let is_semisync = self.replication == Kind::Semisync;
+        let is_semisync = self.replication == ReplicationMode::Semisync;
         if self.semisync_timeout_ms.is_some() && !is_semisync {
             return Err(ArgsError::OtherMode("--semisync-timeout-ms", "semisync"));
         }
@@ -91,17 +91,17 @@ impl ReplicationArgs {
             ("--conditional", self.conditional.is_some()),
         ];
         let stranger = strangers.into_iter().find(|&(_, is_given)| is_given);
-        if let Some((flag, _)) = stranger.filter(|_| self.replication != Kind::Quorum) {
+        if let Some((flag, _)) = stranger.filter(|_| self.replication != ReplicationMode::Quorum) {
             return Err(ArgsError::OtherMode(flag, "quorum"));
         }
         Ok(match self.replication {
-            Kind::Raft => Replication::Raft,
-            Kind::Sync => Replication::Sync,
-            Kind::Semisync => Replication::Semisync {
+            ReplicationMode::Raft => Replication::Raft,
+            ReplicationMode::Sync => Replication::Sync,
+            ReplicationMode::Semisync => Replication::Semisync {
                 timeout_ms: self.semisync_timeout_ms.unwrap_or(500),
             },
-            Kind::Async => Replication::Async,
-            Kind::Quorum => Replication::Quorum(self.quorum(nodes)),
+            ReplicationMode::Async => Replication::Async,
+            ReplicationMode::Quorum => Replication::Quorum(self.quorum(nodes)),
         })
     }
 

@@ -38,7 +38,7 @@ impl<C: ReplicatedLog> Driver<C> {
         Ok(self.status())
     }
 
-    fn carry_order(&mut self, order: Order) -> Result<(), Refusal> {
+    fn carry_order(&mut self, order: Order) -> Result<(), OrderRefusal> {
         let raft = self.core.raft_mut().ok_or_else(unsupported);
         match order {
             Order::Transfer { to } => transfer(raft?, to)?,
@@ -83,27 +83,27 @@ impl<C: ReplicatedLog> Driver<C> {
 }
 
 /// Why an order is not carried out.
-pub(super) type Refusal = (ErrorCode, String);
+pub(super) type OrderRefusal = (ErrorCode, String);
 
-pub(super) fn unsupported() -> Refusal {
+pub(super) fn unsupported() -> OrderRefusal {
     let why = "a node of this mode of replication cannot do that";
     (ErrorCode::Unsupported, why.to_owned())
 }
 
-fn not_leader() -> Refusal {
+fn not_leader() -> OrderRefusal {
     let why = "only the leader can do that, and this node does not lead";
     (ErrorCode::NotLeader, why.to_owned())
 }
 
 /// Why a node without a vote does not lead: it is a learner, or no member at all.
-fn no_vote(raft: &Raft, id: NodeId, why: String) -> Refusal {
+fn no_vote(raft: &Raft, id: NodeId, why: String) -> OrderRefusal {
     match raft.members().contains(id) {
         true => (ErrorCode::Learner, why),
         false => (ErrorCode::Invalid, why),
     }
 }
 
-fn unchanged(error: &ChangeError) -> Refusal {
+fn unchanged(error: &ChangeError) -> OrderRefusal {
     let code = match error {
         ChangeError::NotLeader { .. } => return not_leader(),
         ChangeError::Pending(_) => ErrorCode::ConfchangePending,
@@ -114,7 +114,7 @@ fn unchanged(error: &ChangeError) -> Refusal {
     (code, error.to_string())
 }
 
-fn transfer(raft: &mut Raft, to: NodeId) -> Result<(), Refusal> {
+fn transfer(raft: &mut Raft, to: NodeId) -> Result<(), OrderRefusal> {
     raft.transfer(to).map_err(|error| match error {
         TransferError::NotLeader { .. } => not_leader(),
         TransferError::NotAVoter(id) => no_vote(raft, id, error.to_string()),
@@ -122,7 +122,7 @@ fn transfer(raft: &mut Raft, to: NodeId) -> Result<(), Refusal> {
 }
 
 /// Begins an election: asking first or not, or as the core was told at its start.
-fn campaign(raft: &mut Raft, asks_first: Option<bool>) -> Result<(), Refusal> {
+fn campaign(raft: &mut Raft, asks_first: Option<bool>) -> Result<(), OrderRefusal> {
     if raft.role() == Role::Leader {
         let why = "this node leads already; let it step down first";
         return Err((ErrorCode::Invalid, why.to_owned()));

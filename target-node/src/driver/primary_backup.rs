@@ -1,7 +1,7 @@
 //! Primary and backups, driven like any core with one log.
 
 use super::ReplicatedLog;
-use super::order::Refusal;
+use super::order::OrderRefusal;
 use crate::peer::Parcel;
 use crate::primary_backup::{Message, PrimaryBackup};
 use crate::protocol::ErrorCode;
@@ -77,7 +77,7 @@ impl ReplicatedLog for PrimaryBackup {
         self.term()
     }
 
-    fn promote(&mut self, epoch: Option<Term>) -> Result<Term, Refusal> {
+    fn promote(&mut self, epoch: Option<Term>) -> Result<Term, OrderRefusal> {
         self.promote(epoch)
             .map_err(|refused| (ErrorCode::Invalid, refused.to_string()))
     }

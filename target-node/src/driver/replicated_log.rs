@@ -5,7 +5,7 @@
 //! branch in the driver. What only one mode has, such as members and leases, the driver asks of
 //! that core itself: [`ReplicatedLog::raft`], [`ReplicatedLog::primary_backup`].
 
-use super::order::{Refusal, unsupported};
+use super::order::{OrderRefusal, unsupported};
 use crate::peer::{Envelope, Parcel};
 use crate::primary_backup::PrimaryBackup;
 use crate::raft::log::Log;
@@ -65,7 +65,7 @@ pub(crate) trait ReplicatedLog {
 
     /// Makes this node the primary of a new epoch, because somebody outside has decided so; its
     /// number.
-    fn promote(&mut self, _epoch: Option<Term>) -> Result<Term, Refusal> {
+    fn promote(&mut self, _epoch: Option<Term>) -> Result<Term, OrderRefusal> {
         Err(unsupported())
     }
 }

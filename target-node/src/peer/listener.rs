@@ -27,7 +27,7 @@ type InboundConnections = Arc<Mutex<BTreeMap<NodeId, AbortHandle>>>;
 
 /// Why a connection is dropped.
 #[derive(Debug, Error)]
-enum Refusal {
+enum ConnectionError {
     #[error("{0}")]
     Frame(#[from] FrameError),
     #[error("it did not say who it is")]
@@ -95,7 +95,7 @@ impl Connection {
         let console = self.context.console;
         let greeting = timeout(HELLO_TIMEOUT, self.greet())
             .await
-            .unwrap_or(Err(Refusal::Silent));
+            .unwrap_or(Err(ConnectionError::Silent));
         let end = match greeting {
             Ok(peer) => {
                 let this = tokio::spawn(async move { self.pass_on(peer).await });
@@ -112,9 +112,9 @@ impl Connection {
     }
 
     /// Learns who speaks; refuses strangers and other clusters.
-    async fn greet(&mut self) -> Result<NodeId, Refusal> {
+    async fn greet(&mut self) -> Result<NodeId, ConnectionError> {
         let Some((route, parcel)) = self.next().await? else {
-            return Err(Refusal::Silent);
+            return Err(ConnectionError::Silent);
         };
         let Parcel::Hello {
             cluster,
@@ -122,29 +122,29 @@ impl Connection {
             founders: theirs,
         } = parcel
         else {
-            return Err(Refusal::Silent);
+            return Err(ConnectionError::Silent);
         };
         let membership = &self.context.membership;
         if cluster != membership.realm() {
-            return Err(Refusal::Cluster(cluster));
+            return Err(ConnectionError::Cluster(cluster));
         }
         if route.from == membership.id || !membership.addresses.contains_key(&route.from) {
-            return Err(Refusal::Stranger(route.from));
+            return Err(ConnectionError::Stranger(route.from));
         }
         if route.to != membership.id {
-            return Err(Refusal::Misdirected(route.to));
+            return Err(ConnectionError::Misdirected(route.to));
         }
         let ours = &membership.founders;
         if !theirs.is_empty() && !ours.is_empty() && theirs != *ours {
             let ours = ours.clone();
-            return Err(Refusal::Founders { theirs, ours });
+            return Err(ConnectionError::Founders { theirs, ours });
         }
         self.context.directory.insert(route.from, client);
         Ok(route.from)
     }
 
     /// Passes on what the peer says until it closes. What the node is too busy for is dropped.
-    async fn pass_on(&mut self, peer: NodeId) -> Result<(), Refusal> {
+    async fn pass_on(&mut self, peer: NodeId) -> Result<(), ConnectionError> {
         let membership = &self.context.membership;
         let cluster = frame::cluster_hash(&membership.realm());
         let expected = Route {
@@ -154,10 +154,10 @@ impl Connection {
         };
         while let Some((route, parcel)) = self.next().await? {
             if route != expected {
-                return Err(Refusal::Changed);
+                return Err(ConnectionError::Changed);
             }
             if parcel.speaker().is_some_and(|speaker| speaker != peer) {
-                return Err(Refusal::Changed);
+                return Err(ConnectionError::Changed);
             }
             let _ = self
                 .context
@@ -168,7 +168,7 @@ impl Connection {
     }
 
     /// The next frame; none once the connection is closed or broken.
-    async fn next(&mut self) -> Result<Option<(Route, Parcel)>, Refusal> {
+    async fn next(&mut self) -> Result<Option<(Route, Parcel)>, ConnectionError> {
         loop {
             if let Some((route, parcel, used)) = frame::decode(&self.bytes[self.taken..])? {
                 self.taken += used;

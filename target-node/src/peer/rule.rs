@@ -30,7 +30,7 @@ pub(crate) struct AddressedParcel {
 }
 
 #[derive(Debug)]
-struct Entry {
+struct ActiveRule {
     id: u64,
     rule: NetRule,
     matched: u64,
@@ -40,7 +40,7 @@ struct Entry {
 /// All rules of a node, in the order they were made.
 #[derive(Debug, Default)]
 pub(crate) struct Rules {
-    entries: Vec<Entry>,
+    entries: Vec<ActiveRule>,
     last: u64,
 }
 
@@ -55,7 +55,7 @@ impl Rules {
         side: NetSide,
         addressed: AddressedParcel,
     ) -> Vec<AddressedParcel> {
-        let fits = |entry: &&mut Entry| entry.fits(side, &addressed);
+        let fits = |entry: &&mut ActiveRule| entry.fits(side, &addressed);
         let Some(entry) = self.entries.iter_mut().find(fits) else {
             return vec![addressed];
         };
@@ -85,7 +85,7 @@ impl Rules {
             }
         }
         self.last += 1;
-        self.entries.push(Entry {
+        self.entries.push(ActiveRule {
             id: self.last,
             rule,
             matched: 0,
@@ -99,7 +99,7 @@ impl Rules {
         &mut self,
         id: Option<u64>,
     ) -> Result<Vec<(NetSide, AddressedParcel)>, RuleError> {
-        let is_named = |entry: &Entry| id.is_none_or(|id| entry.id == id);
+        let is_named = |entry: &ActiveRule| id.is_none_or(|id| entry.id == id);
         if let Some(id) = id.filter(|_| !self.entries.iter().any(is_named)) {
             return Err(RuleError::NoRule(id));
         }
@@ -115,7 +115,7 @@ impl Rules {
     }
 
     pub(crate) fn list(&self) -> Vec<NetRuleState> {
-        let state = |entry: &Entry| NetRuleState {
+        let state = |entry: &ActiveRule| NetRuleState {
             id: entry.id,
             rule: entry.rule.clone(),
             matched: entry.matched,
@@ -125,7 +125,7 @@ impl Rules {
     }
 }
 
-impl Entry {
+impl ActiveRule {
     fn fits(&self, side: NetSide, addressed: &AddressedParcel) -> bool {
         let NetRule {
             on,

@@ -135,7 +135,7 @@ impl Membership {
 }
 
 /// What a leader keeps about nodes that it no longer needs, but that should hear of it.
-pub(super) type Departing = BTreeMap<NodeId, u32>;
+pub(super) type RemovedPeers = BTreeMap<NodeId, u32>;
 
 impl Raft {
     /// True where a node that takes no part any more answers or asks a leader. It still gets the
@@ -270,7 +270,7 @@ impl Raft {
 
     /// Whom a new leader talks to, and for how long to those who are out already: they may not
     /// know.
-    pub(super) fn listeners(&self) -> (BTreeSet<NodeId>, Departing) {
+    pub(super) fn listeners(&self) -> (BTreeSet<NodeId>, RemovedPeers) {
         let (id, patience) = (self.config.id, 2 * self.config.election_ticks);
         let members = self.members();
         let everyone = self.membership.remembered().into_iter();

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Raft;
 use super::breach::Breach;
 use super::entry::{Entry, Index, LogId, NodeId, Payload};
-use super::membership::Departing;
+use super::membership::RemovedPeers;
 use super::message::{AppendOutcome, Body};
 use super::output::Event;
 use super::progress::Progress;
@@ -29,11 +29,11 @@ pub(super) struct Leader {
     /// To whom it is handing over.
     pub(super) transfer: Option<Transfer>,
     /// Who is out of the configuration, and for how many ticks yet it gets the log all the same.
-    pub(super) departing: Departing,
+    pub(super) departing: RemovedPeers,
 }
 
 impl Leader {
-    pub(super) fn new(listeners: (BTreeSet<NodeId>, Departing), last: Index) -> Self {
+    pub(super) fn new(listeners: (BTreeSet<NodeId>, RemovedPeers), last: Index) -> Self {
         let (listeners, departing) = listeners;
         Self {
             departing,

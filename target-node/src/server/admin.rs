@@ -11,7 +11,7 @@ use axum::routing::{MethodRouter, delete, get, post};
 use axum::{Json, Router};
 use serde::Deserialize;
 
-use super::gateway::{Answer, Body, Failure, Gateway};
+use super::gateway::{Body, Failure, Gateway, JsonResult};
 use crate::driver::{Order, Request, RuleOrder};
 use crate::protocol::admin::{
     CampaignRequest, ChangeRequest, ClockRate, CompactRequest, Health, MemberRequest,
@@ -58,7 +58,7 @@ fn orders() -> Router<Gateway> {
         .route("/v1/admin/clock", get(clock).post(set_clock))
 }
 
-async fn health(State(gateway): State<Gateway>) -> Answer<Health> {
+async fn health(State(gateway): State<Gateway>) -> JsonResult<Health> {
     let status = gateway.ask(|reply| Request::Status { reply }).await?;
     Ok(Json(Health {
         has_leader: status.leader.is_some(),
@@ -66,16 +66,16 @@ async fn health(State(gateway): State<Gateway>) -> Answer<Health> {
     }))
 }
 
-async fn order(gateway: &Gateway, order: Order) -> Answer<Status> {
+async fn order(gateway: &Gateway, order: Order) -> JsonResult<Status> {
     gateway.ask(|reply| Request::Order { order, reply }).await
 }
 
-async fn transfer(State(gateway): State<Gateway>, body: Body) -> Answer<Status> {
+async fn transfer(State(gateway): State<Gateway>, body: Body) -> JsonResult<Status> {
     let TransferRequest { to } = gateway.parse(body)?;
     order(&gateway, Order::Transfer { to }).await
 }
 
-async fn change(State(gateway): State<Gateway>, body: Body) -> Answer<Status> {
+async fn change(State(gateway): State<Gateway>, body: Body) -> JsonResult<Status> {
     let ChangeRequest { voters, learners } = gateway.parse(body)?;
     let (voters, learners) = (voters.into_iter().collect(), learners.into_iter().collect());
     order(
@@ -85,39 +85,42 @@ async fn change(State(gateway): State<Gateway>, body: Body) -> Answer<Status> {
     .await
 }
 
-async fn campaign(State(gateway): State<Gateway>, body: Body) -> Answer<Status> {
+async fn campaign(State(gateway): State<Gateway>, body: Body) -> JsonResult<Status> {
     let CampaignRequest { pre } = gateway.parse_or_default(body)?;
     order(&gateway, Order::Campaign { asks_first: pre }).await
 }
 
-async fn step_down(State(gateway): State<Gateway>) -> Answer<Status> {
+async fn step_down(State(gateway): State<Gateway>) -> JsonResult<Status> {
     order(&gateway, Order::StepDown).await
 }
 
-async fn promote_primary(State(gateway): State<Gateway>, body: Body) -> Answer<PromoteResponse> {
+async fn promote_primary(
+    State(gateway): State<Gateway>,
+    body: Body,
+) -> JsonResult<PromoteResponse> {
     let PromoteRequest { epoch } = gateway.parse_or_default(body)?;
     let promote = |reply| Request::Promote { epoch, reply };
     let Json(epoch) = gateway.ask(promote).await?;
     Ok(Json(PromoteResponse { epoch }))
 }
 
-async fn snapshot(State(gateway): State<Gateway>) -> Answer<Status> {
+async fn snapshot(State(gateway): State<Gateway>) -> JsonResult<Status> {
     order(&gateway, Order::Snapshot).await
 }
 
-async fn compact(State(gateway): State<Gateway>, body: Body) -> Answer<Status> {
+async fn compact(State(gateway): State<Gateway>, body: Body) -> JsonResult<Status> {
     let CompactRequest { keep } = gateway.parse_or_default(body)?;
     order(&gateway, Order::Compact { keep }).await
 }
 
-async fn clock(State(gateway): State<Gateway>) -> Answer<ClockRate> {
+async fn clock(State(gateway): State<Gateway>) -> JsonResult<ClockRate> {
     let status = gateway.ask(|reply| Request::Status { reply }).await?;
     Ok(Json(ClockRate {
         rate: status.clock_rate,
     }))
 }
 
-async fn set_clock(State(gateway): State<Gateway>, body: Body) -> Answer<ClockRate> {
+async fn set_clock(State(gateway): State<Gateway>, body: Body) -> JsonResult<ClockRate> {
     let ClockRate { rate } = gateway.parse(body)?;
     if !RATE.contains(&rate) {
         let message = format!(
@@ -133,7 +136,7 @@ async fn set_clock(State(gateway): State<Gateway>, body: Body) -> Answer<ClockRa
     }))
 }
 
-async fn set_trace(State(gateway): State<Gateway>, body: Body) -> Answer<Status> {
+async fn set_trace(State(gateway): State<Gateway>, body: Body) -> JsonResult<Status> {
     let request: TraceRequest = gateway.parse(body)?;
     order(&gateway, Order::Trace(request)).await
 }
@@ -154,27 +157,27 @@ async fn trace(
     Ok(([(CONTENT_TYPE, "application/x-ndjson")], lines).into_response())
 }
 
-async fn rules(gateway: &Gateway, order: RuleOrder) -> Answer<Vec<NetRuleState>> {
+async fn rules(gateway: &Gateway, order: RuleOrder) -> JsonResult<Vec<NetRuleState>> {
     gateway.ask(|reply| Request::Rule { order, reply }).await
 }
 
-async fn list_rules(State(gateway): State<Gateway>) -> Answer<Vec<NetRuleState>> {
+async fn list_rules(State(gateway): State<Gateway>) -> JsonResult<Vec<NetRuleState>> {
     rules(&gateway, RuleOrder::List).await
 }
 
-async fn add_rule(State(gateway): State<Gateway>, body: Body) -> Answer<Vec<NetRuleState>> {
+async fn add_rule(State(gateway): State<Gateway>, body: Body) -> JsonResult<Vec<NetRuleState>> {
     let rule: NetRule = gateway.parse(body)?;
     rules(&gateway, RuleOrder::Add(rule)).await
 }
 
-async fn clear_rules(State(gateway): State<Gateway>) -> Answer<Vec<NetRuleState>> {
+async fn clear_rules(State(gateway): State<Gateway>) -> JsonResult<Vec<NetRuleState>> {
     rules(&gateway, RuleOrder::Clear).await
 }
 
 async fn remove_rule(
     State(gateway): State<Gateway>,
     Path(id): Path<String>,
-) -> Answer<Vec<NetRuleState>> {
+) -> JsonResult<Vec<NetRuleState>> {
     let Ok(number) = id.parse() else {
         let message = format!("{id:?} is no number of a rule");
         return Err(gateway.error(ErrorCode::Invalid, message));
@@ -182,29 +185,29 @@ async fn remove_rule(
     rules(&gateway, RuleOrder::Remove(number)).await
 }
 
-async fn list_failpoints(State(gateway): State<Gateway>) -> Answer<Failpoints> {
+async fn list_failpoints(State(gateway): State<Gateway>) -> JsonResult<Failpoints> {
     Ok(Json(gateway.failpoints.list()))
 }
 
-async fn set_failpoint(State(gateway): State<Gateway>, body: Body) -> Answer<Failpoints> {
+async fn set_failpoint(State(gateway): State<Gateway>, body: Body) -> JsonResult<Failpoints> {
     let request: FailpointRequest = gateway.parse(body)?;
     let set = gateway.failpoints.set(request);
     set.map_err(|error| gateway.error(ErrorCode::Invalid, error.to_string()))?;
     Ok(Json(gateway.failpoints.list()))
 }
 
-async fn clear_failpoints(State(gateway): State<Gateway>) -> Answer<Failpoints> {
+async fn clear_failpoints(State(gateway): State<Gateway>) -> JsonResult<Failpoints> {
     clear(&gateway, None)
 }
 
 async fn clear_failpoint(
     State(gateway): State<Gateway>,
     Path(site): Path<String>,
-) -> Answer<Failpoints> {
+) -> JsonResult<Failpoints> {
     clear(&gateway, Some(&site))
 }
 
-fn clear(gateway: &Gateway, site: Option<&str>) -> Answer<Failpoints> {
+fn clear(gateway: &Gateway, site: Option<&str>) -> JsonResult<Failpoints> {
     let cleared = gateway.failpoints.clear(site);
     cleared.map_err(|error| gateway.error(ErrorCode::Invalid, error.to_string()))?;
     Ok(Json(gateway.failpoints.list()))

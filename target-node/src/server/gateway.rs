@@ -71,7 +71,7 @@ impl IntoResponse for Failure {
     }
 }
 
-pub(super) type Answer<T> = Result<Json<T>, Failure>;
+pub(super) type JsonResult<T> = Result<Json<T>, Failure>;
 pub(super) type Body = Result<Bytes, BytesRejection>;
 
 impl Gateway {
@@ -243,7 +243,7 @@ impl Gateway {
         &self,
         consistency: Option<Consistency>,
         request: impl FnOnce(Reply<T>) -> ReadRequest,
-    ) -> Answer<T> {
+    ) -> JsonResult<T> {
         let (reply, answer) = oneshot::channel();
         let request = request(reply);
         self.submit(Request::Read {
@@ -260,14 +260,14 @@ impl Gateway {
     }
 
     /// Has the driver tell something that it knows.
-    pub(super) async fn ask<T>(&self, question: impl FnOnce(Reply<T>) -> Request) -> Answer<T> {
+    pub(super) async fn ask<T>(&self, question: impl FnOnce(Reply<T>) -> Request) -> JsonResult<T> {
         let (reply, answer) = oneshot::channel();
         self.submit(question(reply))?;
         self.answer(answer.await.ok())
     }
 
     /// What the driver has answered; nothing where it has stopped.
-    fn answer<T>(&self, answer: Option<Result<T, ErrorInfo>>) -> Answer<T> {
+    fn answer<T>(&self, answer: Option<Result<T, ErrorInfo>>) -> JsonResult<T> {
         match answer {
             Some(result) => result.map(Json).map_err(|error| self.failure(error)),
             None => Err(self.read_error(ErrorCode::ShuttingDown, "the node is stopping")),

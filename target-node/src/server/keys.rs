@@ -4,7 +4,7 @@ use axum::extract::State;
 use axum::routing::post;
 use axum::{Json, Router};
 
-use super::gateway::{Answer, Body, Failure, Gateway};
+use super::gateway::{Body, Failure, Gateway, JsonResult};
 use crate::driver::ReadRequest;
 use crate::machine::{Command, Expect, Outcome};
 use crate::protocol::{
@@ -30,7 +30,7 @@ pub(super) fn routes() -> Router<Gateway> {
         .route("/v1/dump", post(dump))
 }
 
-async fn get(State(gateway): State<Gateway>, body: Body) -> Answer<GetResponse> {
+async fn get(State(gateway): State<Gateway>, body: Body) -> JsonResult<GetResponse> {
     let GetRequest { key, consistency } = gateway.parse(body)?;
     gateway.check_key(&key)?;
     gateway
@@ -38,7 +38,7 @@ async fn get(State(gateway): State<Gateway>, body: Body) -> Answer<GetResponse> 
         .await
 }
 
-async fn changes(State(gateway): State<Gateway>, body: Body) -> Answer<ChangesResponse> {
+async fn changes(State(gateway): State<Gateway>, body: Body) -> JsonResult<ChangesResponse> {
     let ChangesRequest { key, consistency } = gateway.parse(body)?;
     gateway.check_key(&key)?;
     gateway
@@ -46,7 +46,7 @@ async fn changes(State(gateway): State<Gateway>, body: Body) -> Answer<ChangesRe
         .await
 }
 
-async fn dump(State(gateway): State<Gateway>, body: Body) -> Answer<DumpResponse> {
+async fn dump(State(gateway): State<Gateway>, body: Body) -> JsonResult<DumpResponse> {
     let DumpRequest {
         prefix,
         consistency,
@@ -57,7 +57,7 @@ async fn dump(State(gateway): State<Gateway>, body: Body) -> Answer<DumpResponse
         .await
 }
 
-async fn put(State(gateway): State<Gateway>, body: Body) -> Answer<PutResponse> {
+async fn put(State(gateway): State<Gateway>, body: Body) -> JsonResult<PutResponse> {
     let PutRequest {
         key,
         value,
@@ -79,7 +79,7 @@ async fn put(State(gateway): State<Gateway>, body: Body) -> Answer<PutResponse> 
     }
 }
 
-async fn delete(State(gateway): State<Gateway>, body: Body) -> Answer<DeleteResponse> {
+async fn delete(State(gateway): State<Gateway>, body: Body) -> JsonResult<DeleteResponse> {
     let DeleteRequest { key, prev, session } = gateway.parse(body)?;
     gateway.check_key(&key)?;
     match gateway
@@ -95,7 +95,7 @@ async fn delete(State(gateway): State<Gateway>, body: Body) -> Answer<DeleteResp
     }
 }
 
-async fn cas(State(gateway): State<Gateway>, body: Body) -> Answer<CasResponse> {
+async fn cas(State(gateway): State<Gateway>, body: Body) -> JsonResult<CasResponse> {
     let request: CasRequest = gateway.parse(body)?;
     gateway.check_key(&request.key)?;
     gateway.check_value("value", &request.value)?;
@@ -120,7 +120,7 @@ async fn cas(State(gateway): State<Gateway>, body: Body) -> Answer<CasResponse> 
     }
 }
 
-async fn append(State(gateway): State<Gateway>, body: Body) -> Answer<AppendResponse> {
+async fn append(State(gateway): State<Gateway>, body: Body) -> JsonResult<AppendResponse> {
     let AppendRequest {
         key,
         element,
@@ -136,7 +136,7 @@ async fn append(State(gateway): State<Gateway>, body: Body) -> Answer<AppendResp
     }
 }
 
-async fn add(State(gateway): State<Gateway>, body: Body) -> Answer<AddResponse> {
+async fn add(State(gateway): State<Gateway>, body: Body) -> JsonResult<AddResponse> {
     let AddRequest {
         key,
         delta,
@@ -149,7 +149,7 @@ async fn add(State(gateway): State<Gateway>, body: Body) -> Answer<AddResponse> 
     }
 }
 
-async fn transact(State(gateway): State<Gateway>, body: Body) -> Answer<TransactionResponse> {
+async fn transact(State(gateway): State<Gateway>, body: Body) -> JsonResult<TransactionResponse> {
     let request: TransactionRequest = gateway.parse(body)?;
     check_transaction(&gateway, &request)?;
     let TransactionRequest {

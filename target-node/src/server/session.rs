@@ -4,7 +4,7 @@ use axum::extract::State;
 use axum::routing::post;
 use axum::{Json, Router};
 
-use super::gateway::{Answer, Body, Gateway};
+use super::gateway::{Body, Gateway, JsonResult};
 use crate::machine::{Command, Outcome};
 use crate::protocol::{ErrorCode, OpenSessionRequest, SessionRequest, SessionResponse};
 
@@ -21,7 +21,7 @@ pub(super) fn routes() -> Router<Gateway> {
         .route("/v1/session/close", post(close))
 }
 
-async fn open(State(gateway): State<Gateway>, body: Body) -> Answer<SessionResponse> {
+async fn open(State(gateway): State<Gateway>, body: Body) -> JsonResult<SessionResponse> {
     let OpenSessionRequest { ttl_ms } = gateway.parse(body)?;
     let ttl_ms = ttl_ms.unwrap_or(TTL_MS_DEFAULT);
     if !TTL_MS.contains(&ttl_ms) {
@@ -32,17 +32,17 @@ async fn open(State(gateway): State<Gateway>, body: Body) -> Answer<SessionRespo
     settle(&gateway, Command::OpenSession { ttl_ms }).await
 }
 
-async fn keep(State(gateway): State<Gateway>, body: Body) -> Answer<SessionResponse> {
+async fn keep(State(gateway): State<Gateway>, body: Body) -> JsonResult<SessionResponse> {
     let SessionRequest { session } = gateway.parse(body)?;
     settle(&gateway, Command::KeepSession { session }).await
 }
 
-async fn close(State(gateway): State<Gateway>, body: Body) -> Answer<SessionResponse> {
+async fn close(State(gateway): State<Gateway>, body: Body) -> JsonResult<SessionResponse> {
     let SessionRequest { session } = gateway.parse(body)?;
     settle(&gateway, Command::CloseSession { session }).await
 }
 
-async fn settle(gateway: &Gateway, command: Command) -> Answer<SessionResponse> {
+async fn settle(gateway: &Gateway, command: Command) -> JsonResult<SessionResponse> {
     match gateway.write(command, None).await? {
         (meta, Outcome::Session { id }) => Ok(Json(SessionResponse { session: id, meta })),
         (meta, other) => Err(gateway.unexpected(&meta, &other)),

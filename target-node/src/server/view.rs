@@ -6,7 +6,7 @@ use axum::extract::{Query, State};
 use axum::routing::get;
 use serde::Deserialize;
 
-use super::gateway::{Answer, Failure, Gateway};
+use super::gateway::{Failure, Gateway, JsonResult};
 use crate::driver::Request;
 use crate::protocol::{ErrorCode, LogResponse, StateHash, Status};
 
@@ -17,7 +17,7 @@ pub(super) fn routes() -> Router<Gateway> {
         .route("/v1/log", get(log))
 }
 
-async fn status(State(gateway): State<Gateway>) -> Answer<Status> {
+async fn status(State(gateway): State<Gateway>) -> JsonResult<Status> {
     gateway.ask(|reply| Request::Status { reply }).await
 }
 
@@ -30,7 +30,7 @@ struct HashQuery {
 async fn hash(
     State(gateway): State<Gateway>,
     query: Result<Query<HashQuery>, QueryRejection>,
-) -> Answer<StateHash> {
+) -> JsonResult<StateHash> {
     let HashQuery { index } = gateway.query(query)?;
     gateway.ask(|reply| Request::Hash { index, reply }).await
 }
@@ -51,7 +51,7 @@ fn end() -> u64 {
 async fn log(
     State(gateway): State<Gateway>,
     query: Result<Query<LogQuery>, QueryRejection>,
-) -> Answer<LogResponse> {
+) -> JsonResult<LogResponse> {
     let LogQuery { from, to } = gateway.query(query)?;
     gateway.ask(|reply| Request::Log { from, to, reply }).await
 }

@@ -35,7 +35,7 @@ pub(super) struct PendingRequest {
 
 /// What all clients know.
 #[derive(Debug, Default)]
-pub(super) struct Clients {
+pub(super) struct SimulatedClients {
     /// They ask nothing more.
     pub(super) are_quiet: bool,
     /// All values are different.
@@ -58,7 +58,7 @@ struct SessionClient {
     sent: BTreeMap<LogId, u64>,
 }
 
-impl Clients {
+impl SimulatedClients {
     fn acknowledge(&mut self, id: LogId) {
         self.acknowledged.push(id);
         self.acknowledged_index = self.acknowledged_index.max(id.index);

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use super::summary::Count;
 use crate::raft::{Batch, BatchId, Recovered};
-use crate::storage::{End, SimulatedStorage};
+use crate::storage::{ExitKind, SimulatedStorage};
 
 /// What is synced, and what is on its way there.
 #[derive(Debug, Default)]
@@ -48,15 +48,15 @@ impl Disk {
     /// The process ends. Of what was not synced some prefix of the records may have made it all
     /// the same, cut anywhere; what the next start finds is durable from then on, however the last
     /// one ended. Tells what became of that, if there was any.
-    pub(super) fn end(&mut self, end: End, luck: u8) -> Result<Vec<Count>, String> {
+    pub(super) fn end(&mut self, end: ExitKind, luck: u8) -> Result<Vec<Count>, String> {
         let group: Vec<Batch> = self.pending.drain(..).collect();
         let count: usize = group.iter().map(size).sum();
         let mut told = Vec::new();
         let kept = if let Some(files) = &mut self.files {
             // A group takes three: it is written, synced, and marked as durable.
             let operations = match end {
-                End::DiskError => luck % 4,
-                End::PowerLoss | End::Kill => luck % 16,
+                ExitKind::DiskError => luck % 4,
+                ExitKind::PowerLoss | ExitKind::Kill => luck % 16,
             };
             let found = files.end(&group, u64::from(operations), end);
             let (found, is_torn) = found.map_err(|error| error.to_string())?;

@@ -10,7 +10,7 @@ use rand::rngs::ChaCha8Rng;
 use super::Plan;
 use super::event_queue::Time;
 use crate::raft::{ConfChange, Config, Effect, Jitter, NodeId};
-use crate::storage::End;
+use crate::storage::ExitKind;
 
 /// What decides how a world is.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ pub(super) struct Environment {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     /// One process ends.
-    End(End),
+    End(ExitKind),
     /// All processes at once.
     PowerLoss,
     Cut,
@@ -151,9 +151,9 @@ impl Environment {
 /// Which faults there are, and how often one is another's number.
 fn faults(rng: &mut ChaCha8Rng, is_changing: bool) -> Vec<Fault> {
     let kinds = [
-        (Fault::End(End::PowerLoss), 4),
-        (Fault::End(End::Kill), 1),
-        (Fault::End(End::DiskError), 2),
+        (Fault::End(ExitKind::PowerLoss), 4),
+        (Fault::End(ExitKind::Kill), 1),
+        (Fault::End(ExitKind::DiskError), 2),
         (Fault::PowerLoss, 1),
         (Fault::Cut, 5),
         (Fault::Pause, 2),

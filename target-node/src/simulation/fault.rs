@@ -11,7 +11,7 @@ use super::invariant::place;
 use super::summary::Count;
 use super::world::{ScheduledEvent, World};
 use crate::raft::{Change, Raft};
-use crate::storage::End;
+use crate::storage::ExitKind;
 
 impl World {
     pub(super) fn fault(&mut self) -> Result<(), Broken> {
@@ -27,7 +27,7 @@ impl World {
                 return self.end_all(id..=id, end);
             }
             Fault::PowerLoss => {
-                return self.end_all(1..=self.nodes.len() as u64, End::PowerLoss);
+                return self.end_all(1..=self.nodes.len() as u64, ExitKind::PowerLoss);
             }
             Fault::Cut => self.network.change(&mut self.rng, &mut self.summary),
             Fault::Pause => self.pause(),
@@ -38,7 +38,7 @@ impl World {
         Ok(())
     }
 
-    fn end_all(&mut self, victims: RangeInclusive<u64>, end: End) -> Result<(), Broken> {
+    fn end_all(&mut self, victims: RangeInclusive<u64>, end: ExitKind) -> Result<(), Broken> {
         for id in victims {
             self.end(id, end)?;
             let pause = self.rng.random_range(1..=20 * TICK);

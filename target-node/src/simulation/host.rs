@@ -16,7 +16,7 @@ use crate::machine::Machine;
 use crate::raft::{
     Batch, BatchId, Entry, Event, Index, LogId, Message, NodeId, Output, Raft, Role, Term,
 };
-use crate::storage::End;
+use crate::storage::ExitKind;
 
 #[derive(Default)]
 pub(super) struct Host {
@@ -138,7 +138,7 @@ impl World {
     }
 
     /// The process is gone, and with it what its disk had not synced, or part of that.
-    pub(super) fn end(&mut self, id: NodeId, end: End) -> Result<(), Broken> {
+    pub(super) fn end(&mut self, id: NodeId, end: ExitKind) -> Result<(), Broken> {
         let luck = self.rng.random();
         let node = &mut self.nodes[place(id)];
         let Some(raft) = node.raft.take() else {
@@ -156,9 +156,9 @@ impl World {
         self.invariants.persisted(id, found)?;
         self.summary.add(Count::Crashes, 1);
         match end {
-            End::PowerLoss => {}
-            End::Kill => self.summary.kills += 1,
-            End::DiskError => self.summary.disk_errors += 1,
+            ExitKind::PowerLoss => {}
+            ExitKind::Kill => self.summary.kills += 1,
+            ExitKind::DiskError => self.summary.disk_errors += 1,
         }
         for count in told {
             self.summary.add(count, 1);

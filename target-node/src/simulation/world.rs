@@ -3,7 +3,7 @@
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
-use super::client::Clients;
+use super::client::SimulatedClients;
 use super::environment::Environment;
 use super::event_queue::{EventQueue, TICK, Time};
 use super::host::Host;
@@ -55,7 +55,7 @@ pub(super) struct World {
     pub(super) environment: Environment,
     pub(super) invariants: Invariants,
     pub(super) summary: Summary,
-    pub(super) clients: Clients,
+    pub(super) clients: SimulatedClients,
     pub(super) is_healed: bool,
     /// What the monitors of the nodes have found; none where there are no monitors.
     pub(super) lapses: Option<Vec<Lapse>>,
@@ -83,7 +83,7 @@ impl World {
             environment,
             invariants: Invariants::new(count),
             summary: Summary::default(),
-            clients: Clients::default(),
+            clients: SimulatedClients::default(),
             is_healed: false,
             lapses: is_monitored.then(Vec::new),
             rng,

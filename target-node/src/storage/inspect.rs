@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::identity::Identity;
 use super::recover::{self, Corruption, Replay};
-use super::segment::{self, Head};
+use super::segment::{self, SegmentHeader};
 use super::snapshot::SnapshotStore;
 use super::vfs::{self, Files};
 use super::{StorageError, wal};
@@ -234,7 +234,7 @@ fn read_segments(
         Some(identity) => identity.owner(),
         None => segments
             .iter()
-            .find_map(|(_, bytes)| Head::decode(bytes))
+            .find_map(|(_, bytes)| SegmentHeader::decode(bytes))
             .map_or(0, |h| h.owner),
     };
     Ok((segments, owner))
@@ -277,7 +277,7 @@ fn describe_segment((sequence, bytes): &(u64, Vec<u8>)) -> SegmentReport {
     SegmentReport {
         file: segment::path(Path::new("wal"), *sequence),
         sequence: *sequence,
-        base: Head::decode(bytes).map_or(0, |head| head.base),
+        base: SegmentHeader::decode(bytes).map_or(0, |head| head.base),
         bytes: bytes.len() as u64,
     }
 }

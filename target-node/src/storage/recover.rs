@@ -17,7 +17,7 @@ use std::path::Path;
 
 use super::StorageError;
 use super::record::{self, ALIGNMENT, Chain, Decoded, Record};
-use super::segment::{self, HEAD, Head};
+use super::segment::{self, HEAD, SegmentHeader};
 use crate::raft::{Entry, HardState, Index, LogId, Recovered};
 
 /// What recovery had to leave out, if anything.
@@ -125,8 +125,8 @@ fn check_head(
     expected: u64,
     bytes: &[u8],
     owner: u64,
-) -> Result<Head, &'static str> {
-    let head = Head::decode(bytes).ok_or("the head of the file is damaged")?;
+) -> Result<SegmentHeader, &'static str> {
+    let head = SegmentHeader::decode(bytes).ok_or("the head of the file is damaged")?;
     if head.owner != owner {
         return Err("the file belongs to another node");
     }
@@ -158,7 +158,7 @@ pub(super) fn used(bytes: &[u8]) -> usize {
     last.map_or(0, |last| last + 1)
 }
 
-type Refusal = (usize, &'static str);
+type ScanError = (usize, &'static str);
 
 impl Replay {
     /// Damage at the end of what was read.
@@ -221,7 +221,7 @@ impl Replay {
         &mut self,
         bytes: &[u8],
         salt: u64,
-    ) -> Result<(usize, Option<&'static str>), Refusal> {
+    ) -> Result<(usize, Option<&'static str>), ScanError> {
         let mut offset = HEAD;
         self.goes_on = false;
         loop {

@@ -23,7 +23,7 @@ const MAGIC: &[u8; 8] = b"TNWAL\0\0\x02";
 
 /// What a file says about itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Head {
+pub(super) struct SegmentHeader {
     /// Whose log it is: [`Identity::owner`](super::Identity::owner).
     pub(super) owner: u64,
     /// Its place among the files, from 1.
@@ -39,7 +39,7 @@ pub(super) struct Head {
     pub(super) chain: Chain,
 }
 
-impl Head {
+impl SegmentHeader {
     /// What every checksum in this file begins with.
     pub(super) fn salt(&self) -> u64 {
         self.owner ^ self.sequence.rotate_left(48)
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn a_head_is_read_back_and_any_changed_byte_is_noticed() {
-        let head = Head {
+        let head = SegmentHeader {
             owner: 9,
             sequence: 2,
             previous_end: 4096,
@@ -110,13 +110,13 @@ mod tests {
             chain: Chain(5),
         };
         let bytes = head.encode();
-        assert_eq!(Head::decode(&bytes), Some(head));
+        assert_eq!(SegmentHeader::decode(&bytes), Some(head));
         for place in 0..HEAD {
             let mut bad = bytes;
             bad[place] ^= 1;
-            assert_eq!(Head::decode(&bad), None, "byte {place}");
+            assert_eq!(SegmentHeader::decode(&bad), None, "byte {place}");
         }
-        assert_eq!(Head::decode(&bytes[..HEAD - 1]), None);
+        assert_eq!(SegmentHeader::decode(&bytes[..HEAD - 1]), None);
     }
 
     #[test]

@@ -16,7 +16,7 @@ const CAPACITY: u64 = 2048;
 
 /// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum ExitKind {
     /// With its machine: of what was not synced only a choice is left.
     PowerLoss,
     /// Alone: the next one reads all that it wrote.
@@ -52,11 +52,11 @@ impl SimulatedStorage {
         &mut self,
         batches: &[Batch],
         operations: u64,
-        end: End,
+        end: ExitKind,
     ) -> Result<(Recovered, bool), StorageError> {
         let fault = match end {
-            End::PowerLoss | End::Kill => Fault::End,
-            End::DiskError => Fault::Eio,
+            ExitKind::PowerLoss | ExitKind::Kill => Fault::End,
+            ExitKind::DiskError => Fault::Eio,
         };
         self.disk.fail_after(operations, fault);
         if !batches.is_empty() {
@@ -64,8 +64,8 @@ impl SimulatedStorage {
             let _ = self.wal.write(batches);
         }
         match end {
-            End::PowerLoss => self.disk.crash(),
-            End::Kill | End::DiskError => self.disk.restart(),
+            ExitKind::PowerLoss => self.disk.crash(),
+            ExitKind::Kill | ExitKind::DiskError => self.disk.restart(),
         }
         let (wal, recovered, repair) = open(&self.disk)?;
         self.wal = wal;

@@ -99,7 +99,7 @@ impl SnapshotStore {
     pub(super) fn read(&self, last: LogId) -> Result<Snapshot, StorageError> {
         let path = self.path(last);
         let corrupt =
-            |(offset, reason): Damage| StorageError::corrupt(&path, offset as u64, reason);
+            |(offset, reason): ParseError| StorageError::corrupt(&path, offset as u64, reason);
         let bytes = self.files.read(&path).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => corrupt((0, "the file is gone")),
             _ => StorageError::io("read", &path)(error),
@@ -141,7 +141,7 @@ impl SnapshotStore {
             let bytes = self.files.read(&path);
             let bytes = bytes.map_err(StorageError::io("read", &path))?;
             // Where the file itself is damaged it proves nothing.
-            if let Ok(head) = Head::decode(&bytes, self.owner)
+            if let Ok(head) = SnapshotHeader::decode(&bytes, self.owner)
                 && head.held > last
             {
                 return Ok(Some((beyond, head.held)));
@@ -251,10 +251,10 @@ fn split_body(body: &[u8]) -> Option<(Members, Opaque)> {
 }
 
 /// What is wrong, and where.
-type Damage = (usize, &'static str);
+type ParseError = (usize, &'static str);
 
 /// What the head of a file tells.
-struct Head {
+struct SnapshotHeader {
     last: LogId,
     /// How long the body is.
     length: usize,
@@ -262,8 +262,8 @@ struct Head {
     held: Index,
 }
 
-impl Head {
-    fn decode(bytes: &[u8], owner: u64) -> Result<Self, Damage> {
+impl SnapshotHeader {
+    fn decode(bytes: &[u8], owner: u64) -> Result<Self, ParseError> {
         let head = bytes.get(..HEAD).ok_or((0, "the file is too short"))?;
         let word = |at: usize| {
             let bytes = head[at..at + 8].try_into().expect("eight bytes");
@@ -285,8 +285,8 @@ impl Head {
 }
 
 /// Reads a whole file; never panics, whatever the bytes are.
-fn decode(bytes: &[u8], owner: u64) -> Result<Snapshot, Damage> {
-    let Head { last, length, .. } = Head::decode(bytes, owner)?;
+fn decode(bytes: &[u8], owner: u64) -> Result<Snapshot, ParseError> {
+    let SnapshotHeader { last, length, .. } = SnapshotHeader::decode(bytes, owner)?;
     let mut rest = &bytes[HEAD..];
     let mut body = Vec::new();
     while body.len() < length {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::record::{Chain, Record};
 use super::recover::Repair;
-use super::segment::{self, HEAD, Head};
+use super::segment::{self, HEAD, SegmentHeader};
 use super::snapshot::SnapshotStore;
 use super::vfs::{Vfs, VfsFile};
 use super::{StorageError, make_dir, rewrite, sync_dir, unsound};
@@ -20,7 +20,7 @@ const MARK_ROOM: u64 = 64;
 #[derive(Debug)]
 pub(super) struct Wal {
     dir: PathBuf,
-    head: Head,
+    head: SegmentHeader,
     path: PathBuf,
     file: Box<dyn VfsFile>,
     /// Where the next record belongs.
@@ -74,7 +74,7 @@ impl Wal {
         owner: u64,
         capacity: u64,
     ) -> Result<Self, StorageError> {
-        let head = Head {
+        let head = SegmentHeader {
             owner,
             sequence: 1,
             previous_end: 0,
@@ -131,7 +131,7 @@ impl Wal {
         // Until now the disk may have known of another last snapshot than was read.
         store.keep_only(&snapshots)?;
         let (sequence, bytes) = segments.pop().expect("there is a segment");
-        let head = Head::decode(&bytes).expect("recovery has read this head");
+        let head = SegmentHeader::decode(&bytes).expect("recovery has read this head");
         let path = segment::path(dir, sequence);
         let file = store.files().open(&path);
         let mut wal = Self {
@@ -307,7 +307,7 @@ impl Wal {
     fn rotate(&mut self, needed: u64) -> Result<(), StorageError> {
         self.sync()?;
         let room = HEAD as u64 + 2 * MARK_ROOM;
-        let head = Head {
+        let head = SegmentHeader {
             owner: self.head.owner,
             sequence: self.head.sequence + 1,
             previous_end: self.end,
@@ -347,7 +347,7 @@ impl Wal {
 fn lay_out(
     files: &dyn Vfs,
     dir: &Path,
-    head: Head,
+    head: SegmentHeader,
     hard_state: HardState,
 ) -> Result<(PathBuf, Box<dyn VfsFile>, u64, Chain), StorageError> {
     let draft = dir.join("next.tmp");

@@ -21,7 +21,7 @@ pub use files::{TraceError, Traces};
 pub use invariant::{Invariant, Violation};
 pub use rule::{Finding, Rule};
 
-use clients::Clients;
+use clients::ClientAudit;
 use node::NodeTrace;
 
 use super::event::{Event, Record, SnapshotSource};
@@ -82,7 +82,7 @@ struct Auditor {
     applied: BTreeMap<Index, (LogId, Digest, StateHash, Term)>,
     /// Commits without a majority, until the next line of that node.
     unsettled: BTreeMap<NodeId, UnsettledCommit>,
-    clients: Clients,
+    clients: ClientAudit,
     activity: Activity,
 }
 

@@ -44,18 +44,18 @@ pub(crate) enum Fault {
 /// A file system in memory; clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct Memory {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<FileSystemState>>,
 }
 
 type Id = usize;
 
 #[derive(Debug)]
-struct State {
+struct FileSystemState {
     files: Vec<Bytes>,
-    names: Names,
+    names: Directory,
     /// Changes of names since their directory was synced, oldest first.
     pending: Vec<NameChange>,
-    synced: Names,
+    synced: Directory,
     dirs: Vec<PathBuf>,
     operations: u64,
     fault: Option<(u64, Fault)>,
@@ -63,7 +63,7 @@ struct State {
     rng: ChaCha8Rng,
 }
 
-type Names = BTreeMap<PathBuf, Id>;
+type Directory = BTreeMap<PathBuf, Id>;
 
 #[derive(Clone, Debug)]
 enum NameChange {
@@ -87,7 +87,7 @@ impl NameChange {
         path.parent() == Some(dir)
     }
 
-    fn apply(&self, names: &mut Names) {
+    fn apply(&self, names: &mut Directory) {
         match self {
             Self::Create(path, id) => {
                 names.insert(path.clone(), *id);
@@ -147,11 +147,11 @@ fn put(bytes: &mut Vec<u8>, new: &[u8], offset: usize) {
 impl Memory {
     /// An empty file system; the seed decides what crashes leave.
     pub(crate) fn new(seed: u64) -> Self {
-        let state = State {
+        let state = FileSystemState {
             files: Vec::new(),
-            names: Names::new(),
+            names: Directory::new(),
             pending: Vec::new(),
-            synced: Names::new(),
+            synced: Directory::new(),
             dirs: vec![PathBuf::from("/")],
             operations: 0,
             fault: None,
@@ -178,7 +178,7 @@ impl Memory {
     /// The power fails and comes back.
     pub(crate) fn crash(&self) {
         let mut state = self.lock();
-        let State {
+        let FileSystemState {
             files,
             names,
             pending,
@@ -205,12 +205,12 @@ impl Memory {
         state.is_dead = false;
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, FileSystemState> {
         self.state.lock().expect("no holder of this lock panics")
     }
 }
 
-impl State {
+impl FileSystemState {
     /// Counts an operation that changes something or makes it durable.
     fn operate(&mut self) -> Result<(), Fault> {
         let number = self.operations;
@@ -310,7 +310,7 @@ impl Vfs for Memory {
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let mut state = self.lock();
         state.operate()?;
-        let State {
+        let FileSystemState {
             pending, synced, ..
         } = &mut *state;
         for change in pending.extract_if(.., |change| change.is_in(dir)) {
@@ -331,7 +331,7 @@ impl Handle {
     fn sync(&self) -> io::Result<()> {
         let mut state = self.disk.lock();
         let outcome = state.operate();
-        let State { files, rng, .. } = &mut *state;
+        let FileSystemState { files, rng, .. } = &mut *state;
         let file = &mut files[self.id];
         match outcome {
             Ok(()) => file.sync(),

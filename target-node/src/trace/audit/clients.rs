@@ -24,7 +24,7 @@ const DENIED_MAX: usize = 10_000;
 
 /// What clients were told so far.
 #[derive(Debug, Default)]
-pub(super) struct Clients {
+pub(super) struct ClientAudit {
     /// The highest index that any node knew to be committed.
     committed: Index,
     /// By node, life and number, what was committed when a read was asked.
@@ -32,7 +32,7 @@ pub(super) struct Clients {
     denied: BTreeSet<LogId>,
 }
 
-impl Clients {
+impl ClientAudit {
     /// Questions of a life that is over get no answer.
     pub(super) fn forget(&mut self, node: NodeId) {
         self.questions.retain(|(of, _, _), _| *of != node);

@@ -14,13 +14,13 @@ const REPLACED_MAX: usize = 8;
 
 /// A log: the names of its entries, as far as they were told.
 #[derive(Clone, Debug, Default)]
-struct Names {
+struct TracedLog {
     /// Everything up to here is there, but its names may be unknown.
     unknown_to: Index,
     entries: BTreeMap<Index, LogId>,
 }
 
-impl Names {
+impl TracedLog {
     fn cut(&mut self, from: Index) {
         self.entries.split_off(&from);
         self.unknown_to = self.unknown_to.min(from.saturating_sub(1));
@@ -65,8 +65,8 @@ pub(super) struct NodeTrace {
     voters: Vec<NodeId>,
     /// The other half of a joint configuration; else empty.
     outgoing: Vec<NodeId>,
-    log: Names,
-    disk: Names,
+    log: TracedLog,
+    disk: TracedLog,
     /// By the term of its last entry, how far each log reached that the disk has replaced.
     replaced: BTreeMap<Term, Index>,
     disk_state: HardStateView,
@@ -202,7 +202,7 @@ impl NodeTrace {
     /// The names of the log that a new life found, which ends with `last`: those on the disk, and
     /// behind them what was written and not yet told to be durable; or what the log had become, if
     /// all of that was written. Of a log that was never told, only that it is there.
-    fn recover(&self, last: LogId) -> Names {
+    fn recover(&self, last: LogId) -> TracedLog {
         let mut disk = self.disk.clone();
         let written = self.log.entries.range(disk.end().saturating_add(1)..);
         disk.entries
@@ -214,7 +214,7 @@ impl NodeTrace {
                 return names;
             }
         }
-        Names {
+        TracedLog {
             unknown_to: last.index,
             entries: BTreeMap::new(),
         }
