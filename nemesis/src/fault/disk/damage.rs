@@ -31,7 +31,7 @@ impl Injection<'_> {
         self.injecting_at(nodes, &what);
         let had_leader = self.injector.observer.leader().is_some();
         let (killed, errors) = at_least_one(each(nodes, |node| processes.kill(node)))?;
-        let mut failures = Failures::of(&errors);
+        let mut failures = Failures::of_kills(&errors);
         let mut done = self.damage_each(disks, killed, damage, &mut failures);
         self.mark_in_force();
         if had_leader {

@@ -65,7 +65,7 @@ impl Injection<'_> {
         }
         let is_met = met.iter().any(|one| one.requests > 0);
         let proof = Proof::DiskMet { nodes: met };
-        if is_met || !failures.is_empty() {
+        if is_met {
             self.installed(&proof);
         }
         Ok(failures.proven_if(is_met, proof, "no request met it while it was there"))

@@ -63,7 +63,7 @@ impl Injection<'_> {
         }
         let met = processes.iter().any(|one| one.stops > 0);
         let proof = Proof::Slowed { processes };
-        if met || !failures.is_empty() {
+        if met {
             self.installed(&proof);
         }
         Ok(failures.proven_if(met, proof, "it was never seen to stand still"))
