@@ -9,9 +9,12 @@
 //! that the members are back. So it waits, and what overlaps it keeps its distance. The next time
 //! without a fault makes up for that.
 
-use crate::fault::{FaultClass, PlannedFault};
+use crate::{
+    fault::{FaultClass, PlannedFault},
+    planner::atlas::CATCH_UP_MS,
+};
 
-/// An order that takes so much longer than planned is not waited for any more.
+/// A schedule that is so far behind waits for no order any more.
 const LAG_MAX_MS: u64 = 1000;
 
 /// Follows the faults of a schedule in their order. Times count from its start.
@@ -25,11 +28,13 @@ pub(super) struct Lag {
 impl Lag {
     /// When the next fault is due, if it has nothing to wait for.
     pub(super) fn due_ms(&mut self, next: &PlannedFault) -> u64 {
+        // The calm around damage is not to spare: nodes catch up in it.
+        let needed_ms = u64::from(next.fault.class() == FaultClass::Damage) * CATCH_UP_MS;
         let calm_ms = next.at_ms.saturating_sub(self.busy_until_ms);
-        self.ms = self.ms.saturating_sub(calm_ms);
+        self.ms = self.ms.saturating_sub(calm_ms.saturating_sub(needed_ms));
         let until_ms = match next.fault.is_distance() {
             true => next.at_ms,
-            false => next.heal_ms(),
+            false => next.heal_ms().saturating_add(needed_ms),
         };
         self.busy_until_ms = self.busy_until_ms.max(until_ms);
         next.at_ms.saturating_add(self.ms)
@@ -78,6 +83,15 @@ mod tests {
         assert_eq!(lag.due_ms(&planned(1000, 100, "kill n2")), 1500);
         assert_eq!(lag.due_ms(&planned(1600, 100, "kill n3")), 1900);
         assert_eq!(lag.due_ms(&planned(2500, 100, "kill n4")), 2500);
+    }
+
+    #[test]
+    fn the_calm_that_damage_needs_stays() {
+        let (mut lag, cut) = (Lag::default(), planned(0, 1000, "isolate n1"));
+        lag.due_ms(&cut);
+        lag.grows(&cut, 500);
+        assert_eq!(lag.due_ms(&planned(5100, 900, "damage n2: wipe")), 5500);
+        assert_eq!(lag.due_ms(&planned(10_100, 100, "kill n3")), 10_400);
     }
 
     #[test]

@@ -33,6 +33,8 @@ use crate::{
 
 /// Shorter runs have no room for them: every kind of fault is to have its turn.
 const TIME_MIN_MS: u64 = 20_000;
+/// So much is left for faults that are drawn freely, or for bit rot and the calm before it.
+const DRAWN_MIN_MS: u64 = 6000;
 /// They begin when clients have been served for a while.
 const FIRST_MS: u64 = 500;
 
@@ -50,6 +52,7 @@ pub fn plan_with_compositions(spec: &PlanSpec) -> Result<Schedule, PlanError> {
         false => 4,
     };
     let part_ms = spec.time_ms.min(3 * TIME_MIN_MS) * fifths / 5;
+    let part_ms = part_ms.min(spec.time_ms - DRAWN_MIN_MS);
     let mut faults = composed(spec, part_ms);
     let rest = plan(&PlanSpec {
         time_ms: spec.time_ms - part_ms,

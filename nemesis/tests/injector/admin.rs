@@ -368,3 +368,13 @@ fn members_that_could_not_come_back_while_parted_are_back_in_the_end() {
         last.message
     );
 }
+
+#[test]
+fn what_is_planned_for_after_an_order_waits_until_that_is_carried_out() {
+    // Looks for a leader are 10 ms apart: the order comes long after its time.
+    let (admin, trial) = (FakeAdmin::new(Mood::Elects(5)), Trial::default());
+    let records = run(&admin, &trial, &["0+5 transfer n1", "5+20 isolate n1"]);
+    assert!(records[0].effect.is_installed(), "{records:?}");
+    let [(_, ordered_ns), (cut_ns, _)] = [0, 1].map(|of| records[of].window_ns.unwrap());
+    assert!(ordered_ns <= cut_ns, "{records:?}");
+}

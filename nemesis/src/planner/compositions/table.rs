@@ -79,8 +79,8 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         // Or whoever is elected next is killed at once, before it can commit anything.
         variant: &[
             (0, 2000, "packets all: delay 80ms"),
-            (100, 1000, "step-down"),
-            (250, 1000, "kill leader"),
+            (100, 100, "step-down"),
+            (200, 1000, "kill leader"),
         ],
     },
     // Who hands over to a country far away is cut off while its heir is being elected.
