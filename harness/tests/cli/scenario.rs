@@ -144,7 +144,8 @@ heal = "crash"
 
 #[test]
 fn a_failed_expectation_is_a_finding_and_the_stored_plan_plays_it_again() {
-    let _guard = room_for(2);
+    // Beside other clusters nodes wait for a processor, and are not blamed for what they miss.
+    let _guard = room_for(crate::CLUSTERS_MAX);
     let results = Results::new();
     let file = results.path().join("failover.toml");
     fs::write(&file, FAILOVER).unwrap();
