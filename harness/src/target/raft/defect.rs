@@ -47,6 +47,9 @@ fn hides(defect: SeededDefect) -> Option<&'static str> {
         D::ChecksumIgnored => {
             "a bit must flip in an entry behind the newest snapshot, and in no record's frame"
         }
+        D::TornTailAccepted => {
+            "a power loss must keep the header of the last entry and lose a sector of its bytes"
+        }
         D::NoVotersAccepted => "no fault gives an order that makes no sense",
         D::JointLostOnRestart => "a node must restart before a snapshot covers the change",
         D::LeaderLeavesEarly => "a leader must remove itself where changes take effect at once",
