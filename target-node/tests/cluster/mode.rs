@@ -43,7 +43,12 @@ fn async_loses_what_only_the_dead_primary_had_and_the_old_primary_drops_it() {
 fn sync_waits_for_a_backup_that_is_away_and_semisync_does_not() {
     let mut cluster = Cluster::start(3, &["--replication", "sync"]);
     cluster.leader();
-    cluster.node(2).put("x", &json!(1)).ok();
+    // A backup may hear the primary before its own link there is up, and refuses definitely then.
+    eventually("a backup forwards", || {
+        let answer = cluster.node(2).put("x", &json!(1));
+        let is_refused = answer.status != 200 && answer.error() == (503, "NO_LEADER", true);
+        (!is_refused).then(|| answer.ok())
+    });
     cluster.kill(3);
     let late = cluster.node(1).put("x", &json!(2));
     assert_eq!(late.error(), (504, "TIMEOUT", false));
