@@ -60,7 +60,12 @@ fn connections_break_whatever_way_a_client_finds_the_nodes() {
 
 #[test]
 fn ready_made_clients_keep_their_word_where_their_system_is_installed() {
-    for name in ["etcd", "redis", "nats", "postgres", "zookeeper"] {
+    for system in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/systems")).unwrap() {
+        let system = system.unwrap().path();
+        let name = system.file_name().unwrap().to_str().unwrap();
+        let description = fs::read_to_string(system.join("target.toml")).unwrap();
+        let description: toml::Table = description.parse().unwrap();
+        let served = description["workloads"].as_array().unwrap();
         let place = tempfile::tempdir().unwrap();
         let mut command = ordeal(&["target", "check", name]);
         let room = room_for_a_cluster();
@@ -73,9 +78,16 @@ fn ready_made_clients_keep_their_word_where_their_system_is_installed() {
         }
         assert_eq!(output.status.code(), Some(0), "{name}: {said}");
         // Each of its operations that changes something, of whatever workload.
-        for operation in [
-            "write", "add", "enqueue", "dequeue", "drain", "acquire", "release", "generate",
-        ] {
+        let writes = [
+            ("register", "write"),
+            ("set", "add"),
+            ("queue", "enqueue dequeue drain"),
+            ("lock", "acquire release"),
+            ("unique-ids", "generate"),
+        ];
+        let writes = writes.iter();
+        let writes = writes.filter(|(workload, _)| served.contains(&(*workload).into()));
+        for operation in writes.flat_map(|(_, operations)| operations.split(' ')) {
             for lost in ["request lost", "answer lost"] {
                 let lost = format!("{lost}: {operation} ");
                 assert!(line(&said, &lost).contains("cut at "), "{name}: {said}");
