@@ -43,12 +43,7 @@ fn async_loses_what_only_the_dead_primary_had_and_the_old_primary_drops_it() {
 fn sync_waits_for_a_backup_that_is_away_and_semisync_does_not() {
     let mut cluster = Cluster::start(3, &["--replication", "sync"]);
     cluster.leader();
-    // A backup may hear the primary before its own link there is up, and refuses definitely then.
-    eventually("a backup forwards", || {
-        let answer = cluster.node(2).put("x", &json!(1));
-        let is_refused = answer.status != 200 && answer.error() == (503, "NO_LEADER", true);
-        (!is_refused).then(|| answer.ok())
-    });
+    cluster.node(2).put("x", &json!(1)).ok();
     cluster.kill(3);
     let late = cluster.node(1).put("x", &json!(2));
     assert_eq!(late.error(), (504, "TIMEOUT", false));
@@ -78,11 +73,7 @@ fn sync_waits_for_a_backup_that_is_away_and_semisync_does_not() {
 fn a_quorum_serves_through_any_majority_and_refuses_definitely_without_one() {
     let flags = ["--replication", "quorum", "--read-repair", "abd"];
     let mut cluster = Cluster::start(3, &flags);
-    eventually("all serve", || {
-        (1..=3)
-            .all(|id| cluster.node(id).status().is_some())
-            .then_some(())
-    });
+    cluster.wait_for_links(&[1, 2, 3]);
     let node = cluster.node(1);
     eventually("the first write", || {
         (node.put("x", &json!(1)).status == 200).then_some(())
@@ -98,7 +89,7 @@ fn a_quorum_serves_through_any_majority_and_refuses_definitely_without_one() {
     let refused = cluster.node(2).put("x", &json!(3));
     assert_eq!(refused.error(), (503, "NO_QUORUM", true));
     cluster.restart(3);
-    eventually("node 3 serves", || cluster.node(3).status());
+    cluster.wait_for_links(&[2, 3]);
     eventually("a majority again", || {
         let read = cluster.node(3).get("x");
         (read.status == 200 && read.body["value"] == 2).then_some(())
@@ -246,11 +237,9 @@ fn a_replica_takes_a_snapshot_when_told_and_begins_from_it() {
 fn later_read(repair: &str) -> Value {
     let flags = ["--replication", "quorum", "--read-repair", repair];
     let mut cluster = Cluster::start(3, &flags);
-    for id in 1..=3 {
-        eventually("the node serves", || cluster.node(id).status());
-    }
+    cluster.wait_for_links(&[1, 2, 3]);
     eventually("a write is on all disks", || {
-        // Two are enough for an answer; the third is not told again, if its link was not up yet.
+        // Two are enough for an answer; the third may have it a little later.
         let put = cluster.node(1).put("x", &json!("old"));
         if put.status != 200 {
             return None;

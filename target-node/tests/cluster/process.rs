@@ -35,6 +35,8 @@ pub(crate) struct Node {
     admin: PathBuf,
     flags: Vec<String>,
     child: Option<Child>,
+    /// Where the lines of its latest process begin in its log.
+    log_from: usize,
 }
 
 /// Addresses that nobody else uses. Each process has a loopback host of its own (all of 127/8 is
@@ -91,6 +93,7 @@ impl Cluster {
                 admin,
                 flags,
                 child: None,
+                log_from: 0,
             };
             node.spawn(&dir);
             nodes.push(node);
@@ -159,16 +162,18 @@ impl Cluster {
         std::fs::read_to_string(self.dir.path().join(format!("n{id}.log"))).unwrap()
     }
 
-    /// Waits until some running node leads and all others follow it.
+    /// Waits until the running nodes are ready, as [`Cluster::leader_of`] does.
     pub(crate) fn leader(&self) -> usize {
         let running = self.nodes.iter().filter(|node| node.child.is_some());
         self.leader_of(&running.map(|node| node.id).collect::<Vec<_>>())
     }
 
-    /// Waits until one of these nodes leads and all of them follow it.
+    /// Waits until one of these nodes leads, all of them follow it, and all links between them are
+    /// up. A follower may hear its leader before its own link there is up, and until then it
+    /// refuses the writes that it would forward.
     pub(crate) fn leader_of(&self, ids: &[usize]) -> usize {
         let running: Vec<&Node> = ids.iter().map(|&id| self.node(id)).collect();
-        eventually("one leader, known to all", || {
+        eventually("one leader, known to all, and all links up", || {
             let views: Option<Vec<Value>> = running.iter().map(|node| node.status()).collect();
             let views = views?;
             let leader = views[0]["leader"].as_u64()?;
@@ -178,8 +183,33 @@ impl Cluster {
             let leads = views
                 .iter()
                 .any(|view| view["id"] == leader && view["role"] == "leader");
-            (is_common && leads).then(|| usize::try_from(leader).unwrap())
+            (is_common && leads && self.are_linked(ids)).then(|| usize::try_from(leader).unwrap())
         })
+    }
+
+    /// Waits until these nodes answer and all links between them are up: for modes without a
+    /// leader.
+    pub(crate) fn wait_for_links(&self, ids: &[usize]) {
+        eventually("all serve, and all links are up", || {
+            let all_serve = ids.iter().all(|&id| self.node(id).status().is_some());
+            (all_serve && self.are_linked(ids)).then_some(())
+        });
+    }
+
+    fn are_linked(&self, ids: &[usize]) -> bool {
+        let reaches_all = |&from: &usize| {
+            let mut others = ids.iter().filter(|&&to| to != from);
+            others.all(|&to| self.is_link_up(from, to))
+        };
+        ids.iter().all(reaches_all)
+    }
+
+    /// Whether the last that a node's process has logged of its link to another is that it is up.
+    fn is_link_up(&self, from: usize, to: usize) -> bool {
+        let (log, link) = (self.log(from), format!(" link to n{to} "));
+        let mut lines = log[self.node(from).log_from..].lines();
+        let last = lines.rfind(|line| line.contains(&link));
+        last.is_some_and(|line| line.ends_with(" is up"))
     }
 
     pub(crate) fn follower(&self) -> usize {
@@ -199,6 +229,7 @@ impl Node {
             .append(true)
             .open(log)
             .unwrap();
+        self.log_from = usize::try_from(log.metadata().unwrap().len()).unwrap();
         self.child = Some(
             node_command()
                 .args(&self.flags)
