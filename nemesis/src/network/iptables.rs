@@ -23,13 +23,7 @@ use std::{collections::BTreeSet, sync::Mutex};
 
 pub use self::tools::Variant;
 use self::{
-    installed::{
-        FaultRules, InstalledCut, InstalledShaping, IptablesFaults, check_effects, dropped,
-        ends_of, shaped,
-    },
-    queues::Egress,
-    removal::Removal,
-    sites::InstallFailure,
+    installed::{InstalledFault, IptablesFaults, check_effects},
     tools::Tools,
 };
 use super::{
@@ -100,6 +94,38 @@ impl Iptables {
         }
         Ok(network)
     }
+
+    /// Installs a shaping of these edges, or a cut where there is none; returns its number.
+    fn inject(&self, edges: BTreeSet<Edge>, shaping: Option<Shaping>) -> Result<u64, NetworkError> {
+        let mut faults = lock(&self.faults);
+        faults.next += 1;
+        let id = faults.next;
+        // Known before it is there, and until nothing of it is.
+        let fault = InstalledFault::new(id, edges, shaping);
+        faults.installed.insert(id, fault);
+        let queues = faults.queue_changes(id);
+        let fault = faults.installed.get_mut(&id).expect("inserted just now");
+        let installed = self.install(fault, &queues);
+        if !matches!(installed, Ok(()) | Err(NetworkError::Half { .. })) {
+            faults.installed.remove(&id);
+        }
+        installed.map(|()| id)
+    }
+
+    /// Takes an installed fault away, rules first, and returns it. Where that fails it stays known.
+    fn withdraw(
+        &self,
+        faults: &mut IptablesFaults,
+        id: u64,
+    ) -> Result<InstalledFault, NetworkError> {
+        let queues = faults.queue_changes(id);
+        let fault = faults.installed.get_mut(&id).expect("it is installed");
+        let (unhooked, removed) = self.remove_rules(fault, &queues);
+        faults.disturb(&unhooked);
+        removed?;
+        self.remove_queues(id, &queues.keys().copied().collect(), &queues)?;
+        Ok(faults.installed.remove(&id).expect("it is installed"))
+    }
 }
 
 impl Network for Iptables {
@@ -128,51 +154,25 @@ impl Network for Iptables {
     }
 
     fn cut(&self, grudge: &Grudge) -> Result<CutId, NetworkError> {
-        let edges: BTreeSet<Edge> = grudge.edges().collect();
         check_nodes(grudge.edges(), self.nodes())?;
-        let mut faults = lock(&self.faults);
-        faults.next += 1;
-        let id = faults.next;
-        let sites: BTreeSet<Endpoint> = edges.iter().map(|edge| edge.to).collect();
-        // Known before it is there, and until nothing of it is.
-        let cut = InstalledCut {
-            edges: edges.clone(),
-            rules: FaultRules::at(sites.clone()),
-        };
-        faults.cuts.insert(CutId(id), cut);
-        let rules = |site| rules::cut(id, &into(&edges, site));
-        let installed = self.install(id, &sites, rules, |site| uncut(id, &edges, site));
-        installed.map_err(|failure| {
-            match (&failure.left, faults.cuts.get_mut(&CutId(id))) {
-                (Some(left), Some(cut)) => cut.rules.sites.clone_from(&left.rules),
-                _ => drop(faults.cuts.remove(&CutId(id))),
-            }
-            failure.into_error(id)
-        })?;
-        Ok(CutId(id))
+        self.inject(grudge.edges().collect(), None).map(CutId)
     }
 
     fn heal(&self, cut: CutId) -> Result<Dropped, NetworkError> {
         let mut faults = lock(&self.faults);
-        let installed = faults.cuts.get_mut(&cut);
-        let InstalledCut { edges, rules } = installed.ok_or(NetworkError::NoSuchCut(cut))?;
-        let (unhooked, removed) = self.remove(cut.0, rules, |site| uncut(cut.0, edges, site));
-        faults.disturb(&unhooked);
-        removed?;
-        let healed = faults.cuts.remove(&cut);
-        let InstalledCut { edges, rules } = healed.ok_or(NetworkError::NoSuchCut(cut))?;
-        rules.healed(cut.0, dropped(&edges, &rules.counted))
+        faults.cut(cut)?;
+        let fault = self.withdraw(&mut faults, cut.0)?;
+        fault.healed(fault.dropped(&fault.counted))
     }
 
     fn dropped(&self, cut: CutId) -> Result<Dropped, NetworkError> {
         let faults = lock(&self.faults);
-        let installed = faults.cuts.get(&cut).ok_or(NetworkError::NoSuchCut(cut))?;
-        let counts = self.counts(cut.0, &installed.rules)?;
-        Ok(dropped(&installed.edges, &counts))
+        let fault = faults.cut(cut)?;
+        Ok(fault.dropped(&self.counts(fault)?))
     }
 
     fn cuts(&self) -> Vec<CutId> {
-        lock(&self.faults).cuts.keys().copied().collect()
+        lock(&self.faults).cuts().map(|it| CutId(it.id)).collect()
     }
 
     /// The kernel's dice have no seed: `_seed` is not used.
@@ -184,105 +184,26 @@ impl Network for Iptables {
     ) -> Result<ShapingId, NetworkError> {
         check_nodes(edges.iter().copied(), self.nodes())?;
         check_effects(shaping)?;
-        let mut faults = lock(&self.faults);
-        faults.next += 1;
-        let id = faults.next;
-        let sites = ends_of(edges);
-        // Known before it is there, and until nothing of it is.
-        let new = InstalledShaping {
-            edges: edges.clone(),
-            shaping: shaping.clone(),
-            rules: FaultRules::at(sites.clone()),
-        };
-        faults.shapings.insert(ShapingId(id), new);
-        let [before, after] = [Some(ShapingId(id)), None];
-        let [before, after] = [before, after].map(|but| faults.lines_out(&sites, but));
-        let change = |site| (before[&site].clone(), after[&site].clone());
-        let shape = |site| rules::shape(id, site, edges, shaping);
-        let rules = |site| rules::batch(&(shape(site) + &rules::classify(&after[&site])));
-        let removal = |site| unshape(id, &shape(site), &before[&site]);
-        // Queues first, so that no packet is sent to one that is not there.
-        let installed = self.queue(id, &sites, change).and_then(|()| {
-            let installed = self.install(id, &sites, rules, removal);
-            installed.map_err(|failure| match failure.left {
-                Some(_) => failure,
-                None => InstallFailure {
-                    left: self.unqueue(id, &sites, change),
-                    ..failure
-                },
-            })
-        });
-        installed.map_err(|failure| {
-            match (&failure.left, faults.shapings.get_mut(&ShapingId(id))) {
-                (Some(left), Some(shaping)) => shaping.rules.sites.clone_from(&left.rules),
-                _ => drop(faults.shapings.remove(&ShapingId(id))),
-            }
-            failure.into_error(id)
-        })?;
+        let id = self.inject(edges.clone(), Some(shaping.clone()))?;
         Ok(ShapingId(id))
     }
 
     fn unshape(&self, shaping: ShapingId) -> Result<Shaped, NetworkError> {
-        let id = shaping.0;
         let mut faults = lock(&self.faults);
-        let installed = faults.shapings.get(&shaping);
-        let installed = installed.ok_or(NetworkError::NoSuchShaping(shaping))?;
-        // Rules may be gone since an attempt before; its queues go after the last of them.
-        let (all, mut rules) = (ends_of(&installed.edges), installed.rules.clone());
-        let [before, after] = [None, Some(shaping)].map(|but| faults.lines_out(&all, but));
-        let (unhooked, removed) = self.remove(id, &mut rules, |site| {
-            let shape = rules::shape(id, site, &installed.edges, &installed.shaping);
-            unshape(id, &shape, &after[&site])
-        });
-        let removed = removed.and_then(|()| {
-            let change = |site| (before[&site].clone(), after[&site].clone());
-            self.requeue(id, &all, change)
-        });
-        if let Some(installed) = faults.shapings.get_mut(&shaping) {
-            installed.rules = rules;
-        }
-        faults.disturb(&unhooked);
-        removed?;
-        let healed = faults.shapings.remove(&shaping);
-        let healed = healed.ok_or(NetworkError::NoSuchShaping(shaping))?;
-        let shaped = shaped(&healed, &healed.rules.counted);
-        healed.rules.healed(id, shaped)
+        faults.shaping(shaping)?;
+        let fault = self.withdraw(&mut faults, shaping.0)?;
+        fault.healed(fault.shaped(&fault.counted))
     }
 
     fn shaped(&self, shaping: ShapingId) -> Result<Shaped, NetworkError> {
         let faults = lock(&self.faults);
-        let installed = faults.shapings.get(&shaping);
-        let installed = installed.ok_or(NetworkError::NoSuchShaping(shaping))?;
-        let counts = self.counts(shaping.0, &installed.rules)?;
-        Ok(shaped(installed, &counts))
+        let fault = faults.shaping(shaping)?;
+        Ok(fault.shaped(&self.counts(fault)?))
     }
 
     fn shapings(&self) -> Vec<ShapingId> {
-        lock(&self.faults).shapings.keys().copied().collect()
-    }
-}
-
-/// Of these edges, those that lead to `site`.
-fn into(edges: &BTreeSet<Edge>, site: Endpoint) -> Vec<Edge> {
-    let into = edges.iter().filter(|edge| edge.to == site);
-    into.copied().collect()
-}
-
-/// What takes a cut of these edges away at `site`.
-fn uncut(id: u64, edges: &BTreeSet<Edge>, site: Endpoint) -> Removal {
-    Removal {
-        chains: vec![rules::chain(id)],
-        undo: rules::uncut(id),
-        counting: rules::counting(&rules::cut(id, &into(edges, site))),
-    }
-}
-
-/// What takes a shaping away that was installed by the rules `shape`, where `after` waits then.
-fn unshape(id: u64, shape: &str, after: &Egress) -> Removal {
-    Removal {
-        chains: vec![rules::chain(id), rules::chain_out(id)],
-        undo: rules::unshape(id) + &rules::classify(after),
-        counting: rules::counting(shape),
+        let faults = lock(&self.faults);
+        faults.shapings().map(|it| ShapingId(it.id)).collect()
     }
 }
 

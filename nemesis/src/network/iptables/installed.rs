@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     queues::{Egress, EgressLine},
+    removal::Removal,
     rules::{self, CountedPackets, KernelMechanism, RuleCount, kernel_mechanism},
 };
 use crate::{
@@ -13,94 +14,178 @@ use crate::{
     shaping::Shaping,
 };
 
+/// All cuts and shapings, by their numbers.
 #[derive(Debug, Default)]
 pub(super) struct IptablesFaults {
-    pub(super) cuts: BTreeMap<CutId, InstalledCut>,
-    pub(super) shapings: BTreeMap<ShapingId, InstalledShaping>,
+    pub(super) installed: BTreeMap<u64, InstalledFault>,
     pub(super) next: u64,
 }
 
-#[derive(Debug)]
-pub(super) struct InstalledCut {
-    pub(super) edges: BTreeSet<Edge>,
-    pub(super) rules: FaultRules,
-}
-
-#[derive(Debug)]
-pub(super) struct InstalledShaping {
-    pub(super) edges: BTreeSet<Edge>,
-    pub(super) shaping: Shaping,
-    pub(super) rules: FaultRules,
-}
-
-/// Where a fault's rules are, and what is known of those that are not there any more.
-#[derive(Debug, Clone, Default)]
-pub(super) struct FaultRules {
+/// A cut or a shaping: where its rules are, and what is known of those that are not there any more.
+#[derive(Debug, Clone)]
+pub(super) struct InstalledFault {
+    pub(super) id: u64,
+    edges: BTreeSet<Edge>,
+    /// `None`: it is a cut.
+    shaping: Option<Shaping>,
+    /// The namespaces that have rules of it.
     pub(super) sites: BTreeSet<Endpoint>,
-    /// What they had counted where they are removed.
+    /// What its rules had counted where they are removed.
     pub(super) counted: Vec<RuleCount>,
     /// Where somebody else has removed some of them, or kept packets away from them.
     pub(super) disturbed: BTreeSet<Endpoint>,
 }
 
-impl FaultRules {
-    pub(super) fn at(sites: BTreeSet<Endpoint>) -> Self {
+/// The queues of one namespace: as the other faults ask for them, and together with one more.
+#[derive(Debug)]
+pub(super) struct QueueChange {
+    pub(super) without: Egress,
+    pub(super) with: Egress,
+}
+
+/// What one fault changes about queues, by site; nothing for a cut.
+pub(super) type QueueChanges = BTreeMap<Endpoint, QueueChange>;
+
+impl IptablesFaults {
+    pub(super) fn cuts(&self) -> impl Iterator<Item = &InstalledFault> {
+        self.installed.values().filter(|it| it.shaping.is_none())
+    }
+
+    pub(super) fn shapings(&self) -> impl Iterator<Item = &InstalledFault> {
+        self.installed.values().filter(|it| it.shaping.is_some())
+    }
+
+    pub(super) fn cut(&self, id: CutId) -> Result<&InstalledFault, NetworkError> {
+        let found = self.cuts().find(|cut| cut.id == id.0);
+        found.ok_or(NetworkError::NoSuchCut(id))
+    }
+
+    pub(super) fn shaping(&self, id: ShapingId) -> Result<&InstalledFault, NetworkError> {
+        let found = self.shapings().find(|shaping| shaping.id == id.0);
+        found.ok_or(NetworkError::NoSuchShaping(id))
+    }
+
+    /// Notes that no packet came to the rules of any fault at these sites.
+    pub(super) fn disturb(&mut self, sites: &BTreeSet<Endpoint>) {
+        for fault in self.installed.values_mut() {
+            fault.disturbed.extend(fault.sites.intersection(sites));
+        }
+    }
+
+    /// What an installed fault changes about queues, at both ends of its edges. Its rules may be
+    /// gone at some of them since an earlier heal; its queues go after the last of them.
+    pub(super) fn queue_changes(&self, id: u64) -> QueueChanges {
+        let fault = &self.installed[&id];
+        if fault.shaping.is_none() {
+            return QueueChanges::new();
+        }
+        let change = |site| QueueChange {
+            without: egress(site, self.shapings().filter(|other| other.id != id)),
+            with: egress(site, self.shapings()),
+        };
+        let sites = ends_of(&fault.edges).into_iter();
+        sites.map(|site| (site, change(site))).collect()
+    }
+}
+
+impl InstalledFault {
+    pub(super) fn new(id: u64, edges: BTreeSet<Edge>, shaping: Option<Shaping>) -> Self {
+        let sites = match shaping {
+            None => edges.iter().map(|edge| edge.to).collect(),
+            Some(_) => ends_of(&edges),
+        };
         Self {
+            id,
+            edges,
+            shaping,
             sites,
-            ..Self::default()
+            counted: Vec::new(),
+            disturbed: BTreeSet::new(),
+        }
+    }
+
+    /// The batch that installs its rules at `site`.
+    pub(super) fn rules(&self, site: Endpoint, queues: &QueueChanges) -> String {
+        let Some(shaping) = &self.shaping else {
+            let into = self.edges.iter().filter(|edge| edge.to == site);
+            return rules::cut(self.id, &into.copied().collect::<Vec<_>>());
+        };
+        let shape = rules::shape(self.id, site, &self.edges, shaping);
+        rules::batch(&(shape + &rules::classify(&queues[&site].with)))
+    }
+
+    /// What takes them away again.
+    pub(super) fn removal(&self, site: Endpoint, queues: &QueueChanges) -> Removal {
+        let id = self.id;
+        let (chains, undo) = match self.shaping {
+            None => (vec![rules::chain(id)], rules::uncut(id)),
+            Some(_) => (
+                vec![rules::chain(id), rules::chain_out(id)],
+                rules::unshape(id) + &rules::classify(&queues[&site].without),
+            ),
+        };
+        Removal {
+            chains,
+            undo,
+            counting: rules::counting(&self.rules(site, queues)),
         }
     }
 
     /// What a heal that has left nothing says.
-    pub(super) fn healed<T: ToString>(&self, id: u64, met: T) -> Result<T, NetworkError> {
+    pub(super) fn healed<T: ToString>(&self, met: T) -> Result<T, NetworkError> {
         if self.disturbed.is_empty() {
             return Ok(met);
         }
-        let at = self.disturbed.iter().map(Endpoint::to_string);
         Err(NetworkError::Disturbed {
-            id,
-            at: at.collect::<Vec<_>>().join(", "),
+            id: self.id,
+            at: listed(&self.disturbed),
             met: met.to_string(),
         })
     }
-}
 
-impl IptablesFaults {
-    /// Notes that no packet came to the rules of any fault at these sites.
-    pub(super) fn disturb(&mut self, sites: &BTreeSet<Endpoint>) {
-        let cuts = self.cuts.values_mut().map(|cut| &mut cut.rules);
-        let shapings = self.shapings.values_mut().map(|shaping| &mut shaping.rules);
-        for rules in cuts.chain(shapings) {
-            rules.disturbed.extend(rules.sites.intersection(sites));
+    /// What these counts say of a cut.
+    pub(super) fn dropped(&self, counts: &[RuleCount]) -> Dropped {
+        let mut packets: BTreeMap<Edge, u64> = self.edges.iter().map(|edge| (*edge, 0)).collect();
+        for count in counts.iter().filter(|it| it.what == CountedPackets::Cut) {
+            *packets.entry(count.edge).or_default() += count.packets;
+        }
+        Dropped {
+            packets,
+            resumed_after_ms: None,
         }
     }
 
-    /// The lines out of each of `sites` that all shapings but one ask for together.
-    pub(super) fn lines_out(
-        &self,
-        sites: &BTreeSet<Endpoint>,
-        but: Option<ShapingId>,
-    ) -> BTreeMap<Endpoint, Egress> {
-        let out_of = |site: &Endpoint| {
-            let others = self.shapings.iter().filter(|(id, _)| Some(**id) != but);
-            (*site, egress(*site, others.map(|(_, installed)| installed)))
-        };
-        sites.iter().map(out_of).collect()
+    /// What these counts say of a shaping.
+    pub(super) fn shaped(&self, counts: &[RuleCount]) -> Shaped {
+        let mut shaped = Shaped::default();
+        for edge in &self.edges {
+            let of_edge = shaped.edges.entry(*edge).or_default();
+            let effects = self.shaping.iter().flat_map(Shaping::effects);
+            of_edge.effects = effects.map(|effect| (effect, 0)).collect();
+            for count in counts.iter().filter(|count| count.edge == *edge) {
+                match count.what {
+                    CountedPackets::Cut => {}
+                    CountedPackets::All => of_edge.packets += count.packets,
+                    CountedPackets::Effect(effect) => {
+                        *of_edge.effects.entry(effect).or_default() += count.packets;
+                    }
+                }
+            }
+        }
+        shaped
     }
 }
 
-/// The lines out of `site` that these shapings ask for.
-fn egress<'a>(site: Endpoint, shapings: impl IntoIterator<Item = &'a InstalledShaping>) -> Egress {
+/// The lines out of `site` that these faults ask for.
+fn egress<'a>(site: Endpoint, faults: impl Iterator<Item = &'a InstalledFault>) -> Egress {
     let mut egress = Egress::new();
-    for installed in shapings {
-        if !rules::is_queued(&installed.shaping) {
+    for fault in faults {
+        let Some(shaping) = fault.shaping.as_ref().filter(|it| rules::is_queued(it)) else {
             continue;
-        }
-        for edge in installed.edges.iter().filter(|edge| edge.from == site) {
-            let line = egress
-                .entry(edge.to)
-                .or_insert_with(|| EgressLine::to(edge.to));
-            line.add(&installed.shaping);
+        };
+        for Edge { to, .. } in fault.edges.iter().filter(|edge| edge.from == site) {
+            let line = egress.entry(*to).or_insert_with(|| EgressLine::to(*to));
+            line.add(shaping);
         }
     }
     egress
@@ -115,43 +200,13 @@ pub(super) fn check_effects(shaping: &Shaping) -> Result<(), NetworkError> {
     }
 }
 
-pub(super) fn dropped(edges: &BTreeSet<Edge>, counts: &[RuleCount]) -> Dropped {
-    let mut packets: BTreeMap<Edge, u64> = edges.iter().map(|edge| (*edge, 0)).collect();
-    for count in counts
-        .iter()
-        .filter(|count| count.what == CountedPackets::Cut)
-    {
-        *packets.entry(count.edge).or_default() += count.packets;
-    }
-    Dropped {
-        packets,
-        resumed_after_ms: None,
-    }
-}
-
-pub(super) fn shaped(installed: &InstalledShaping, counts: &[RuleCount]) -> Shaped {
-    let mut shaped = Shaped::default();
-    for edge in &installed.edges {
-        let of_edge = shaped.edges.entry(*edge).or_default();
-        of_edge.effects = installed
-            .shaping
-            .effects()
-            .map(|effect| (effect, 0))
-            .collect();
-        for count in counts.iter().filter(|count| count.edge == *edge) {
-            match count.what {
-                CountedPackets::Cut => {}
-                CountedPackets::All => of_edge.packets += count.packets,
-                CountedPackets::Effect(effect) => {
-                    *of_edge.effects.entry(effect).or_default() += count.packets;
-                }
-            }
-        }
-    }
-    shaped
+/// `n1, n3`.
+pub(super) fn listed(sites: &BTreeSet<Endpoint>) -> String {
+    let names: Vec<String> = sites.iter().map(Endpoint::to_string).collect();
+    names.join(", ")
 }
 
 /// All ends of these edges.
-pub(super) fn ends_of(edges: &BTreeSet<Edge>) -> BTreeSet<Endpoint> {
+fn ends_of(edges: &BTreeSet<Edge>) -> BTreeSet<Endpoint> {
     edges.iter().flat_map(|edge| [edge.from, edge.to]).collect()
 }

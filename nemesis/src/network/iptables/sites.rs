@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Iptables,
-    installed::FaultRules,
-    queues::{self, Egress},
+    installed::{InstalledFault, QueueChange, QueueChanges, listed},
+    queues,
     removal::{Removal, Removed},
     rules::{self, RuleCount},
 };
@@ -15,39 +15,6 @@ use crate::{
     node::Endpoint,
     sync::in_parallel,
 };
-
-/// A fault that is not there as it was to be, and where something of it is there nevertheless.
-#[derive(Debug)]
-pub(super) struct InstallFailure {
-    pub(super) error: NetworkError,
-    pub(super) left: Option<Box<Remainder>>,
-}
-
-/// What was not taken back.
-#[derive(Debug)]
-pub(super) struct Remainder {
-    why: NetworkError,
-    /// Where rules are, with the queues that they send packets to.
-    pub(super) rules: BTreeSet<Endpoint>,
-    /// Where queues are that no packet is sent to.
-    queues: BTreeSet<Endpoint>,
-}
-
-impl InstallFailure {
-    /// The same for whoever asked for fault `id`.
-    pub(super) fn into_error(self, id: u64) -> NetworkError {
-        let Some(left) = self.left else {
-            return self.error;
-        };
-        let at = left.rules.union(&left.queues).map(Endpoint::to_string);
-        NetworkError::Half {
-            id,
-            at: at.collect::<Vec<_>>().join(", "),
-            error: Box::new(self.error),
-            why: Box::new(left.why),
-        }
-    }
-}
 
 impl Iptables {
     fn inside(&self, end: Endpoint) -> &Namespace {
@@ -67,13 +34,9 @@ impl Iptables {
     }
 
     /// What a fault's rules have counted, wherever they are and were.
-    pub(super) fn counts(
-        &self,
-        id: u64,
-        rules: &FaultRules,
-    ) -> Result<Vec<RuleCount>, NetworkError> {
-        let mut all = rules.counted.clone();
-        for (site, saved) in self.at_each(&rules.sites, |inside, _| self.tools.save(inside)) {
+    pub(super) fn counts(&self, fault: &InstalledFault) -> Result<Vec<RuleCount>, NetworkError> {
+        let (id, mut all) = (fault.id, fault.counted.clone());
+        for (site, saved) in self.at_each(&fault.sites, |inside, _| self.tools.save(inside)) {
             let counts = rules::counts(&saved?, id).ok_or(NetworkError::Gone { of: site, id })?;
             all.extend(counts);
         }
@@ -84,23 +47,22 @@ impl Iptables {
     /// that failed. What somebody else has removed is gone too, and is noted.
     ///
     /// Returns where nothing led to the rules of any fault; that is mended.
-    pub(super) fn remove(
+    pub(super) fn remove_rules(
         &self,
-        id: u64,
-        rules: &mut FaultRules,
-        removal: impl Fn(Endpoint) -> Removal + Sync,
+        fault: &mut InstalledFault,
+        queues: &QueueChanges,
     ) -> (BTreeSet<Endpoint>, Result<(), NetworkError>) {
-        let removed = self.at_each(&rules.sites, |inside, site| {
-            self.remove_at(inside, site, id, &removal(site))
+        let removed = self.at_each(&fault.sites, |inside, site| {
+            self.remove_at(inside, site, fault.id, &fault.removal(site, queues))
         });
         let (mut unhooked, mut trouble) = (BTreeSet::new(), None);
         for (site, removed) in removed {
             match removed {
                 Ok(removed) => {
-                    rules.sites.remove(&site);
-                    rules.counted.extend(removed.counts);
+                    fault.sites.remove(&site);
+                    fault.counted.extend(removed.counts);
                     if !removed.was_whole {
-                        rules.disturbed.insert(site);
+                        fault.disturbed.insert(site);
                     }
                     if removed.repair.is_some() {
                         unhooked.insert(site);
@@ -148,122 +110,103 @@ impl Iptables {
         Ok(removed)
     }
 
-    /// Installs a fault's rules at its sites; where that fails at one, takes them away at the
-    /// others, and says where that failed too.
+    /// Installs a fault at its sites: queues first, so that no packet is sent to one that is not
+    /// there. Where that fails at one site, takes all of it back. Where that fails too, the error
+    /// is [`NetworkError::Half`], and the fault's sites are those that still have rules of it.
     pub(super) fn install(
         &self,
-        id: u64,
-        sites: &BTreeSet<Endpoint>,
-        rules: impl Fn(Endpoint) -> String + Sync,
-        removal: impl Fn(Endpoint) -> Removal + Sync,
-    ) -> Result<(), InstallFailure> {
-        let done = self.at_each(sites, |inside, site| {
-            let failed = self.tools.restore(inside, &rules(site)).err()?;
-            if matches!(failed, NetworkError::NotStarted { .. }) {
-                return Some((failed, false));
-            }
-            // The batch may have been taken before the program failed; where nobody can tell, it
-            // counts as taken.
-            let saved = self.tools.save(inside);
-            let is_there = saved.map_or(true, |saved| rules::counts(&saved, id).is_some());
-            Some((failed, is_there))
-        });
-        let mut there = BTreeSet::new();
-        let mut trouble = None;
-        for (site, failed) in done {
-            let is_there = failed.as_ref().is_none_or(|(_, is_there)| *is_there);
-            if is_there {
-                there.insert(site);
-            }
-            trouble = failed.map(|(error, _)| error).or(trouble);
-        }
-        let Some(error) = trouble else {
+        fault: &mut InstalledFault,
+        queues: &QueueChanges,
+    ) -> Result<(), NetworkError> {
+        let (queued, made) = self.add_queues(queues);
+        let (sites, added) = match made {
+            Ok(()) => self.add_rules(fault, queues),
+            Err(error) => (BTreeSet::new(), Err(error)),
+        };
+        fault.sites = sites;
+        let Err(error) = added else {
             return Ok(());
         };
-        let mut there = FaultRules::at(there);
-        let (_, undone) = self.remove(id, &mut there, removal);
-        let left = undone.err().map(|why| {
-            Box::new(Remainder {
-                why,
-                rules: there.sites,
-                queues: BTreeSet::new(),
-            })
-        });
-        Err(InstallFailure { error, left })
-    }
-
-    /// Makes the queues of these sites; where that fails at one, takes all away again.
-    pub(super) fn queue(
-        &self,
-        id: u64,
-        sites: &BTreeSet<Endpoint>,
-        change: impl Fn(Endpoint) -> (Egress, Egress) + Sync,
-    ) -> Result<(), InstallFailure> {
-        let made = self.at_each(sites, |inside, site| {
-            let (old, new) = change(site);
-            self.tools.tc(inside, &queues::prepare(&old, &new)).err()
-        });
-        let is_not_started =
-            |error: &NetworkError| matches!(error, NetworkError::NotStarted { .. });
-        let begun = made
-            .iter()
-            .filter(|(_, failed)| !failed.as_ref().is_some_and(is_not_started));
-        let begun: BTreeSet<Endpoint> = begun.map(|(site, _)| *site).collect();
-        match made.into_values().flatten().next() {
-            None => Ok(()),
-            Some(error) => Err(InstallFailure {
-                error,
-                left: self.unqueue(id, &begun, change),
-            }),
-        }
-    }
-
-    /// Takes away what [`Iptables::queue`] has made, or a part of it; returns where that failed.
-    pub(super) fn unqueue(
-        &self,
-        id: u64,
-        sites: &BTreeSet<Endpoint>,
-        change: impl Fn(Endpoint) -> (Egress, Egress) + Sync,
-    ) -> Option<Box<Remainder>> {
-        let back = |site| {
-            let (old, new) = change(site);
-            (new, old)
+        // On a copy: what is noted of rules that are taken back is no part of a later heal.
+        let mut left = fault.clone();
+        let (_, removed) = self.remove_rules(&mut left, queues);
+        fault.sites = left.sites;
+        let (why, at) = match removed {
+            Err(why) => (why, &fault.sites),
+            Ok(()) => match self.remove_queues(fault.id, &queued, queues) {
+                Err(why) => (why, &queued),
+                Ok(()) => return Err(error),
+            },
         };
-        let why = self.requeue(id, sites, back).err()?;
-        Some(Box::new(Remainder {
-            why,
-            rules: BTreeSet::new(),
-            queues: sites.clone(),
-        }))
+        Err(NetworkError::Half {
+            id: fault.id,
+            at: listed(at),
+            error: Box::new(error),
+            why: Box::new(why),
+        })
     }
 
-    /// Makes queues of the one kind to such of the other, and looks whether they are.
-    pub(super) fn requeue(
+    /// Adds a fault's rules. Returns where they are now, and whether that is everywhere.
+    fn add_rules(
         &self,
-        id: u64,
-        sites: &BTreeSet<Endpoint>,
-        change: impl Fn(Endpoint) -> (Egress, Egress) + Sync,
-    ) -> Result<(), NetworkError> {
-        let done = self.at_each(sites, |inside, site| {
-            let (old, new) = change(site);
-            if old.is_empty() && new.is_empty() {
-                return Ok(());
-            }
-            let (prepare, clear) = (queues::prepare(&old, &new), queues::clear(&old, &new));
-            let commands = format!("{prepare}{clear}{}", queues::look());
-            let shown = match self.tools.tc(inside, &commands) {
-                Ok(shown) => shown,
-                // Some of it may be gone since an attempt before: what remains goes, and the look
-                // decides.
-                Err(error) => {
-                    let shown = self
-                        .tools
-                        .tc_all(inside, &(prepare + &clear), &queues::look())?;
-                    return queues::are(&new, &shown).then_some(()).ok_or(error);
+        fault: &InstalledFault,
+        queues: &QueueChanges,
+    ) -> (BTreeSet<Endpoint>, Result<(), NetworkError>) {
+        let done = self.at_each(&fault.sites, |inside, site| {
+            let added = self.tools.restore(inside, &fault.rules(site, queues));
+            let is_there = match added {
+                Ok(()) => true,
+                Err(NetworkError::NotStarted { .. }) => false,
+                // The batch may have been taken before the program failed; where nobody can tell,
+                // it counts as taken.
+                Err(_) => {
+                    let saved = self.tools.save(inside);
+                    saved.map_or(true, |saved| rules::counts(&saved, fault.id).is_some())
                 }
             };
-            let stays = || NetworkError::Stays { of: site, id };
-            queues::are(&new, &shown).then_some(()).ok_or_else(stays)
+            (is_there, added)
+        });
+        let there = done.iter().filter(|(_, (is_there, _))| *is_there);
+        let there = there.map(|(site, _)| *site).collect();
+        (
+            there,
+            done.into_values().rev().try_for_each(|(_, added)| added),
+        )
+    }
+
+    /// Makes a fault's queues. Returns where some of them may be now, and whether all are.
+    fn add_queues(&self, queues: &QueueChanges) -> (BTreeSet<Endpoint>, Result<(), NetworkError>) {
+        let mut sites = queues.keys().copied().collect();
+        let made = self.at_each(&sites, |inside, site| {
+            let QueueChange { without, with } = &queues[&site];
+            let made = self.tools.tc(inside, &queues::prepare(without, with));
+            made.map(drop)
+        });
+        sites.retain(|site| !matches!(made[site], Err(NetworkError::NotStarted { .. })));
+        (sites, made.into_values().collect())
+    }
+
+    /// Makes the queues of these sites what they are without a fault, and looks whether they are.
+    pub(super) fn remove_queues(
+        &self,
+        id: u64,
+        sites: &BTreeSet<Endpoint>,
+        queues: &QueueChanges,
+    ) -> Result<(), NetworkError> {
+        let done = self.at_each(sites, |inside, site| {
+            let QueueChange { without, with } = &queues[&site];
+            if with.is_empty() && without.is_empty() {
+                return Ok(());
+            }
+            let commands = queues::prepare(with, without) + &queues::clear(with, without);
+            let look = queues::look();
+            let (shown, error) = match self.tools.tc(inside, &format!("{commands}{look}")) {
+                Ok(shown) => (shown, NetworkError::Stays { of: site, id }),
+                // Some of it may be gone since an attempt before: what remains goes, and the look
+                // decides.
+                Err(error) => (self.tools.tc_all(inside, &commands, &look)?, error),
+            };
+            queues::are(without, &shown).then_some(()).ok_or(error)
         });
         done.into_values().collect()
     }
