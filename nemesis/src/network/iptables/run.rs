@@ -1,14 +1,16 @@
 //! Runs one program: its input, its answer, and not for ever.
 
 use std::{
-    io::{self, Write as _},
-    os::fd::AsFd as _,
+    fs::File,
+    io::{self, Read as _, Seek as _, Write as _},
+    os::fd::AsFd,
     path::Path,
-    process::{Child, ChildStderr, ChildStdout, Command, ExitStatus, Stdio},
+    process::{Child, Command, ExitStatus, Stdio},
     thread,
     time::{Duration, Instant},
 };
 
+use nix::sys::memfd::{MFdFlags, memfd_create};
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
     io::Errno,
@@ -29,117 +31,76 @@ pub(super) fn run(
     input: &str,
     is_complete: impl Fn(&str) -> bool,
 ) -> Result<String, NetworkError> {
-    command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
-    let name = Path::new(command.get_program()).display().to_string();
-    let failed = |said: String| NetworkError::Tool {
-        program: name.clone(),
-        said,
-    };
-    let child = command.spawn().map_err(|source| NetworkError::NotStarted {
-        program: name.clone(),
-        source,
-    })?;
-    let mut process = ToolProcess::new(child, input);
-    let is_complete = |answer: &[u8]| is_complete(&String::from_utf8_lossy(answer));
-    match process.read_output(is_complete) {
-        Ok(ToolOutput::Complete) => {
-            let answer = process.answer();
-            process.end_later();
-            return Ok(answer);
-        }
-        Ok(ToolOutput::Closed) => {}
-        Err(error) => {
-            process.stop();
-            return Err(failed(error.to_string()));
-        }
+    let program = Path::new(command.get_program()).display().to_string();
+    match ToolProcess::start(&mut command, input) {
+        Ok(process) => process.answer(is_complete).map_err(|error| {
+            let said = error.to_string();
+            NetworkError::Tool { program, said }
+        }),
+        Err(source) => Err(NetworkError::NotStarted { program, source }),
     }
-    let status = process.end();
-    let status = status.map_err(|error| failed(error.to_string()))?;
-    if status.success() {
-        return Ok(process.answer());
-    }
-    let stderr = String::from_utf8_lossy(&process.stderr_bytes);
-    let stderr = stderr.trim().replace('\n', "; ");
-    Err(failed(format!("{status}: {stderr}")))
-}
-
-/// How a program's answer ended.
-enum ToolOutput {
-    /// All is told that was asked.
-    Complete,
-    /// It says nothing more.
-    Closed,
 }
 
 struct ToolProcess {
     child: Child,
     until: Instant,
-    stdout: Option<ChildStdout>,
-    stderr: Option<ChildStderr>,
-    stdout_bytes: Vec<u8>,
-    stderr_bytes: Vec<u8>,
+    /// A file in memory, so that nobody has to read it while the program runs.
+    stderr: File,
 }
 
 impl ToolProcess {
-    fn new(mut child: Child, input: &str) -> Self {
+    fn start(command: &mut Command, input: &str) -> io::Result<Self> {
+        let stderr = File::from(memfd_create(c"stderr", MFdFlags::MFD_CLOEXEC)?);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut child = command.stderr(stderr.try_clone()?).spawn()?;
         let mut stdin = child.stdin.take().expect("it is piped");
         // A program that refuses its first line does not read the rest; it says why by itself.
         let _ = stdin.write_all(input.as_bytes());
-        Self {
-            until: Instant::now() + DEADLINE,
-            stdout: child.stdout.take(),
-            stderr: child.stderr.take(),
-            stdout_bytes: Vec::new(),
-            stderr_bytes: Vec::new(),
+        Ok(Self {
             child,
-        }
+            until: Instant::now() + DEADLINE,
+            stderr,
+        })
     }
 
-    fn answer(&self) -> String {
-        String::from_utf8_lossy(&self.stdout_bytes).into_owned()
-    }
-
-    /// Takes in what it says.
-    fn read_output(&mut self, is_complete: impl Fn(&[u8]) -> bool) -> io::Result<ToolOutput> {
-        while self.stdout.is_some() || self.stderr.is_some() {
-            let both = [
-                self.stdout.as_ref().map(|stdout| stdout.as_fd()),
-                self.stderr.as_ref().map(|stderr| stderr.as_fd()),
-            ];
-            let watched = both.iter().flatten();
-            let mut watched: Vec<_> = watched.map(|fd| PollFd::new(fd, PollFlags::IN)).collect();
-            wait(&mut watched, self.until)?;
-            let mut ready = watched.iter().map(|fd| !fd.revents().is_empty());
-            let mut is_ready = |open: bool| open && ready.next().unwrap_or(false);
-            let speaks = is_ready(self.stdout.is_some());
-            let complains = is_ready(self.stderr.is_some());
-            if speaks {
-                take_in(&mut self.stdout, &mut self.stdout_bytes)?;
-                if is_complete(&self.stdout_bytes) {
-                    return Ok(ToolOutput::Complete);
-                }
-            }
-            if complains {
-                take_in(&mut self.stderr, &mut self.stderr_bytes)?;
+    /// What it prints, as soon as that is complete or it has ended in order.
+    fn answer(mut self, is_complete: impl Fn(&str) -> bool) -> io::Result<String> {
+        let mut bytes = Vec::new();
+        while self.read(&mut bytes).inspect_err(|_| self.stop())? > 0 {
+            let answer = String::from_utf8_lossy(&bytes);
+            if is_complete(&answer) {
+                self.end_later();
+                return Ok(answer.into_owned());
             }
         }
-        Ok(ToolOutput::Closed)
+        let status = self.end()?;
+        if status.success() {
+            return Ok(String::from_utf8_lossy(&bytes).into_owned());
+        }
+        let mut said = Vec::new();
+        self.stderr.rewind()?;
+        self.stderr.read_to_end(&mut said)?;
+        let said = String::from_utf8_lossy(&said).trim().replace('\n', "; ");
+        Err(io::Error::other(format!("{status}: {said}")))
+    }
+
+    /// Appends what it prints next; returns how many bytes that are, 0 at the end.
+    fn read(&mut self, into: &mut Vec<u8>) -> io::Result<usize> {
+        let stdout = self.child.stdout.as_mut().expect("it is piped");
+        wait(&*stdout, self.until)?;
+        let mut bytes = [0; 4096];
+        let count = stdout.read(&mut bytes)?;
+        into.extend_from_slice(&bytes[..count]);
+        Ok(count)
     }
 
     /// Waits for its end.
     fn end(&mut self) -> io::Result<ExitStatus> {
-        let pid = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw);
-        let pid = pid.expect("a process id is positive");
-        let ended = pidfd_open(pid, PidfdFlags::empty())
+        let ended = pidfd_open(Pid::from_child(&self.child), PidfdFlags::empty())
             .map_err(io::Error::from)
-            .and_then(|pidfd| wait(&mut [PollFd::new(&pidfd, PollFlags::IN)], self.until));
-        if ended.is_err() {
-            self.stop();
-        }
-        ended.and_then(|()| self.child.wait())
+            .and_then(|pidfd| wait(&pidfd, self.until));
+        ended.inspect_err(|_| self.stop())?;
+        self.child.wait()
     }
 
     /// Sees it to its end while others go on.
@@ -159,26 +120,12 @@ impl ToolProcess {
     }
 }
 
-/// Reads what there is from a pipe, and closes it at its end.
-fn take_in<R: io::Read>(pipe: &mut Option<R>, into: &mut Vec<u8>) -> io::Result<()> {
-    let Some(open) = pipe else {
-        return Ok(());
-    };
-    let mut bytes = [0; 4096];
-    let count = open.read(&mut bytes)?;
-    into.extend_from_slice(&bytes[..count]);
-    if count == 0 {
-        *pipe = None;
-    }
-    Ok(())
-}
-
-/// Waits until one of these is ready; fails when it takes too long.
-fn wait(watched: &mut [PollFd<'_>], until: Instant) -> io::Result<()> {
+/// Waits until it can be read; fails when it takes too long.
+fn wait(watched: &impl AsFd, until: Instant) -> io::Result<()> {
     loop {
         let left = until.saturating_duration_since(Instant::now());
         let left = Timespec::try_from(left).map_err(io::Error::other)?;
-        match poll(watched, Some(&left)) {
+        match poll(&mut [PollFd::new(watched, PollFlags::IN)], Some(&left)) {
             Ok(0) => {
                 let late = format!("did not end within {DEADLINE:?}");
                 return Err(io::Error::new(io::ErrorKind::TimedOut, late));
