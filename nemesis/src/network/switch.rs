@@ -33,7 +33,7 @@ use std::{
 use rustix::event::{EventfdFlags, eventfd};
 
 use self::{
-    build::SwitchParts,
+    build::Wiring,
     carrier::Carrier,
     matrix::{CutCounters, Matrix, ShapedLinks},
     port::Port,
@@ -42,7 +42,7 @@ use crate::{
     grudge::Grudge,
     network::{
         CutId, NODES_MAX, Namespace, Network, NetworkError, PacketSeed, ShapingId, TcpBackoff,
-        check_nodes, endpoint::failed, orphan, veth::VethPairs,
+        check_nodes, endpoint::failed, orphan,
     },
     node::{Edge, Endpoint, Node},
     proof::{Dropped, Shaped},
@@ -102,19 +102,13 @@ pub struct Traffic {
 /// pairs.
 #[derive(Debug)]
 pub struct Switch {
-    namespaces: Vec<Namespace>,
     options: SwitchOptions,
-    bounds_tcp_backoff: bool,
-    /// Which devices carry its packets, in words.
-    over: String,
     /// Held while a fault comes or goes, so that the matrix always matches the faults.
     faults: Mutex<SwitchFaults>,
     shared: Arc<SharedState>,
-    /// Rouses the carrier from its wait.
-    rouse: Arc<OwnedFd>,
     thread: Option<JoinHandle<()>>,
-    /// Last, so that they are there as long as the switch.
-    cables: Option<VethPairs>,
+    /// Last, so that the cables are there as long as the switch.
+    wiring: Wiring,
 }
 
 #[derive(Debug, Default)]
@@ -132,6 +126,8 @@ struct SharedState {
     /// Locked by the carrier for one batch of packets, and by others only to swap it.
     matrix: Mutex<Matrix>,
     quit: AtomicBool,
+    /// An eventfd that rouses the carrier from its wait.
+    rouse: OwnedFd,
     /// Ports that are to take the place of the old ones, by their index.
     fresh: Mutex<Vec<(usize, Port)>>,
     counters: carrier::Counters,
@@ -153,34 +149,29 @@ impl Switch {
         }
         let mut options = options.clone();
         options.mtu = options.mtu.max(576);
-        let parts = build::parts(nodes, &options)?;
-        Self::start(parts, options)
+        let (wiring, ports) = build::wire(nodes, &options)?;
+        Self::start(wiring, ports, options)
             .map_err(|source| failed(Endpoint::Clients, ("start the switch", source)))
     }
 
-    fn start(parts: SwitchParts, options: SwitchOptions) -> io::Result<Self> {
+    fn start(wiring: Wiring, ports: Vec<Port>, options: SwitchOptions) -> io::Result<Self> {
         let shared = Arc::new(SharedState {
-            matrix: Mutex::new(Matrix::open(parts.ports.len())),
+            matrix: Mutex::new(Matrix::open(ports.len())),
             quit: AtomicBool::new(false),
+            rouse: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?,
             fresh: Mutex::default(),
             counters: carrier::Counters::default(),
         });
-        let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
-        let rouse = Arc::new(eventfd(0, flags)?);
-        let carrier = Carrier::new(parts.ports, Arc::clone(&shared), Arc::clone(&rouse))?;
+        let carrier = Carrier::new(ports, Arc::clone(&shared))?;
         let thread = std::thread::Builder::new()
             .name("switch".to_owned())
             .spawn(move || carrier.carry())?;
         Ok(Self {
-            namespaces: parts.namespaces,
-            bounds_tcp_backoff: parts.bounds_tcp_backoff,
-            over: parts.over,
+            options,
             faults: Mutex::default(),
             shared,
-            rouse,
             thread: Some(thread),
-            cables: parts.cables,
-            options,
+            wiring,
         })
     }
 
@@ -200,7 +191,7 @@ impl Switch {
     /// It is built beforehand, so that the carrier never waits for more than a swap. Once this has
     /// returned, every packet that the carrier takes from a device meets the new matrix.
     fn apply(&self, faults: &SwitchFaults) {
-        let ports = self.namespaces.len() + 1;
+        let ports = self.wiring.namespaces.len() + 1;
         let mut matrix = Matrix::of(ports, faults.cuts.values(), faults.shapings.values());
         matrix.healed = faults.healed;
         std::mem::swap(&mut *lock(&self.shared.matrix), &mut matrix);
@@ -208,26 +199,26 @@ impl Switch {
 
     fn rouse(&self) {
         // An eventfd takes this write unless its counter is full, which takes 2^64 of them.
-        let _ = rustix::io::write(&self.rouse, &1_u64.to_ne_bytes());
+        let _ = rustix::io::write(&self.shared.rouse, &1_u64.to_ne_bytes());
     }
 }
 
 impl Network for Switch {
     fn nodes(&self) -> u16 {
-        u16::try_from(self.namespaces.len()).expect("at most NODES_MAX nodes")
+        u16::try_from(self.wiring.namespaces.len()).expect("at most NODES_MAX nodes")
     }
 
     fn namespace(&self, node: Node) -> &Namespace {
-        &self.namespaces[usize::from(node.0) - 1]
+        &self.wiring.namespaces[usize::from(node.0) - 1]
     }
 
     fn mechanism(&self) -> String {
-        let over = &self.over;
+        let over = &self.wiring.over;
         format!("userspace switch over {over}, a network namespace for each node")
     }
 
     fn bounds_tcp_backoff(&self) -> bool {
-        self.bounds_tcp_backoff
+        self.wiring.bounds_tcp_backoff
     }
 
     fn lost_unasked(&self) -> Option<u64> {
@@ -237,7 +228,7 @@ impl Network for Switch {
 
     fn renew(&self, node: Node) -> Result<(), NetworkError> {
         check_nodes([Edge::new(node, Endpoint::Clients)], self.nodes())?;
-        if self.cables.is_some() {
+        if self.wiring.cables.is_some() {
             return orphan::outlive(self.namespace(node), node);
         }
         let (namespace, (port, _)) = build::tun_ports([node], &self.options)?.remove(0);
@@ -259,10 +250,8 @@ impl Network for Switch {
 
     fn heal(&self, cut: CutId) -> Result<Dropped, NetworkError> {
         let mut faults = lock(&self.faults);
-        let healed = faults
-            .cuts
-            .remove(&cut)
-            .ok_or(NetworkError::NoSuchCut(cut))?;
+        let healed = faults.cuts.remove(&cut);
+        let healed = healed.ok_or(NetworkError::NoSuchCut(cut))?;
         self.apply(&faults);
         Ok(healed.dropped())
     }
@@ -270,9 +259,7 @@ impl Network for Switch {
     fn dropped(&self, cut: CutId) -> Result<Dropped, NetworkError> {
         let faults = lock(&self.faults);
         let installed = faults.cuts.get(&cut);
-        installed
-            .map(CutCounters::dropped)
-            .ok_or(NetworkError::NoSuchCut(cut))
+        Ok(installed.ok_or(NetworkError::NoSuchCut(cut))?.dropped())
     }
 
     fn cuts(&self) -> Vec<CutId> {
@@ -297,10 +284,8 @@ impl Network for Switch {
 
     fn unshape(&self, shaping: ShapingId) -> Result<Shaped, NetworkError> {
         let mut faults = lock(&self.faults);
-        let healed = faults
-            .shapings
-            .remove(&shaping)
-            .ok_or(NetworkError::NoSuchShaping(shaping))?;
+        let healed = faults.shapings.remove(&shaping);
+        let healed = healed.ok_or(NetworkError::NoSuchShaping(shaping))?;
         faults.healed += 1;
         self.apply(&faults);
         self.rouse();

@@ -9,17 +9,22 @@ use crate::{
     sys,
 };
 
-/// What a switch is made of: the clients' port first, then n1's, …
-pub(super) struct SwitchParts {
+/// The namespaces of a switch, and what leads there.
+#[derive(Debug)]
+pub(super) struct Wiring {
     pub(super) namespaces: Vec<Namespace>,
-    pub(super) ports: Vec<Port>,
     pub(super) bounds_tcp_backoff: bool,
+    /// Which devices carry the packets, in words.
     pub(super) over: String,
     /// Where packet sockets are used.
     pub(super) cables: Option<VethPairs>,
 }
 
-pub(super) fn parts(nodes: u16, options: &SwitchOptions) -> Result<SwitchParts, NetworkError> {
+/// Makes the namespaces and their ports: the clients' port first, then n1's, …
+pub(super) fn wire(
+    nodes: u16,
+    options: &SwitchOptions,
+) -> Result<(Wiring, Vec<Port>), NetworkError> {
     match options.ports {
         Ports::Tun => over_tun(nodes, options),
         Ports::Packet => over_packet_sockets(nodes, options, "as asked for"),
@@ -42,7 +47,7 @@ fn is_inaccessible(error: &io::Error) -> bool {
         || error.raw_os_error() == Some(libc::ENXIO)
 }
 
-fn over_tun(nodes: u16, options: &SwitchOptions) -> Result<SwitchParts, NetworkError> {
+fn over_tun(nodes: u16, options: &SwitchOptions) -> Result<(Wiring, Vec<Port>), NetworkError> {
     let (port, mut bounds_tcp_backoff) =
         Port::open_tun(Endpoint::Clients, options.mtu, options.backoff)?;
     let (mut ports, mut namespaces) = (vec![port], Vec::new());
@@ -51,13 +56,13 @@ fn over_tun(nodes: u16, options: &SwitchOptions) -> Result<SwitchParts, NetworkE
         ports.push(port);
         bounds_tcp_backoff &= bounds;
     }
-    Ok(SwitchParts {
+    let wiring = Wiring {
         namespaces,
-        ports,
         bounds_tcp_backoff,
         over: "TUN".to_owned(),
         cables: None,
-    })
+    };
+    Ok((wiring, ports))
 }
 
 /// A port, and whether its namespace bounds TCP's back-off.
@@ -76,17 +81,17 @@ fn over_packet_sockets(
     nodes: u16,
     options: &SwitchOptions,
     why: &str,
-) -> Result<SwitchParts, NetworkError> {
+) -> Result<(Wiring, Vec<Port>), NetworkError> {
     let cables = VethPairs::lay(nodes, options.mtu, false, options.backoff)?;
     let open = move || endpoints(nodes).map(Port::open_packet).collect();
     let opened: io::Result<Result<_, _>> = cables.hub.run(open);
     let ports = opened.map_err(|source| failed(Endpoint::Clients, ("enter the hub", source)))??;
     cables.await_carrier()?;
-    Ok(SwitchParts {
+    let wiring = Wiring {
         namespaces: cables.nodes.clone(),
-        ports,
         bounds_tcp_backoff: cables.bounds_tcp_backoff,
         over: format!("packet sockets and veth ({why})"),
         cables: Some(cables),
-    })
+    };
+    Ok((wiring, ports))
 }

@@ -40,8 +40,6 @@ pub(super) struct Carrier {
     ports: Vec<Port>,
     shared: Arc<SharedState>,
     epoll: OwnedFd,
-    /// Ends the wait of whoever wants something of this thread.
-    rouse: Arc<OwnedFd>,
     /// Ends the wait when the first of the waiting packets is due.
     alarm: TimerFd,
     delayed: DelayQueue,
@@ -68,11 +66,7 @@ const BATCH: usize = 64;
 const DESTINATION: std::ops::Range<usize> = 16..20;
 
 impl Carrier {
-    pub(super) fn new(
-        ports: Vec<Port>,
-        shared: Arc<SharedState>,
-        rouse: Arc<OwnedFd>,
-    ) -> std::io::Result<Self> {
+    pub(super) fn new(ports: Vec<Port>, shared: Arc<SharedState>) -> std::io::Result<Self> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let flags = TimerFlags::TFD_CLOEXEC | TimerFlags::TFD_NONBLOCK;
         let alarm = TimerFd::new(ClockId::CLOCK_MONOTONIC, flags)?;
@@ -80,7 +74,7 @@ impl Carrier {
             let tag = epoll::EventData::new_u64(tag);
             epoll::add(&epoll, of, tag, epoll::EventFlags::IN)
         };
-        watch(rouse.as_fd(), ROUSE)?;
+        watch(shared.rouse.as_fd(), ROUSE)?;
         watch(alarm.as_fd(), ALARM)?;
         for (index, port) in (0_u64..).zip(&ports) {
             watch(port.as_fd(), index)?;
@@ -89,7 +83,6 @@ impl Carrier {
             ports,
             shared,
             epoll,
-            rouse,
             alarm,
             delayed: DelayQueue::default(),
             alarm_at: None,
@@ -121,7 +114,7 @@ impl Carrier {
                 match event.data.u64() {
                     // What they ask for is looked at in any case; reading quiets them.
                     ROUSE => {
-                        let _ = read(&self.rouse, &mut [0; 8]);
+                        let _ = read(&self.shared.rouse, &mut [0; 8]);
                         self.plug_in();
                     }
                     ALARM => {
@@ -201,8 +194,7 @@ impl Carrier {
         let Some(to) = self.receiver(packet) else {
             return;
         };
-        if !matrix.passes(from, to) {
-            self.shared.counters.cut.fetch_add(1, Relaxed);
+        if !self.passes(matrix, from, to) {
             return;
         }
         if matrix.links(from, to).is_empty() {
@@ -219,12 +211,10 @@ impl Carrier {
         self.deliver_delayed(matrix, due);
         let output = LinkOutput::of(due, packet.to_vec());
         for bytes in self.cross(matrix, (from, to), output, due) {
-            if matrix.passes(to, from) {
+            if self.passes(matrix, to, from) {
                 let answer = LinkOutput::of_ours(due, bytes);
                 let answers = self.cross(matrix, (to, from), answer, due);
                 assert!(answers.is_empty(), "nothing answers a reset of ours");
-            } else {
-                self.shared.counters.cut.fetch_add(1, Relaxed);
             }
         }
     }
@@ -283,11 +273,18 @@ impl Carrier {
     }
 
     fn deliver_unless_cut(&self, matrix: &Matrix, from: usize, to: usize, packet: &[u8]) {
-        if matrix.passes(from, to) {
+        if self.passes(matrix, from, to) {
             self.deliver(to, packet);
-        } else {
+        }
+    }
+
+    /// Whether no cut blocks a packet; one that is blocked is counted.
+    fn passes(&self, matrix: &Matrix, from: usize, to: usize) -> bool {
+        let passes = matrix.passes(from, to);
+        if !passes {
             self.shared.counters.cut.fetch_add(1, Relaxed);
         }
+        passes
     }
 
     fn deliver(&self, to: usize, packet: &[u8]) {
