@@ -12,7 +12,7 @@ mod requests;
 
 use std::{
     collections::BTreeMap,
-    ffi::OsString,
+    ffi::{OsStr, OsString},
     sync::{Arc, Mutex, MutexGuard},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -25,7 +25,7 @@ use super::{
     disk_state::DiskState,
     file::File,
     page_store::PAGE,
-    volume::{Attributes, Inode, InodeKind, Volume},
+    volume::{Attributes, Inode, InodeKind, NewInode, Volume},
 };
 use crate::sync::lock;
 
@@ -92,14 +92,26 @@ impl FuseServer {
         Ok(shown(number, state.volume.inode(number)?))
     }
 
+    /// Makes a file, a directory or a symbolic link, where the disk has room for a name.
+    fn make(
+        &self,
+        parent: INodeNo,
+        name: &OsStr,
+        new: NewInode<'_>,
+        with: Attributes,
+    ) -> Result<FileAttr, Errno> {
+        self.enter(|state| {
+            state.make()?;
+            state.volume.make(parent.0, name, new, with)
+        })
+    }
+
     fn list(&self, number: u64) -> Result<u64, Errno> {
         let state = self.state()?;
         let directory = state.volume.directory(number)?;
         let kind = |number: u64| {
-            state
-                .volume
-                .inode(number)
-                .map_or(FileType::RegularFile, file_type)
+            let inode = state.volume.inode(number);
+            inode.map_or(FileType::RegularFile, file_type)
         };
         let mut listing = vec![
             (number, FileType::Directory, ".".into()),

@@ -16,7 +16,7 @@ use rand::{SeedableRng, rngs::ChaCha8Rng};
 use super::{
     Directories, Keep,
     page_store::PageStore,
-    volume::{Attributes, InodeKind, ROOT, Volume},
+    volume::{Attributes, InodeKind, NewInode, ROOT, Volume},
 };
 
 #[derive(Debug, Clone)]
@@ -232,11 +232,11 @@ pub(super) fn try_work(volume: &mut Volume, work: &FsOp) -> Result<(), Errno> {
     match work {
         FsOp::Create(path) => {
             let (parent, name) = place(volume, path)?;
-            volume.create(parent, name, by).map(drop)
+            volume.make(parent, name, NewInode::File, by).map(drop)
         }
         FsOp::Mkdir(path) => {
             let (parent, name) = place(volume, path)?;
-            volume.mkdir(parent, name, by).map(drop)
+            volume.make(parent, name, NewInode::Directory, by).map(drop)
         }
         FsOp::Write(path, at, byte, length) => {
             let number = number(volume, path)?;
@@ -343,7 +343,8 @@ proptest! {
         for one in &work {
             let _ = try_work(&mut volume, one);
         }
-        let kept = volume.create(ROOT, OsStr::new("kept"), Attributes::default()).unwrap();
+        let name = OsStr::new("kept");
+        let kept = volume.make(ROOT, name, NewInode::File, Attributes::default()).unwrap();
         volume.file_mut(kept).unwrap().write(5, b"bytes");
         volume.sync(kept, true).unwrap();
         volume.sync_directory(ROOT).unwrap();
@@ -388,7 +389,9 @@ fn a_strict_directory_forgets_names_that_were_not_synced() {
 fn a_file_without_a_name_is_kept_only_as_long_as_somebody_needs_it() {
     let mut volume = empty(Directories::Journalled);
     let name = OsStr::new("a");
-    let number = volume.create(ROOT, name, Attributes::default()).unwrap();
+    let number = volume
+        .make(ROOT, name, NewInode::File, Attributes::default())
+        .unwrap();
     volume.look_up(number);
     volume.sync(number, false).unwrap();
     volume.unlink(ROOT, name, Duration::ZERO).unwrap();

@@ -54,6 +54,14 @@ pub(super) enum InodeKind {
     Symlink(PathBuf),
 }
 
+/// What [`Volume::make`] is to make.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum NewInode<'a> {
+    File,
+    Directory,
+    Symlink(&'a Path),
+}
+
 #[derive(Debug, Clone, Default)]
 pub(super) struct Directory {
     pub(super) current: Entries,
@@ -149,50 +157,24 @@ impl Volume {
         found.copied().ok_or(Errno::ENOENT)
     }
 
-    pub(super) fn create(
+    /// Makes an inode and gives it a name; returns its number.
+    pub(super) fn make(
         &mut self,
         parent: u64,
         name: &OsStr,
-        with: Attributes,
-    ) -> Result<u64, Errno> {
-        let file = File::new(&self.store);
-        self.make(parent, name, InodeKind::File(file), with)
-    }
-
-    pub(super) fn mkdir(
-        &mut self,
-        parent: u64,
-        name: &OsStr,
-        with: Attributes,
-    ) -> Result<u64, Errno> {
-        let directory = Directory {
-            parent,
-            ..Directory::default()
-        };
-        self.make(parent, name, InodeKind::Directory(directory), with)
-    }
-
-    pub(super) fn symlink(
-        &mut self,
-        parent: u64,
-        name: &OsStr,
-        target: &Path,
-        with: Attributes,
-    ) -> Result<u64, Errno> {
-        self.make(parent, name, InodeKind::Symlink(target.to_owned()), with)
-    }
-
-    fn make(
-        &mut self,
-        parent: u64,
-        name: &OsStr,
-        kind: InodeKind,
+        new: NewInode<'_>,
         with: Attributes,
     ) -> Result<u64, Errno> {
         check_length(name)?;
         if self.directory(parent)?.current.contains_key(name) {
             return Err(Errno::EEXIST);
         }
+        let kind = match new {
+            NewInode::File => InodeKind::File(File::new(&self.store)),
+            // It learns its parent with its name.
+            NewInode::Directory => InodeKind::Directory(Directory::default()),
+            NewInode::Symlink(target) => InodeKind::Symlink(target.to_owned()),
+        };
         let number = self.add(kind, with);
         self.edit(vec![DirectoryEdit::put(parent, name, number)], with.changed);
         Ok(number)

@@ -16,7 +16,7 @@ use super::{
 use crate::disk::{
     disk_state::{CAPACITY, DiskState},
     page_store::PAGE,
-    volume::InodeKind,
+    volume::{InodeKind, NewInode},
 };
 
 impl Filesystem for FuseServer {
@@ -106,16 +106,11 @@ impl Filesystem for FuseServer {
         reply: ReplyEntry,
     ) {
         // Data directories hold files; pipes, sockets and devices are elsewhere.
-        let is_file = [0, libc::S_IFREG].contains(&(mode & libc::S_IFMT));
-        let make = |state: &mut DiskState| match is_file {
-            true => state.make().and_then(|()| {
-                state
-                    .volume
-                    .create(parent.0, name, new_attributes(request, mode))
-            }),
-            false => Err(Errno::EPERM),
-        };
-        introduce(self.enter(make), reply);
+        if ![0, libc::S_IFREG].contains(&(mode & libc::S_IFMT)) {
+            return introduce(self.state().and(Err(Errno::EPERM)), reply);
+        }
+        let with = new_attributes(request, mode);
+        introduce(self.make(parent, name, NewInode::File, with), reply);
     }
 
     fn mkdir(
@@ -127,13 +122,8 @@ impl Filesystem for FuseServer {
         _umask: u32,
         reply: ReplyEntry,
     ) {
-        let make = |state: &mut DiskState| {
-            state.make()?;
-            state
-                .volume
-                .mkdir(parent.0, name, new_attributes(request, mode))
-        };
-        introduce(self.enter(make), reply);
+        let with = new_attributes(request, mode);
+        introduce(self.make(parent, name, NewInode::Directory, with), reply);
     }
 
     fn symlink(
@@ -144,12 +134,8 @@ impl Filesystem for FuseServer {
         target: &Path,
         reply: ReplyEntry,
     ) {
-        let make = |state: &mut DiskState| {
-            state.make()?;
-            let by = new_attributes(request, 0o777);
-            state.volume.symlink(parent.0, name, target, by)
-        };
-        introduce(self.enter(make), reply);
+        let (new, with) = (NewInode::Symlink(target), new_attributes(request, 0o777));
+        introduce(self.make(parent, name, new, with), reply);
     }
 
     fn link(&self, _: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
@@ -206,13 +192,7 @@ impl Filesystem for FuseServer {
         _flags: i32,
         reply: ReplyCreate,
     ) {
-        let make = |state: &mut DiskState| {
-            state.make()?;
-            state
-                .volume
-                .create(parent.0, name, new_attributes(request, mode))
-        };
-        match self.enter(make) {
+        match self.make(parent, name, NewInode::File, new_attributes(request, mode)) {
             Ok(attributes) => reply.created(
                 &FOR_EVER,
                 &attributes,
