@@ -269,10 +269,7 @@ impl Disks for FuseDisks {
 
 impl Disk {
     fn mount(path: PathBuf, directories: Directories) -> Result<Self, DiskError> {
-        let call = |call| {
-            let path = path.clone();
-            move |source| DiskError::Call { path, call, source }
-        };
+        let call = |call| DiskError::call(&path, call);
         let top = fs::metadata(&path).map_err(call("stat"))?.permissions();
         let root = Attributes {
             mode: u16::try_from(top.mode() & 0o7777).expect("twelve bits"),
@@ -284,9 +281,7 @@ impl Disk {
         let volume = Volume::new(directories, root, store);
         let disk = Self {
             state: Arc::new(Mutex::new(DiskState::new(volume))),
-            delayed_replies: Arc::new(
-                DelayedReplies::start("late answers").map_err(call("start a thread"))?,
-            ),
+            delayed_replies: Arc::new(DelayedReplies::start().map_err(call("start a thread"))?),
             mount: Mutex::new(None),
             undo: Mutex::new(None),
             path,
@@ -335,11 +330,7 @@ impl Disk {
         let volume = self.state().volume.clone();
         for (path, number) in volume.walk() {
             let path = self.path.join(path);
-            let failed = |source| DiskError::Call {
-                path: path.clone(),
-                call: "copy what was on it",
-                source,
-            };
+            let failed = DiskError::call(&path, "copy what was on it");
             copy_out(&volume, number, &path).map_err(failed)?;
         }
         Ok(())

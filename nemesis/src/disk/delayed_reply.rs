@@ -22,10 +22,10 @@ pub(super) struct DelayedReplies {
 }
 
 impl DelayedReplies {
-    pub(super) fn start(name: &str) -> io::Result<Self> {
+    pub(super) fn start() -> io::Result<Self> {
         let (sender, receiver) = channel();
         let thread = std::thread::Builder::new()
-            .name(name.to_owned())
+            .name("late answers".to_owned())
             .spawn(move || run(&receiver))?;
         Ok(Self {
             sender,

@@ -1,6 +1,9 @@
 //! What can go wrong with disks.
 
-use std::{io, path::PathBuf};
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
 
 use super::{AilmentId, Damage};
 use crate::node::Node;
@@ -49,4 +52,12 @@ pub enum DiskError {
         /// How it failed.
         source: io::Error,
     },
+}
+
+impl DiskError {
+    /// For `map_err`: this call failed for the disk at `path`.
+    pub(super) fn call(path: &Path, call: &'static str) -> impl FnOnce(io::Error) -> Self + use<> {
+        let path = path.to_owned();
+        move |source| Self::Call { path, call, source }
+    }
 }

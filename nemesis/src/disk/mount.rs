@@ -2,7 +2,7 @@
 
 use std::{
     fs::OpenOptions,
-    io::{self, ErrorKind},
+    io::ErrorKind,
     os::fd::{AsRawFd, OwnedFd},
     path::{Path, PathBuf},
 };
@@ -32,13 +32,7 @@ impl Mount {
                 DiskError::Fuse { source, advice }
             })?
             .into();
-        let failed = |call| {
-            move |source: io::Error| DiskError::Call {
-                path: path.to_owned(),
-                call,
-                source,
-            }
-        };
+        let failed = |call| DiskError::call(path, call);
         let data = format!(
             "fd={},rootmode=40000,user_id={},group_id={},default_permissions,allow_other",
             device.as_raw_fd(),
@@ -73,11 +67,7 @@ impl Mount {
             match notifier.inval_inode(INodeNo(*number), 0, 0) {
                 // One that the kernel does not know has nothing cached.
                 Err(error) if error.kind() != ErrorKind::NotFound => {
-                    return Err(DiskError::Call {
-                        path: self.path.clone(),
-                        call: "forget what is cached",
-                        source: error,
-                    });
+                    return Err(DiskError::call(&self.path, "forget what is cached")(error));
                 }
                 _ => {}
             }

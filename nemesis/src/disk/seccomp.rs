@@ -77,13 +77,9 @@ impl SeccompDisks {
         let mut disks = BTreeMap::new();
         for (node, path) in paths {
             // A descriptor leads to the real path, whatever links the path goes through.
-            let real = fs::canonicalize(&path).map_err(|source| DiskError::Call {
-                path,
-                call: "find its real path",
-                source,
-            })?;
+            let real = fs::canonicalize(&path);
             let filtered = FilteredDisk {
-                path: real,
+                path: real.map_err(DiskError::call(&path, "find its real path"))?,
                 ailments: Mutex::default(),
             };
             disks.insert(node, Arc::new(filtered));
