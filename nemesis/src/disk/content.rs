@@ -41,7 +41,7 @@ impl Content {
     pub(super) fn read(&self, at: u64, length: usize) -> Vec<u8> {
         let there = usize::try_from(self.len.saturating_sub(at)).unwrap_or(usize::MAX);
         let mut bytes = vec![0; length.min(there)];
-        for (page, within, part) in parts(at, bytes.len()) {
+        for (page, within, part) in parts(at, bytes.len(), PAGE) {
             if let Some(found) = self.pages.get(&page) {
                 found.read(within.start, &mut bytes[part]);
             }
@@ -50,7 +50,7 @@ impl Content {
     }
 
     pub(super) fn write(&mut self, at: u64, bytes: &[u8]) {
-        for (page, within, part) in parts(at, bytes.len()) {
+        for (page, within, part) in parts(at, bytes.len(), PAGE) {
             self.page(page).write(within.start, &bytes[part]);
         }
         if !bytes.is_empty() {
@@ -174,19 +174,24 @@ impl Content {
     }
 }
 
-/// Splits `length` bytes from `at` on into page, range within the page, range within the bytes.
-fn parts(at: u64, length: usize) -> impl Iterator<Item = (u64, Range<usize>, Range<usize>)> {
+/// Splits `length` bytes from `at` on at the borders of blocks, such as pages: the number of each
+/// block, the range within the block, the range within the bytes.
+pub(super) fn parts(
+    at: u64,
+    length: usize,
+    block: usize,
+) -> impl Iterator<Item = (u64, Range<usize>, Range<usize>)> {
     let mut done = 0;
     std::iter::from_fn(move || {
         if done == length {
             return None;
         }
         let here = at + done as u64;
-        let from = index(here % PAGE as u64);
-        let size = (PAGE - from).min(length - done);
+        let from = index(here % block as u64);
+        let size = (block - from).min(length - done);
         let part = done..done + size;
         done += size;
-        Some((here / PAGE as u64, from..from + size, part))
+        Some((here / block as u64, from..from + size, part))
     })
 }
 

@@ -14,11 +14,15 @@ use std::{ops::Range, sync::Arc};
 
 use rand::{RngExt, rngs::ChaCha8Rng};
 
-use super::{Keep, content::Content, page_store::PageStore};
+use super::{
+    Keep,
+    content::{Content, parts},
+    page_store::PageStore,
+};
 use crate::proof::Lost;
 
 /// What a disk writes as a whole.
-const SECTOR: u64 = 512;
+const SECTOR: usize = 512;
 
 /// So many bytes wait for an fsync at most: the oldest are then written out without one, as a
 /// kernel does in time.
@@ -174,7 +178,7 @@ fn keep_some(change: &FileChange, keep: Keep, rng: &mut ChaCha8Rng, durable: &mu
     match (change, keep) {
         (FileChange::Write { at, bytes }, Keep::Torn) => {
             let mut dropped = 0;
-            for sector in sectors(*at, bytes.len()) {
+            for (_, _, sector) in parts(*at, bytes.len(), SECTOR) {
                 if rng.random_bool(0.75) {
                     durable.write(at + sector.start as u64, &bytes[sector]);
                 } else {
@@ -189,19 +193,6 @@ fn keep_some(change: &FileChange, keep: Keep, rng: &mut ChaCha8Rng, durable: &mu
         }
         _ => change.bytes(),
     }
-}
-
-/// The ranges of the bytes that lie in one sector each.
-fn sectors(at: u64, length: usize) -> Vec<Range<usize>> {
-    let mut ranges = Vec::new();
-    let mut from = 0;
-    while from < length {
-        let room = SECTOR - (at + from as u64) % SECTOR;
-        let to = length.min(from + usize::try_from(room).expect("a sector is small"));
-        ranges.push(from..to);
-        from = to;
-    }
-    ranges
 }
 
 #[cfg(test)]
@@ -272,7 +263,7 @@ mod tests {
             assert_eq!(read.len(), 2048);
             let new = read.iter().filter(|byte| **byte == b'Z').count() as u64;
             assert_eq!(new + lost.bytes, 1900);
-            for sector in sectors(100, 1900) {
+            for (_, _, sector) in parts(100, 1900, SECTOR) {
                 let part = &read[sector.start + 100..sector.end + 100];
                 assert!(part.iter().all(|byte| *byte == part[0]), "whole sectors");
             }
