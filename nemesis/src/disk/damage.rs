@@ -1,6 +1,6 @@
 //! Bytes that change while nobody looks, and how to change them back.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng, seq::index};
 
@@ -24,18 +24,13 @@ pub(super) fn damage(
     damage: Damage,
     rng: &mut ChaCha8Rng,
 ) -> Option<(Damaged, Undo)> {
-    settle(&mut state.volume);
+    let volume = &mut state.volume;
+    settle(volume);
     match damage {
-        Damage::BitFlip(bits) => flip(&mut state.volume, bits, rng),
-        Damage::Truncate => truncate(&mut state.volume, rng),
-        Damage::Restore => {
-            let older = state.older.clone()?;
-            Some(replace(state, older))
-        }
-        Damage::Wipe => {
-            let empty = state.volume.emptied();
-            Some(replace(state, empty))
-        }
+        Damage::BitFlip(bits) => flip(volume, bits, rng),
+        Damage::Truncate => truncate(volume, rng),
+        Damage::Restore => Some(replace(volume, state.older.clone()?)),
+        Damage::Wipe => Some(replace(volume, volume.emptied())),
     }
 }
 
@@ -130,27 +125,26 @@ fn truncate(volume: &mut Volume, rng: &mut ChaCha8Rng) -> Option<(Damaged, Undo)
     Some((damaged, Undo(Box::new(undo))))
 }
 
-fn replace(state: &mut DiskState, other: Volume) -> (Damaged, Undo) {
-    let (bytes, files) = difference(&state.volume, &other);
-    let before = std::mem::replace(&mut state.volume, other);
-    let damaged = Damaged { bytes, files };
+fn replace(volume: &mut Volume, other: Volume) -> (Damaged, Undo) {
+    let damaged = difference(volume, &other);
+    let before = std::mem::replace(volume, other);
     (damaged, Undo(Box::new(|volume| *volume = before)))
 }
 
 /// How many bytes of the one's files the other has not, and in which files.
-fn difference(one: &Volume, other: &Volume) -> (u64, BTreeSet<String>) {
+fn difference(one: &Volume, other: &Volume) -> Damaged {
     let there: BTreeMap<_, _> = other.walk().into_iter().collect();
-    let (mut bytes, mut files) = (0, BTreeSet::new());
+    let mut damaged = Damaged::default();
     for (path, number) in one.walk() {
         let Ok(file) = one.file(number) else { continue };
         let found = there.get(&path).and_then(|number| other.file(*number).ok());
         let differ = file.current().differ(found.map(File::current));
         if differ > 0 || found.is_none() {
-            bytes += differ;
-            files.insert(path.display().to_string());
+            damaged.bytes += differ;
+            damaged.files.insert(path.display().to_string());
         }
     }
-    (bytes, files)
+    damaged
 }
 
 impl Undo {

@@ -87,16 +87,7 @@ impl DiskState {
     }
 
     /// Counts the request at each ailment that `concerns` it; returns those.
-    fn meet(&mut self, concerns: impl Fn(Ailment) -> bool) -> Vec<Ailment> {
-        self.meet_active(|active| concerns(active.ailment))
-    }
-
-    /// The same for one ailment: whether it is there.
-    fn meets(&mut self, which: Ailment) -> bool {
-        !self.meet(|ailment| ailment == which).is_empty()
-    }
-
-    fn meet_active(&mut self, concerns: impl Fn(&ActiveAilment) -> bool) -> Vec<Ailment> {
+    fn meet(&mut self, concerns: impl Fn(&ActiveAilment) -> bool) -> Vec<Ailment> {
         let met = self.ailments.values_mut().filter(|active| concerns(active));
         met.map(|active| {
             active.met += 1;
@@ -105,14 +96,18 @@ impl DiskState {
         .collect()
     }
 
+    /// The same for one ailment: whether it is there.
+    fn meets(&mut self, which: Ailment) -> bool {
+        !self.meet(|active| active.ailment == which).is_empty()
+    }
+
     /// A read: of which bit of what it reads the wrong value is told, if of any.
     pub(super) fn read(&mut self) -> Result<Option<u64>, Errno> {
-        let concerns = |ailment| matches!(ailment, Ailment::ReadError | Ailment::ReadFlip);
-        let met = self.meet(concerns);
-        if met.contains(&Ailment::ReadError) {
+        let flips = self.meets(Ailment::ReadFlip);
+        if self.meets(Ailment::ReadError) {
             return Err(Errno::EIO);
         }
-        Ok(met.contains(&Ailment::ReadFlip).then(|| {
+        Ok(flips.then(|| {
             self.flips += 1;
             // Another place each time, and the same ones again with the same reads.
             self.flips.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16
@@ -162,7 +157,7 @@ impl DiskState {
             capacity.map_or(u64::MAX, |capacity| capacity.saturating_sub(length))
         };
         let room = self.ailments.values().map(left).min();
-        let _ = self.meet_active(|active| left(active) < bytes);
+        let _ = self.meet(|active| left(active) < bytes);
         bytes.min(room.unwrap_or(u64::MAX))
     }
 
@@ -179,7 +174,7 @@ impl DiskState {
             return Ok(());
         };
         let is_full = |active: &ActiveAilment| active.capacity.is_some_and(|most| most <= length);
-        match self.meet_active(is_full).is_empty() {
+        match self.meet(is_full).is_empty() {
             true => Ok(()),
             false => Err(Errno::ENOSPC),
         }
@@ -187,7 +182,7 @@ impl DiskState {
 
     pub(super) fn sync(&mut self) -> FsyncVerdict {
         let mut verdict = FsyncVerdict::default();
-        for ailment in self.meet(Ailment::is_about_fsync) {
+        for ailment in self.meet(|active| active.ailment.is_about_fsync()) {
             match ailment {
                 Ailment::FsyncError => verdict.fails = true,
                 Ailment::LyingFsync => verdict.fakes_success = true,

@@ -95,21 +95,18 @@ impl Journal {
         rng: &mut ChaCha8Rng,
         lost: &mut Lost,
     ) -> Vec<DirectoryEdit> {
-        let steps = std::mem::take(&mut self.steps);
         // One order of all steps, or one for each directory.
+        let directories = self.directories;
+        let order_of = |edit: &DirectoryEdit| match directories {
+            Directories::Journalled => ROOT,
+            Directories::Strict => edit.parent,
+        };
         let mut orders: BTreeMap<u64, Vec<Vec<DirectoryEdit>>> = BTreeMap::new();
-        for step in steps {
-            match self.directories {
-                Directories::Journalled => orders.entry(ROOT).or_default().push(step),
-                Directories::Strict => {
-                    let mut parts: BTreeMap<u64, Vec<DirectoryEdit>> = BTreeMap::new();
-                    for edit in step {
-                        parts.entry(edit.parent).or_default().push(edit);
-                    }
-                    for (parent, edits) in parts {
-                        orders.entry(parent).or_default().push(edits);
-                    }
-                }
+        for step in std::mem::take(&mut self.steps) {
+            // A step has one edit or two, so those of one order stand side by side.
+            for part in step.chunk_by(|one, other| order_of(one) == order_of(other)) {
+                let order = orders.entry(order_of(&part[0])).or_default();
+                order.push(part.to_vec());
             }
         }
         let mut kept = Vec::new();
