@@ -27,8 +27,8 @@ pub(crate) use ptrace::{PendingExec, TracedProcess, trace_from_exec};
 #[cfg(target_arch = "x86_64")]
 pub(crate) use seccomp::follow_before_exec;
 pub(crate) use seccomp::{
-    EXEC_CALLS, Syscall, SyscallReply, can_filter_calls, filter_before_exec, receive_listener,
-    receive_syscall, reply_to_syscall,
+    EXEC_CALLS, Syscall, SyscallReply, can_filter_calls, filter_before_exec, receive_syscall,
+    reply_to_syscall, spawn_listener,
 };
 pub(crate) use tun::{
     assign, configure_interface, open_tun, raise_loopback, set_mtu, switch_offloads_off,

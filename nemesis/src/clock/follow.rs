@@ -6,13 +6,7 @@
 //!                                          ▼ the code goes into its vdso; it is let go
 //! ```
 
-use std::{
-    fs, io,
-    os::{fd::OwnedFd, unix::net::UnixStream},
-    process::Command,
-    sync::Arc,
-    thread,
-};
+use std::{fs, io, os::fd::OwnedFd, process::Command, sync::Arc};
 
 use super::{NodeClock, lock, patch::PatchedProcess};
 use crate::sys::{self, PendingExec, Syscall, SyscallReply};
@@ -23,24 +17,17 @@ pub(super) fn start(clock: &Arc<NodeClock>, command: &mut Command) -> io::Result
     if !sys::can_filter_calls() {
         return Ok(());
     }
-    let (ours, theirs) = UnixStream::pair()?;
-    let (ours, clock) = (OwnedFd::from(ours), Arc::clone(clock));
-    // Before the command starts: its own program waits too.
-    thread::Builder::new()
-        .name(format!("programs of {}", clock.node))
-        .spawn(move || serve(&ours, &clock))?;
-    sys::follow_before_exec(command, theirs.into());
+    let (name, clock) = (format!("programs of {}", clock.node), Arc::clone(clock));
+    let socket = sys::spawn_listener(name, move |listener| serve(listener, &clock))?;
+    sys::follow_before_exec(command, socket);
     Ok(())
 }
 
 /// Answers until the last process with this filter is gone.
-fn serve(socket: &OwnedFd, clock: &NodeClock) {
-    let Ok(Some(listener)) = sys::receive_listener(socket) else {
-        return;
-    };
-    while let Ok(call) = sys::receive_syscall(&listener, None) {
+fn serve(listener: &OwnedFd, clock: &NodeClock) {
+    while let Ok(call) = sys::receive_syscall(listener, None) {
         if let Some(call) = call {
-            clock.follow(&listener, &call);
+            clock.follow(listener, &call);
         }
     }
 }

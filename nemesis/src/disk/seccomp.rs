@@ -23,14 +23,13 @@ mod syscall_target;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
-    os::{fd::OwnedFd, unix::net::UnixStream},
+    os::fd::OwnedFd,
     path::PathBuf,
     process::Command,
     sync::{
         Arc, Mutex,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
-    thread,
 };
 
 use self::operation::DiskOperation;
@@ -112,23 +111,17 @@ impl SeccompDisks {
         let Some(filtered) = self.disks.get(&node) else {
             return Ok(());
         };
-        let (ours, theirs) = UnixStream::pair()?;
-        let (ours, filtered) = (OwnedFd::from(ours), Arc::clone(filtered));
+        let filtered = Arc::clone(filtered);
         let clock = self.clocks.as_ref().and_then(|clocks| clocks.of(node));
-        let mut calls: BTreeSet<i64> = self
-            .operations
-            .iter()
-            .flat_map(|operation| operation.calls())
-            .collect();
+        let operations = self.operations.iter();
+        let mut calls: BTreeSet<i64> = operations.flat_map(|it| it.calls()).collect();
         if clock.is_some() {
             calls.extend(sys::EXEC_CALLS);
         }
-        // Before the command starts: what it does between the filter and its program waits too.
-        thread::Builder::new()
-            .name(format!("calls of {node}"))
-            .spawn(move || listener::serve(&ours, &filtered, clock.as_deref()))?;
+        let serve = move |calls: &OwnedFd| listener::serve(calls, &filtered, clock.as_deref());
+        let socket = sys::spawn_listener(format!("calls of {node}"), serve)?;
         let calls: Vec<i64> = calls.into_iter().collect();
-        sys::filter_before_exec(command, &calls, theirs.into());
+        sys::filter_before_exec(command, &calls, socket);
         Ok(())
     }
 }

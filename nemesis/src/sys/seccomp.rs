@@ -8,9 +8,10 @@ use std::{
     mem::MaybeUninit,
     os::{
         fd::{AsFd, AsRawFd, FromRawFd, OwnedFd},
-        unix::process::CommandExt,
+        unix::{net::UnixStream, process::CommandExt},
     },
     process::Command,
+    thread,
     time::Duration,
 };
 
@@ -174,8 +175,28 @@ fn send(socket: &OwnedFd, descriptor: &OwnedFd) -> io::Result<()> {
     Ok(())
 }
 
+/// Starts a thread that waits for a command's listener and then runs `serve` with it. Returns the
+/// socket that the command is to send it through.
+///
+/// To be called before the command starts: what it does between the filter and its program waits
+/// for an answer too.
+pub(crate) fn spawn_listener(
+    name: String,
+    serve: impl FnOnce(&OwnedFd) + Send + 'static,
+) -> io::Result<OwnedFd> {
+    let (ours, theirs) = UnixStream::pair()?;
+    let ours = OwnedFd::from(ours);
+    thread::Builder::new().name(name).spawn(move || {
+        // A command that was never executed sends no listener.
+        if let Ok(Some(listener)) = receive_listener(&ours) {
+            serve(&listener);
+        }
+    })?;
+    Ok(theirs.into())
+}
+
 /// Waits for the listener that a started command sends; `None` when it ended without sending one.
-pub(crate) fn receive_listener(socket: &OwnedFd) -> io::Result<Option<OwnedFd>> {
+fn receive_listener(socket: &OwnedFd) -> io::Result<Option<OwnedFd>> {
     let (mut byte, mut space) = ([0], [MaybeUninit::uninit(); CONTROL_BYTES]);
     let mut control = RecvAncillaryBuffer::new(&mut space);
     let mut data = [IoSliceMut::new(&mut byte)];

@@ -39,17 +39,13 @@ struct SyscallVerdict {
 
 /// Answers until the last process with this filter is gone. Should this thread ever end before
 /// that, their calls fail with ENOSYS, which no node takes for success.
-pub(super) fn serve(socket: &OwnedFd, filtered: &FilteredDisk, clock: Option<&NodeClock>) {
-    // A command that was never executed sends no listener.
-    let Ok(Some(listener)) = sys::receive_listener(socket) else {
-        return;
-    };
+pub(super) fn serve(listener: &OwnedFd, filtered: &FilteredDisk, clock: Option<&NodeClock>) {
     let mut delayed: Vec<DelayedSyscall> = Vec::new();
-    while let Ok(call) = sys::receive_syscall(&listener, next_poll(&delayed)) {
+    while let Ok(call) = sys::receive_syscall(listener, next_poll(&delayed)) {
         if let Some(call) = call {
             match clock.filter(|_| sys::EXEC_CALLS.contains(&call.number)) {
-                Some(clock) => clock.follow(&listener, &call),
-                None => delayed.extend(answer(&listener, filtered, &call)),
+                Some(clock) => clock.follow(listener, &call),
+                None => delayed.extend(answer(listener, filtered, &call)),
             }
         }
         delayed.retain(|one| {
@@ -59,7 +55,7 @@ pub(super) fn serve(socket: &OwnedFd, filtered: &FilteredDisk, clock: Option<&No
             drop(ailments);
             if !waits {
                 // Nobody is there any more: then nobody waits.
-                let _ = sys::reply_to_syscall(&listener, one.call, SyscallReply::Continue);
+                let _ = sys::reply_to_syscall(listener, one.call, SyscallReply::Continue);
             }
             waits
         });
