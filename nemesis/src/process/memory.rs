@@ -15,7 +15,7 @@ use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use super::{
     ProcessError, crash_message, log,
-    supervisor::{ProcessState, Supervisor, number},
+    supervisor::{ProcessState, Supervisor},
 };
 use crate::{process_tree::ProcessTree, proof::Starved, sync::lock};
 
@@ -42,7 +42,7 @@ impl Supervisor {
         let mut state = self.lock();
         let process = self.live_process("limit the memory of", &mut state)?;
         if process.limits.is_some() {
-            return Err(self.wrong_state("limit the memory of", "is limited already".to_owned()));
+            return Err(self.wrong_state("limit the memory of", "is limited already"));
         }
         let had = data_of(&process.tree).map_err(|source| self.call("read /proc", source))?;
         let all = had.saturating_add(room);
@@ -59,7 +59,7 @@ impl Supervisor {
         programs.clone_from(&limits.programs);
         Ok(Starved {
             node: self.node,
-            pid: number(process.tree.root()),
+            pid: process.tree.number(),
             limit: all,
             had,
             most: had,
@@ -98,7 +98,7 @@ impl Supervisor {
         lock(&self.program_limits).clear();
         let process = self.live_process("allow memory to", &mut state)?;
         let Some(limits) = &process.limits else {
-            return Err(self.wrong_state("allow memory to", "is not limited".to_owned()));
+            return Err(self.wrong_state("allow memory to", "is not limited"));
         };
         let lifted = limits.lift(&process.tree);
         lifted.map_err(|source| self.call("prlimit", source))?;

@@ -27,10 +27,10 @@ impl Supervisor {
             let mut state = self.lock();
             let process = self.live_process("pause", &mut state)?;
             if process.paused {
-                return Err(self.wrong_state("pause", "is paused already".to_owned()));
+                return Err(self.wrong_state("pause", "is paused already"));
             }
             if process.slowed {
-                return Err(self.wrong_state("pause", "is slowed down".to_owned()));
+                return Err(self.wrong_state("pause", "is slowed down"));
             }
             process.paused = true;
             (process.tree.clone(), Instant::now())
@@ -51,7 +51,7 @@ impl Supervisor {
             let mut state = self.lock();
             let process = self.live_process("resume", &mut state)?;
             if !process.paused {
-                return Err(self.wrong_state("resume", "is not paused".to_owned()));
+                return Err(self.wrong_state("resume", "is not paused"));
             }
             process.paused = false;
             process.tree.clone()
@@ -72,7 +72,7 @@ impl Supervisor {
             let scan = self.scan(tree)?;
             let is_as_before = last.as_ref() == Some(&scan);
             if is_as_before && scan.is_empty() {
-                return Err(self.wrong_state("pause", "has ended meanwhile".to_owned()));
+                return Err(self.wrong_state("pause", "has ended meanwhile"));
             }
             if !scan.is_frozen() {
                 let sent = tree.signal(&scan, Signal::STOP);
@@ -111,12 +111,7 @@ impl Supervisor {
         let began = Instant::now();
         while !condition()? {
             if began.elapsed() > deadline {
-                return Err(ProcessError::Deadline {
-                    verb,
-                    node: self.node,
-                    pid: tree.number(),
-                    deadline,
-                });
+                return Err(self.too_late(verb, tree, deadline));
             }
             thread::sleep(POLL_INTERVAL);
         }

@@ -67,6 +67,13 @@ pub(super) enum ProcessState {
     Died(Death),
 }
 
+impl ProcessState {
+    /// Whether this life of the node still lasts.
+    pub(super) fn is_live(&self, tree: &ProcessTree) -> bool {
+        matches!(self, Self::Live(process) if process.tree.root() == tree.root())
+    }
+}
+
 pub(super) struct LiveProcess {
     pub(super) tree: ProcessTree,
     pub(super) paused: bool,
@@ -78,13 +85,6 @@ pub(super) struct LiveProcess {
     pub(super) exit_request: Option<ExitRequest>,
     /// Where its part of the log begins.
     pub(super) log_from: u64,
-}
-
-impl LiveProcess {
-    /// The root of its tree.
-    pub(super) fn pid(&self) -> Pid {
-        self.tree.root()
-    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -121,10 +121,10 @@ impl Supervisor {
         match &*self.lock() {
             ProcessState::Absent => State::Absent,
             ProcessState::Live(process) if process.paused => State::Paused {
-                pid: number(process.pid()),
+                pid: process.tree.number(),
             },
             ProcessState::Live(process) => State::Running {
-                pid: number(process.pid()),
+                pid: process.tree.number(),
             },
             ProcessState::Ended(pid, _) => State::Ended { pid: *pid },
             ProcessState::Died(death) => State::Died(death.clone()),
@@ -134,7 +134,8 @@ impl Supervisor {
     pub(super) fn start(self: &Arc<Self>) -> Result<u32, ProcessError> {
         let mut state = self.lock();
         if let ProcessState::Live(process) = &*state {
-            return Err(self.wrong_state("start", format!("runs already (pid {})", process.pid())));
+            let is = format!("runs already (pid {})", process.tree.number());
+            return Err(self.wrong_state("start", is));
         }
         let (tree, log_from) = self.spawn()?;
         let (supervisor, watched) = (Arc::clone(self), tree.clone());
@@ -193,14 +194,9 @@ impl Supervisor {
                 .map_err(|source| failed("its clock".to_owned(), source))?;
         }
         // What cannot be executed may be the program or the working directory; name both.
-        let child = command.spawn().map_err(|source| {
-            failed(
-                format!("{} in {}", program.display(), cwd.display()),
-                source,
-            )
-        })?;
-        let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
-        let pid = pid.expect("the kernel gives out positive pids");
+        let both = format!("{} in {}", program.display(), cwd.display());
+        let child = command.spawn().map_err(|source| failed(both, source))?;
+        let pid = Pid::from_child(&child);
         let tree = ProcessTree::of(pid, self.namespace.clone()).map_err(|source| {
             reap(pid);
             self.call("pidfd_open", source)
@@ -222,15 +218,14 @@ impl Supervisor {
             process.tree.clone()
         };
         self.kill_all(&tree)?;
-        let pid = tree.root();
-        match self.await_exit(pid, "end", SIGNAL_DEADLINE)? {
+        match self.await_exit(&tree, SIGNAL_DEADLINE)? {
             Some(_) => Ok(Killed {
                 node: self.node,
-                pid: number(pid),
+                pid: tree.number(),
                 gone_after_us: micros(sent.elapsed()),
                 successor: None,
             }),
-            None => Err(self.wrong_state("kill", "died by itself at that moment".to_owned())),
+            None => Err(self.wrong_state("kill", "died by itself at that moment")),
         }
     }
 
@@ -250,25 +245,15 @@ impl Supervisor {
     /// Waits until nobody is left of the node. `None`: it died in a way that nobody had asked for.
     pub(super) fn await_exit(
         &self,
-        pid: Pid,
-        verb: &'static str,
+        tree: &ProcessTree,
         deadline: Duration,
     ) -> Result<Option<ExitStatus>, ProcessError> {
-        let is_live = |state: &mut ProcessState| match state {
-            ProcessState::Live(process) => process.pid() == pid,
-            _ => false,
-        };
         let (state, timeout) = self
             .changed
-            .wait_timeout_while(self.lock(), deadline, is_live)
+            .wait_timeout_while(self.lock(), deadline, |state| state.is_live(tree))
             .unwrap_or_else(PoisonError::into_inner);
         match &*state {
-            _ if timeout.timed_out() => Err(ProcessError::Deadline {
-                verb,
-                node: self.node,
-                pid: number(pid),
-                deadline,
-            }),
+            _ if timeout.timed_out() => Err(self.too_late("end", tree, deadline)),
             ProcessState::Ended(_, status) => Ok(Some(*status)),
             _ => Ok(None),
         }
@@ -294,11 +279,25 @@ impl Supervisor {
         lock(&self.state)
     }
 
-    pub(super) fn wrong_state(&self, verb: &'static str, is: String) -> ProcessError {
+    pub(super) fn wrong_state(&self, verb: &'static str, is: impl Into<String>) -> ProcessError {
         ProcessError::State {
             verb,
             node: self.node,
-            is,
+            is: is.into(),
+        }
+    }
+
+    pub(super) fn too_late(
+        &self,
+        verb: &'static str,
+        tree: &ProcessTree,
+        deadline: Duration,
+    ) -> ProcessError {
+        ProcessError::Deadline {
+            verb,
+            node: self.node,
+            pid: tree.number(),
+            deadline,
         }
     }
 
@@ -324,8 +323,4 @@ impl std::fmt::Debug for Supervisor {
 fn reap(pid: Pid) {
     let _ = kill_process_group(pid, Signal::KILL);
     let _ = waitid(WaitId::Pid(pid), WaitIdOptions::EXITED);
-}
-
-pub(super) fn number(pid: Pid) -> u32 {
-    pid.as_raw_nonzero().get().unsigned_abs()
 }

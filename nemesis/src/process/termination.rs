@@ -10,17 +10,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rustix::process::{Pid, Signal};
+use rustix::process::Signal;
 
 use super::{
     ProcessError,
-    supervisor::{ExitRequest, ProcessState, SIGNAL_DEADLINE, Supervisor, number},
+    supervisor::{ExitRequest, ProcessState, SIGNAL_DEADLINE, Supervisor},
 };
 use crate::{proof::Stopped, sync::micros};
 
 /// How a node ended that was asked to.
 struct Termination {
-    pid: Pid,
+    pid: u32,
     /// `None`: it ended as nobody does who was asked to.
     status: Option<ExitStatus>,
     /// Whether somebody of it had to be killed for it.
@@ -31,7 +31,7 @@ impl Supervisor {
     pub(super) fn stop(&self, deadline: Duration) -> Result<ExitStatus, ProcessError> {
         let termination = self.request_exit(deadline)?;
         let status = termination.status;
-        status.ok_or_else(|| self.wrong_state("stop", "died by itself instead".to_owned()))
+        status.ok_or_else(|| self.wrong_state("stop", "died by itself instead"))
     }
 
     pub(super) fn terminate(&self, deadline: Duration) -> Result<Stopped, ProcessError> {
@@ -49,7 +49,7 @@ impl Supervisor {
         };
         Ok(Stopped {
             node: self.node,
-            pid: number(termination.pid),
+            pid: termination.pid,
             status,
             in_order: !termination.forced
                 && termination.status.is_some_and(|status| !killed(status)),
@@ -78,16 +78,16 @@ impl Supervisor {
         tree.await_root_exit(Some(deadline / 2));
         let scan = tree.scan().unwrap_or_default();
         tree.signal_others(&scan, Signal::TERM);
-        let (pid, left) = (tree.root(), until.saturating_duration_since(Instant::now()));
-        let (status, forced) = match self.await_exit(pid, "end", left) {
+        let left = until.saturating_duration_since(Instant::now());
+        let (status, forced) = match self.await_exit(&tree, left) {
             Err(ProcessError::Deadline { .. }) => {
                 self.kill_all(&tree)?;
-                (self.await_exit(pid, "end", SIGNAL_DEADLINE)?, true)
+                (self.await_exit(&tree, SIGNAL_DEADLINE)?, true)
             }
             ended => (ended?, false),
         };
         Ok(Termination {
-            pid,
+            pid: tree.number(),
             status,
             forced,
         })

@@ -52,10 +52,10 @@ impl Supervisor {
         let mut state = self.lock();
         let process = self.live_process("slow down", &mut state)?;
         if throttle.is_some() || process.slowed {
-            return Err(self.wrong_state("slow down", "is slowed down already".to_owned()));
+            return Err(self.wrong_state("slow down", "is slowed down already"));
         }
         if process.paused {
-            return Err(self.wrong_state("slow down", "is paused".to_owned()));
+            return Err(self.wrong_state("slow down", "is paused"));
         }
         let tree = process.tree.clone();
         let cpu_before = self.scan(&tree)?.cpu_time();
@@ -87,7 +87,7 @@ impl Supervisor {
 
     pub(super) fn hasten(&self) -> Result<Slowed, ProcessError> {
         let Some(throttle) = lock(&self.throttle).take() else {
-            return Err(self.wrong_state("hasten", "is not slowed down".to_owned()));
+            return Err(self.wrong_state("hasten", "is not slowed down"));
         };
         throttle.over.request();
         let last = self.measure(&throttle);
@@ -100,7 +100,7 @@ impl Supervisor {
             ..last
         };
         match &mut *self.lock() {
-            ProcessState::Live(process) if process.pid() == throttle.tree.root() => {
+            ProcessState::Live(process) if process.tree.root() == throttle.tree.root() => {
                 process.slowed = false;
             }
             // It ended meanwhile: there is nothing to continue.
@@ -137,7 +137,7 @@ impl Supervisor {
         stats: &Mutex<ThrottleStats>,
     ) {
         let runs = PERIOD * percent.into() / 100;
-        while !over.wait_for(runs) && self.is_alive(tree) {
+        while !over.wait_for(runs) && self.lock().is_live(tree) {
             let Ok(scan) = tree.scan() else { break };
             // What cannot be stopped is not seen to be.
             let _ = tree.signal(&scan, Signal::STOP);
@@ -155,9 +155,5 @@ impl Supervisor {
                 break;
             }
         }
-    }
-
-    fn is_alive(&self, tree: &ProcessTree) -> bool {
-        matches!(&*self.lock(), ProcessState::Live(process) if process.pid() == tree.root())
     }
 }
