@@ -26,8 +26,13 @@ pub(super) struct Symbol {
     pub(super) value_at: usize,
 }
 
-/// A vdso's bytes.
-pub(super) struct Vdso<'a>(&'a [u8]);
+/// A vdso's bytes, and its sections.
+pub(super) struct Vdso<'a> {
+    bytes: &'a [u8],
+    sections: Vec<Section>,
+    /// Where the list of them ends.
+    list_end: usize,
+}
 
 const SECTION_BYTES: usize = 64;
 const SYMBOL_BYTES: usize = 24;
@@ -38,34 +43,41 @@ const FUNCTION: u8 = 2;
 
 impl<'a> Vdso<'a> {
     pub(super) fn new(bytes: &'a [u8]) -> Result<Self, VdsoError> {
-        match bytes.starts_with(b"\x7fELF\x02\x01") {
-            true => Ok(Self(bytes)),
-            false => Err(VdsoError::NotElf),
+        if !bytes.starts_with(b"\x7fELF\x02\x01") {
+            return Err(VdsoError::NotElf);
         }
+        let header = part(bytes, 0, 64, "header")?;
+        let count = usize::from(u16::from_le_bytes([header[60], header[61]]));
+        let list_at = place(&header[40..48]);
+        let list = part(bytes, list_at, count * SECTION_BYTES, "list of sections")?;
+        let sections = list.chunks_exact(SECTION_BYTES).map(|section| Section {
+            kind: word32(&section[4..8]),
+            offset: place(&section[24..32]),
+            size: place(&section[32..40]),
+            link: word32(&section[40..44]) as usize,
+        });
+        Ok(Self {
+            bytes,
+            sections: sections.collect(),
+            list_end: list_at + list.len(),
+        })
     }
 
     /// The functions that it offers.
     pub(super) fn functions(&self) -> Result<Vec<Symbol>, VdsoError> {
         let mut functions = Vec::new();
-        for section in self.sections()? {
-            if section.kind != DYNSYM {
-                continue;
-            }
-            let strings = self.sections()?;
-            let strings = strings.get(section.link);
+        for section in self.sections.iter().filter(|it| it.kind == DYNSYM) {
+            let strings = self.sections.get(section.link);
             let strings = strings.ok_or(VdsoError::Missing("table of names"))?.offset;
-            let symbols = self.part(section.offset, section.size, "table of symbols")?;
-            for offset in (0..symbols.len() / SYMBOL_BYTES).map(|index| index * SYMBOL_BYTES) {
-                let symbol = &symbols[offset..offset + SYMBOL_BYTES];
-                let name_at = word32(&symbol[..4]) as usize;
-                if symbol[4] & 15 != FUNCTION {
-                    continue;
+            let symbols = part(self.bytes, section.offset, section.size, "table of symbols")?;
+            for (index, symbol) in symbols.chunks_exact(SYMBOL_BYTES).enumerate() {
+                if symbol[4] & 15 == FUNCTION {
+                    functions.push(Symbol {
+                        name: self.name(strings.saturating_add(word32(&symbol[..4]) as usize))?,
+                        value: word64(&symbol[8..16]),
+                        value_at: section.offset + index * SYMBOL_BYTES + 8,
+                    });
                 }
-                functions.push(Symbol {
-                    name: self.name(strings.saturating_add(name_at))?,
-                    value: word64(&symbol[8..16]),
-                    value_at: section.offset + offset + 8,
-                });
             }
         }
         Ok(functions)
@@ -73,19 +85,14 @@ impl<'a> Vdso<'a> {
 
     /// A place for `needed` bytes behind everything that the file holds, at a multiple of 16.
     pub(super) fn room(&self, needed: usize) -> Result<usize, VdsoError> {
-        let table = self.table()?;
-        let mut end = table
-            .0
-            .saturating_add(table.1.saturating_mul(SECTION_BYTES));
-        for section in self.sections()? {
+        // What is not zero is used, whatever the file says.
+        let used = self.bytes.iter().rposition(|byte| *byte != 0);
+        let mut end = self.list_end.max(used.map_or(0, |last| last + 1));
+        for section in &self.sections {
             end = end.max(section.offset.saturating_add(section.size));
         }
-        // What is not zero is used, whatever the file says.
-        let used = self.0.iter().rposition(|byte| *byte != 0);
-        let end = end
-            .max(used.map_or(0, |last| last + 1))
-            .next_multiple_of(16);
-        let free = self.0.len().saturating_sub(end);
+        let end = end.next_multiple_of(16);
+        let free = self.bytes.len().saturating_sub(end);
         match free >= needed {
             true => Ok(end),
             false => Err(VdsoError::NoRoom { free, needed }),
@@ -93,42 +100,9 @@ impl<'a> Vdso<'a> {
     }
 
     fn name(&self, at: usize) -> Result<String, VdsoError> {
-        let bytes = self.0.get(at..).ok_or(VdsoError::Outside("name"))?;
+        let bytes = self.bytes.get(at..).ok_or(VdsoError::Outside("name"))?;
         let name = bytes.iter().take_while(|byte| **byte != 0);
         Ok(String::from_utf8_lossy(&name.copied().collect::<Vec<u8>>()).into_owned())
-    }
-
-    /// Where the sections are listed, and how many there are.
-    fn table(&self) -> Result<(usize, usize), VdsoError> {
-        let header = self.part(0, 64, "header")?;
-        let offset = usize::try_from(word64(&header[40..48]));
-        let count = usize::from(u16::from_le_bytes([header[60], header[61]]));
-        Ok((
-            offset.map_err(|_| VdsoError::Outside("list of sections"))?,
-            count,
-        ))
-    }
-
-    fn sections(&self) -> Result<Vec<Section>, VdsoError> {
-        let (offset, count) = self.table()?;
-        let size = count * SECTION_BYTES;
-        let table = self.part(offset, size, "list of sections")?;
-        let sections = table.chunks_exact(SECTION_BYTES).map(|section| {
-            let number =
-                |at: usize| usize::try_from(word64(&section[at..at + 8])).unwrap_or(usize::MAX);
-            Section {
-                kind: word32(&section[4..8]),
-                offset: number(24),
-                size: number(32),
-                link: word32(&section[40..44]) as usize,
-            }
-        });
-        Ok(sections.collect())
-    }
-
-    fn part(&self, offset: usize, size: usize, what: &'static str) -> Result<&'a [u8], VdsoError> {
-        let end = offset.saturating_add(size);
-        self.0.get(offset..end).ok_or(VdsoError::Outside(what))
     }
 }
 
@@ -138,6 +112,21 @@ struct Section {
     size: usize,
     /// The section that holds its names.
     link: usize,
+}
+
+fn part<'a>(
+    bytes: &'a [u8],
+    offset: usize,
+    size: usize,
+    what: &'static str,
+) -> Result<&'a [u8], VdsoError> {
+    let end = offset.saturating_add(size);
+    bytes.get(offset..end).ok_or(VdsoError::Outside(what))
+}
+
+/// An offset or a size; one that does not fit lies outside of any vdso.
+fn place(bytes: &[u8]) -> usize {
+    usize::try_from(word64(bytes)).unwrap_or(usize::MAX)
 }
 
 fn word32(bytes: &[u8]) -> u32 {
@@ -194,15 +183,14 @@ mod tests {
         assert_eq!(Vdso::new(b"#!/bin/sh").err(), Some(VdsoError::NotElf));
         let bytes = own();
         for length in [8, 63, 64, 100, bytes.len() / 2] {
-            let cut = Vdso::new(&bytes[..length]).unwrap();
-            assert!(cut.functions().is_err() || length > 100);
+            let functions = Vdso::new(&bytes[..length]).and_then(|cut| cut.functions());
+            assert!(functions.is_err() || length > 100);
         }
         // Any byte of the header and of the lists may be wrong: an answer or an error, no panic.
         for offset in 6..bytes.len() {
             let mut wrong = bytes.clone();
             wrong[offset] ^= 0xff;
-            let vdso = Vdso::new(&wrong).unwrap();
-            let _ = (vdso.functions(), vdso.room(16));
+            let _ = Vdso::new(&wrong).map(|vdso| (vdso.functions(), vdso.room(16)));
         }
     }
 }
