@@ -116,24 +116,19 @@ struct SkewParameters {
 
 impl SkewParameters {
     fn of(skew: Skew, now_ns: i64) -> Self {
-        let base_ns = now_ns;
-        match skew {
-            Skew::Offset { ns } => Self {
-                offset_ns: ns,
-                base_ns,
-                ..Self::default()
-            },
-            Skew::Rate { millionths } => Self {
-                base_ns,
-                rate: ((i64::from(millionths) - 1_000_000) << 32) / 1_000_000,
-                ..Self::default()
-            },
-            Skew::Strobe { ns, period_ns } => Self {
-                offset_ns: ns,
-                base_ns,
-                period_ns,
-                ..Self::default()
-            },
+        let (offset_ns, rate, period_ns) = match skew {
+            Skew::Offset { ns } => (ns, 0, 0),
+            Skew::Rate { millionths } => {
+                let gain = i64::from(millionths) - 1_000_000;
+                (0, (gain << 32) / 1_000_000, 0)
+            }
+            Skew::Strobe { ns, period_ns } => (ns, 0, period_ns),
+        };
+        Self {
+            offset_ns,
+            base_ns: now_ns,
+            rate,
+            period_ns,
         }
     }
 
@@ -182,10 +177,7 @@ impl VdsoClocks {
     }
 
     fn node(&self, node: Node) -> Result<&NodeClock, ClockError> {
-        let found = self.nodes.get(&node);
-        found
-            .map(|clock| &**clock)
-            .ok_or(ClockError::NoSuchNode(node))
+        Ok(self.nodes.get(&node).ok_or(ClockError::NoSuchNode(node))?)
     }
 }
 
@@ -195,7 +187,8 @@ impl Clocks for VdsoClocks {
     }
 
     fn read(&self, node: Node) -> Result<Option<Reading>, ClockError> {
-        self.node(node)?.read()
+        let clock = self.node(node)?;
+        clock.reading(&lock(&clock.state))
     }
 
     fn wrong(&self) -> Vec<Node> {
@@ -344,10 +337,6 @@ impl NodeClock {
             }
         }
         Ok(outcome)
-    }
-
-    fn read(&self) -> Result<Option<Reading>, ClockError> {
-        self.reading(&lock(&self.state))
     }
 
     fn is_wrong(&self) -> bool {
