@@ -58,7 +58,6 @@ use crate::defect::Defects;
 use crate::failpoint::Failpoints;
 use crate::raft::{NodeId, Recovered};
 use crate::trace::Tracer;
-use identity::Claim;
 use segment::CAPACITY;
 use snapshot::SnapshotStore;
 use vfs::{Direct, Files, Vfs};
@@ -199,9 +198,9 @@ fn load(
     identity: &Identity,
     capacity: u64,
 ) -> Result<(Wal, Recovered, Repair), StorageError> {
-    let claim = identity.find(&**files, dir)?;
+    let found = identity.find(&**files, dir)?;
     let wal_dir = dir.join("wal");
-    let is_new = claim == Claim::Unclaimed;
+    let is_new = found.is_none();
     let store = SnapshotStore::open(files, dir.join("snap"), identity.owner())?;
     let (mut wal, recovered, repair) =
         Wal::open(&wal_dir, store, identity.owner(), is_new, capacity)?;
@@ -211,9 +210,7 @@ fn load(
             return Err(StorageError::corrupt(&wal_dir, 0, reason));
         }
         identity.claim(&**files, dir)?;
-    } else if repair.is_identity_doubtful
-        && let Some(found) = Identity::read(&**files, dir)?
-    {
+    } else if let Some(found) = found.filter(|_| repair.is_identity_doubtful) {
         // Read back, like the log, and perhaps on no disk.
         found.claim(&**files, dir)?;
     }

@@ -21,15 +21,6 @@ pub(crate) struct Identity {
     pub(crate) founders: BTreeSet<NodeId>,
 }
 
-/// What a directory says about its owner.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Claim {
-    /// This node has used it.
-    Ours,
-    /// Nobody has.
-    Unclaimed,
-}
-
 impl Identity {
     /// A number that stands in every segment of the log, so that a file copied from another node
     /// is noticed. Never 0.
@@ -51,15 +42,15 @@ impl Identity {
         identity.map(Some).ok_or_else(corrupt)
     }
 
-    /// Checks that the directory is this node's, or nobody's.
-    pub(super) fn find(&self, files: &dyn Vfs, dir: &Path) -> Result<Claim, StorageError> {
+    /// Checks that the directory is this node's, or nobody's; returns what it says, if anything.
+    pub(super) fn find(&self, files: &dyn Vfs, dir: &Path) -> Result<Option<Self>, StorageError> {
         let foreign = |reason| {
             let path = dir.to_owned();
             Err(StorageError::Foreign { path, reason })
         };
         match Self::read(files, dir)? {
             Some(found) if (&found.cluster, found.node) == (&self.cluster, self.node) => {
-                Ok(Claim::Ours)
+                Ok(Some(found))
             }
             Some(Self { cluster, node, .. }) => foreign(format!(
                 "belongs to node {node} of cluster {cluster:?}, not to node {} of cluster {:?}",
@@ -67,7 +58,7 @@ impl Identity {
             )),
             None => match stranger_in(files, dir)? {
                 Some(stranger) => foreign(format!("has no identity, but holds {stranger:?}")),
-                None => Ok(Claim::Unclaimed),
+                None => Ok(None),
             },
         }
     }
@@ -146,7 +137,7 @@ mod tests {
         };
         assert_eq!(
             later.find(&Direct::default(), dir.path()).unwrap(),
-            Claim::Ours
+            Some(node(1))
         );
         let found = Identity::read(&Direct::default(), dir.path()).unwrap();
         assert_eq!(found, Some(node(1)));
@@ -160,14 +151,11 @@ mod tests {
     #[test]
     fn a_directory_is_claimed_once_and_then_refused_to_others() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(
-            node(1).find(&Direct::default(), dir.path()).unwrap(),
-            Claim::Unclaimed
-        );
+        assert_eq!(node(1).find(&Direct::default(), dir.path()).unwrap(), None);
         node(1).claim(&Direct::default(), dir.path()).unwrap();
         assert_eq!(
             node(1).find(&Direct::default(), dir.path()).unwrap(),
-            Claim::Ours
+            Some(node(1))
         );
         let refusal = node(2).find(&Direct::default(), dir.path()).unwrap_err();
         assert!(matches!(refusal, StorageError::Foreign { .. }), "{refusal}");
