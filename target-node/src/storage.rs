@@ -46,6 +46,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use serde::Serialize;
 use thiserror::Error;
 
 pub(crate) use identity::Identity;
@@ -78,18 +79,11 @@ pub(crate) enum StorageError {
     },
     /// What was known to be on the disk is not there, or not what it was.
     #[error(
-        "{} is corrupt at byte {offset}: {reason}; refusing to start, because entries that this \
+        "{} is corrupt at byte {}: {}; refusing to start, because entries that this \
          node has acknowledged may be missing: restore the file, or remove the node",
-        path.display()
+        .0.file.display(), .0.offset, .0.reason
     )]
-    Corrupt {
-        /// The file.
-        path: PathBuf,
-        /// Where.
-        offset: u64,
-        /// What is wrong.
-        reason: String,
-    },
+    Corrupt(Damage),
     /// The directory belongs to someone else.
     #[error("{} {reason}; give this node a data directory of its own", path.display())]
     Foreign {
@@ -118,13 +112,29 @@ pub(crate) enum StorageError {
     },
 }
 
-impl StorageError {
-    fn corrupt(path: &Path, offset: u64, reason: &str) -> Self {
-        Self::Corrupt {
-            path: path.to_owned(),
+/// A place in a file at which something is wrong.
+#[derive(Debug, Serialize)]
+pub(crate) struct Damage {
+    file: PathBuf,
+    /// The byte.
+    offset: u64,
+    /// What is wrong there.
+    reason: String,
+}
+
+impl Damage {
+    fn new(file: &Path, offset: u64, reason: &str) -> Self {
+        Self {
+            file: file.to_owned(),
             offset,
             reason: reason.to_owned(),
         }
+    }
+}
+
+impl StorageError {
+    fn corrupt(path: &Path, offset: u64, reason: &str) -> Self {
+        Self::Corrupt(Damage::new(path, offset, reason))
     }
 
     fn io(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {

@@ -14,19 +14,8 @@ use super::recover::{self, Corruption, Replay};
 use super::segment::{self, SegmentHeader};
 use super::snapshot::SnapshotStore;
 use super::vfs::{self, Files};
-use super::{StorageError, wal};
+use super::{Damage, StorageError, wal};
 use crate::raft::{Entry, HardState, LogId, Payload, Recovered};
-
-/// A place in a file at which something is wrong.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Damage {
-    /// The file, below the data directory.
-    file: PathBuf,
-    /// The byte.
-    offset: u64,
-    /// What is wrong there.
-    reason: String,
-}
 
 /// What the next start would make of the directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -96,6 +85,7 @@ pub(crate) struct Report {
     torn_bytes: usize,
     segments: Vec<SegmentReport>,
     snapshots: Vec<SnapshotReport>,
+    /// With files named from the data directory on.
     damage: Vec<Damage>,
     #[serde(skip_serializing_if = "Option::is_none")]
     entries: Option<Vec<EntryReport>>,
@@ -189,31 +179,21 @@ fn condition(replay: &Replay, snapshots: &[SnapshotReport], is_log_corrupt: bool
 type Segments = Vec<(u64, Vec<u8>)>;
 
 fn in_log(corruption: Corruption) -> Damage {
-    let file = segment::path(Path::new("wal"), corruption.sequence);
-    Damage {
-        file,
-        offset: corruption.offset,
-        reason: corruption.reason,
-    }
+    corruption.in_dir(Path::new("wal"))
 }
 
 /// A log is somebody's, unless the first start was cut short before the identity was written.
 fn identity_gone(replay: &Replay, identity: Option<&Identity>, is_sound: bool) -> Option<Damage> {
     let is_new = replay.recovered == Recovered::default();
-    (identity.is_none() && is_sound && !is_new).then(|| Damage {
-        file: PathBuf::from("identity"),
-        offset: 0,
-        reason: "there is a log, but nothing tells whose it is".to_owned(),
-    })
+    let reason = "there is a log, but nothing tells whose it is";
+    let is_gone = identity.is_none() && is_sound && !is_new;
+    is_gone.then(|| Damage::new(Path::new("identity"), 0, reason))
 }
 
 /// A directory that is somebody's has a log.
 fn log_gone(segments: &Segments, identity: Option<&Identity>) -> Option<Damage> {
-    (segments.is_empty() && identity.is_some()).then(|| Damage {
-        file: PathBuf::from("wal"),
-        offset: 0,
-        reason: "the log is gone".to_owned(),
-    })
+    let is_gone = segments.is_empty() && identity.is_some();
+    is_gone.then(|| Damage::new(Path::new("wal"), 0, "the log is gone"))
 }
 
 /// All files of the log, and the number of their owner: where the identity is damaged or gone, the
@@ -315,14 +295,9 @@ fn is_in_use(dir: &Path) -> bool {
 /// The damage that an error tells of; any other error ends the inspection.
 fn damage_of(dir: &Path, error: StorageError) -> Result<Damage, StorageError> {
     match error {
-        StorageError::Corrupt {
-            path,
-            offset,
-            reason,
-        } => Ok(Damage {
-            file: below(dir, &path),
-            offset,
-            reason,
+        StorageError::Corrupt(damage) => Ok(Damage {
+            file: below(dir, &damage.file),
+            ..damage
         }),
         error => Err(error),
     }

@@ -15,7 +15,7 @@
 
 use std::path::Path;
 
-use super::StorageError;
+use super::Damage;
 use super::record::{self, ALIGNMENT, Chain, Decoded, Record};
 use super::segment::{self, HEAD, SegmentHeader};
 use crate::raft::{Entry, HardState, Index, LogId, Recovered};
@@ -44,13 +44,10 @@ pub(super) struct Corruption {
 }
 
 impl Corruption {
-    /// As the reason why a node refuses to start, with its log in `dir`.
-    pub(super) fn into_error(self, dir: &Path) -> StorageError {
-        StorageError::Corrupt {
-            path: segment::path(dir, self.sequence),
-            offset: self.offset,
-            reason: self.reason,
-        }
+    /// The same of a log that is in `dir`.
+    pub(super) fn in_dir(self, dir: &Path) -> Damage {
+        let file = segment::path(dir, self.sequence);
+        Damage::new(&file, self.offset, &self.reason)
     }
 }
 

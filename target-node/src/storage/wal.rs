@@ -117,9 +117,9 @@ impl Wal {
             segments.push((sequence, bytes.map_err(StorageError::io("read", &path))?));
         }
         let mut replay = unsound::replay(&**store.files(), &mut segments, owner)
-            .map_err(|corruption| corruption.into_error(dir))?;
+            .map_err(|corruption| StorageError::Corrupt(corruption.in_dir(dir)))?;
         if let Some(corruption) = store.lost_end(&replay)? {
-            return Err(corruption.into_error(dir));
+            return Err(StorageError::Corrupt(corruption.in_dir(dir)));
         }
         let mut repair = Repair {
             torn_bytes: replay.torn_bytes as u64,
