@@ -13,8 +13,9 @@ use super::identity::Identity;
 use super::recover::{self, Corruption, Replay};
 use super::segment::{self, SegmentHeader};
 use super::snapshot::SnapshotStore;
-use super::vfs::{self, Files};
-use super::{Damage, StorageError, wal};
+use super::vfs;
+use super::wal::{self, Segments};
+use super::{Damage, StorageError};
 use crate::raft::{Entry, HardState, LogId, Payload, Recovered};
 
 /// What the next start would make of the directory.
@@ -103,13 +104,11 @@ impl Report {
 /// # Errors
 /// Where it cannot be read, or was never a node's.
 pub(crate) fn inspect(dir: &Path, with_entries: bool) -> Result<Report, StorageError> {
-    let files = vfs::direct();
+    let (files, wal_dir) = (vfs::direct(), dir.join("wal"));
     let mut damage = Vec::new();
     let identity = match Identity::read(&*files, dir) {
         Ok(Some(identity)) => Some(identity),
-        Ok(None) if wal::sequences(&*files, &dir.join("wal")).is_ok_and(|all| !all.is_empty()) => {
-            None
-        }
+        Ok(None) if wal::sequences(&*files, &wal_dir).is_ok_and(|all| !all.is_empty()) => None,
         Ok(None) => {
             let reason = "is no data directory: it has no identity".to_owned();
             return Err(StorageError::Foreign {
@@ -122,17 +121,18 @@ pub(crate) fn inspect(dir: &Path, with_entries: bool) -> Result<Report, StorageE
             None
         }
     };
-    let (segments, owner) = read_segments(&files, dir, identity.as_ref())?;
-    let (replay, corruption) = recover::survey(&segments, owner);
+    let segments = wal::read_segments(&*files, &wal_dir, &wal::sequences(&*files, &wal_dir)?)?;
+    let owner = owner(&segments, identity.as_ref());
+    let (replay, corruption) = recover::survey(&segments, owner, false);
     damage.extend(corruption.map(in_log));
     damage.extend(log_gone(&segments, identity.as_ref()));
     damage.extend(identity_gone(&replay, identity.as_ref(), damage.is_empty()));
+    let store = SnapshotStore::at(&files, dir.join("snap"), owner);
     if damage.is_empty() {
-        let store = SnapshotStore::at(&files, dir.join("snap"), owner);
         damage.extend(store.lost_end(&replay)?.map(in_log));
     }
     let is_log_corrupt = !damage.is_empty();
-    let snapshots = read_snapshots(&files, dir, owner, &replay, &mut damage)?;
+    let snapshots = read_snapshots(&store, dir, &replay, &mut damage)?;
     let entries = with_entries.then(|| replay.recovered.entries.iter().map(describe).collect());
     Ok(Report {
         dir: dir.to_owned(),
@@ -176,8 +176,6 @@ fn condition(replay: &Replay, snapshots: &[SnapshotReport], is_log_corrupt: bool
     }
 }
 
-type Segments = Vec<(u64, Vec<u8>)>;
-
 fn in_log(corruption: Corruption) -> Damage {
     corruption.in_dir(Path::new("wal"))
 }
@@ -196,38 +194,20 @@ fn log_gone(segments: &Segments, identity: Option<&Identity>) -> Option<Damage> 
     is_gone.then(|| Damage::new(Path::new("wal"), 0, "the log is gone"))
 }
 
-/// All files of the log, and the number of their owner: where the identity is damaged or gone, the
-/// one that the first of them tells.
-fn read_segments(
-    files: &Files,
-    dir: &Path,
-    identity: Option<&Identity>,
-) -> Result<(Segments, u64), StorageError> {
-    let dir = dir.join("wal");
-    let mut segments = Vec::new();
-    for sequence in wal::sequences(&**files, &dir)? {
-        let path = segment::path(&dir, sequence);
-        let bytes = files.read(&path).map_err(StorageError::io("read", &path))?;
-        segments.push((sequence, bytes));
-    }
-    let owner = match identity {
-        Some(identity) => identity.owner(),
-        None => segments
-            .iter()
-            .find_map(|(_, bytes)| SegmentHeader::decode(bytes))
-            .map_or(0, |h| h.owner),
-    };
-    Ok((segments, owner))
+/// The number of the log's owner: where the identity is damaged or gone, the one that the first of
+/// its files tells.
+fn owner(segments: &Segments, identity: Option<&Identity>) -> u64 {
+    let mut heads = segments.iter().map(|(_, it)| SegmentHeader::decode(it));
+    let told = || heads.find_map(|head| Some(head?.owner));
+    identity.map(Identity::owner).or_else(told).unwrap_or(0)
 }
 
 fn read_snapshots(
-    files: &Files,
+    store: &SnapshotStore,
     dir: &Path,
-    owner: u64,
     replay: &Replay,
     damage: &mut Vec<Damage>,
 ) -> Result<Vec<SnapshotReport>, StorageError> {
-    let store = SnapshotStore::at(files, dir.join("snap"), owner);
     let named: Vec<LogId> = replay.older.into_iter().chain(replay.snapshot).collect();
     let mut found = store.list()?;
     let gone = named.iter().filter(|last| !found.contains(last));

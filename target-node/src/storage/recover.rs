@@ -94,17 +94,13 @@ pub(super) struct Replay {
 
 /// Reads all segments, each with the place that its file's name tells, in order.
 pub(super) fn replay(segments: &[(u64, Vec<u8>)], owner: u64) -> Result<Replay, Corruption> {
-    let (replay, corruption) = survey(segments, owner);
+    let (replay, corruption) = survey(segments, owner, false);
     corruption.map_or(Ok(replay), Err)
 }
 
-/// As [`replay`], but with what was read before the place that is corrupt.
-pub(super) fn survey(segments: &[(u64, Vec<u8>)], owner: u64) -> (Replay, Option<Corruption>) {
-    survey_trusting(segments, owner, false)
-}
-
-/// The same; with a seeded defect it `trusts` records whose checksums do not match.
-pub(super) fn survey_trusting(
+/// As [`replay`], but with what was read before the place that is corrupt. With a seeded defect it
+/// `trusts` records whose checksums do not match.
+pub(super) fn survey(
     segments: &[(u64, Vec<u8>)],
     owner: u64,
     trusts: bool,
@@ -178,11 +174,9 @@ impl Replay {
             let expected = first + place as u64;
             let head =
                 check_head(*sequence, expected, bytes, owner).map_err(|why| corrupt(0, why))?;
-            if place == 0 {
-                self.recovered.base.index = head.base;
-            }
             self.files.push((*sequence, head.base));
             if place == 0 {
+                self.recovered.base.index = head.base;
                 self.chain = head.chain;
             } else if (head.previous_end, head.chain) != (self.end as u64, self.chain) {
                 return Err(corrupt(0, "the file before it does not end as it ended"));

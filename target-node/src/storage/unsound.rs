@@ -16,7 +16,7 @@ pub(super) fn replay(
     if files.carries(SeededDefect::ChecksumIgnored)
         || files.carries(SeededDefect::TornTailAccepted) && is_torn
     {
-        let (replay, corruption) = recover::survey_trusting(segments, owner, true);
+        let (replay, corruption) = recover::survey(segments, owner, true);
         return corruption.map_or(Ok(replay), Err);
     }
     match replayed {

@@ -16,20 +16,17 @@ use crate::raft::{Batch, BatchId, HardState, Index, LogId, Recovered};
 /// Room for the mark that closes every write.
 const MARK_ROOM: u64 = 64;
 
+/// Files of the log, oldest first: the place of each, and its bytes.
+pub(super) type Segments = Vec<(u64, Vec<u8>)>;
+
 /// The write-ahead log, ready to be written.
 #[derive(Debug)]
 pub(super) struct Wal {
     dir: PathBuf,
-    head: SegmentHeader,
-    path: PathBuf,
-    file: Box<dyn VfsFile>,
-    /// Where the next record belongs.
-    end: u64,
+    tail: Tail,
     /// The first thing in every new file, so that older ones need not be kept for it.
     hard_state: HardState,
-    /// The chain of all records before that.
-    chain: Chain,
-    /// Encoded records, to be written at `end`, and the chain with them.
+    /// Encoded records, to be written at the tail's end, and the chain with them.
     buffer: Vec<u8>,
     buffer_chain: Chain,
     /// The size of files to come.
@@ -45,6 +42,18 @@ pub(super) struct Wal {
     floor: Index,
 }
 
+/// The last file of the log: the one that is written.
+#[derive(Debug)]
+struct Tail {
+    head: SegmentHeader,
+    path: PathBuf,
+    file: Box<dyn VfsFile>,
+    /// Where the next record belongs.
+    end: u64,
+    /// The chain of all records before that.
+    chain: Chain,
+}
+
 impl Wal {
     /// Opens the log in `dir`, with what is in it; begins one where there may be none yet. Files
     /// to come have `capacity` bytes at least.
@@ -57,23 +66,13 @@ impl Wal {
     ) -> Result<(Self, Recovered, Repair), StorageError> {
         make_dir(&**store.files(), dir)?;
         let sequences = list(&**store.files(), dir)?;
-        if sequences.is_empty() {
-            if !is_new {
-                return Err(StorageError::corrupt(dir, 0, "the log is gone"));
-            }
-            let wal = Self::begin(dir, store, owner, capacity)?;
-            return Ok((wal, Recovered::default(), Repair::default()));
+        if !sequences.is_empty() {
+            let segments = read_segments(&**store.files(), dir, &sequences)?;
+            return Self::reopen(dir, store, owner, capacity, segments);
         }
-        Self::reopen(dir, store, owner, capacity, &sequences)
-    }
-
-    /// The first log in this directory.
-    fn begin(
-        dir: &Path,
-        store: SnapshotStore,
-        owner: u64,
-        capacity: u64,
-    ) -> Result<Self, StorageError> {
+        if !is_new {
+            return Err(StorageError::corrupt(dir, 0, "the log is gone"));
+        }
         let head = SegmentHeader {
             owner,
             sequence: 1,
@@ -83,24 +82,26 @@ impl Wal {
             chain: Chain::default(),
         };
         store.keep_only(&[])?;
-        let (path, file, end, chain) = lay_out(&**store.files(), dir, head, HardState::default())?;
-        Ok(Self {
+        let tail = lay_out(&**store.files(), dir, head, HardState::default())?;
+        let wal = Self::empty(dir, store, tail, capacity);
+        Ok((wal, Recovered::default(), Repair::default()))
+    }
+
+    /// A log that has one file, and nothing in it.
+    fn empty(dir: &Path, store: SnapshotStore, tail: Tail, capacity: u64) -> Self {
+        Self {
             dir: dir.to_owned(),
-            head,
-            path,
-            file,
-            end,
-            chain,
-            hard_state: HardState::default(),
             buffer: Vec::new(),
-            buffer_chain: chain,
+            buffer_chain: tail.chain,
+            tail,
+            hard_state: HardState::default(),
             capacity,
             last: 0,
             files: VecDeque::from([(1, 0)]),
             store,
             snapshots: Vec::new(),
             floor: 0,
-        })
+        }
     }
 
     fn reopen(
@@ -108,14 +109,8 @@ impl Wal {
         store: SnapshotStore,
         owner: u64,
         capacity: u64,
-        sequences: &[u64],
+        mut segments: Segments,
     ) -> Result<(Self, Recovered, Repair), StorageError> {
-        let mut segments = Vec::new();
-        for &sequence in sequences {
-            let path = segment::path(dir, sequence);
-            let bytes = store.files().read(&path);
-            segments.push((sequence, bytes.map_err(StorageError::io("read", &path))?));
-        }
         let mut replay = unsound::replay(&**store.files(), &mut segments, owner)
             .map_err(|corruption| StorageError::Corrupt(corruption.in_dir(dir)))?;
         if let Some(corruption) = store.lost_end(&replay)? {
@@ -134,22 +129,20 @@ impl Wal {
         let head = SegmentHeader::decode(&bytes).expect("recovery has read this head");
         let path = segment::path(dir, sequence);
         let file = store.files().open(&path);
-        let mut wal = Self {
-            dir: dir.to_owned(),
+        let tail = Tail {
             head,
             file: file.map_err(StorageError::io("open", &path))?,
             path,
             end: replay.end as u64,
             chain: replay.chain,
+        };
+        let mut wal = Self {
             hard_state: replay.recovered.hard_state,
-            buffer: Vec::new(),
-            buffer_chain: replay.chain,
-            capacity,
             last: replay.recovered.last().index,
             files: replay.files.into(),
-            store,
             snapshots,
             floor: replay.floor,
+            ..Self::empty(dir, store, tail, capacity)
         };
         if wal.store.files().carries(SeededDefect::SecondHeader) {
             wal.buffer = head.encode().to_vec();
@@ -161,7 +154,7 @@ impl Wal {
     /// Notes that everything this node relies on is durable: all that was read back, and whose it
     /// is. The next start need not write it anew.
     pub(super) fn prove(&mut self) -> Result<(), StorageError> {
-        if self.end + MARK_ROOM > self.head.capacity {
+        if self.tail.end + MARK_ROOM > self.tail.head.capacity {
             self.rotate(0)?;
         }
         self.mark()
@@ -183,11 +176,8 @@ impl Wal {
                 } else {
                     0
                 };
-                if self
-                    .store
-                    .files()
-                    .carries(SeededDefect::PurgeBeforeSnapshot)
-                {
+                let files = self.store.files();
+                if files.carries(SeededDefect::PurgeBeforeSnapshot) {
                     self.floor = snapshot.last.index;
                     self.snapshots.clear();
                     self.purge()?;
@@ -198,7 +188,7 @@ impl Wal {
         let records: Vec<Record> = batches.iter().flat_map(records).collect();
         self.encode(&records);
         let needed = self.buffer.len() as u64 + MARK_ROOM;
-        if self.end + needed > self.head.capacity {
+        if self.tail.end + needed > self.tail.head.capacity {
             self.rotate(needed)?;
             self.encode(&records);
         }
@@ -273,32 +263,32 @@ impl Wal {
     }
 
     fn sync(&self) -> Result<(), StorageError> {
-        let synced = self.file.sync_data();
-        synced.map_err(StorageError::io("sync", &self.path))
+        let synced = self.tail.file.sync_data();
+        synced.map_err(StorageError::io("sync", &self.tail.path))
     }
 
     fn encode(&mut self, records: &[Record]) {
         self.buffer.clear();
-        self.buffer_chain = self.chain;
+        self.buffer_chain = self.tail.chain;
         for record in records {
             let start = self.buffer.len();
-            record.encode(self.head.salt(), self.end, &mut self.buffer);
+            record.encode(self.tail.head.salt(), self.tail.end, &mut self.buffer);
             self.buffer_chain = self.buffer_chain.extended(&self.buffer, start);
         }
     }
 
     /// Writes what was encoded.
     fn append(&mut self) -> Result<(), StorageError> {
-        let written = self.file.write_at(&self.buffer, self.end);
-        written.map_err(StorageError::io("write", &self.path))?;
-        self.end += self.buffer.len() as u64;
-        self.chain = self.buffer_chain;
+        let written = self.tail.file.write_at(&self.buffer, self.tail.end);
+        written.map_err(StorageError::io("write", &self.tail.path))?;
+        self.tail.end += self.buffer.len() as u64;
+        self.tail.chain = self.buffer_chain;
         Ok(())
     }
 
     /// Notes that everything so far is durable. The note itself becomes so with the next sync.
     fn mark(&mut self) -> Result<(), StorageError> {
-        self.encode(&[Record::proof(self.end, self.chain)]);
+        self.encode(&[Record::proof(self.tail.end, self.tail.chain)]);
         self.append()
     }
 
@@ -308,27 +298,25 @@ impl Wal {
         self.sync()?;
         let room = HEAD as u64 + 2 * MARK_ROOM;
         let head = SegmentHeader {
-            owner: self.head.owner,
-            sequence: self.head.sequence + 1,
-            previous_end: self.end,
+            owner: self.tail.head.owner,
+            sequence: self.tail.head.sequence + 1,
+            previous_end: self.tail.end,
             capacity: self.capacity.max((needed + room).next_multiple_of(4096)),
             base: self.last,
-            chain: self.chain,
+            chain: self.tail.chain,
         };
-        let (path, file, end, chain) =
-            lay_out(&**self.store.files(), &self.dir, head, self.hard_state)?;
-        self.leave(head.sequence)?;
-        (self.path, self.file, self.end, self.chain) = (path, file, end, chain);
-        self.head = head;
+        let next = lay_out(&**self.store.files(), &self.dir, head, self.hard_state)?;
+        self.tail.leave(head.sequence)?;
+        self.tail = next;
         self.files.push_back((head.sequence, head.base));
         Ok(())
     }
 }
 
-impl Wal {
+impl Tail {
     /// Notes in the file that is left that the log goes on: else nobody would miss the files after
     /// it.
-    fn leave(&mut self, next: u64) -> Result<(), StorageError> {
+    fn leave(&self, next: u64) -> Result<(), StorageError> {
         let mut note = Vec::new();
         Record::GoesOn(next).encode(self.head.salt(), self.end, &mut note);
         if self.end + note.len() as u64 > self.head.capacity {
@@ -342,14 +330,13 @@ impl Wal {
     }
 }
 
-/// Lays out a file under a temporary name, and gives it its own once it is durable. Returns its
-/// path, the file, where the next record belongs, and the chain up to there.
+/// Lays out a file under a temporary name, and gives it its own once it is durable.
 fn lay_out(
     files: &dyn Vfs,
     dir: &Path,
     head: SegmentHeader,
     hard_state: HardState,
-) -> Result<(PathBuf, Box<dyn VfsFile>, u64, Chain), StorageError> {
+) -> Result<Tail, StorageError> {
     let draft = dir.join("next.tmp");
     let path = segment::path(dir, head.sequence);
     let mut bytes = head.encode().to_vec();
@@ -368,7 +355,13 @@ fn lay_out(
     };
     let file = lay_out().map_err(StorageError::io("lay out", &path))?;
     sync_dir(files, dir)?;
-    Ok((path, file, bytes.len() as u64, chain))
+    Ok(Tail {
+        head,
+        path,
+        file,
+        end: bytes.len() as u64,
+        chain,
+    })
 }
 
 fn records(batch: &Batch) -> impl Iterator<Item = Record> {
@@ -402,6 +395,20 @@ pub(super) fn sequences(files: &dyn Vfs, dir: &Path) -> Result<Vec<u64>, Storage
     let mut sequences: Vec<u64> = sequences.collect();
     sequences.sort_unstable();
     Ok(sequences)
+}
+
+/// The bytes of these segments, each with its place.
+pub(super) fn read_segments(
+    files: &dyn Vfs,
+    dir: &Path,
+    sequences: &[u64],
+) -> Result<Segments, StorageError> {
+    let read = |&sequence| {
+        let path = segment::path(dir, sequence);
+        let bytes = files.read(&path).map_err(StorageError::io("read", &path))?;
+        Ok((sequence, bytes))
+    };
+    sequences.iter().map(read).collect()
 }
 
 #[cfg(test)]
