@@ -24,15 +24,8 @@ pub(crate) struct Direct {
 impl Direct {
     fn wrap(&self, file: File, path: &Path) -> Box<dyn VfsFile> {
         let log = is_in(path, "wal").then(|| self.clone());
-        let Self {
-            failpoints,
-            defects,
-        } = log.unwrap_or_default();
-        Box::new(DirectFile {
-            file,
-            failpoints,
-            defects,
-        })
+        let faults = log.unwrap_or_default();
+        Box::new(DirectFile { file, faults })
     }
 }
 
@@ -109,13 +102,12 @@ impl Vfs for Direct {
 #[derive(Debug)]
 struct DirectFile {
     file: File,
-    failpoints: Failpoints,
-    defects: Defects,
+    faults: Direct,
 }
 
 impl VfsFile for DirectFile {
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.failpoints.hit(Site::BeforeWrite)?;
+        self.faults.failpoints.hit(Site::BeforeWrite)?;
         self.file.write_all_at(bytes, offset)
     }
 
@@ -125,15 +117,15 @@ impl VfsFile for DirectFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        if self.defects.carries(SeededDefect::FsyncNever) {
+        if self.faults.carries(SeededDefect::FsyncNever) {
             return Ok(());
         }
-        self.failpoints.hit(Site::BeforeSync)?;
+        self.faults.failpoints.hit(Site::BeforeSync)?;
         match self.file.sync_data() {
-            Err(_) if self.defects.carries(SeededDefect::FsyncErrorIgnored) => {}
+            Err(_) if self.faults.carries(SeededDefect::FsyncErrorIgnored) => {}
             synced => synced?,
         }
-        self.failpoints.hit(Site::AfterSync)
+        self.faults.failpoints.hit(Site::AfterSync)
     }
 
     fn sync_all(&self) -> io::Result<()> {

@@ -327,8 +327,8 @@ struct Handle {
     id: Id,
 }
 
-impl Handle {
-    fn sync(&self) -> io::Result<()> {
+impl VfsFile for Handle {
+    fn sync_data(&self) -> io::Result<()> {
         let mut state = self.disk.lock();
         let outcome = state.operate();
         let FileSystemState { files, rng, .. } = &mut *state;
@@ -346,9 +346,7 @@ impl Handle {
         }
         Ok(outcome?)
     }
-}
 
-impl VfsFile for Handle {
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let mut state = self.disk.lock();
         let outcome = state.operate();
@@ -374,12 +372,8 @@ impl VfsFile for Handle {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        self.sync()
-    }
-
     fn sync_all(&self) -> io::Result<()> {
-        self.sync()
+        self.sync_data()
     }
 }
 
