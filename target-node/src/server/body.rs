@@ -46,12 +46,8 @@ fn fits(number: &str) -> bool {
 
 /// How deep a text that is JSON is nested.
 fn depth(json: &[u8]) -> usize {
-    let (mut rest, mut now, mut deepest) = (json, 0_usize, 0);
-    while let Some((&byte, behind)) = rest.split_first() {
-        rest = match byte {
-            b'"' => behind_string(rest),
-            _ => behind,
-        };
+    let (mut now, mut deepest) = (0_usize, 0);
+    for byte in outside_strings(json).flatten() {
         match byte {
             b'[' | b'{' => now += 1,
             b']' | b'}' => now = now.saturating_sub(1),
@@ -64,27 +60,25 @@ fn depth(json: &[u8]) -> usize {
 
 /// All whole numbers of a text that is JSON, outside of its strings.
 fn whole_numbers(json: &[u8]) -> impl Iterator<Item = &str> {
+    let ends_number = |byte: &u8| !matches!(byte, b'0'..=b'9' | b'.' | b'e' | b'E' | b'+' | b'-');
+    let is_whole = |number: &&[u8]| number.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'-'));
+    outside_strings(json)
+        .flat_map(move |piece| piece.split(ends_number))
+        .filter(move |number| !number.is_empty() && is_whole(number))
+        .filter_map(|number| str::from_utf8(number).ok())
+}
+
+/// The pieces of a text that is JSON which stand before, between and behind its strings.
+fn outside_strings(json: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut rest = json;
     std::iter::from_fn(move || {
-        loop {
-            let start = rest
-                .iter()
-                .position(|byte| matches!(byte, b'"' | b'-' | b'0'..=b'9'))?;
-            rest = &rest[start..];
-            if rest[0] == b'"' {
-                rest = behind_string(rest);
-                continue;
-            }
-            let is_part =
-                |byte: &u8| matches!(byte, b'0'..=b'9' | b'.' | b'e' | b'E' | b'+' | b'-');
-            let length = rest.iter().take_while(|byte| is_part(byte)).count();
-            let (number, behind) = rest.split_at(length);
-            rest = behind;
-            let is_whole = !number.iter().any(|byte| matches!(byte, b'.' | b'e' | b'E'));
-            if is_whole && let Ok(number) = str::from_utf8(number) {
-                return Some(number);
-            }
+        if rest.is_empty() {
+            return None;
         }
+        let length = rest.iter().take_while(|&&byte| byte != b'"').count();
+        let (piece, string) = rest.split_at(length);
+        rest = behind_string(string);
+        Some(piece)
     })
 }
 
