@@ -38,18 +38,10 @@ impl Etcd {
             let data = dir.path().join(&name);
             Command::new(&program)
                 .args(["--name", &name, "--data-dir", data.to_str().unwrap()])
-                .args([
-                    "--listen-peer-urls",
-                    &peer,
-                    "--initial-advertise-peer-urls",
-                    &peer,
-                ])
-                .args([
-                    "--listen-client-urls",
-                    &client,
-                    "--advertise-client-urls",
-                    &client,
-                ])
+                .args(["--listen-peer-urls", &peer])
+                .args(["--initial-advertise-peer-urls", &peer])
+                .args(["--listen-client-urls", &client])
+                .args(["--advertise-client-urls", &client])
                 .args(["--initial-cluster", &members.join(",")])
                 .args(["--heartbeat-interval", "100", "--election-timeout", "1000"])
                 .args(["--logger", "zap", "--log-level", "error"])

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use tokio::net::TcpStream;
 use tokio::runtime::Builder;
+use tokio::task::JoinSet;
 
 use crate::{grpc, http};
 
@@ -74,28 +75,23 @@ pub(crate) struct Load<'a> {
 impl Load<'_> {
     /// The latency of every request that the clients could make.
     pub(crate) fn run(&self) -> Vec<Duration> {
-        let runtime = Builder::new_current_thread().enable_all().build().unwrap();
-        runtime.block_on(async {
-            let deadline = Instant::now() + self.period;
-            let clients: Vec<_> = (0..self.clients)
-                .map(|client| {
-                    let address = self.nodes[client % self.nodes.len()];
-                    tokio::spawn(work(
-                        self.dialect,
-                        address,
-                        self.operation,
-                        client,
-                        deadline,
-                    ))
-                })
-                .collect();
-            let mut latencies = Vec::new();
-            for client in clients {
-                latencies.extend(client.await.unwrap());
-            }
-            latencies
-        })
+        let deadline = Instant::now() + self.period;
+        let latencies = side_by_side(self.nodes, self.clients, |client, address| {
+            work(self.dialect, address, self.operation, client, deadline)
+        });
+        latencies.concat()
     }
+}
+
+/// Runs so many clients, which spread over the nodes, each to its end.
+fn side_by_side<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+    nodes: &[SocketAddr],
+    clients: usize,
+    client: impl Fn(usize, SocketAddr) -> F,
+) -> Vec<T> {
+    let runtime = Builder::new_current_thread().enable_all().build().unwrap();
+    let clients = (0..clients).map(|number| client(number, nodes[number % nodes.len()]));
+    runtime.block_on(async { clients.collect::<JoinSet<T>>().join_all().await })
 }
 
 async fn work(
@@ -127,20 +123,11 @@ pub(crate) fn fill(dialect: Dialect, address: SocketAddr) {
 
 /// Makes so many puts, over so many connections.
 pub(crate) fn put_many(dialect: Dialect, nodes: &[SocketAddr], puts: usize, lanes: usize) {
-    let runtime = Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async {
-        let lanes = (0..lanes).map(|lane| {
-            let address = nodes[lane % nodes.len()];
-            tokio::spawn(async move {
-                let mut connection = Connection::open(dialect, address, Operation::Put).await;
-                for place in (lane..puts).step_by(lanes) {
-                    let key = format!("key-{:04}", place % KEYS);
-                    connection.ask(&key, &"v".repeat(VALUE_BYTES)).await;
-                }
-            })
-        });
-        for lane in lanes.collect::<Vec<_>>() {
-            lane.await.unwrap();
+    side_by_side(nodes, lanes, |lane, address| async move {
+        let mut connection = Connection::open(dialect, address, Operation::Put).await;
+        for place in (lane..puts).step_by(lanes) {
+            let key = format!("key-{:04}", place % KEYS);
+            connection.ask(&key, &"v".repeat(VALUE_BYTES)).await;
         }
     });
 }

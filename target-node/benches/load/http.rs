@@ -1,7 +1,9 @@
 //! Just enough HTTP/1.1: one request, one answer with a length.
 
+use std::borrow::Cow;
 use std::fmt::Write;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -13,6 +15,16 @@ pub(crate) enum Api {
     Ours,
     /// etcd's, with keys and values in base 64.
     Gateway,
+}
+
+impl Api {
+    /// A key or a value as it stands in a request.
+    fn encode(self, text: &str) -> Cow<'_, str> {
+        match self {
+            Self::Ours => text.into(),
+            Self::Gateway => BASE64_STANDARD.encode(text).into(),
+        }
+    }
 }
 
 /// A kept connection.
@@ -47,23 +59,16 @@ impl Connection {
     }
 
     fn request(&self, key: &str, value: &str) -> String {
-        let (path, body) = match (self.api, self.operation) {
-            (Api::Ours, Operation::Put) => (
-                "/v1/kv/put",
-                format!(r#"{{"key":"{key}","value":"{value}"}}"#),
-            ),
-            (Api::Ours, Operation::Get) => ("/v1/kv/get", format!(r#"{{"key":"{key}"}}"#)),
-            (Api::Gateway, Operation::Put) => {
-                let (key, value) = (base64(key.as_bytes()), base64(value.as_bytes()));
-                (
-                    "/v3/kv/put",
-                    format!(r#"{{"key":"{key}","value":"{value}"}}"#),
-                )
-            }
-            (Api::Gateway, Operation::Get) => (
-                "/v3/kv/range",
-                format!(r#"{{"key":"{}"}}"#, base64(key.as_bytes())),
-            ),
+        let path = match (self.api, self.operation) {
+            (Api::Ours, Operation::Put) => "/v1/kv/put",
+            (Api::Ours, Operation::Get) => "/v1/kv/get",
+            (Api::Gateway, Operation::Put) => "/v3/kv/put",
+            (Api::Gateway, Operation::Get) => "/v3/kv/range",
+        };
+        let key = self.api.encode(key);
+        let body = match self.operation {
+            Operation::Put => format!(r#"{{"key":"{key}","value":"{}"}}"#, self.api.encode(value)),
+            Operation::Get => format!(r#"{{"key":"{key}"}}"#),
         };
         let mut request = String::with_capacity(300);
         let length = body.len();
@@ -113,23 +118,4 @@ fn find(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
 /// True where `wanted` stands somewhere in `bytes`.
 pub(crate) fn contains(bytes: &[u8], wanted: &[u8]) -> bool {
     find(bytes, wanted).is_some()
-}
-
-fn base64(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::new();
-    for chunk in bytes.chunks(3) {
-        let bits = chunk
-            .iter()
-            .fold(0_usize, |bits, &byte| bits << 8 | usize::from(byte))
-            << (8 * (3 - chunk.len()));
-        for digit in 0..4 {
-            let is_used = digit <= chunk.len();
-            text.push(match is_used {
-                true => char::from(DIGITS[bits >> (18 - 6 * digit) & 63]),
-                false => '=',
-            });
-        }
-    }
-    text
 }
