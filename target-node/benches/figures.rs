@@ -71,64 +71,46 @@ enum Figure {
 }
 
 impl Figure {
-    fn measure(self) -> Vec<Row> {
+    /// Prints its lines of the table.
+    fn measure(self) {
         match self {
-            Self::Start => vec![start()],
-            Self::Failover => vec![failover()],
-            Self::Restart => vec![
-                restart("restart, 1,000,000 entries, default snapshots", &[], 3000.0),
-                restart(
-                    "restart, 1,000,000 entries, no snapshot",
-                    WITHOUT_SNAPSHOTS,
-                    f64::NAN,
-                ),
-            ],
-            Self::Memory => vec![memory()],
-            Self::CatchUp => vec![catch_up()],
+            Self::Start => start(),
+            Self::Failover => failover(),
+            Self::Restart => {
+                let what = "restart, 1,000,000 entries, default snapshots";
+                row(what, "ms", Some(3000.0), restarts(&[]));
+                let what = "restart, 1,000,000 entries, no snapshot";
+                row(what, "ms", None, restarts(WITHOUT_SNAPSHOTS));
+            }
+            Self::Memory => memory(),
+            Self::CatchUp => catch_up(),
         }
     }
 }
 
 const WITHOUT_SNAPSHOTS: &[&str] = &["--snapshot-entries", "100000000"];
 
-/// One line of the table.
-struct Row {
-    what: &'static str,
-    unit: &'static str,
-    /// What the median must be below; not a number where nothing was promised.
-    bound: f64,
-    values: Vec<f64>,
-}
-
 fn main() {
     let args = Args::parse();
     println!("| figure | runs | median | worst | bound |");
     println!("|---|---:|---:|---:|---:|");
     for figure in Figure::value_variants() {
-        if !args.only.is_empty() && !args.only.contains(figure) {
-            continue;
-        }
-        for Row {
-            what,
-            unit,
-            bound,
-            mut values,
-        } in figure.measure()
-        {
-            values.sort_by(f64::total_cmp);
-            let (median, worst) = (values[values.len() / 2], values[values.len() - 1]);
-            let runs = values.len();
-            let bound = if bound.is_nan() {
-                String::new()
-            } else {
-                format!("{bound:.0} {unit}")
-            };
-            println!("| {what} | {runs} | {median:.1} {unit} | {worst:.1} {unit} | {bound} |");
+        if args.only.is_empty() || args.only.contains(figure) {
+            figure.measure();
         }
     }
 }
 
-fn start() -> Row {
+/// Prints one line of the table; `bound` is what the median must be below, where that is promised.
+fn row(what: &str, unit: &str, bound: Option<f64>, mut values: Vec<f64>) {
+    values.sort_by(f64::total_cmp);
+    let runs = values.len();
+    let (median, worst) = (values[runs / 2], values[runs - 1]);
+    let bound = bound.map_or_else(String::new, |bound| format!("{bound:.0} {unit}"));
+    println!("| {what} | {runs} | {median:.1} {unit} | {worst:.1} {unit} | {bound} |");
+}
+
+fn start() {
     let run = |seed: usize| {
         let begin = Instant::now();
         let cluster = Cluster::start(3, &["--seed", &seed.to_string()]);
@@ -137,26 +119,22 @@ fn start() -> Row {
         milliseconds(begin)
     };
     let values = (0..20).map(run).collect();
-    Row {
-        what: "three nodes started, first write",
-        unit: "ms",
-        bound: 500.0,
+    row(
+        "three nodes started, first write",
+        "ms",
+        Some(500.0),
         values,
-    }
+    );
 }
 
 /// A restarted node draws its time-outs as it did before, so each cluster has its own seed.
-fn failover() -> Row {
+fn failover() {
     let values = (0..10).flat_map(|seed| {
         let mut cluster = Cluster::start(3, &["--seed", &seed.to_string()]);
         [(); 2].map(|()| lose_leader(&mut cluster))
     });
-    Row {
-        what: "leader killed, next write",
-        unit: "ms",
-        bound: 2.0 * ELECTION_MS,
-        values: values.collect(),
-    }
+    let bound = Some(2.0 * ELECTION_MS);
+    row("leader killed, next write", "ms", bound, values.collect());
 }
 
 fn lose_leader(cluster: &mut Cluster) -> f64 {
@@ -171,7 +149,7 @@ fn lose_leader(cluster: &mut Cluster) -> f64 {
     taken
 }
 
-fn restart(what: &'static str, flags: &[&str], bound: f64) -> Row {
+fn restarts(flags: &[&str]) -> Vec<f64> {
     const ENTRIES: usize = 1_000_000;
     let mut cluster = Cluster::start(1, flags);
     cluster.leader();
@@ -185,16 +163,10 @@ fn restart(what: &'static str, flags: &[&str], bound: f64) -> Row {
         until_ok(&[node], "/v1/kv/get", &body);
         milliseconds(begin)
     };
-    let values = (0..5).map(|_| run()).collect();
-    Row {
-        what,
-        unit: "ms",
-        bound,
-        values,
-    }
+    (0..5).map(|_| run()).collect()
 }
 
-fn memory() -> Row {
+fn memory() {
     let cluster = Cluster::start(3, &[]);
     cluster.leader();
     let nodes: Vec<SocketAddr> = cluster.nodes.iter().map(|node| node.client).collect();
@@ -209,15 +181,11 @@ fn memory() -> Row {
         let kilobytes: f64 = line.trim().trim_end_matches(" kB").parse().unwrap();
         kilobytes / 1024.0
     });
-    Row {
-        what: "idle node, 1,000 keys, resident",
-        unit: "MiB",
-        bound: 30.0,
-        values: values.collect(),
-    }
+    let what = "idle node, 1,000 keys, resident";
+    row(what, "MiB", Some(30.0), values.collect());
 }
 
-fn catch_up() -> Row {
+fn catch_up() {
     const MISSED: usize = 30_000;
     let mut cluster = Cluster::start(3, &[]);
     let mut run = || {
@@ -226,13 +194,7 @@ fn catch_up() -> Row {
         let leader = cluster.node(cluster.leader()).client;
         client::put_many(Dialect::Ours, &[leader], MISSED, 256);
         let applied = cluster.node(cluster.leader()).status().unwrap()["applied"].as_u64();
-        let installed = || {
-            cluster
-                .log(away)
-                .matches("takes the leader's snapshot")
-                .count()
-        };
-        let before = installed();
+        let before = snapshots_taken(&cluster, away);
         let begin = Instant::now();
         cluster.restart(away);
         wait(|| {
@@ -242,21 +204,18 @@ fn catch_up() -> Row {
                 .is_some_and(|view| view["applied"].as_u64() >= applied)
         });
         let taken = milliseconds(begin);
-        let installed = cluster
-            .log(away)
-            .matches("takes the leader's snapshot")
-            .count();
+        let installed = snapshots_taken(&cluster, away);
         assert!(installed > before, "it came without a snapshot");
         taken
     };
     let values = (0..5).map(|_| run()).collect();
     let what = "follower 30,000 entries behind, by snapshot";
-    Row {
-        what,
-        unit: "ms",
-        bound: f64::NAN,
-        values,
-    }
+    row(what, "ms", None, values);
+}
+
+fn snapshots_taken(cluster: &Cluster, id: usize) -> usize {
+    let log = cluster.log(id);
+    log.matches("takes the leader's snapshot").count()
 }
 
 fn first_write(nodes: &[SocketAddr]) {
