@@ -8,7 +8,7 @@ mod clock;
 mod iptables;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     fs,
     io::Write,
     net::{SocketAddr, UdpSocket},
@@ -23,7 +23,7 @@ use nix::sys::socket::{setsockopt, sockopt::RcvBufForce};
 use ordeal_nemesis::{
     Edge, Grudge, Keep, Node, Scope, Targets,
     disk::{Directories, Disks, FuseDisks},
-    network::{Network, PacketSeed, Ports, Switch, SwitchOptions, address},
+    network::{Network, NetworkError, PacketSeed, Ports, Switch, SwitchOptions, address},
     process::{Lifecycle, NodeCommand, Processes},
     sandbox::{self, Sandbox},
 };
@@ -48,12 +48,10 @@ fn main() {
         ("load", loads),
         ("disks", disks),
     ];
-    let wanted: Vec<String> = std::env::args().skip(1).collect();
-    let mut wanted = wanted.iter().filter(|arg| !arg.starts_with('-')).peekable();
-    let is_all = wanted.peek().is_none();
-    let wanted: BTreeSet<&String> = wanted.collect();
+    let args = std::env::args().skip(1);
+    let wanted: Vec<String> = args.filter(|arg| !arg.starts_with('-')).collect();
     for (name, measure) in parts {
-        if is_all || wanted.contains(&name.to_owned()) {
+        if wanted.is_empty() || wanted.iter().any(|arg| arg == name) {
             measure(&sandbox);
         }
     }
@@ -83,6 +81,35 @@ fn timed<T>(work: impl FnOnce() -> T) -> Duration {
     began.elapsed()
 }
 
+/// What it takes to install a fault and to heal it, so many times, with a pause behind each.
+fn install_and_heal<Id, Met>(
+    times: u32,
+    pause: Duration,
+    install: impl Fn(u32) -> Result<Id, NetworkError>,
+    heal: impl Fn(Id) -> Result<Met, NetworkError>,
+) -> (Vec<Duration>, Vec<Duration>) {
+    let (mut installs, mut heals) = (Vec::new(), Vec::new());
+    for round in 0..times {
+        let began = Instant::now();
+        let id = install(round).unwrap();
+        installs.push(began.elapsed());
+        std::thread::sleep(pause);
+        heals.push(timed(|| heal(id).unwrap()));
+        std::thread::sleep(pause);
+    }
+    (installs, heals)
+}
+
+/// Does something in a node's namespace.
+fn inside<T: Send + 'static>(
+    switch: &Switch,
+    node: Node,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> T {
+    let thread = switch.namespace(node).spawn("inside", work);
+    thread.unwrap().join().unwrap()
+}
+
 fn switch(sandbox: &Sandbox, nodes: u16) -> Switch {
     Switch::create(sandbox, nodes, &SwitchOptions::default()).unwrap()
 }
@@ -100,14 +127,8 @@ fn cuts(sandbox: &Sandbox) {
     for nodes in [5, 50] {
         let switch = switch(sandbox, nodes);
         let grudge = Grudge::isolate(Node(1), nodes);
-        let mut cut = Vec::new();
-        let mut heal = Vec::new();
-        for _ in 0..1000 {
-            let mut id = None;
-            cut.push(timed(|| id = switch.cut(&grudge).ok()));
-            let id = id.expect("these nodes are there");
-            heal.push(timed(|| switch.heal(id).unwrap()));
-        }
+        let cut = |_| switch.cut(&grudge);
+        let (cut, heal) = install_and_heal(1000, Duration::ZERO, cut, |id| switch.heal(id));
         row(&format!("cut one of {nodes} off"), cut);
         row("… and heal it", heal);
     }
@@ -116,24 +137,13 @@ fn cuts(sandbox: &Sandbox) {
 fn shapings(sandbox: &Sandbox) {
     for nodes in [5, 50] {
         let switch = switch(sandbox, nodes);
-        let edges = every_edge(nodes);
+        let edges = Scope::Around(Targets::All).edges(nodes, None, 0);
         let shaping = "delay 50ms, loss 1%".parse().unwrap();
-        let (mut shape, mut heal) = (Vec::new(), Vec::new());
-        for fault in 0..200 {
-            let seed = PacketSeed { seed: 1, fault };
-            let mut id = None;
-            shape.push(timed(|| id = switch.shape(&edges, &shaping, seed).ok()));
-            let id = id.expect("these nodes are there");
-            heal.push(timed(|| switch.unshape(id).unwrap()));
-        }
+        let shape = |fault| switch.shape(&edges, &shaping, PacketSeed { seed: 1, fault });
+        let (shape, heal) = install_and_heal(200, Duration::ZERO, shape, |id| switch.unshape(id));
         row(&format!("shape every edge of {nodes}"), shape);
         row("… and heal them", heal);
     }
-}
-
-fn every_edge(nodes: u16) -> BTreeSet<Edge> {
-    let all = Scope::Around(Targets::All);
-    all.edges(nodes, None, 0)
 }
 
 fn processes(sandbox: &Sandbox) {
@@ -164,13 +174,7 @@ fn processes(sandbox: &Sandbox) {
 /// A thread in `node`'s namespace that sends every datagram back, until it gets an empty one.
 fn echo(switch: &Switch, node: Node) -> SocketAddr {
     let at = SocketAddr::from((address(node), 9000));
-    let bind = move || UdpSocket::bind(at).unwrap();
-    let socket = switch
-        .namespace(node)
-        .spawn("bind", bind)
-        .unwrap()
-        .join()
-        .unwrap();
+    let socket = inside(switch, node, move || UdpSocket::bind(at).unwrap());
     std::thread::spawn(move || {
         let mut buffer = [0; 2048];
         while let Ok((1.., sender)) = socket.recv_from(&mut buffer) {
@@ -180,7 +184,8 @@ fn echo(switch: &Switch, node: Node) -> SocketAddr {
     at
 }
 
-fn ping_pong(socket: &UdpSocket, at: SocketAddr, count: usize) -> Vec<Duration> {
+/// Prints what a round trip from `socket` to the echo at `at` takes.
+fn ping_pong(way: &str, socket: &UdpSocket, at: SocketAddr) {
     let mut buffer = [0; 64];
     let trip = |_| {
         timed(|| {
@@ -188,7 +193,8 @@ fn ping_pong(socket: &UdpSocket, at: SocketAddr, count: usize) -> Vec<Duration> 
             socket.recv_from(&mut buffer).unwrap()
         })
     };
-    (0..count).map(trip).collect()
+    let times = (0..20_000).map(trip).collect();
+    row(&format!("round trip {way}"), times);
 }
 
 /// A log with an fsync an entry on a disk of ours and on the machine's own, and a power loss.
@@ -236,30 +242,10 @@ fn round_trips(sandbox: &Sandbox) {
     let n1 = echo(&switch, Node(1));
     let bind = || UdpSocket::bind("0.0.0.0:0").unwrap();
     let outside = bind();
-    let inside = switch
-        .namespace(Node(1))
-        .spawn("bind", bind)
-        .unwrap()
-        .join()
-        .unwrap();
-    let beside = switch
-        .namespace(Node(2))
-        .spawn("bind", bind)
-        .unwrap()
-        .join()
-        .unwrap();
-    row(
-        "round trip on n1's own loopback",
-        ping_pong(&inside, n1, 20_000),
-    );
-    row(
-        "round trip n2 → n1 through the switch",
-        ping_pong(&beside, n1, 20_000),
-    );
-    row(
-        "round trip client → n1 through the switch",
-        ping_pong(&outside, n1, 20_000),
-    );
+    let [own, beside] = [Node(1), Node(2)].map(|node| inside(&switch, node, bind));
+    ping_pong("on n1's own loopback", &own, n1);
+    ping_pong("n2 → n1 through the switch", &beside, n1);
+    ping_pong("client → n1 through the switch", &outside, n1);
     // Every die is thrown, and next to none of them hits.
     let edges = [Edge::new(Node(2), Node(1)), Edge::new(Node(1), Node(2))];
     let shaping = "duplicate 0.0001%, corrupt-deliver 0.0001%"
@@ -267,10 +253,7 @@ fn round_trips(sandbox: &Sandbox) {
         .unwrap();
     let seed = PacketSeed { seed: 1, fault: 1 };
     let id = switch.shape(&edges.into(), &shaping, seed).unwrap();
-    row(
-        "round trip n2 → n1 through two shaped edges",
-        ping_pong(&beside, n1, 20_000),
-    );
+    ping_pong("n2 → n1 through two shaped edges", &beside, n1);
     switch.unshape(id).unwrap();
     outside.send_to(&[], n1).unwrap();
 }
@@ -291,8 +274,7 @@ fn switch_cpu() -> Duration {
 /// How many datagrams n1 has lost because a socket of its was full.
 fn receiver_lost(switch: &Switch) -> u64 {
     let read = || fs::read_to_string("/proc/thread-self/net/snmp").unwrap();
-    let inside = switch.namespace(Node(1)).spawn("count", read).unwrap();
-    let counts = inside.join().unwrap();
+    let counts = inside(switch, Node(1), read);
     let mut lines = counts.lines().filter(|line| line.starts_with("Udp:"));
     let (names, values) = (lines.next().unwrap(), lines.next().unwrap());
     let place = names.split(' ').position(|name| name == "RcvbufErrors");
@@ -320,13 +302,7 @@ fn load(sandbox: &Sandbox, ports: Ports) {
     };
     let switch = Switch::create(sandbox, 2, &options).unwrap();
     let at = SocketAddr::from((address(Node(1)), 9000));
-    let bind = move || UdpSocket::bind(at).unwrap();
-    let receiver = switch
-        .namespace(Node(1))
-        .spawn("bind", bind)
-        .unwrap()
-        .join()
-        .unwrap();
+    let receiver = inside(&switch, Node(1), move || UdpSocket::bind(at).unwrap());
     receiver
         .set_read_timeout(Some(Duration::from_millis(200)))
         .unwrap();

@@ -8,7 +8,7 @@ use ordeal_nemesis::{
     sandbox::Sandbox,
 };
 
-use super::{row, timed};
+use super::{install_and_heal, row, timed};
 
 /// How long the kernel may take to free the rules of a cut that is healed.
 const FREED: Duration = Duration::from_millis(30);
@@ -38,10 +38,11 @@ pub(crate) fn cuts(sandbox: &Sandbox) {
             ("one of 5 off", Grudge::isolate(Node(1), 5)),
             ("5 in halves", halves),
         ] {
-            let (cut, heal) = cut_and_heal(&network, &grudge, FREED);
+            let (install, undo) = (|_| network.cut(&grudge), |id| network.heal(id));
+            let (cut, heal) = install_and_heal(50, FREED, install, undo);
             row(&format!("{variant}: cut {what}"), cut);
             row("… and heal it, verified", heal);
-            let (cut, heal) = cut_and_heal(&network, &grudge, Duration::ZERO);
+            let (cut, heal) = install_and_heal(50, Duration::ZERO, install, undo);
             row("… cut it right behind a heal", cut);
             row("… and heal it at once", heal);
         }
@@ -52,22 +53,4 @@ pub(crate) fn cuts(sandbox: &Sandbox) {
             (0..5).map(|_| timed(make)).collect(),
         );
     }
-}
-
-/// What 50 cuts and heals take, with a pause behind each.
-fn cut_and_heal(
-    network: &Iptables,
-    grudge: &Grudge,
-    pause: Duration,
-) -> (Vec<Duration>, Vec<Duration>) {
-    let (mut cut, mut heal) = (Vec::new(), Vec::new());
-    for _ in 0..50 {
-        let mut id = None;
-        cut.push(timed(|| id = network.cut(grudge).ok()));
-        std::thread::sleep(pause);
-        let id = id.expect("these nodes are there");
-        heal.push(timed(|| network.heal(id).unwrap()));
-        std::thread::sleep(pause);
-    }
-    (cut, heal)
 }
