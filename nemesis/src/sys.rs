@@ -21,7 +21,7 @@ use nix::{
 };
 
 pub(crate) use packet_socket::{open_packet_socket, overrun};
-pub(crate) use priority::run_at_once;
+pub(crate) use priority::set_realtime_priority;
 #[cfg(target_arch = "x86_64")]
 pub(crate) use ptrace::{PendingExec, TracedProcess, trace_from_exec};
 #[cfg(target_arch = "x86_64")]

@@ -89,7 +89,7 @@ impl FuseServer {
         let mut state = self.state()?;
         let number = find(&mut state)?;
         state.volume.look_up(number);
-        Ok(shown(number, state.volume.inode(number)?))
+        Ok(file_attr(number, state.volume.inode(number)?))
     }
 
     /// Makes a file, a directory or a symbolic link, where the disk has room for a name.
@@ -159,7 +159,7 @@ impl FuseServer {
     ) {
         let mut state = match self.state() {
             Ok(state) => state,
-            Err(errno) => return acknowledge(Err(errno), reply),
+            Err(errno) => return reply_empty(Err(errno), reply),
         };
         let verdict = state.sync();
         if verdict.fails
@@ -185,7 +185,7 @@ impl FuseServer {
                     }
                 })
             };
-            acknowledge(answer, reply);
+            reply_empty(answer, reply);
         });
     }
 
@@ -244,7 +244,7 @@ fn file_type(inode: &Inode) -> FileType {
 }
 
 /// What `stat` shows.
-fn shown(number: u64, inode: &Inode) -> FileAttr {
+fn file_attr(number: u64, inode: &Inode) -> FileAttr {
     let (size, stored) = match &inode.kind {
         InodeKind::File(file) => (file.current().len(), file.current().stored()),
         InodeKind::Directory(_) => (PAGE as u64, PAGE as u64),
@@ -274,14 +274,14 @@ fn fuse_errno(errno: Errno) -> fuser::Errno {
     fuser::Errno::from_i32(errno as i32)
 }
 
-fn acknowledge(result: Result<(), Errno>, reply: ReplyEmpty) {
+fn reply_empty(result: Result<(), Errno>, reply: ReplyEmpty) {
     match result {
         Ok(()) => reply.ok(),
         Err(errno) => reply.error(fuse_errno(errno)),
     }
 }
 
-fn introduce(result: Result<FileAttr, Errno>, reply: ReplyEntry) {
+fn reply_entry(result: Result<FileAttr, Errno>, reply: ReplyEntry) {
     match result {
         Ok(attributes) => reply.entry(&FOR_EVER, &attributes, Generation(0)),
         Err(errno) => reply.error(fuse_errno(errno)),

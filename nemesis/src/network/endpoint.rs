@@ -54,7 +54,7 @@ pub fn bound_backoff(to: Duration) -> io::Result<()> {
 /// processors, because it was moved in between, would be taken in by two, and on a busy machine the
 /// later packet before the earlier one: packets would overtake each other without any fault. Where
 /// the kernel has no such setting (before Linux 6.3), they may.
-pub(super) fn take_in_by_one_processor(endpoint_index: u16) {
+pub(super) fn steer_to_one_cpu(endpoint_index: u16) {
     let Ok(processors) = std::thread::available_parallelism() else {
         return;
     };

@@ -51,7 +51,7 @@ pub struct IptablesOptions {
 /// The network as the kernel has it: needs the programs of `iptables` and `iproute2`.
 #[derive(Debug)]
 pub struct Iptables {
-    cables: VethPairs,
+    veth: VethPairs,
     tools: Tools,
     variant: Variant,
     /// Held while a fault comes or goes.
@@ -73,11 +73,11 @@ impl Iptables {
             return Err(NetworkError::Nodes(nodes));
         }
         let tools = Tools::find(options.variant)?;
-        let cables = VethPairs::lay(nodes, 1500, true, options.backoff)?;
-        bridge::join(&cables.hub, nodes)?;
-        cables.await_carrier()?;
+        let veth = VethPairs::lay(nodes, 1500, true, options.backoff)?;
+        bridge::join(&veth.hub, nodes)?;
+        veth.await_carrier()?;
         let network = Self {
-            cables,
+            veth,
             tools,
             variant: options.variant,
             faults: Mutex::default(),
@@ -130,11 +130,11 @@ impl Iptables {
 
 impl Network for Iptables {
     fn nodes(&self) -> u16 {
-        u16::try_from(self.cables.nodes.len()).expect("at most NODES_MAX nodes")
+        u16::try_from(self.veth.nodes.len()).expect("at most NODES_MAX nodes")
     }
 
     fn namespace(&self, node: Node) -> &Namespace {
-        &self.cables.nodes[usize::from(node.0) - 1]
+        &self.veth.nodes[usize::from(node.0) - 1]
     }
 
     fn mechanism(&self) -> String {
@@ -145,7 +145,7 @@ impl Network for Iptables {
     }
 
     fn bounds_tcp_backoff(&self) -> bool {
-        self.cables.bounds_tcp_backoff
+        self.veth.bounds_tcp_backoff
     }
 
     /// Each look runs a program in every namespace concerned.
@@ -210,8 +210,6 @@ impl Network for Iptables {
 impl Drop for Iptables {
     fn drop(&mut self) {
         // The nodes' namespaces go with all that is in them; the clients' is the harness's own.
-        let _ = self
-            .tools
-            .restore(&self.cables.clients, &rules::dismantle());
+        let _ = self.tools.restore(&self.veth.clients, &rules::dismantle());
     }
 }

@@ -126,8 +126,8 @@ struct SharedState {
     /// Locked by the carrier for one batch of packets, and by others only to swap it.
     matrix: Mutex<Matrix>,
     quit: AtomicBool,
-    /// An eventfd that rouses the carrier from its wait.
-    rouse: OwnedFd,
+    /// An eventfd that wakes the carrier from its wait.
+    wake: OwnedFd,
     /// Ports that are to take the place of the old ones, by their index.
     fresh: Mutex<Vec<(usize, Port)>>,
     counters: carrier::Counters,
@@ -158,7 +158,7 @@ impl Switch {
         let shared = Arc::new(SharedState {
             matrix: Mutex::new(Matrix::open(ports.len())),
             quit: AtomicBool::new(false),
-            rouse: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?,
+            wake: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?,
             fresh: Mutex::default(),
             counters: carrier::Counters::default(),
         });
@@ -197,9 +197,9 @@ impl Switch {
         std::mem::swap(&mut *lock(&self.shared.matrix), &mut matrix);
     }
 
-    fn rouse(&self) {
+    fn wake(&self) {
         // An eventfd takes this write unless its counter is full, which takes 2^64 of them.
-        let _ = rustix::io::write(&self.shared.rouse, &1_u64.to_ne_bytes());
+        let _ = rustix::io::write(&self.shared.wake, &1_u64.to_ne_bytes());
     }
 }
 
@@ -228,13 +228,13 @@ impl Network for Switch {
 
     fn renew(&self, node: Node) -> Result<(), NetworkError> {
         check_nodes([Edge::new(node, Endpoint::Clients)], self.nodes())?;
-        if self.wiring.cables.is_some() {
+        if self.wiring.veth.is_some() {
             return orphan::outlive(self.namespace(node), node);
         }
         let (namespace, (port, _)) = build::tun_ports([node], &self.options)?.remove(0);
         self.namespace(node).renew(&namespace);
         lock(&self.shared.fresh).push((usize::from(node.0), port));
-        self.rouse();
+        self.wake();
         Ok(())
     }
 
@@ -288,7 +288,7 @@ impl Network for Switch {
         let healed = healed.ok_or(NetworkError::NoSuchShaping(shaping))?;
         faults.healed += 1;
         self.apply(&faults);
-        self.rouse();
+        self.wake();
         Ok(healed.shaped())
     }
 
@@ -308,7 +308,7 @@ impl Network for Switch {
 impl Drop for Switch {
     fn drop(&mut self) {
         self.shared.quit.store(true, Relaxed);
-        self.rouse();
+        self.wake();
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }

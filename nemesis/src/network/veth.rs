@@ -17,7 +17,7 @@ use std::{
 
 use super::{
     Namespace, NetworkError, TcpBackoff, address_of,
-    endpoint::{QUEUE_PACKETS, failed, prepare, take_in_by_one_processor},
+    endpoint::{QUEUE_PACKETS, failed, prepare, steer_to_one_cpu},
     endpoints,
     netlink::{self, Mac},
 };
@@ -45,7 +45,7 @@ pub(super) fn endpoint_index(of: Endpoint) -> u16 {
 }
 
 /// The name of the hub's end of an endpoint's cable.
-pub(super) fn plug(of: Endpoint) -> String {
+pub(super) fn hub_end(of: Endpoint) -> String {
     format!("v{}", endpoint_index(of))
 }
 
@@ -67,10 +67,10 @@ impl VethPairs {
         let here = Endpoint::Clients;
         let call = |of: Endpoint, what| move |source| failed(of, (what, source));
         let mut bounds_tcp_backoff = prepare(here, backoff)?;
-        take_in_by_one_processor(endpoint_index(here));
+        steer_to_one_cpu(endpoint_index(here));
         let clients = Namespace::of_this_thread().map_err(call(here, "open the namespace"))?;
         let made = Namespace::create_each(Node::first(nodes), move |node| {
-            take_in_by_one_processor(endpoint_index(node.into()));
+            steer_to_one_cpu(endpoint_index(node.into()));
             prepare(node.into(), backoff)
         })?;
         bounds_tcp_backoff &= made.iter().all(|(_, bounds)| *bounds);
@@ -78,14 +78,14 @@ impl VethPairs {
         let all = std::iter::once(&clients).chain(&namespaces).cloned();
         let ends: Vec<_> = endpoints(nodes).zip(all).collect();
         let hub = lay_from_hub(&ends, mtu)?;
-        let cables = Self {
+        let veth = Self {
             hub,
             clients,
             nodes: namespaces,
             bounds_tcp_backoff,
         };
         configure(&ends, mtu, arp)?;
-        Ok(cables)
+        Ok(veth)
     }
 
     /// Waits until packets pass every cable, once the hub has raised its ends: the kernel notices
@@ -95,7 +95,7 @@ impl VethPairs {
         let ends = std::iter::once((Endpoint::Clients, &self.clients)).chain(nodes);
         for (end, namespace) in ends {
             for (namespace, interface) in
-                [(namespace, INTERFACE.to_owned()), (&self.hub, plug(end))]
+                [(namespace, INTERFACE.to_owned()), (&self.hub, hub_end(end))]
             {
                 let ready = namespace.run(move || await_operation(&interface));
                 let ready = ready.map_err(|source| failed(end, ("start a thread", source)))?;
@@ -129,17 +129,17 @@ impl Drop for VethPairs {
 }
 
 fn lay_from_hub(ends: &[(Endpoint, Namespace)], mtu: u16) -> Result<Namespace, NetworkError> {
-    let cables = ends.to_vec();
+    let ends = ends.to_vec();
     let lay = move || {
-        take_in_by_one_processor(0);
-        for (end, namespace) in &cables {
-            let plug = plug(*end);
-            netlink::add_veth(&plug, INTERFACE, mac(*end), namespace.fd().as_fd())
+        steer_to_one_cpu(0);
+        for (end, namespace) in &ends {
+            let hub_end = hub_end(*end);
+            netlink::add_veth(&hub_end, INTERFACE, mac(*end), namespace.fd().as_fd())
                 .map_err(|source| failed(*end, ("make a veth pair", source)))?;
-            let queue = netlink::set_queue_length(&plug, QUEUE_PACKETS);
+            let queue = netlink::set_queue_length(&hub_end, QUEUE_PACKETS);
             queue.map_err(|source| failed(*end, ("set the queue's length", source)))?;
-            sys::switch_offloads_off(&plug)
-                .and_then(|()| sys::set_mtu(&plug, mtu))
+            sys::switch_offloads_off(&hub_end)
+                .and_then(|()| sys::set_mtu(&hub_end, mtu))
                 .map_err(|error| failed(*end, error))?;
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::io;
 /// Puts the calling thread before all that have no such standing (`SCHED_FIFO`): it runs as soon as
 /// it has something to do, however busy the machine is. Takes the capability `CAP_SYS_NICE` in the
 /// machine's own user namespace.
-pub(crate) fn run_at_once() -> io::Result<()> {
+pub(crate) fn set_realtime_priority() -> io::Result<()> {
     // SAFETY: sched_param is a C struct of integers; all zeroes is a valid value.
     let mut least: libc::sched_param = unsafe { std::mem::zeroed() };
     least.sched_priority = 1;

@@ -10,8 +10,8 @@ use fuser::{
 use nix::errno::Errno;
 
 use super::{
-    FOR_EVER, FuseServer, acknowledge, fuse_errno, introduce, lock, new_attributes, now, shown,
-    time,
+    FOR_EVER, FuseServer, file_attr, fuse_errno, lock, new_attributes, now, reply_empty,
+    reply_entry, time,
 };
 use crate::disk::{
     disk_state::{CAPACITY, DiskState},
@@ -21,7 +21,7 @@ use crate::disk::{
 
 impl Filesystem for FuseServer {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        introduce(self.enter(|state| state.volume.find(parent.0, name)), reply);
+        reply_entry(self.enter(|state| state.volume.find(parent.0, name)), reply);
     }
 
     fn forget(&self, _: &Request, number: INodeNo, times: u64) {
@@ -32,7 +32,7 @@ impl Filesystem for FuseServer {
     }
 
     fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        let look = || Ok(shown(number.0, self.state()?.volume.inode(number.0)?));
+        let look = || Ok(file_attr(number.0, self.state()?.volume.inode(number.0)?));
         match look() {
             Ok(attributes) => reply.attr(&FOR_EVER, &attributes),
             Err(errno) => reply.error(fuse_errno(errno)),
@@ -76,7 +76,7 @@ impl Filesystem for FuseServer {
             }
             attributes.accessed = accessed.map_or(attributes.accessed, time);
             attributes.modified = modified.map_or(attributes.modified, time);
-            Ok(shown(number.0, inode))
+            Ok(file_attr(number.0, inode))
         };
         match set() {
             Ok(attributes) => reply.attr(&FOR_EVER, &attributes),
@@ -107,10 +107,10 @@ impl Filesystem for FuseServer {
     ) {
         // Data directories hold files; pipes, sockets and devices are elsewhere.
         if ![0, libc::S_IFREG].contains(&(mode & libc::S_IFMT)) {
-            return introduce(self.state().and(Err(Errno::EPERM)), reply);
+            return reply_entry(self.state().and(Err(Errno::EPERM)), reply);
         }
         let with = new_attributes(request, mode);
-        introduce(self.make(parent, name, NewInode::File, with), reply);
+        reply_entry(self.make(parent, name, NewInode::File, with), reply);
     }
 
     fn mkdir(
@@ -123,7 +123,7 @@ impl Filesystem for FuseServer {
         reply: ReplyEntry,
     ) {
         let with = new_attributes(request, mode);
-        introduce(self.make(parent, name, NewInode::Directory, with), reply);
+        reply_entry(self.make(parent, name, NewInode::Directory, with), reply);
     }
 
     fn symlink(
@@ -135,7 +135,7 @@ impl Filesystem for FuseServer {
         reply: ReplyEntry,
     ) {
         let (new, with) = (NewInode::Symlink(target), new_attributes(request, 0o777));
-        introduce(self.make(parent, name, new, with), reply);
+        reply_entry(self.make(parent, name, new, with), reply);
     }
 
     fn link(&self, _: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
@@ -144,17 +144,17 @@ impl Filesystem for FuseServer {
             state.volume.link(number.0, parent.0, name, now())?;
             Ok(number.0)
         };
-        introduce(self.enter(make), reply);
+        reply_entry(self.enter(make), reply);
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let remove = || self.state()?.volume.unlink(parent.0, name, now());
-        acknowledge(remove(), reply);
+        reply_empty(remove(), reply);
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let remove = || self.state()?.volume.rmdir(parent.0, name, now());
-        acknowledge(remove(), reply);
+        reply_empty(remove(), reply);
     }
 
     fn rename(
@@ -179,7 +179,7 @@ impl Filesystem for FuseServer {
             }
             state.volume.rename(from, to, now())
         };
-        acknowledge(rename(), reply);
+        reply_empty(rename(), reply);
     }
 
     fn create(
@@ -342,7 +342,7 @@ impl Filesystem for FuseServer {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        acknowledge(self.fallocate_at(number.0, at, length, mode), reply);
+        reply_empty(self.fallocate_at(number.0, at, length, mode), reply);
     }
 }
 

@@ -1,7 +1,7 @@
 //! The bridge that joins all cables in the hub.
 
 use crate::{
-    network::{Namespace, NetworkError, endpoint::failed, endpoints, netlink, veth::plug},
+    network::{Namespace, NetworkError, endpoint::failed, endpoints, netlink, veth::hub_end},
     node::Endpoint,
 };
 
@@ -17,7 +17,7 @@ pub(super) fn join(hub: &Namespace, nodes: u16) -> Result<(), NetworkError> {
         let index = nix::net::if_::if_nametoindex(BRIDGE)
             .map_err(|errno| ("find the bridge", errno.into()))?;
         for end in endpoints(nodes) {
-            netlink::enslave(&plug(end), index).map_err(|source| ("join the bridge", source))?;
+            netlink::enslave(&hub_end(end), index).map_err(|source| ("join the bridge", source))?;
         }
         Ok(())
     };

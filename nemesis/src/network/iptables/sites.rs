@@ -19,7 +19,7 @@ use crate::{
 impl Iptables {
     fn inside(&self, end: Endpoint) -> &Namespace {
         match end {
-            Endpoint::Clients => &self.cables.clients,
+            Endpoint::Clients => &self.veth.clients,
             Endpoint::Node(node) => self.namespace(node),
         }
     }

@@ -17,7 +17,7 @@ pub(super) struct Wiring {
     /// Which devices carry the packets, in words.
     pub(super) over: String,
     /// Where packet sockets are used.
-    pub(super) cables: Option<VethPairs>,
+    pub(super) veth: Option<VethPairs>,
 }
 
 /// Makes the namespaces and their ports: the clients' port first, then n1's, …
@@ -60,7 +60,7 @@ fn over_tun(nodes: u16, options: &SwitchOptions) -> Result<(Wiring, Vec<Port>), 
         namespaces,
         bounds_tcp_backoff,
         over: "TUN".to_owned(),
-        cables: None,
+        veth: None,
     };
     Ok((wiring, ports))
 }
@@ -82,16 +82,16 @@ fn over_packet_sockets(
     options: &SwitchOptions,
     why: &str,
 ) -> Result<(Wiring, Vec<Port>), NetworkError> {
-    let cables = VethPairs::lay(nodes, options.mtu, false, options.backoff)?;
+    let veth = VethPairs::lay(nodes, options.mtu, false, options.backoff)?;
     let open = move || endpoints(nodes).map(Port::open_packet).collect();
-    let opened: io::Result<Result<_, _>> = cables.hub.run(open);
+    let opened: io::Result<Result<_, _>> = veth.hub.run(open);
     let ports = opened.map_err(|source| failed(Endpoint::Clients, ("enter the hub", source)))??;
-    cables.await_carrier()?;
+    veth.await_carrier()?;
     let wiring = Wiring {
-        namespaces: cables.nodes.clone(),
-        bounds_tcp_backoff: cables.bounds_tcp_backoff,
+        namespaces: veth.nodes.clone(),
+        bounds_tcp_backoff: veth.bounds_tcp_backoff,
         over: format!("packet sockets and veth ({why})"),
-        cables: Some(cables),
+        veth: Some(veth),
     };
     Ok((wiring, ports))
 }

@@ -41,10 +41,10 @@ pub(super) struct Carrier {
     shared: Arc<SharedState>,
     epoll: OwnedFd,
     /// Ends the wait when the first of the waiting packets is due.
-    alarm: TimerFd,
+    timer: TimerFd,
     delayed: DelayQueue,
-    /// What the alarm is set to.
-    alarm_at: Option<Instant>,
+    /// What the timer is set to.
+    timer_at: Option<Instant>,
     /// The healed shapings whose packets were released.
     released: u64,
     /// When ports were last asked what they have dropped.
@@ -55,8 +55,8 @@ pub(super) struct Carrier {
 const OVERRUN_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The epoll tags of what is no port; ports are tagged with their index.
-const ROUSE: u64 = u64::MAX;
-const ALARM: u64 = u64::MAX - 1;
+const WAKE: u64 = u64::MAX;
+const TIMER: u64 = u64::MAX - 1;
 
 /// Packets taken from one device under one lock: long enough to spread its cost, short enough that
 /// a cut waits for some hundred microseconds at most.
@@ -69,13 +69,13 @@ impl Carrier {
     pub(super) fn new(ports: Vec<Port>, shared: Arc<SharedState>) -> std::io::Result<Self> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let flags = TimerFlags::TFD_CLOEXEC | TimerFlags::TFD_NONBLOCK;
-        let alarm = TimerFd::new(ClockId::CLOCK_MONOTONIC, flags)?;
+        let timer = TimerFd::new(ClockId::CLOCK_MONOTONIC, flags)?;
         let watch = |of: std::os::fd::BorrowedFd<'_>, tag| {
             let tag = epoll::EventData::new_u64(tag);
             epoll::add(&epoll, of, tag, epoll::EventFlags::IN)
         };
-        watch(shared.rouse.as_fd(), ROUSE)?;
-        watch(alarm.as_fd(), ALARM)?;
+        watch(shared.wake.as_fd(), WAKE)?;
+        watch(timer.as_fd(), TIMER)?;
         for (index, port) in (0_u64..).zip(&ports) {
             watch(port.as_fd(), index)?;
         }
@@ -83,9 +83,9 @@ impl Carrier {
             ports,
             shared,
             epoll,
-            alarm,
+            timer,
             delayed: DelayQueue::default(),
-            alarm_at: None,
+            timer_at: None,
             released: 0,
             polled_at: Instant::now(),
         })
@@ -98,13 +98,13 @@ impl Carrier {
         let _ = set_timerslack(1);
         // A wire does not wait until busy nodes leave it a processor; where it may not be put
         // before them, it does. A lower nice value would get it more of a processor, not sooner.
-        if sys::run_at_once().is_err() {
+        if sys::set_realtime_priority().is_err() {
             let _ = setpriority_process(None, -10);
         }
         let mut events = Vec::with_capacity(self.ports.len() + 2);
         let mut buffer = vec![0_u8; usize::from(u16::MAX)];
         while !self.shared.quit.load(Relaxed) {
-            self.set_alarm();
+            self.set_timer();
             events.clear();
             match epoll::wait(&self.epoll, spare_capacity(&mut events), None) {
                 Ok(_) | Err(Errno::INTR) => {}
@@ -113,13 +113,13 @@ impl Carrier {
             for event in &events {
                 match event.data.u64() {
                     // What they ask for is looked at in any case; reading quiets them.
-                    ROUSE => {
-                        let _ = read(&self.shared.rouse, &mut [0; 8]);
-                        self.plug_in();
+                    WAKE => {
+                        let _ = read(&self.shared.wake, &mut [0; 8]);
+                        self.replace_ports();
                     }
-                    ALARM => {
-                        let _ = self.alarm.wait();
-                        self.alarm_at = None;
+                    TIMER => {
+                        let _ = self.timer.wait();
+                        self.timer_at = None;
                     }
                     port => {
                         let from = usize::try_from(port).expect("ports are few");
@@ -144,7 +144,7 @@ impl Carrier {
 
     /// Puts fresh devices in the place of old ones, which end with that: closing one takes it out
     /// of epoll and its interface out of its namespace.
-    fn plug_in(&mut self) {
+    fn replace_ports(&mut self) {
         let shared = Arc::clone(&self.shared);
         for (index, port) in lock(&shared.fresh).drain(..) {
             self.ports[index] = port;
@@ -155,21 +155,21 @@ impl Carrier {
         }
     }
 
-    /// Sets the alarm to the time at which the first waiting packet is due.
-    fn set_alarm(&mut self) {
+    /// Sets the timer to the time at which the first waiting packet is due.
+    fn set_timer(&mut self) {
         let due = self.delayed.first_due();
-        if due == self.alarm_at {
+        if due == self.timer_at {
             return;
         }
-        self.alarm_at = due;
+        self.timer_at = due;
         let set = match due {
-            None => self.alarm.unset(),
+            None => self.timer.unset(),
             Some(due) => {
                 // A timer set to nothing would never go off.
                 let left = due.saturating_duration_since(Instant::now());
                 let left = left.max(Duration::from_nanos(1));
                 let once = Expiration::OneShot(TimeSpec::from_duration(left));
-                self.alarm.set(once, TimerSetTimeFlags::empty())
+                self.timer.set(once, TimerSetTimeFlags::empty())
             }
         };
         set.expect("a timer of our own can be set to any time from now");

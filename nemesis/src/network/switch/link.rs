@@ -82,7 +82,7 @@ impl ShapedLink {
         let effects: BTreeMap<_, _> = shaping.effects().map(|effect| (effect, 0)).collect();
         Self {
             shaping: shaping.clone(),
-            rng: ChaCha8Rng::from_seed(dice_of(edge, seed)),
+            rng: ChaCha8Rng::from_seed(edge_seed(edge, seed)),
             counts: PacketCounts {
                 packets: 0,
                 effects,
@@ -187,7 +187,7 @@ impl ShapedLink {
 }
 
 /// The seed of an edge's dice: no two edges, faults or plans share one.
-fn dice_of(edge: Edge, PacketSeed { seed, fault }: PacketSeed) -> [u8; 32] {
+fn edge_seed(edge: Edge, PacketSeed { seed, fault }: PacketSeed) -> [u8; 32] {
     let port = |end: Endpoint| end.node().map_or(0, |node| node.0).to_le_bytes();
     let mut dice = [0; 32];
     dice[..8].copy_from_slice(&seed.to_le_bytes());

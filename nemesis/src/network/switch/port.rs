@@ -13,7 +13,7 @@ use crate::{
         NetworkError, TcpBackoff, address_of,
         endpoint::{QUEUE_PACKETS, failed, prepare},
         netlink,
-        veth::{INTERFACE, mac, plug},
+        veth::{INTERFACE, hub_end, mac},
     },
     node::Endpoint,
     sys,
@@ -64,12 +64,12 @@ impl Port {
     /// Opens a packet socket at the hub's end of an endpoint's cable, in the calling thread's
     /// namespace, and raises that end.
     pub(super) fn open_packet(of: Endpoint) -> Result<Self, NetworkError> {
-        let plug = plug(of);
-        let index = nix::net::if_::if_nametoindex(plug.as_str())
+        let hub_end = hub_end(of);
+        let index = nix::net::if_::if_nametoindex(hub_end.as_str())
             .map_err(|errno| failed(of, ("find the cable", errno.into())))?;
         let device =
             sys::open_packet_socket(index, WAITING_BYTES).map_err(|error| failed(of, error))?;
-        netlink::raise(&plug).map_err(|source| failed(of, ("raise the cable", source)))?;
+        netlink::raise(&hub_end).map_err(|source| failed(of, ("raise the cable", source)))?;
         let mut header = [0; HEADER];
         header[..6].copy_from_slice(&mac(of));
         // From an address that no endpoint has.
