@@ -29,6 +29,8 @@
 
 #[path = "load/client.rs"]
 mod client;
+#[path = "etcd/cluster.rs"]
+mod cluster;
 #[path = "load/grpc.rs"]
 mod grpc;
 #[path = "load/http.rs"]
@@ -36,8 +38,6 @@ mod http;
 #[allow(dead_code, reason = "the tests of whole nodes need more of this file")]
 #[path = "../tests/cluster/process.rs"]
 mod process;
-#[path = "etcd/rival.rs"]
-mod rival;
 #[path = "etcd/table.rs"]
 mod table;
 
@@ -47,8 +47,8 @@ use std::time::Duration;
 use clap::Parser;
 
 use client::{Dialect, Load, Operation};
+use cluster::Etcd;
 use process::Cluster;
-use rival::Etcd;
 use table::{Cell, Sample, Table};
 
 const CLIENTS: [usize; 3] = [1, 16, 64];
