@@ -15,7 +15,7 @@
 
 use std::path::Path;
 
-use super::StorageError;
+use super::Damage;
 use super::record::{self, ALIGNMENT, Chain, Decoded, Record};
 use super::segment::{self, HEAD, SegmentHeader};
 use crate::raft::{Entry, HardState, Index, LogId, Recovered};
@@ -44,13 +44,10 @@ pub(super) struct Corruption {
 }
 
 impl Corruption {
-    /// As the reason why a node refuses to start, with its log in `dir`.
-    pub(super) fn into_error(self, dir: &Path) -> StorageError {
-        StorageError::Corrupt {
-            path: segment::path(dir, self.sequence),
-            offset: self.offset,
-            reason: self.reason,
-        }
+    /// The same of a log that is in `dir`.
+    pub(super) fn in_dir(self, dir: &Path) -> Damage {
+        let file = segment::path(dir, self.sequence);
+        Damage::new(&file, self.offset, &self.reason)
     }
 }
 
@@ -97,17 +94,13 @@ pub(super) struct Replay {
 
 /// Reads all segments, each with the place that its file's name tells, in order.
 pub(super) fn replay(segments: &[(u64, Vec<u8>)], owner: u64) -> Result<Replay, Corruption> {
-    let (replay, corruption) = survey(segments, owner);
+    let (replay, corruption) = survey(segments, owner, false);
     corruption.map_or(Ok(replay), Err)
 }
 
-/// As [`replay`], but with what was read before the place that is corrupt.
-pub(super) fn survey(segments: &[(u64, Vec<u8>)], owner: u64) -> (Replay, Option<Corruption>) {
-    survey_trusting(segments, owner, false)
-}
-
-/// The same; with a seeded defect it `trusts` records whose checksums do not match.
-pub(super) fn survey_trusting(
+/// As [`replay`], but with what was read before the place that is corrupt. With a seeded defect it
+/// `trusts` records whose checksums do not match.
+pub(super) fn survey(
     segments: &[(u64, Vec<u8>)],
     owner: u64,
     trusts: bool,
@@ -181,11 +174,9 @@ impl Replay {
             let expected = first + place as u64;
             let head =
                 check_head(*sequence, expected, bytes, owner).map_err(|why| corrupt(0, why))?;
-            if place == 0 {
-                self.recovered.base.index = head.base;
-            }
             self.files.push((*sequence, head.base));
             if place == 0 {
+                self.recovered.base.index = head.base;
                 self.chain = head.chain;
             } else if (head.previous_end, head.chain) != (self.end as u64, self.chain) {
                 return Err(corrupt(0, "the file before it does not end as it ended"));

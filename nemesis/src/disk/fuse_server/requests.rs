@@ -10,18 +10,18 @@ use fuser::{
 use nix::errno::Errno;
 
 use super::{
-    FOR_EVER, FuseServer, acknowledge, fuse_errno, introduce, lock, new_attributes, now, shown,
-    time,
+    FOR_EVER, FuseServer, file_attr, fuse_errno, lock, new_attributes, now, reply_empty,
+    reply_entry, time,
 };
 use crate::disk::{
     disk_state::{CAPACITY, DiskState},
     page_store::PAGE,
-    volume::InodeKind,
+    volume::{InodeKind, NewInode},
 };
 
 impl Filesystem for FuseServer {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        introduce(self.enter(|state| state.volume.find(parent.0, name)), reply);
+        reply_entry(self.enter(|state| state.volume.find(parent.0, name)), reply);
     }
 
     fn forget(&self, _: &Request, number: INodeNo, times: u64) {
@@ -32,7 +32,7 @@ impl Filesystem for FuseServer {
     }
 
     fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        let look = || Ok(shown(number.0, self.state()?.volume.inode(number.0)?));
+        let look = || Ok(file_attr(number.0, self.state()?.volume.inode(number.0)?));
         match look() {
             Ok(attributes) => reply.attr(&FOR_EVER, &attributes),
             Err(errno) => reply.error(fuse_errno(errno)),
@@ -76,7 +76,7 @@ impl Filesystem for FuseServer {
             }
             attributes.accessed = accessed.map_or(attributes.accessed, time);
             attributes.modified = modified.map_or(attributes.modified, time);
-            Ok(shown(number.0, inode))
+            Ok(file_attr(number.0, inode))
         };
         match set() {
             Ok(attributes) => reply.attr(&FOR_EVER, &attributes),
@@ -106,16 +106,11 @@ impl Filesystem for FuseServer {
         reply: ReplyEntry,
     ) {
         // Data directories hold files; pipes, sockets and devices are elsewhere.
-        let is_file = [0, libc::S_IFREG].contains(&(mode & libc::S_IFMT));
-        let make = |state: &mut DiskState| match is_file {
-            true => state.make().and_then(|()| {
-                state
-                    .volume
-                    .create(parent.0, name, new_attributes(request, mode))
-            }),
-            false => Err(Errno::EPERM),
-        };
-        introduce(self.enter(make), reply);
+        if ![0, libc::S_IFREG].contains(&(mode & libc::S_IFMT)) {
+            return reply_entry(self.state().and(Err(Errno::EPERM)), reply);
+        }
+        let with = new_attributes(request, mode);
+        reply_entry(self.make(parent, name, NewInode::File, with), reply);
     }
 
     fn mkdir(
@@ -127,13 +122,8 @@ impl Filesystem for FuseServer {
         _umask: u32,
         reply: ReplyEntry,
     ) {
-        let make = |state: &mut DiskState| {
-            state.make()?;
-            state
-                .volume
-                .mkdir(parent.0, name, new_attributes(request, mode))
-        };
-        introduce(self.enter(make), reply);
+        let with = new_attributes(request, mode);
+        reply_entry(self.make(parent, name, NewInode::Directory, with), reply);
     }
 
     fn symlink(
@@ -144,12 +134,8 @@ impl Filesystem for FuseServer {
         target: &Path,
         reply: ReplyEntry,
     ) {
-        let make = |state: &mut DiskState| {
-            state.make()?;
-            let by = new_attributes(request, 0o777);
-            state.volume.symlink(parent.0, name, target, by)
-        };
-        introduce(self.enter(make), reply);
+        let (new, with) = (NewInode::Symlink(target), new_attributes(request, 0o777));
+        reply_entry(self.make(parent, name, new, with), reply);
     }
 
     fn link(&self, _: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
@@ -158,17 +144,17 @@ impl Filesystem for FuseServer {
             state.volume.link(number.0, parent.0, name, now())?;
             Ok(number.0)
         };
-        introduce(self.enter(make), reply);
+        reply_entry(self.enter(make), reply);
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let remove = || self.state()?.volume.unlink(parent.0, name, now());
-        acknowledge(remove(), reply);
+        reply_empty(remove(), reply);
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let remove = || self.state()?.volume.rmdir(parent.0, name, now());
-        acknowledge(remove(), reply);
+        reply_empty(remove(), reply);
     }
 
     fn rename(
@@ -193,7 +179,7 @@ impl Filesystem for FuseServer {
             }
             state.volume.rename(from, to, now())
         };
-        acknowledge(rename(), reply);
+        reply_empty(rename(), reply);
     }
 
     fn create(
@@ -206,13 +192,7 @@ impl Filesystem for FuseServer {
         _flags: i32,
         reply: ReplyCreate,
     ) {
-        let make = |state: &mut DiskState| {
-            state.make()?;
-            state
-                .volume
-                .create(parent.0, name, new_attributes(request, mode))
-        };
-        match self.enter(make) {
+        match self.make(parent, name, NewInode::File, new_attributes(request, mode)) {
             Ok(attributes) => reply.created(
                 &FOR_EVER,
                 &attributes,
@@ -362,7 +342,7 @@ impl Filesystem for FuseServer {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        acknowledge(self.fallocate_at(number.0, at, length, mode), reply);
+        reply_empty(self.fallocate_at(number.0, at, length, mode), reply);
     }
 }
 
