@@ -56,7 +56,7 @@ use ordeal_nemesis::disk::DiskBackend;
 use ordeal_nemesis::network::Backend;
 use ordeal_nemesis::sandbox::Sandbox;
 use ordeal_workloads::Load;
-use recording::record_run;
+use recording::Recordings;
 use std::sync::Arc;
 use trial::Trial;
 
@@ -93,8 +93,8 @@ pub(crate) async fn run(plan: Plan, setting: &Setting) -> Result<Evidence, RunEr
 }
 
 async fn phases(plan: Plan, setting: &Setting) -> Result<Evidence, RunError> {
-    let (recorders, recordings) = record_run(&setting.folder, &plan)?;
-    let mut trial = Trial::start(plan, setting, recorders)?;
+    let recordings = Recordings::start(&setting.folder, &plan)?;
+    let mut trial = Trial::start(plan, setting, &recordings)?;
     let phases = async {
         trial.first_write().await?;
         trial.warm_up().await?;

@@ -6,7 +6,7 @@ mod relay;
 
 use super::Setting;
 use super::error::RunError;
-use super::recording::record_run;
+use super::recording::Recordings;
 use super::trial::Trial;
 use crate::plan::Plan;
 use crate::target::{Client, ClientError, Reply, Target};
@@ -39,9 +39,9 @@ pub(crate) async fn inspect(
     setting: &Setting,
     tell: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), RunError> {
-    let (recorders, _recordings) = record_run(&setting.folder, &plan)?;
+    let recordings = Recordings::start(&setting.folder, &plan)?;
     let (began, has_cas) = (setting.clock.now(), plan.has_cas());
-    let mut trial = Trial::start(plan, setting, recorders)?;
+    let mut trial = Trial::start(plan, setting, &recordings)?;
     if let Err(error) = trial.first_write().await {
         return Err(trial.abandon(error).await);
     }
@@ -53,7 +53,8 @@ pub(crate) async fn inspect(
     });
     try_examples(&*setting.target, node, has_cas, tell).await?;
     broken::inspect(setting.target.clone(), node, has_cas, &*network, tell).await?;
-    trial.stop().await?;
+    let (plan, record) = trial.stop().await?;
+    recordings.finish(plan, record)?;
     Ok(())
 }
 

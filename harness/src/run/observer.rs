@@ -6,7 +6,8 @@
 
 use super::Setting;
 use super::error::RunError;
-use super::recorder::Recorder;
+use super::recorder::{Recorder, Recording};
+use super::recording::Recordings;
 use super::rig::Rig;
 use crate::clock::RunClock;
 use crate::evidence::{ClockReading, Observation};
@@ -200,8 +201,7 @@ impl ClusterObservers {
         rig: &Rig,
         setting: &Setting,
         plan: &Plan,
-        lines: &Recorder<Observation>,
-        readings: Option<&Recorder<ClockReading>>,
+        recordings: &Recordings,
     ) -> Result<Self, RunError> {
         let nodes = rig.network.nodes();
         let mut cluster = ClusterView::new(nodes);
@@ -221,6 +221,7 @@ impl ClusterObservers {
                 .target
                 .probe(rig.client_addresses[place], setting.target.times().look)?;
             let inside = rig.network.namespace(node);
+            let readings = recordings.clocks.as_ref().map(Recording::recorder);
             let observer = NodeObserver {
                 node,
                 probe,
@@ -229,8 +230,8 @@ impl ClusterObservers {
                 promote_after: plan.promote_after.map(|after| after.0),
                 cluster: observers.cluster.clone(),
                 clock: setting.clock,
-                lines: lines.clone(),
-                clocks: rig.clocks.clone().zip(readings.cloned()),
+                lines: recordings.cluster.recorder(),
+                clocks: rig.clocks.clone().zip(readings),
             };
             let name = format!("observer {node}");
             let fails = |source| RunError::Thread {

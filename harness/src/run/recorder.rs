@@ -20,10 +20,11 @@ const FLUSH_EVERY: Duration = Duration::from_millis(100);
 
 /// Writes one kind of evidence as JSON lines, on a thread of its own.
 ///
-/// Dropping every [`Recorder`] handle and calling [`Recording::finish`] ends it, and gives what was
-/// kept of the lines.
-pub(crate) struct Recording<K> {
+/// [`Recording::finish`] ends it once every [`Recorder`] is dropped, and gives what was kept of the
+/// lines: all of them, unless `K` is something else.
+pub(crate) struct Recording<T, K = Vec<T>> {
     name: &'static str,
+    recorder: Recorder<T>,
     writer: JoinHandle<Option<K>>,
 }
 
@@ -48,8 +49,18 @@ impl<T> Recorder<T> {
 pub(crate) fn record<T: Serialize + Send + 'static>(
     folder: &RunFolder,
     name: &'static str,
-) -> Result<(Recorder<T>, Recording<Vec<T>>), StoreError> {
+) -> Result<Recording<T>, StoreError> {
     start(folder, name, |_, _| {}, Vec::push)
+}
+
+/// Starts taking down into the run's `history.jsonl`. Events are only counted: nobody has room for
+/// hours of them.
+///
+/// # Errors
+/// If the file cannot be made.
+pub(crate) fn record_history(folder: &RunFolder) -> Result<Recording<Event, u64>, StoreError> {
+    let number = |event: &mut Event, index| event.index = index;
+    start(folder, "history.jsonl", number, |count, _| *count += 1)
 }
 
 /// Starts taking down into that file of the run. `number` gives each line its place before it is
@@ -59,7 +70,7 @@ fn start<T: Serialize + Send + 'static, K: Default + Send + 'static>(
     name: &'static str,
     number: fn(&mut T, u64),
     keep: fn(&mut K, T),
-) -> Result<(Recorder<T>, Recording<K>), StoreError> {
+) -> Result<Recording<T, K>, StoreError> {
     let path = folder.file(name);
     let file = File::create(&path).map_err(folder.fails("make the file", &path))?;
     let (lines, received) = channel();
@@ -76,7 +87,11 @@ fn start<T: Serialize + Send + 'static, K: Default + Send + 'static>(
         .name("recorder".into())
         .spawn(writer)
         .map_err(folder.fails("start a thread that writes", &path))?;
-    Ok((Recorder { lines }, Recording { name, writer }))
+    Ok(Recording {
+        name,
+        recorder: Recorder { lines },
+        writer,
+    })
 }
 
 fn write_lines<T: Serialize, K: Default>(
@@ -109,12 +124,18 @@ fn write_lines<T: Serialize, K: Default>(
     Ok(kept)
 }
 
-impl<K> Recording<K> {
+impl<T: Clone, K> Recording<T, K> {
+    /// Another handle to write through.
+    pub(crate) fn recorder(&self) -> Recorder<T> {
+        self.recorder.clone()
+    }
+
     /// Waits until everything is on disk, and hands over what was kept. Every handle must be gone.
     ///
     /// # Errors
     /// If anything could not be written; why, the folder's alarm knows.
     pub(crate) fn finish(self) -> Result<K, NotWhole> {
+        drop(self.recorder);
         let kept = self.writer.join().expect("the recorder does not panic");
         kept.ok_or(NotWhole(self.name))
     }
@@ -181,32 +202,19 @@ impl Counters {
 #[derive(Clone)]
 pub(crate) struct HistoryRecorder {
     lines: Recorder<Event>,
-    counters: Arc<Counters>,
+    pub(super) counters: Arc<Counters>,
     /// Who wants to see every event at once.
-    watch: Option<Sender<Event>>,
+    pub(super) watch: Option<Sender<Event>>,
 }
 
 impl HistoryRecorder {
-    /// Takes down into the run's `history.jsonl`.
-    ///
-    /// # Errors
-    /// If the file cannot be made.
-    pub(crate) fn create(folder: &RunFolder) -> Result<(Self, Recording<u64>), StoreError> {
-        let number = |event: &mut Event, index| event.index = index;
-        // Nobody has room for hours of them.
-        let count = |len: &mut u64, _| *len += 1;
-        let (lines, recording) = start(folder, "history.jsonl", number, count)?;
-        let recorder = HistoryRecorder {
+    /// Nothing is counted yet, and nobody watches.
+    pub(crate) fn new(lines: Recorder<Event>) -> Self {
+        HistoryRecorder {
             lines,
             counters: Arc::default(),
             watch: None,
-        };
-        Ok((recorder, recording))
-    }
-
-    /// From now on also shows every event to that one.
-    pub(crate) fn watched_by(&mut self, watch: Sender<Event>) {
-        self.watch = Some(watch);
+        }
     }
 
     /// Takes down one event.
@@ -217,11 +225,6 @@ impl HistoryRecorder {
             let _ = watch.send(event.clone());
         }
         self.lines.record(event);
-    }
-
-    /// The counters, for the live line.
-    pub(crate) fn counters(&self) -> Arc<Counters> {
-        self.counters.clone()
     }
 }
 
@@ -252,12 +255,13 @@ mod tests {
     fn what_was_recorded_is_on_disk_in_order_and_numbered() {
         let results = tempfile::tempdir().unwrap();
         let folder = RunFolder::create(results.path(), "x").unwrap();
-        let (recorder, recording) = HistoryRecorder::create(&folder).unwrap();
+        let recording = record_history(&folder).unwrap();
+        let recorder = HistoryRecorder::new(recording.recorder());
         recorder.record(event(EventKind::Invoke));
         recorder.record(event(EventKind::Ok));
-        assert_eq!(recorder.counters().read(), [1, 0, 0]);
-        assert_eq!(recorder.counters().ok_at(Node(1)), 1);
-        assert_eq!(recorder.counters().under_way(), 0);
+        assert_eq!(recorder.counters.read(), [1, 0, 0]);
+        assert_eq!(recorder.counters.ok_at(Node(1)), 1);
+        assert_eq!(recorder.counters.under_way(), 0);
         drop(recorder);
         let history = crate::store::HistoryFile::of(&folder, recording.finish().unwrap());
         assert_eq!(history.len(), 2);
@@ -271,7 +275,8 @@ mod tests {
     fn a_full_disk_raises_the_alarm_while_others_still_write() {
         let results = tempfile::tempdir().unwrap();
         let folder = RunFolder::create(results.path(), "x").unwrap();
-        let (recorder, recording) = record(&folder, "/dev/full").unwrap();
+        let recording = record(&folder, "/dev/full").unwrap();
+        let recorder = recording.recorder();
         recorder.record(event(EventKind::Invoke));
         let begun = Instant::now();
         while !folder.alarm().is_raised() {

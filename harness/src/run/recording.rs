@@ -1,62 +1,40 @@
 //! The files that a run writes while it goes on, and the evidence that they make.
 
-use super::recorder::{HistoryRecorder, NotWhole, Recorder, Recording, record};
+use super::recorder::{NotWhole, Recording, record, record_history};
 use crate::evidence::{ClockReading, Evidence, FaultLine, Observation, RunRecord};
 use crate::plan::Plan;
 use crate::store::{HistoryFile, RunFolder, StoreError};
+use ordeal_checker::history::Event;
 
-/// What a run is taken down through.
-pub(super) struct Recorders {
-    /// What clients see.
-    pub(super) history: HistoryRecorder,
-    /// What becomes of faults, and of a scenario's steps.
-    pub(super) faults: Recorder<FaultLine>,
-    /// What the nodes say of themselves.
-    pub(super) cluster: Recorder<Observation>,
-    /// How wrong their clocks are, where faults make them so.
-    pub(super) clocks: Option<Recorder<ClockReading>>,
-}
-
-/// What writes it.
+/// The files of a run, while they are written.
 pub(super) struct Recordings {
     folder: RunFolder,
-    /// Counts the events.
-    history: Recording<u64>,
-    faults: Recording<Vec<FaultLine>>,
-    cluster: Recording<Vec<Observation>>,
-    clocks: Option<Recording<Vec<ClockReading>>>,
-}
-
-/// Begins to take down a run of that plan.
-///
-/// # Errors
-/// If a file cannot be made.
-pub(super) fn record_run(
-    folder: &RunFolder,
-    plan: &Plan,
-) -> Result<(Recorders, Recordings), StoreError> {
-    let (history, history_recording) = HistoryRecorder::create(folder)?;
-    let (faults, faults_recording) = record(folder, "faults.jsonl")?;
-    let (cluster, cluster_recording) = record(folder, "cluster.jsonl")?;
-    let clocks = plan.sets_clocks().then(|| record(folder, "clocks.jsonl"));
-    let (clocks, clocks_recording) = clocks.transpose()?.unzip();
-    let recorders = Recorders {
-        history,
-        faults,
-        cluster,
-        clocks,
-    };
-    let recordings = Recordings {
-        folder: folder.clone(),
-        history: history_recording,
-        faults: faults_recording,
-        cluster: cluster_recording,
-        clocks: clocks_recording,
-    };
-    Ok((recorders, recordings))
+    /// What clients see.
+    pub(super) history: Recording<Event, u64>,
+    /// What becomes of faults, and of a scenario's steps.
+    pub(super) faults: Recording<FaultLine>,
+    /// What the nodes say of themselves.
+    pub(super) cluster: Recording<Observation>,
+    /// How wrong their clocks are, where faults make them so.
+    pub(super) clocks: Option<Recording<ClockReading>>,
 }
 
 impl Recordings {
+    /// Begins to take down a run of that plan.
+    ///
+    /// # Errors
+    /// If a file cannot be made.
+    pub(super) fn start(folder: &RunFolder, plan: &Plan) -> Result<Self, StoreError> {
+        let clocks = || record(folder, "clocks.jsonl");
+        Ok(Recordings {
+            folder: folder.clone(),
+            history: record_history(folder)?,
+            faults: record(folder, "faults.jsonl")?,
+            cluster: record(folder, "cluster.jsonl")?,
+            clocks: plan.sets_clocks().then(clocks).transpose()?,
+        })
+    }
+
     /// All that the run has left, once it is on disk. Every recorder must be gone.
     ///
     /// # Errors

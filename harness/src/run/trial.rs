@@ -14,7 +14,7 @@ use super::live::Live;
 use super::load_monitor::LoadMonitor;
 use super::observer::ClusterObservers;
 use super::recorder::{HistoryRecorder, Recorder};
-use super::recording::Recorders;
+use super::recording::Recordings;
 use super::rig::Rig;
 use super::watch::watch;
 use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext};
@@ -64,7 +64,7 @@ impl<'a> Trial<'a> {
     pub(super) fn start(
         plan: Plan,
         setting: &'a Setting,
-        recorders: Recorders,
+        recordings: &Recordings,
     ) -> Result<Self, RunError> {
         let load_monitor = LoadMonitor::start(setting.clock);
         let rig = Rig::start(&plan, setting)?;
@@ -74,16 +74,20 @@ impl<'a> Trial<'a> {
             rerun: setting.rerun.clone(),
             ..RunRecord::begun()
         };
-        let (mut history, clocks) = (recorders.history, recorders.clocks.as_ref());
-        let observers = ClusterObservers::start(&rig, setting, &plan, &recorders.cluster, clocks)?;
-        let live = Live::new(setting.clock, history.counters(), observers.cluster.clone());
+        let mut history = HistoryRecorder::new(recordings.history.recorder());
+        let observers = ClusterObservers::start(&rig, setting, &plan, recordings)?;
+        let live = Live::new(
+            setting.clock,
+            history.counters.clone(),
+            observers.cluster.clone(),
+        );
         let live = Arc::new(live);
         rig.announce_deaths(live.clone());
         if plan.stop_on_violation
             && let Some(watched) = setting.workload.watch()
         {
             let events = watch(watched, live.clone(), setting.violation.clone());
-            history.watched_by(events.map_err(RunError::Watch)?);
+            history.watch = Some(events.map_err(RunError::Watch)?);
         }
         let context = context(&plan, setting, &rig, history);
         let first = u64::from(plan.workers());
@@ -100,7 +104,7 @@ impl<'a> Trial<'a> {
             load_monitor,
             live,
             context,
-            faults: recorders.faults,
+            faults: recordings.faults.recorder(),
             gate: Gate::default(),
             workers: JoinSet::new(),
             main_begun: CancellationToken::new(),

@@ -233,6 +233,7 @@ pub(super) async fn work(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::run::recorder::record_history;
     use crate::store::RunFolder;
     use crate::target::{Boxed, Completion, NodeProgram, NodeSpec, Probe};
     use ordeal_workloads::{Name, Op};
@@ -296,7 +297,7 @@ mod tests {
     async fn a_whole_set_is_read_within_a_deadline_of_its_own() {
         let results = tempfile::tempdir().unwrap();
         let folder = RunFolder::create(results.path(), "x").unwrap();
-        let (recorder, _recording) = HistoryRecorder::create(&folder).unwrap();
+        let recorder = HistoryRecorder::new(record_history(&folder).unwrap().recorder());
         let context = WorkerContext {
             target: Arc::new(Timekeeper),
             nodes: vec![(Ipv4Addr::LOCALHOST, 1).into()],

@@ -108,7 +108,7 @@ impl Trial<'_> {
             clock: self.setting.clock,
             lines: self.faults.clone(),
             live: self.live.clone(),
-            counters: self.context.recorder.counters(),
+            counters: self.context.recorder.counters.clone(),
             gate: self.gate.clone(),
             times: self.setting.target.times(),
         };
