@@ -27,6 +27,7 @@ mod interrupt;
 mod judge;
 mod live;
 mod load_monitor;
+mod namespace;
 mod observer;
 mod page_cache;
 mod recorder;

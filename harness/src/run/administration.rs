@@ -1,5 +1,6 @@
 //! The nemesis as administrator: each order given from inside the node's own namespace.
 
+use super::namespace::spawn_inside;
 use crate::target::{Administrator, OrderFailure, Target};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::lever::{Admin, Order, OrderError, Standing};
@@ -12,17 +13,12 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// The administrators of a target's nodes.
 pub(super) struct Administration {
-    target: Arc<dyn Target>,
-    network: Arc<dyn Network>,
+    pub(super) target: Arc<dyn Target>,
+    pub(super) network: Arc<dyn Network>,
 }
 
 impl Administration {
-    pub(super) fn new(target: Arc<dyn Target>, network: Arc<dyn Network>) -> Self {
-        Self { target, network }
-    }
-
-    /// Does something as administrator of a node: on a thread of its own, because sockets belong
-    /// to the namespace of the thread that opens them.
+    /// Does something as administrator of a node, and waits for it.
     fn inside<T: Send + 'static>(
         &self,
         node: Node,
@@ -33,12 +29,8 @@ impl Administration {
         let mut administrator = administrator
             .map_err(|error| error.to_string())?
             .ok_or("the target takes no orders")?;
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .map_err(|error| format!("no runtime to ask with: {error}"))?;
-        let ask = move || runtime.block_on(work(&mut *administrator));
-        let thread = self.network.namespace(node).spawn("administrator", ask);
+        let ask = async move || work(&mut *administrator).await;
+        let thread = spawn_inside(self.network.namespace(node), "administrator", ask);
         let thread = thread.map_err(|error| format!("no thread to ask with: {error}"))?;
         thread.join().map_err(|_| "asking panicked".to_owned())
     }

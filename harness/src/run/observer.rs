@@ -6,6 +6,7 @@
 
 use super::Setting;
 use super::error::RunError;
+use super::namespace::spawn_inside;
 use super::recorder::{Recorder, Recording};
 use super::recording::Recordings;
 use super::rig::Rig;
@@ -233,19 +234,9 @@ impl ClusterObservers {
                 lines: recordings.cluster.recorder(),
                 clocks: rig.clocks.clone().zip(readings),
             };
-            let name = format!("observer {node}");
-            let fails = |source| RunError::Thread {
-                name: name.clone(),
-                source,
-            };
-            // Sockets belong to the namespace of the thread that opens them: one thread a node.
-            let runtime = tokio::runtime::Builder::new_current_thread()
-                .enable_all()
-                .build()
-                .map_err(fails)?;
-            let stop = observers.stop.clone();
-            let look = move || runtime.block_on(observer.run(&stop));
-            let thread = inside.spawn(&name, look).map_err(fails)?;
+            let (name, stop) = (format!("observer {node}"), observers.stop.clone());
+            let thread = spawn_inside(inside, &name, async move || observer.run(&stop).await);
+            let thread = thread.map_err(|source| RunError::Thread { name, source })?;
             observers.threads.push(thread);
         }
         Ok(observers)

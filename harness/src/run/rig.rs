@@ -93,7 +93,10 @@ impl Rig {
         }
         let takes_orders = !setting.target.orders(&plan.node_flags).is_empty();
         let admin = takes_orders
-            .then(|| Administration::new(setting.target.clone(), network.clone()))
+            .then(|| Administration {
+                target: setting.target.clone(),
+                network: network.clone(),
+            })
             .map(|admin| Arc::new(admin) as Arc<dyn Admin>);
         let client_addresses = addresses
             .iter()

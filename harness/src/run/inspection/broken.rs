@@ -11,6 +11,7 @@
 
 use super::relay::{BrokenConnection, Direction, Disruption, Relay, listeners, listening};
 use super::{InspectionResult, WITHIN, WORKERS, invoke_within};
+use crate::run::namespace::spawn_inside;
 use crate::target::{ClientError, Reply, Target};
 use ordeal_checker::history::Outcome;
 use ordeal_nemesis::network::{Namespace, Network};
@@ -21,7 +22,7 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 /// So long a client waits for an answer that does not come: longer where it has not even asked by
@@ -50,11 +51,9 @@ pub(super) async fn inspect(
         outside: Handle::current(),
         writes: 0,
     };
-    let runtime = Builder::new_current_thread().enable_all().build()?;
-    // Clients open their sockets, and start their programs, where the thread is that asks for them.
     let namespace = stand_in.clone();
-    let work = move || runtime.block_on(clients.all(&operations, &namespace, nodes, &points));
-    let clients = stand_in.spawn("clients", work)?;
+    let work = async move || clients.all(&operations, &namespace, nodes, &points).await;
+    let clients = spawn_inside(&stand_in, "clients", work)?;
     while let Some(point) = heard.recv().await {
         tell(point);
     }
