@@ -8,7 +8,7 @@ use super::recorder::Counters;
 use crate::clock::RunClock;
 use crate::console::say;
 use crate::printable;
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{ProgressBar, ProgressStyle};
 use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::injector::{FaultEvent, FaultPhase};
 use ordeal_nemesis::process::Death;
@@ -45,13 +45,8 @@ struct LiveState {
 
 impl Live {
     pub(super) fn new(clock: RunClock, counters: Arc<Counters>, cluster: Arc<ClusterView>) -> Self {
-        let terminal = stderr().is_terminal();
-        let target = if terminal {
-            ProgressDrawTarget::stderr()
-        } else {
-            ProgressDrawTarget::hidden()
-        };
-        let bar = ProgressBar::with_draw_target(None, target);
+        // It hides itself where stderr is no terminal.
+        let bar = ProgressBar::no_length();
         let style = ProgressStyle::with_template("{spinner} {wide_msg}");
         bar.set_style(style.expect("the template is well formed"));
         let now = Instant::now();
@@ -68,7 +63,7 @@ impl Live {
             counters,
             cluster,
             bar,
-            terminal,
+            terminal: stderr().is_terminal(),
             state: Mutex::new(state),
         }
     }

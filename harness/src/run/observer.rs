@@ -13,7 +13,7 @@ use super::rig::Rig;
 use crate::clock::RunClock;
 use crate::evidence::{ClockReading, Observation};
 use crate::plan::Plan;
-use crate::target::{ClockOffset, Probe, View};
+use crate::target::{ClockOffset, Probe, Target, View};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
@@ -71,6 +71,19 @@ impl ClusterView {
             begun: Mutex::new(vec![None; usize::from(nodes)]),
             clock_reports: Mutex::new(vec![None; usize::from(nodes)]),
             stand_ins: None,
+        }
+    }
+
+    /// The nodes of that plan, with stand-ins where the target does not say who leads.
+    pub(super) fn of(plan: &Plan, target: &dyn Target) -> Self {
+        let stand_ins = (!target.tells_leader()).then(|| StandIns {
+            primary: plan.only_primary(),
+            seed: plan.seed,
+            since: Instant::now(),
+        });
+        ClusterView {
+            stand_ins,
+            ..ClusterView::new(plan.processes())
         }
     }
 
@@ -187,8 +200,6 @@ fn node_at(place: usize) -> Node {
 
 /// The threads that look at the nodes.
 pub(super) struct ClusterObservers {
-    /// What they see.
-    pub(crate) cluster: Arc<ClusterView>,
     stop: CancellationToken,
     threads: Vec<JoinHandle<()>>,
 }
@@ -202,44 +213,34 @@ impl ClusterObservers {
         rig: &Rig,
         setting: &Setting,
         plan: &Plan,
+        cluster: &Arc<ClusterView>,
         recordings: &Recordings,
     ) -> Result<Self, RunError> {
-        let nodes = rig.network.nodes();
-        let mut cluster = ClusterView::new(nodes);
-        cluster.stand_ins = (!setting.target.tells_leader()).then(|| StandIns {
-            primary: plan.only_primary(),
-            seed: plan.seed,
-            since: Instant::now(),
-        });
-        let mut observers = ClusterObservers {
-            cluster: Arc::new(cluster),
-            stop: CancellationToken::new(),
-            threads: Vec::new(),
-        };
-        for node in Node::first(nodes) {
+        let (stop, times) = (CancellationToken::new(), setting.target.times());
+        let mut threads = Vec::new();
+        for node in Node::first(rig.network.nodes()) {
             let place = usize::from(node.0) - 1;
             let probe = setting
                 .target
-                .probe(rig.client_addresses[place], setting.target.times().look)?;
+                .probe(rig.client_addresses[place], times.look)?;
             let inside = rig.network.namespace(node);
             let readings = recordings.clocks.as_ref().map(Recording::recorder);
             let observer = NodeObserver {
                 node,
                 probe,
                 namespace: inside.clone(),
-                every: setting.target.times().every,
+                every: times.every,
                 promote_after: plan.promote_after.map(|after| after.0),
-                cluster: observers.cluster.clone(),
+                cluster: cluster.clone(),
                 clock: setting.clock,
                 lines: recordings.cluster.recorder(),
                 clocks: rig.clocks.clone().zip(readings),
             };
-            let (name, stop) = (format!("observer {node}"), observers.stop.clone());
+            let (name, stop) = (format!("observer {node}"), stop.clone());
             let thread = spawn_inside(inside, &name, async move || observer.run(&stop).await);
-            let thread = thread.map_err(|source| RunError::Thread { name, source })?;
-            observers.threads.push(thread);
+            threads.push(thread.map_err(|source| RunError::Thread { name, source })?);
         }
-        Ok(observers)
+        Ok(ClusterObservers { stop, threads })
     }
 
     /// Stops looking.

@@ -26,7 +26,7 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a node may take to stop in order before it is killed.
@@ -46,15 +46,13 @@ pub(super) struct Rig {
     /// Where the target takes orders of an administrator.
     admin: Option<Arc<dyn Admin>>,
     deaths: Deaths,
-    /// Who is told of a death at once.
-    live: Arc<OnceLock<Arc<Live>>>,
     /// Where clients reach each node; node 1 first.
     pub(super) client_addresses: Vec<SocketAddr>,
 }
 
 impl Rig {
-    /// Makes the network and starts every node.
-    pub(super) fn start(plan: &Plan, setting: &Setting) -> Result<Self, RunError> {
+    /// Makes the network and starts every node; `live` tells of every death as it happens.
+    pub(super) fn start(plan: &Plan, setting: &Setting, live: Arc<Live>) -> Result<Self, RunError> {
         let network: Arc<dyn Network> = setting
             .backend
             .create(&setting.sandbox, plan.processes(), plan.tcp_backoff)?
@@ -70,23 +68,19 @@ impl Rig {
         let deaths = Deaths::default();
         let (clock, died) = (setting.clock, deaths.clone());
         let (folder, means) = (setting.folder.clone(), setting.disks);
-        let live = Arc::new(OnceLock::<Arc<Live>>::new());
-        let told = live.clone();
         let on_death = move |death: Death| {
             if let Some(full) = of_no_room(&death, means, &folder) {
                 folder.alarm().raise(full);
             }
-            if let Some(live) = told.get() {
-                live.print_death(&death);
-            }
+            live.print_death(&death);
             let time = clock.now();
             died.lock().push(NodeDeath { time, death });
         };
-        let fittings = SpawnOptions {
+        let options = SpawnOptions {
             prepare: backoff::prepared(plan, &network, prepare),
             clocks: clocks.clone(),
         };
-        let processes = Processes::fitted(&*network, commands, on_death, &fittings);
+        let processes = Processes::fitted(&*network, commands, on_death, &options);
         let processes = Arc::new(processes);
         for node in Node::first(plan.processes()) {
             processes.start(node)?;
@@ -109,7 +103,6 @@ impl Rig {
             clocks,
             admin,
             deaths,
-            live,
             client_addresses,
         })
     }
@@ -171,21 +164,15 @@ impl Rig {
         Some(("lost unasked".to_owned(), words))
     }
 
-    /// From now on `live` tells of every death as it happens.
-    pub(super) fn announce_deaths(&self, live: Arc<Live>) {
-        // There is one live view a run.
-        let _ = self.live.set(live);
-    }
-
     /// The deaths so far.
     pub(super) fn deaths(&self) -> Vec<NodeDeath> {
         self.deaths.lock().clone()
     }
 
     /// What the levers say is in force now.
-    pub(super) fn in_force(&self, nodes: u16) -> InForce {
+    pub(super) fn in_force(&self) -> InForce {
         let are = |is: fn(&State) -> bool| {
-            let nodes = Node::first(nodes);
+            let nodes = Node::first(self.network.nodes());
             nodes
                 .filter(|node| is(&self.processes.state(*node)))
                 .collect()
@@ -206,22 +193,16 @@ impl Rig {
         }
     }
 
-    /// Takes the disks away and leaves what was on them in the nodes' data directories.
-    pub(super) fn unload_disks(&self) -> Result<(), RunError> {
-        match &self.disks {
-            Some(disks) => Ok(disks.unload()?),
-            None => Ok(()),
-        }
-    }
-
     /// Stops every node that still runs, all at once; one that does not stop in order is killed.
-    pub(super) fn stop(&self, nodes: u16) {
+    /// Then takes the disks away, and leaves what was on them in the nodes' data directories.
+    pub(super) fn stop(&self) -> Result<(), RunError> {
         std::thread::scope(|scope| {
-            for node in Node::first(nodes) {
+            for node in Node::first(self.network.nodes()) {
                 // A node that died has nothing to stop, and its death is already on record.
                 scope.spawn(move || drop(self.processes.stop(node, STOP_WITHIN)));
             }
         });
+        Ok(self.disks.as_ref().map_or(Ok(()), |disks| disks.unload())?)
     }
 }
 

@@ -12,7 +12,7 @@ use super::error::RunError;
 use super::gate::Gate;
 use super::live::Live;
 use super::load_monitor::LoadMonitor;
-use super::observer::ClusterObservers;
+use super::observer::{ClusterObservers, ClusterView};
 use super::recorder::{HistoryRecorder, Recorder};
 use super::recording::Recordings;
 use super::rig::Rig;
@@ -35,6 +35,8 @@ pub(super) struct Trial<'a> {
     setting: &'a Setting,
     rig: Rig,
     observers: ClusterObservers,
+    /// What they see.
+    cluster: Arc<ClusterView>,
     audit: Audit,
     load_monitor: LoadMonitor,
     live: Arc<Live>,
@@ -67,22 +69,18 @@ impl<'a> Trial<'a> {
         recordings: &Recordings,
     ) -> Result<Self, RunError> {
         let load_monitor = LoadMonitor::start(setting.clock);
-        let rig = Rig::start(&plan, setting)?;
+        let mut history = HistoryRecorder::new(recordings.history.recorder());
+        let cluster = Arc::new(ClusterView::of(&plan, &*setting.target));
+        let live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
+        let live = Arc::new(live);
+        let rig = Rig::start(&plan, setting, live.clone())?;
         let audit = Audit::start(setting, &plan);
         let record = RunRecord {
             facts: rig.facts(&plan, setting),
             rerun: setting.rerun.clone(),
             ..RunRecord::begun()
         };
-        let mut history = HistoryRecorder::new(recordings.history.recorder());
-        let observers = ClusterObservers::start(&rig, setting, &plan, recordings)?;
-        let live = Live::new(
-            setting.clock,
-            history.counters.clone(),
-            observers.cluster.clone(),
-        );
-        let live = Arc::new(live);
-        rig.announce_deaths(live.clone());
+        let observers = ClusterObservers::start(&rig, setting, &plan, &cluster, recordings)?;
         if plan.stop_on_violation
             && let Some(watched) = setting.workload.watch()
         {
@@ -100,6 +98,7 @@ impl<'a> Trial<'a> {
             setting,
             rig,
             observers,
+            cluster,
             audit,
             load_monitor,
             live,
@@ -129,13 +128,10 @@ impl<'a> Trial<'a> {
     /// If anything cannot be ended, or a client has done what none does.
     pub(super) async fn stop(self) -> Result<(Plan, RunRecord), RunError> {
         let setting = self.setting;
-        let (plan, record, audit) = self.end_processes().await?;
+        let (plan, mut record, audit) = self.end_processes().await?;
         setting.target.finish().await?;
-        let record = RunRecord {
-            signal: setting.interrupt.signal(),
-            trace: audit.end(&plan).await?,
-            ..record
-        };
+        record.signal = setting.interrupt.signal();
+        record.trace = audit.end(&plan).await?;
         Ok((plan, record))
     }
 
@@ -159,26 +155,16 @@ impl<'a> Trial<'a> {
     /// Ends the nodes and all clients.
     async fn end_processes(self) -> Result<(Plan, RunRecord, Audit), RunError> {
         self.live.end();
-        let Trial {
-            plan,
-            rig,
-            observers,
-            audit,
-            load_monitor,
-            mut record,
-            ..
-        } = self;
-        record.machine_load = load_monitor.stop().await?;
+        let (mut record, rig, observers) = (self.record, self.rig, self.observers);
+        record.machine_load = self.load_monitor.stop().await?;
         record.facts.extend(rig.unasked_losses());
-        let nodes = plan.processes();
         let deaths = tokio::task::spawn_blocking(move || {
             observers.stop();
-            rig.stop(nodes);
-            rig.unload_disks().map(|()| rig.deaths())
+            rig.stop().map(|()| rig.deaths())
         });
-        // Be it at this very end.
+        // Also those who died while they were stopped.
         record.deaths = deaths.await??;
-        Ok((plan, record, audit))
+        Ok((self.plan, record, self.audit))
     }
 }
 

@@ -41,7 +41,7 @@ impl Trial<'_> {
 
     /// How a node stands now: later its log ends with its shutdown.
     fn status(&self, node: Node) -> NodeStatus {
-        let view = self.observers.cluster.view(node);
+        let view = self.cluster.view(node);
         let view = view.as_ref();
         NodeStatus {
             node: node.to_string(),

@@ -81,7 +81,7 @@ impl Trial<'_> {
             }
         };
         let records = injection.heal().await?;
-        self.record.not_asked = left(&records, &self.rig.in_force(self.plan.processes()));
+        self.record.not_asked = left(&records, &self.rig.in_force());
         if let Some(why) = &self.record.not_asked {
             self.live.print(&format!(
                 "{why}: whether the cluster recovers is not asked; judging what there is"
@@ -104,7 +104,7 @@ impl Trial<'_> {
 
     fn inject(&self) -> Result<Injection, RunError> {
         let context = InjectionContext {
-            cluster: self.observers.cluster.clone(),
+            cluster: self.cluster.clone(),
             clock: self.setting.clock,
             lines: self.faults.clone(),
             live: self.live.clone(),

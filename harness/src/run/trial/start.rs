@@ -29,7 +29,7 @@ impl Trial<'_> {
                 break;
             }
             let leader = match self.setting.target.tells_leader() {
-                true => self.observers.cluster.leader().map(|(leader, _)| leader),
+                true => self.cluster.leader().map(|(leader, _)| leader),
                 false => Some(turn % self.probers.len()),
             };
             let Some(node) = leader else {
@@ -98,7 +98,7 @@ impl Trial<'_> {
 
     /// A plan that asks for a defect must not silently try a sound node, or the other way round.
     fn check_defects(&self) -> Result<(), RunError> {
-        match self.observers.cluster.other_defects(&self.plan.defects) {
+        match self.cluster.other_defects(&self.plan.defects) {
             None => Ok(()),
             Some((node, runs)) => Err(RunError::Defects {
                 node,
