@@ -171,6 +171,12 @@ impl Plan {
         self.concurrency + self.patient + self.readers
     }
 
+    /// How many processes are at work at once: the workers, then the harness's own for each node.
+    /// One that retires is followed by the one whose number is this much higher.
+    pub(crate) fn process_stride(&self) -> u64 {
+        u64::from(self.workers()) + u64::from(self.nodes)
+    }
+
     /// What is shared out of the rate.
     fn shares(&self) -> u32 {
         shares([self.concurrency, self.patient, self.readers])

@@ -46,10 +46,8 @@ impl<'a> Coverage<'a> {
     /// the harness's own, do not count.
     pub(super) fn see(&mut self, operation: &Operation) {
         let (plan, end) = (&self.evidence.plan, self.evidence.record.phases.healed.0);
-        let workers = u64::from(plan.workers());
-        let stride = workers + u64::from(plan.nodes);
-        let worker = operation.invocation.process.0 % stride;
-        if worker < workers {
+        let worker = operation.invocation.process.0 % plan.process_stride();
+        if worker < u64::from(plan.workers()) {
             let request = TimedRequest::of(operation, end);
             self.request_rate.see(&request);
             self.activity.see(&operation.invocation);

@@ -9,7 +9,6 @@ mod start;
 use super::Setting;
 use super::audit::Audit;
 use super::error::RunError;
-use super::gate::Gate;
 use super::live::Live;
 use super::load_monitor::LoadMonitor;
 use super::observer::{ClusterObservers, ClusterView};
@@ -17,7 +16,7 @@ use super::recorder::{HistoryRecorder, Recorder};
 use super::recording::Recordings;
 use super::rig::Rig;
 use super::watch::watch;
-use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext};
+use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext, WorkerControl};
 use crate::evidence::{FaultLine, RunRecord};
 use crate::plan::Plan;
 use crate::target::ClientError;
@@ -27,7 +26,6 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use tokio::task::JoinSet;
-use tokio_util::sync::CancellationToken;
 
 /// A run between its first process and its last.
 pub(super) struct Trial<'a> {
@@ -42,17 +40,13 @@ pub(super) struct Trial<'a> {
     live: Arc<Live>,
     context: WorkerContext,
     faults: Recorder<FaultLine>,
-    gate: Gate,
+    control: WorkerControl,
     workers: JoinSet<Result<FinishedWorker, ClientError>>,
-    main_begun: CancellationToken,
-    clients_stop: CancellationToken,
     used_keys: BTreeSet<Key>,
     /// What workers have left open, each with its node.
     to_settle: VecDeque<Vec<Request>>,
     /// The harness's own processes, one for each node, apart from all workers.
     probers: Vec<ClientSession>,
-    /// A retired process is followed by the one this much further on.
-    stride: u64,
     probes: Arc<AtomicU64>,
     /// How it went so far.
     record: RunRecord,
@@ -89,9 +83,7 @@ impl<'a> Trial<'a> {
         }
         let context = context(&plan, setting, &rig, history);
         let first = u64::from(plan.workers());
-        let stride = first + u64::from(plan.nodes);
-        let prober =
-            |node| ClientSession::new(context.clone(), Process(first + node as u64), node, stride);
+        let prober = |node| ClientSession::new(context.clone(), Process(first + node as u64), node);
         Ok(Trial {
             probers: (0..usize::from(plan.nodes)).map(prober).collect(),
             plan,
@@ -104,13 +96,10 @@ impl<'a> Trial<'a> {
             live,
             context,
             faults: recordings.faults.recorder(),
-            gate: Gate::default(),
+            control: WorkerControl::default(),
             workers: JoinSet::new(),
-            main_begun: CancellationToken::new(),
-            clients_stop: CancellationToken::new(),
             used_keys: BTreeSet::new(),
             to_settle: VecDeque::new(),
-            stride,
             probes: Arc::default(),
             record,
         })
@@ -179,6 +168,7 @@ fn context(plan: &Plan, setting: &Setting, rig: &Rig, recorder: HistoryRecorder)
             usual: plan.op_timeout.0,
             whole_read: plan.whole_read_timeout.0,
         },
+        stride: plan.process_stride(),
     }
 }
 

@@ -40,6 +40,19 @@ pub(crate) struct WorkerContext {
     pub(crate) recorder: HistoryRecorder,
     /// When a worker gives up on an answer.
     pub(crate) deadlines: Deadlines,
+    /// A retired process is followed by the one this much further on.
+    pub(crate) stride: u64,
+}
+
+/// How a run steers its workers. Clones are the same.
+#[derive(Clone, Default)]
+pub(super) struct WorkerControl {
+    /// Closed while a scenario holds the workload.
+    pub(super) gate: Gate,
+    /// The warm-up is over.
+    pub(super) main_begun: CancellationToken,
+    /// No further operation begins.
+    pub(super) stop: CancellationToken,
 }
 
 /// After how long nobody waits for an answer any more.
@@ -66,20 +79,17 @@ pub(crate) struct ClientSession {
     context: WorkerContext,
     process: Process,
     node: usize,
-    /// Retired processes are followed by the one this much further on.
-    stride: u64,
     /// With the deadline that it was made for.
     client: Option<(Duration, Box<dyn Client>)>,
 }
 
 impl ClientSession {
     /// A process that works on that node (counted from 0).
-    pub(crate) fn new(context: WorkerContext, process: Process, node: usize, stride: u64) -> Self {
+    pub(crate) fn new(context: WorkerContext, process: Process, node: usize) -> Self {
         ClientSession {
             context,
             process,
             node,
-            stride,
             client: None,
         }
     }
@@ -127,7 +137,7 @@ impl ClientSession {
             Outcome::Ok(_) => self.client = Some((deadline, client)),
             // A connection that failed is not used again: an answer may still be on its way.
             Outcome::Fail(_) => {}
-            Outcome::Info(_) => self.process.0 += self.stride,
+            Outcome::Info(_) => self.process.0 += self.context.stride,
         }
         Ok(reply.outcome)
     }
@@ -201,21 +211,19 @@ pub(super) async fn work(
     mut session: ClientSession,
     mut requests: Box<dyn Requests>,
     mut pace: WorkerPace,
-    gate: Gate,
-    main_begun: CancellationToken,
-    stop: CancellationToken,
+    control: WorkerControl,
 ) -> Result<FinishedWorker, ClientError> {
     let mut used_keys = BTreeSet::new();
     loop {
         tokio::select! {
             biased;
-            () = stop.cancelled() => {
+            () = control.stop.cancelled() => {
                 let to_settle = requests.settle();
                 return Ok(FinishedWorker { used_keys, to_settle });
             }
-            () = async { pace.turn().await; gate.pass().await } => {}
+            () = async { pace.turn().await; control.gate.pass().await } => {}
         }
-        let phase = if main_begun.is_cancelled() {
+        let phase = if control.main_begun.is_cancelled() {
             RunPhase::Main
         } else {
             RunPhase::WarmUp
@@ -307,8 +315,9 @@ mod tests {
                 usual: Duration::from_secs(60),
                 whole_read: Duration::from_secs(600),
             },
+            stride: 1,
         };
-        let mut session = ClientSession::new(context, Process(0), 0, 1);
+        let mut session = ClientSession::new(context, Process(0), 0);
         let (add, read) = (Op::Add { element: 5 }, Op::ReadSet);
         for (op, ms) in [(&add, 60_000), (&read, 600_000), (&add, 60_000)] {
             let outcome = session.invoke(&op.into(), RunPhase::Main).await.unwrap();

@@ -18,22 +18,15 @@ impl Trial<'_> {
         for (worker, session) in self.plan.each_worker().zip(sessions) {
             let generator = worker.requests(&*self.setting.workload, seed);
             let pace = WorkerPace::new(&self.plan, worker);
-            let (begun, stop) = (self.main_begun.clone(), self.clients_stop.clone());
-            self.workers.spawn(work(
-                session,
-                generator,
-                pace,
-                self.gate.clone(),
-                begun,
-                stop,
-            ));
+            let control = self.control.clone();
+            self.workers.spawn(work(session, generator, pace, control));
         }
         self.live.begin(self.plan.time.0 + self.plan.warm_up.0);
         tokio::select! {
             () = sleep(self.plan.warm_up.0) => {}
             () = self.setting.interrupt.requested() => {}
         }
-        self.main_begun.cancel();
+        self.control.main_begun.cancel();
         self.record.phases.main = self.setting.clock.now();
         Ok(())
     }
@@ -45,7 +38,7 @@ impl Trial<'_> {
             let mut context = self.context.clone();
             context.deadlines.usual = worker.deadline;
             let process = Process(u64::from(worker.number));
-            let mut session = ClientSession::new(context, process, worker.node, self.stride);
+            let mut session = ClientSession::new(context, process, worker.node);
             let interrupt = self.setting.interrupt.clone();
             tokio::spawn(async move {
                 tokio::select! {
@@ -88,7 +81,7 @@ impl Trial<'_> {
             ));
         }
         self.record.phases.stopped = self.setting.clock.now();
-        self.clients_stop.cancel();
+        self.control.stop.cancel();
         while let Some(worker) = self.workers.join_next().await {
             self.collect(worker??);
         }
@@ -109,7 +102,7 @@ impl Trial<'_> {
             lines: self.faults.clone(),
             live: self.live.clone(),
             counters: self.context.recorder.counters.clone(),
-            gate: self.gate.clone(),
+            gate: self.control.gate.clone(),
             times: self.setting.target.times(),
         };
         Injection::start(&self.plan, &self.rig, context)
