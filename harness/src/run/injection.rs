@@ -5,28 +5,18 @@ use super::gate::Gate;
 use super::live::Live;
 use super::observer::ClusterView;
 use super::recorder::{Counters, Recorder};
-use super::rig::Rig;
 use super::scenario::{FaultStates, ScenarioRunner};
 use crate::clock::RunClock;
 use crate::evidence::FaultLine;
 use crate::plan::Plan;
 use crate::target::Times;
 use ordeal_nemesis::injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts};
-use std::collections::BTreeMap;
+use ordeal_nemesis::lever::Levers;
+use ordeal_nemesis::scenario::FaultState;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
-
-/// A cluster may need a while to find a leader, and a node to come back.
-fn patience(times: Times) -> Timeouts {
-    Timeouts {
-        leader: times.elect,
-        serving: times.serve,
-        refusal: Duration::from_secs(2),
-        members: Duration::from_secs(30),
-    }
-}
 
 /// A schedule being run.
 pub(super) struct Injection {
@@ -36,8 +26,11 @@ pub(super) struct Injection {
     ended: CancellationToken,
 }
 
-/// Who sees and hears of what happens, and what a scenario needs of the clients.
+/// What the nemesis has on its thread: what it is to do and with what, who sees and hears of it,
+/// and what a scenario needs of the clients.
 pub(super) struct InjectionContext {
+    pub(super) plan: Plan,
+    pub(super) levers: Levers,
     pub(super) cluster: Arc<ClusterView>,
     pub(super) clock: RunClock,
     pub(super) lines: Recorder<FaultLine>,
@@ -48,70 +41,66 @@ pub(super) struct InjectionContext {
     pub(super) times: Times,
 }
 
+impl InjectionContext {
+    /// Runs the plan's schedule or scenario until it is over, or `stop` is requested.
+    fn inject(&self, stop: &Stop, ended: &CancellationToken) -> Vec<FaultRecord> {
+        let (plan, fault_states) = (&self.plan, &FaultStates::of(&self.plan.schedule));
+        let sink = |event: FaultEvent| {
+            self.live.announce(&event, &fault_states.words(event.fault));
+            if event.what == FaultPhase::Installed {
+                fault_states.set(event.fault, FaultState::Installed);
+            }
+            self.lines.record(FaultLine::Fault(event));
+        };
+        let injector = &Injector {
+            nodes: plan.nodes,
+            spares: plan.processes() - plan.nodes,
+            levers: &self.levers,
+            observer: &*self.cluster,
+            clock: &|| self.clock.now().0,
+            sink: &sink,
+            stop,
+            seed: plan.seed,
+            // A cluster may need a while to find a leader, and a node to come back.
+            patience: Timeouts {
+                leader: self.times.elect,
+                serving: self.times.serve,
+                refusal: Duration::from_secs(2),
+                members: Duration::from_secs(30),
+            },
+        };
+        let Some(scenario) = &plan.scenario else {
+            return injector.run(&plan.schedule);
+        };
+        if let Some(disks) = &self.levers.disks {
+            disks.remember();
+        }
+        let runner = ScenarioRunner {
+            context: self,
+            injector,
+            fault_states,
+            start: Instant::now(),
+        };
+        runner.play(&scenario.script, || ended.cancel())
+    }
+}
+
 impl Injection {
     /// Begins to run the plan's schedule, counted from now.
-    pub(super) fn start(
-        plan: &Plan,
-        rig: &Rig,
-        context: InjectionContext,
-    ) -> Result<Self, RunError> {
-        let (levers, nodes, spares) = (rig.levers(), plan.nodes, plan.processes() - plan.nodes);
-        let (schedule, seed, stop) = (plan.schedule.clone(), plan.seed, Stop::new());
-        let (asked, done) = (stop.clone(), oneshot::channel());
-        let (fault_states, ended) = (FaultStates::default(), CancellationToken::new());
-        let (scenario, is_over) = (plan.scenario.clone(), ended.clone());
-        let longest_ms = plan.time.as_millis();
-        let inject = move || {
-            let in_words: BTreeMap<u32, String> = schedule
-                .faults
-                .iter()
-                .map(|f| (f.id, f.fault.to_string()))
-                .collect();
-            let sink = |event: FaultEvent| {
-                let scripted = fault_states.words(event.fault);
-                let fault = scripted.as_ref().or_else(|| in_words.get(&event.fault));
-                let fault = fault.map_or("", String::as_str);
-                context.live.announce(&event, fault);
-                if event.what == FaultPhase::Installed {
-                    fault_states.installed(event.fault);
-                }
-                context.lines.record(FaultLine::Fault(event));
-            };
-            let injector = Injector {
-                nodes,
-                spares,
-                levers: &levers,
-                observer: &*context.cluster,
-                clock: &|| context.clock.now().0,
-                sink: &sink,
-                stop: &asked,
-                seed,
-                patience: patience(context.times),
-            };
-            let records = match &scenario {
-                Some(scenario) => {
-                    let runner = ScenarioRunner {
-                        context: &context,
-                        fault_states: &fault_states,
-                        longest_ms,
-                    };
-                    runner.play(&scenario.script, &injector, || is_over.cancel())
-                }
-                None => injector.run(&schedule),
-            };
-            // Nobody listens any more only where the run has failed already.
-            drop(done.0.send(records));
+    pub(super) fn start(context: InjectionContext) -> Result<Self, RunError> {
+        let (stop, ended) = (Stop::new(), CancellationToken::new());
+        let (sender, records) = oneshot::channel();
+        let injection = Injection {
+            stop: stop.clone(),
+            records,
+            ended: ended.clone(),
         };
+        // Nobody listens any more only where the run has failed already.
+        let inject = move || drop(sender.send(context.inject(&stop, &ended)));
         let name = "nemesis".to_owned();
-        std::thread::Builder::new()
-            .name(name.clone())
-            .spawn(inject)
-            .map_err(|source| RunError::Thread { name, source })?;
-        Ok(Injection {
-            stop,
-            records: done.1,
-            ended,
-        })
+        let thread = std::thread::Builder::new().name(name.clone()).spawn(inject);
+        thread.map_err(|source| RunError::Thread { name, source })?;
+        Ok(injection)
     }
 
     /// Waits until a scenario has no more steps; of a schedule, for ever.

@@ -12,7 +12,7 @@ use ordeal_nemesis::process::State;
 use ordeal_nemesis::scenario::{
     Act, FaultState, NodeObservation, Observation, Play, Script, StepStatus,
 };
-use ordeal_nemesis::{Effect, Fault, Node, PlannedFault};
+use ordeal_nemesis::{Effect, Node, PlannedFault, Schedule};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::thread::{Scope, ScopedJoinHandle};
@@ -22,20 +22,34 @@ use std::time::{Duration, Instant};
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 /// What became of each fault so far, and what each is in words.
-#[derive(Default)]
 pub(super) struct FaultStates(Mutex<BTreeMap<u32, (String, FaultState)>>);
 
 impl FaultStates {
-    /// It is proven to be in force.
-    pub(super) fn installed(&self, id: u32) {
-        if let Some((_, state)) = self.0.lock().get_mut(&id) {
-            *state = FaultState::Installed;
+    /// Knows the words of these faults; those of a scenario come as they are injected.
+    pub(super) fn of(schedule: &Schedule) -> Self {
+        let states = FaultStates(Mutex::default());
+        schedule
+            .faults
+            .iter()
+            .for_each(|planned| states.add(planned));
+        states
+    }
+
+    fn add(&self, planned: &PlannedFault) {
+        let entry = (planned.fault.to_string(), FaultState::Begun);
+        self.0.lock().insert(planned.id, entry);
+    }
+
+    pub(super) fn set(&self, id: u32, state: FaultState) {
+        if let Some(entry) = self.0.lock().get_mut(&id) {
+            entry.1 = state;
         }
     }
 
     /// What it is.
-    pub(super) fn words(&self, id: u32) -> Option<String> {
-        self.0.lock().get(&id).map(|(words, _)| words.clone())
+    pub(super) fn words(&self, id: u32) -> String {
+        let words = self.0.lock().get(&id).map(|(words, _)| words.clone());
+        words.unwrap_or_default()
     }
 
     fn over(&self, record: &FaultRecord) {
@@ -49,9 +63,7 @@ impl FaultStates {
             healed: record.healed,
             words,
         };
-        if let Some(entry) = self.0.lock().get_mut(&record.planned.id) {
-            entry.1 = state;
-        }
+        self.set(record.planned.id, state);
     }
 }
 
@@ -59,8 +71,9 @@ impl FaultStates {
 pub(super) struct ScenarioRunner<'a> {
     pub(super) context: &'a InjectionContext,
     pub(super) fault_states: &'a FaultStates,
-    /// How long a fault lasts that nothing heals, in milliseconds.
-    pub(super) longest_ms: u64,
+    pub(super) injector: &'a Injector<'a>,
+    /// When it began.
+    pub(super) start: Instant,
 }
 
 /// A fault on its thread, and how it is told to heal.
@@ -73,16 +86,8 @@ struct RunningFault<'scope> {
 impl ScenarioRunner<'_> {
     /// Plays the script to its end, or until a stop is requested; then heals everything and lets
     /// the workers go on. `ended` is called when there are no more steps.
-    pub(super) fn play(
-        &self,
-        script: &Script,
-        injector: &Injector<'_>,
-        ended: impl FnOnce(),
-    ) -> Vec<FaultRecord> {
-        if let Some(disks) = &injector.levers.disks {
-            disks.remember();
-        }
-        let start = Instant::now();
+    pub(super) fn play(&self, script: &Script, ended: impl FnOnce()) -> Vec<FaultRecord> {
+        let injector = self.injector;
         let mut play = Play::new(script, injector.nodes, injector.seed);
         let mut records: Vec<FaultRecord> = std::thread::scope(|scope| {
             let mut running = Vec::new();
@@ -99,7 +104,7 @@ impl ScenarioRunner<'_> {
                 let turn = if injector.stop.is_requested() {
                     play.give_up(now_ns, "the run ended before it was done")
                 } else {
-                    play.look(&self.see(injector, start), now_ns)
+                    play.look(&self.see(), now_ns)
                 };
                 let moves = turn
                     .told
@@ -113,7 +118,7 @@ impl ScenarioRunner<'_> {
                     self.context.lines.record(FaultLine::Step(event));
                 }
                 for act in turn.acts {
-                    self.carry_out(act, injector, start, scope, &mut running);
+                    self.carry_out(act, scope, &mut running);
                 }
                 if turn.end.is_some() {
                     break;
@@ -132,8 +137,6 @@ impl ScenarioRunner<'_> {
     fn carry_out<'scope, 'env>(
         &'env self,
         act: Act,
-        injector: &'env Injector<'env>,
-        start: Instant,
         scope: &'scope Scope<'scope, 'env>,
         running: &mut Vec<RunningFault<'scope>>,
     ) {
@@ -145,16 +148,21 @@ impl ScenarioRunner<'_> {
                 .filter(|fault| ids.contains(&fault.planned.id))
                 .for_each(|fault| fault.heal.request()),
             Act::Inject { id, fault, lasts } => {
-                let planned = self.planned(id, fault, lasts, start);
-                let words = planned.fault.to_string();
-                self.fault_states
-                    .0
-                    .lock()
-                    .insert(id, (words, FaultState::Begun));
+                let at_ms = millis(self.start.elapsed());
+                // What nothing heals lasts until the time is up.
+                let left_ms = self.context.plan.time.as_millis().saturating_sub(at_ms);
+                let for_ms = lasts.map_or(left_ms.max(1), millis);
+                let planned = PlannedFault {
+                    id,
+                    at_ms,
+                    for_ms,
+                    fault,
+                };
+                self.fault_states.add(&planned);
                 let heal = Stop::new();
                 let (mine, until) = (planned.clone(), heal.clone());
                 let thread = scope.spawn(move || {
-                    let record = injector.inject(&mine, &until);
+                    let record = self.injector.inject(&mine, &until);
                     self.fault_states.over(&record);
                     record
                 });
@@ -167,25 +175,8 @@ impl ScenarioRunner<'_> {
         }
     }
 
-    fn planned(
-        &self,
-        id: u32,
-        fault: Fault,
-        lasts: Option<Duration>,
-        start: Instant,
-    ) -> PlannedFault {
-        let at_ms = millis(start.elapsed());
-        let left_ms = self.longest_ms.saturating_sub(at_ms).max(1);
-        PlannedFault {
-            id,
-            at_ms,
-            for_ms: lasts.map_or(left_ms, millis),
-            fault,
-        }
-    }
-
-    fn see(&self, injector: &Injector<'_>, start: Instant) -> Observation {
-        let processes = injector.levers.processes.as_deref();
+    fn see(&self) -> Observation {
+        let processes = self.injector.levers.processes.as_deref();
         let node = |node: Node| {
             let view = self.context.cluster.view(node);
             let state = processes.map(|processes| processes.state(node));
@@ -200,9 +191,9 @@ impl ScenarioRunner<'_> {
         };
         let fault_states = self.fault_states.0.lock();
         Observation {
-            now_ms: millis(start.elapsed()),
+            now_ms: millis(self.start.elapsed()),
             leaders: self.context.cluster.leaders(),
-            nodes: Node::first(injector.nodes).map(node).collect(),
+            nodes: Node::first(self.injector.nodes).map(node).collect(),
             under_way: self.context.counters.under_way(),
             faults: fault_states
                 .iter()

@@ -96,7 +96,9 @@ impl Trial<'_> {
     }
 
     fn inject(&self) -> Result<Injection, RunError> {
-        let context = InjectionContext {
+        Injection::start(InjectionContext {
+            plan: self.plan.clone(),
+            levers: self.rig.levers(),
             cluster: self.cluster.clone(),
             clock: self.setting.clock,
             lines: self.faults.clone(),
@@ -104,8 +106,7 @@ impl Trial<'_> {
             counters: self.context.recorder.counters.clone(),
             gate: self.control.gate.clone(),
             times: self.setting.target.times(),
-        };
-        Injection::start(&self.plan, &self.rig, context)
+        })
     }
 
     fn collect(&mut self, worker: FinishedWorker) {
