@@ -12,34 +12,44 @@
 //! Ctrl-C cuts the main phase short: what is installed is healed, and everything after it happens
 //! as if the time were up. A second one ends the process, and the sandbox with it.
 
-mod administration;
+// The phases, and what ends them early.
+mod error;
+mod guard;
+mod interrupt;
+mod trial;
+
+// The cluster, and who looks at it.
 mod audit;
 mod backoff;
-
-mod coverage;
-mod error;
-mod finished;
-mod gate;
-mod guard;
-mod injection;
-mod inspection;
-mod interrupt;
-mod judge;
-mod live;
 mod load_monitor;
 mod namespace;
 mod observer;
-mod page_cache;
+mod rig;
+
+// Clients.
+mod gate;
+mod inspection;
+mod worker;
+
+// Faults.
+mod administration;
+mod injection;
+mod scenario;
+mod unhealed;
+
+// What is taken down, and shown meanwhile.
+mod live;
 mod recorder;
 mod recording;
-mod recovery;
-mod rig;
-mod scenario;
-mod steps;
-mod trial;
-mod unhealed;
 mod watch;
-mod worker;
+
+// From the evidence to the verdict.
+mod coverage;
+mod finished;
+mod judge;
+mod page_cache;
+mod recovery;
+mod steps;
 
 pub(crate) use error::RunError;
 pub(crate) use finished::open_judged;

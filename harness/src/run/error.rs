@@ -1,7 +1,7 @@
 //! Why a run fails: the harness, and not the target.
 
 use super::recorder::NotWhole;
-use crate::store::{HistoryError, StoreError};
+use crate::store::StoreError;
 use crate::target::ClientError;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::disk::DiskError;
@@ -25,9 +25,6 @@ pub(crate) enum RunError {
     /// The evidence is not whole.
     #[error(transparent)]
     Record(#[from] NotWhole),
-    /// The evidence cannot be read back.
-    #[error(transparent)]
-    History(#[from] HistoryError),
     /// The run's folder cannot be written.
     #[error(transparent)]
     Store(#[from] StoreError),

@@ -1,10 +1,11 @@
 //! A run between its first process and its last: what each phase needs, and what it has found.
 //!
-//! The phases are in files of their own, in their order: `start.rs`, `clients.rs`, `after_heal.rs`.
+//! Start and stop are here. Between them come `first_write.rs`, `main_phase.rs` with the warm-up,
+//! and `after_heal.rs` with recovery and the final reads.
 
 mod after_heal;
-mod clients;
-mod start;
+mod first_write;
+mod main_phase;
 
 use super::Setting;
 use super::audit::Audit;
