@@ -66,18 +66,17 @@ pub(crate) struct AxisVerdict {
 }
 
 impl AxisVerdict {
-    /// The axis as its findings have it; `nothing` is said where there are none.
-    pub(crate) fn of(findings: Vec<Finding>, nothing: (Validity, &str)) -> Self {
+    /// The axis as its findings have it; unknown where there are none.
+    pub(crate) fn of(findings: Vec<Finding>) -> Self {
         let worst = findings.iter().map(|finding| finding.validity).max();
         let alike = findings.iter().filter(|one| Some(one.validity) == worst);
         let says: Vec<&str> = alike.map(|one| one.summary.as_str()).collect();
-        let (validity, summary) = match worst {
-            None => (nothing.0, nothing.1.to_owned()),
-            Some(validity) => (validity, says.join("; ")),
-        };
         AxisVerdict {
-            validity,
-            summary,
+            validity: worst.unwrap_or(Validity::Unknown),
+            summary: match worst {
+                Some(_) => says.join("; "),
+                None => "this workload has no check for it".to_owned(),
+            },
             findings,
         }
     }
@@ -117,16 +116,6 @@ pub(crate) struct Timing {
     pub(crate) checking_ms: u64,
 }
 
-impl From<Finding> for AxisVerdict {
-    fn from(finding: Finding) -> Self {
-        AxisVerdict {
-            validity: finding.validity,
-            summary: finding.summary.clone(),
-            findings: vec![finding],
-        }
-    }
-}
-
 impl Verdict {
     /// The axes in the order in which they are told, with what they rest on.
     pub(crate) fn axes(&self) -> [(&'static str, &AxisVerdict); 4] {
@@ -153,7 +142,7 @@ impl Verdict {
             let kept = before.findings.into_iter();
             let kept: Vec<Finding> = kept.filter(|old| !is_new(&old.check)).collect();
             findings.extend(kept);
-            AxisVerdict::of(findings, (new.validity, &new.summary))
+            AxisVerdict::of(findings)
         };
         Verdict {
             consistency: over(self.consistency, before.consistency),
@@ -389,13 +378,14 @@ mod tests {
             finding(Validity::Invalid, "bad"),
             finding(Validity::Invalid, "worse"),
         ];
-        let axis = AxisVerdict::of(findings, (Validity::Unknown, "nothing"));
+        let axis = AxisVerdict::of(findings);
         assert_eq!(
             (axis.validity, axis.summary.as_str()),
             (Validity::Invalid, "bad; worse")
         );
-        let empty = AxisVerdict::of(Vec::new(), (Validity::Unknown, "nothing was looked at"));
-        assert_eq!(empty.summary, "nothing was looked at");
+        let empty = AxisVerdict::of(Vec::new());
+        assert_eq!(empty.validity, Validity::Unknown);
+        assert_eq!(empty.summary, "this workload has no check for it");
     }
 
     #[test]

@@ -74,7 +74,7 @@ impl<'a> Coverage<'a> {
         let rate = self.request_rate.finding(evidence);
         findings.extend(rate.clone());
         findings.extend(self.activity.finding());
-        let axis = AxisVerdict::of(findings, (Validity::Unknown, ""));
+        let axis = AxisVerdict::of(findings);
         match rate {
             // It is told whatever else there is to say.
             Some(rate) if rate.validity != axis.validity => AxisVerdict {

@@ -20,7 +20,7 @@ use crate::evidence::Evidence;
 use crate::failure::Failure;
 use crate::verdict::{AxisVerdict, FORMAT, OperationCounts, Timing, Verdict};
 use ordeal_checker::history::{Event, EventKind};
-use ordeal_checker::verdict::{Finding, Validity};
+use ordeal_checker::verdict::Finding;
 use ordeal_nemesis::allocator::release_free_memory;
 use ordeal_workloads::check::{Effort, Unjudgeable, judge_all};
 use ordeal_workloads::pairing::{Operation, Pairing};
@@ -113,7 +113,10 @@ pub(crate) fn judge(
             ..outcomes.all
         },
         coverage: coverage.finish(),
-        trace: record.trace.clone().map(AxisVerdict::from),
+        trace: record
+            .trace
+            .clone()
+            .map(|found| AxisVerdict::of(vec![found])),
         interrupted: record.interrupted.clone(),
         signal: record.signal,
         timing: Timing {
@@ -133,18 +136,15 @@ pub(crate) fn judge(
 /// may have brought it about.
 fn promised(mut found: Vec<Finding>, evidence: &Evidence) -> AxisVerdict {
     found.extend(page_cache::finding(&found, &evidence.record.faults));
-    AxisVerdict::of(
-        found,
-        (Validity::Unknown, "this workload has no check for it"),
-    )
+    AxisVerdict::of(found)
 }
 
 /// How many operations ended how.
 #[derive(Debug, Default)]
 struct OutcomeCounts {
     all: OperationCounts,
-    /// Of the final reads, answered and not.
-    last: (u64, u64),
+    final_reads_answered: u64,
+    final_reads_unanswered: u64,
 }
 
 impl OutcomeCounts {
@@ -157,8 +157,8 @@ impl OutcomeCounts {
             EventKind::Info => self.all.info += 1,
         }
         if event.phase.as_deref() == Some("final") {
-            self.last.0 += u64::from(is_ok);
-            self.last.1 += u64::from(!is_ok);
+            self.final_reads_answered += u64::from(is_ok);
+            self.final_reads_unanswered += u64::from(!is_ok);
         }
     }
 }

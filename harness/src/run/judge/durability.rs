@@ -19,7 +19,10 @@ pub(super) fn axis(
 /// answer is one all the same, and who got none knows nothing.
 fn final_reads(evidence: &Evidence, outcomes: &OutcomeCounts) -> Option<Finding> {
     let why = evidence.record.not_asked.as_ref()?;
-    let (answered, unanswered) = outcomes.last;
+    let (answered, unanswered) = (
+        outcomes.final_reads_answered,
+        outcomes.final_reads_unanswered,
+    );
     let (validity, words) = match answered {
         0 => (Validity::Unknown, "no final read was answered".to_owned()),
         _ => (

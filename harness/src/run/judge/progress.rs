@@ -67,7 +67,7 @@ fn axis(evidence: &Evidence, recovery: &Recovery) -> AxisVerdict {
     let expectations = steps::expectations(evidence);
     findings.extend(expectations.map(|found| in_time(found, evidence, at.main, at.stopped)));
     findings.extend(page_cache::finding(&findings, &record.faults));
-    AxisVerdict::of(findings, (Validity::Unknown, ""))
+    AxisVerdict::of(findings)
 }
 
 /// What was to happen in time between these, and did not, is not known to be the target's fault
