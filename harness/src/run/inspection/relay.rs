@@ -48,14 +48,12 @@ struct RelayState {
     disruption: Disruption,
     /// Nothing more is asked until somebody has seen what came of it.
     is_paused: bool,
-    /// Something of an answer went through since the disruption was asked for.
-    has_responded: bool,
-    /// Something of a request went through after the cut.
-    is_retried: bool,
+    /// What went through since the disruption was asked for.
+    connection: BrokenConnection,
 }
 
 /// What came of a cut.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct BrokenConnection {
     /// Something of an answer had gone through before.
     pub(super) has_responded: bool,
@@ -88,10 +86,10 @@ impl RelayState {
         };
         match (action, direction) {
             (RelayAction::Forward, Direction::Response) => {
-                self.has_responded |= self.disruption != Disruption::Triggered;
+                self.connection.has_responded |= self.disruption != Disruption::Triggered;
             }
             (RelayAction::Forward, Direction::Request) => {
-                self.is_retried |= self.disruption == Disruption::Triggered;
+                self.connection.is_retried |= self.disruption == Disruption::Triggered;
             }
             _ => (self.disruption, self.is_paused) = (Disruption::Triggered, true),
         }
@@ -150,10 +148,7 @@ impl Relay {
     /// What came of it, if it came to that; from now on everything goes through.
     pub(super) fn broken(&self) -> Option<BrokenConnection> {
         let state = self.state.send_replace(RelayState::default());
-        (state.disruption == Disruption::Triggered).then_some(BrokenConnection {
-            has_responded: state.has_responded,
-            is_retried: state.is_retried,
-        })
+        (state.disruption == Disruption::Triggered).then_some(state.connection)
     }
 }
 
@@ -219,11 +214,7 @@ pub(super) fn listening(network: &dyn Network) -> io::Result<BTreeSet<SocketAddr
         let look = network.namespace(node).spawn("ports", ports)?;
         let ports = look.join().expect("reading a file does not panic")?;
         let address = network.address(node);
-        all.extend(
-            ports
-                .into_iter()
-                .map(|port| SocketAddr::from((address, port))),
-        );
+        all.extend(ports.iter().map(|port| SocketAddr::from((address, *port))));
     }
     Ok(all)
 }
@@ -237,7 +228,7 @@ pub(super) fn listeners(
     places: BTreeSet<SocketAddr>,
 ) -> io::Result<Vec<net::TcpListener>> {
     let bind = move || places.into_iter().map(net::TcpListener::bind).collect();
-    let bound = stand_in.spawn("doors", bind)?.join();
+    let bound = stand_in.spawn("listeners", bind)?.join();
     bound.expect("opening sockets does not panic")
 }
 
@@ -281,9 +272,9 @@ mod tests {
         let actions = parts.map(|direction| state.action_for(direction));
         assert_eq!(actions[..3], [RelayAction::Forward; 3]);
         assert_eq!(actions[3], RelayAction::Cut);
-        assert!(state.has_responded && state.is_paused && !state.is_retried);
+        assert!(state.connection.has_responded && state.is_paused && !state.connection.is_retried);
         assert_eq!(state.action_for(Direction::Request), RelayAction::Forward);
-        assert!(state.is_retried);
+        assert!(state.connection.is_retried);
     }
 
     #[test]
