@@ -129,8 +129,8 @@ impl RunFolder {
     ///
     /// # Errors
     /// If it cannot be made.
-    pub(crate) fn node(&self, node: &str) -> Result<PathBuf, StoreError> {
-        let path = self.path.join("nodes").join(node);
+    pub(crate) fn node(&self, node: Node) -> Result<PathBuf, StoreError> {
+        let path = self.path.join(format!("nodes/{node}"));
         fs::create_dir_all(&path).map_err(self.fails("make the folder", &path))?;
         Ok(path)
     }
@@ -139,7 +139,7 @@ impl RunFolder {
     ///
     /// # Errors
     /// If it cannot be made.
-    pub(crate) fn node_data(&self, node: &str) -> Result<PathBuf, StoreError> {
+    pub(crate) fn node_data(&self, node: Node) -> Result<PathBuf, StoreError> {
         let path = self.node(node)?.join("data");
         fs::create_dir_all(&path).map_err(self.fails("make the folder", &path))?;
         Ok(path)

@@ -68,18 +68,10 @@ pub(crate) fn scenario(name: &Path) -> Result<Draft, PlanError> {
 
 /// What each scenario shows, and how it ends.
 pub(crate) fn summaries() -> Vec<(&'static str, String)> {
-    #[derive(serde::Deserialize)]
-    struct File {
-        scenario: ScenarioHeader,
-    }
-    #[derive(serde::Deserialize)]
-    struct ScenarioHeader {
-        summary: String,
-        #[serde(default)]
-        exit: u8,
-    }
-    let told = SCENARIOS.iter().map(|(name, text)| {
-        let head = toml::from_str::<File>(text).map(|file| file.scenario);
+    let told = SCENARIOS.iter().map(|(name, _)| {
+        let head = scenario(Path::new(name))
+            .ok()
+            .and_then(|draft| draft.scenario);
         let head = head.expect("a test reads every scenario that is brought along");
         (*name, format!("{} (exit {})", head.summary, head.exit))
     });

@@ -42,9 +42,9 @@ impl fmt::Display for Scenario {
 #[serde(deny_unknown_fields)]
 pub(crate) struct ScenarioDraft {
     name: String,
-    summary: String,
+    pub(super) summary: String,
     #[serde(default)]
-    exit: u8,
+    pub(super) exit: u8,
     #[serde(default)]
     step: Vec<Spanned<StepDraft>>,
     /// Which file it stands in, and in which of its lines each step does.
@@ -106,10 +106,8 @@ impl ScenarioDraft {
         }
         if let Some(close) = script.too_close(nodes).filter(|_| !unsurvivable) {
             let [(step, forgets), (other_step, other)] = close;
-            return Err(error(
-                step,
-                too_close((step, &forgets), (other_step, &other)),
-            ));
+            let why = too_close((step, &forgets), (other_step, &other));
+            return Err(error(step, why));
         }
         let (time, least) = (plan.time.0, least(&script));
         if time < least {

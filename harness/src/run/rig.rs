@@ -24,7 +24,6 @@ use rand::Rng;
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
@@ -220,7 +219,7 @@ fn disks(
     };
     let mut paths = BTreeMap::new();
     for node in Node::first(plan.processes()) {
-        paths.insert(node, setting.folder.node_data(&node.to_string())?);
+        paths.insert(node, setting.folder.node_data(node)?);
     }
     Ok(match means {
         DiskBackend::Fuse => {
@@ -254,7 +253,7 @@ fn commands(
     let cluster = setting.folder.name();
     let mut commands = BTreeMap::new();
     for node in Node::first(plan.processes()) {
-        let folder: PathBuf = setting.folder.node(&node.to_string())?;
+        let folder = setting.folder.node(node)?;
         let data_dir = folder.join("data");
         let program = setting.target.command(&NodeSpec {
             id: node.0,
