@@ -1,6 +1,6 @@
 //! What a client program says, one JSON object a line, as the completion of an operation.
 
-use crate::target::{Completion, Reply};
+use crate::target::{Completion, Outcome, Reason, Reply};
 use ordeal_workloads::request::misspelt;
 use ordeal_workloads::text::number_in;
 use ordeal_workloads::{Op, Request, Ret};
@@ -11,21 +11,8 @@ use serde_json::Value;
 pub(super) struct ProgramResponse {
     /// Which request it answers, where it says so.
     pub(super) id: Option<u64>,
-    /// What became of it.
-    pub(super) end: ProgramOutcome,
-    term: Option<u64>,
-    index: Option<u64>,
-}
-
-/// What became of a request.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) enum ProgramOutcome {
-    /// It happened, with this result.
-    Ok(Value),
-    /// It surely did not happen.
-    Fail(String),
-    /// Nobody knows; what it was to take, where that is known.
-    Info(String, Option<Value>),
+    /// What it says, not yet checked against that request.
+    pub(super) reply: Reply,
 }
 
 impl ProgramResponse {
@@ -46,7 +33,7 @@ impl ProgramResponse {
                 number.ok_or_else(|| format!("`{name}` is {value}, and no number"))
             }
         };
-        let (id, term, index) = (number("id")?, number("term")?, number("index")?);
+        let (id, term, log_index) = (number("id")?, number("term")?, number("index")?);
         let taken = members.remove("taken");
         let mut ends = members.into_iter();
         let wants = "an answer has one of `ok`, `fail` and `info`";
@@ -57,31 +44,26 @@ impl ProgramResponse {
             Value::String(why) => why,
             other => other.to_string(),
         };
-        let end = match name.as_str() {
-            "ok" => ProgramOutcome::Ok(value),
-            "fail" => ProgramOutcome::Fail(why(value)),
-            "info" => ProgramOutcome::Info(why(value), taken.clone()),
+        let mut reply = match name.as_str() {
+            "ok" => Reply::ok(value),
+            "fail" => Reply::fail("FAIL", why(value)),
+            "info" => Reply::info("INFO", why(value)),
             other => return Err(format!("`{other}` means nothing: {wants}")),
         };
-        if taken.is_some() && !matches!(end, ProgramOutcome::Info(..)) {
+        if taken.is_some() && !reply.outcome.is_info() {
             return Err("`taken` goes with `info` only".to_owned());
         }
-        Ok(ProgramResponse {
-            id,
-            end,
-            term,
-            index,
-        })
+        (reply.term, reply.log_index, reply.taken) = (term, log_index, taken);
+        Ok(ProgramResponse { id, reply })
     }
 
     /// The same with the number in the place of each long text that is whole.
-    pub(super) fn in_numbers(self) -> Self {
-        let end = match self.end {
-            ProgramOutcome::Ok(value) => ProgramOutcome::Ok(in_numbers(value)),
-            ProgramOutcome::Info(why, taken) => ProgramOutcome::Info(why, taken.map(in_numbers)),
-            fail => fail,
-        };
-        ProgramResponse { end, ..self }
+    pub(super) fn in_numbers(mut self) -> Self {
+        if let Outcome::Ok(result) = &mut self.reply.outcome {
+            *result = in_numbers(result.take());
+        }
+        self.reply.taken = self.reply.taken.map(in_numbers);
+        self
     }
 
     /// The same as the completion of that operation.
@@ -89,20 +71,19 @@ impl ProgramResponse {
     /// # Errors
     /// If it cannot be one: what the operation wants.
     pub(super) fn completion(self, op: &Op) -> Result<Completion, String> {
-        let completion = match self.end {
-            ProgramOutcome::Fail(why) => Completion::fail("FAIL", why),
-            ProgramOutcome::Info(why, _) => Completion::info("INFO", why),
-            ProgramOutcome::Ok(value) => ok(op, &value)?,
+        let reply = self.reply;
+        let completion = match reply.outcome {
+            Outcome::Fail(Reason(why)) => Completion::fail(&reply.code, why),
+            Outcome::Info(Reason(why)) => Completion::info(&reply.code, why),
+            Outcome::Ok(value) => ok(op, &value)?,
         };
         Ok(Completion {
-            term: self.term,
-            log_index: self.index,
+            term: reply.term,
+            log_index: reply.log_index,
             ..completion
         })
     }
-}
 
-impl ProgramResponse {
     /// The same as the reply to any request.
     ///
     /// # Errors
@@ -111,29 +92,19 @@ impl ProgramResponse {
         if let Some(op) = request.op() {
             return Ok(self.completion(&op)?.into());
         }
-        let reply = match self.end {
-            ProgramOutcome::Fail(why) => Reply::fail("FAIL", why),
-            ProgramOutcome::Info(why, taken) => {
-                taken.iter().try_for_each(|taken| request.fits(taken))?;
-                Reply {
-                    taken,
-                    ..Reply::info("INFO", why)
-                }
+        let mut reply = self.reply;
+        if let Some(taken) = &reply.taken {
+            request.fits(taken)?;
+        }
+        if let Outcome::Ok(result) = &mut reply.outcome {
+            request.fits(result)?;
+            match request.f {
+                "read" => make_read_integers(result),
+                "txn" => make_steps_integers(result),
+                _ => {}
             }
-            ProgramOutcome::Ok(result) => {
-                request.fits(&result)?;
-                Reply::ok(match request.f {
-                    "read" => numbers(result),
-                    "txn" => steps_with_numbers(result),
-                    _ => result,
-                })
-            }
-        };
-        Ok(Reply {
-            term: self.term,
-            log_index: self.index,
-            ..reply
-        })
+        }
+        Ok(reply)
     }
 }
 
@@ -190,20 +161,29 @@ fn ok(op: &Op, value: &Value) -> Result<Completion, String> {
     })
 }
 
-/// What was read, with a number for each value that is none.
-fn numbers(read: Value) -> Value {
+/// Puts a number in the place of each value that was read and is none.
+fn make_read_integers(read: &mut Value) {
     match read {
-        Value::Null => Value::Null,
-        Value::Object(members) => {
-            let members = members.into_iter();
-            Value::Object(
-                members
-                    .map(|(name, value)| (name, integer(&value).into()))
-                    .collect(),
-            )
-        }
-        value => integer(&value).into(),
+        Value::Null => {}
+        Value::Object(members) => members.values_mut().for_each(make_integer),
+        value => make_integer(value),
     }
+}
+
+/// The same for the reads among the steps of a transaction.
+fn make_steps_integers(steps: &mut Value) {
+    let steps = steps.as_array_mut().into_iter().flatten();
+    for read in steps.filter(|step| step[0] == "r") {
+        match &mut read[2] {
+            Value::Null => {}
+            Value::Array(items) => items.iter_mut().for_each(make_integer),
+            value => make_integer(value),
+        }
+    }
+}
+
+fn make_integer(value: &mut Value) {
+    *value = integer(value).into();
 }
 
 /// The number; anything else as one below zero, which no client ever writes, and the same one each
@@ -215,21 +195,6 @@ pub(in crate::target) fn integer(value: &Value) -> i64 {
         let hash = value.to_string().bytes().fold(0xcbf2_9ce4_8422_2325, mix);
         -1 - i64::try_from(hash >> 24).expect("40 bits")
     })
-}
-
-/// The steps of a transaction, whose reads have a number for each value that is none.
-fn steps_with_numbers(mut steps: Value) -> Value {
-    let reads = steps.as_array_mut().into_iter().flatten();
-    for read in reads.filter(|step| step[0] == "r") {
-        match &mut read[2] {
-            Value::Null => {}
-            Value::Array(items) => items
-                .iter_mut()
-                .for_each(|item| *item = integer(item).into()),
-            value => *value = integer(value).into(),
-        }
-    }
-    steps
 }
 
 #[cfg(test)]
@@ -283,11 +248,11 @@ mod tests {
         let (number, whole) = texts.max_by_key(|(_, text)| text.len()).unwrap();
         let read = |text: &str| {
             let answer = ProgramResponse::parse(&json!({ "ok": [text] }).to_string()).unwrap();
-            answer.in_numbers().end
+            answer.in_numbers().reply.outcome
         };
-        assert_eq!(read(&whole), ProgramOutcome::Ok(json!([number])));
+        assert_eq!(read(&whole), Outcome::Ok(json!([number])));
         let cut = &whole[..whole.len() - 1];
-        assert_eq!(read(cut), ProgramOutcome::Ok(json!([cut[..FOREIGN_MAX]])));
+        assert_eq!(read(cut), Outcome::Ok(json!([cut[..FOREIGN_MAX]])));
     }
 
     #[test]

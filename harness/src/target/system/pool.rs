@@ -1,12 +1,12 @@
 //! Client programs that wait for work, by the node that they talk to, and from where. Workers drop
 //! a client after each failure; to start an interpreter each time would be most of a run.
 
-use super::answer::{ProgramOutcome, ProgramResponse};
+use super::answer::ProgramResponse;
 use super::description::ClientProgram;
 use super::program::{Program, ProtocolViolation, StderrLog, network};
 use super::request::ProgramRequest;
-use crate::target::{Boxed, Client, ClientError, Completion, Reply};
-use ordeal_workloads::Op;
+use crate::target::{Boxed, Client, ClientError, Completion, Outcome, Reply};
+use ordeal_workloads::{Op, Request};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -124,9 +124,9 @@ impl PooledClient {
         let request = ProgramRequest::about("setup");
         let answer = self.program.ask(request, within, Some(self.slot.clone()));
         let answer = tokio::time::timeout(within, answer).await;
-        match answer.map(|answer| answer.map(|answer| answer.end)) {
-            Ok(Some(ProgramOutcome::Ok(_))) => Ok(()),
-            Ok(Some(ProgramOutcome::Fail(why) | ProgramOutcome::Info(why, _))) => Err(why),
+        match answer.map(|answer| answer.map(|answer| answer.reply.outcome)) {
+            Ok(Some(Outcome::Ok(_))) => Ok(()),
+            Ok(Some(Outcome::Fail(why) | Outcome::Info(why))) => Err(why.0),
             Ok(None) => Err("the client program ended".to_owned()),
             Err(_) => Err(format!("no answer within {within:?}")),
         }
@@ -135,7 +135,7 @@ impl PooledClient {
     /// What the program says of a request; what is no such thing is its own mistake.
     async fn answered<T>(
         &self,
-        operation: &ordeal_workloads::Request,
+        operation: &Request,
         read: impl FnOnce(ProgramResponse) -> Result<T, String>,
     ) -> Result<T, (&'static str, String)> {
         let request = ProgramRequest::operation(operation, self.takes_texts);
@@ -164,10 +164,7 @@ impl Client for PooledClient {
         })
     }
 
-    fn invoke_request<'a>(
-        &'a mut self,
-        request: &'a ordeal_workloads::Request,
-    ) -> Boxed<'a, Reply> {
+    fn invoke_request<'a>(&'a mut self, request: &'a Request) -> Boxed<'a, Reply> {
         Box::pin(async move {
             let reply = self.answered(request, |answer| answer.reply(request)).await;
             reply.unwrap_or_else(|(code, why)| Reply::info(code, why))

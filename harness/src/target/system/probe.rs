@@ -1,9 +1,8 @@
 //! What is seen of a node from inside its own namespace, where no fault is in the way.
 
-use super::answer::ProgramOutcome;
 use super::program::{Program, ProtocolViolation, StderrLog, network};
 use super::request::ProgramRequest;
-use crate::target::{Boxed, Probe, View};
+use crate::target::{Boxed, Outcome, Probe, View};
 use serde::Deserialize;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -67,7 +66,7 @@ impl Probe for ProgramProbe {
             let program = self.program().await?;
             let answer = program.ask(ProgramRequest::about("look"), self.within, None);
             let answer = timeout(self.within, answer).await;
-            let ProgramOutcome::Ok(leadership) = answer.ok()??.end else {
+            let Outcome::Ok(leadership) = answer.ok()??.reply.outcome else {
                 return None;
             };
             let leadership = LeadershipView::deserialize(leadership).ok()?;
