@@ -30,6 +30,7 @@ use ordeal_workloads::{Name, WorkloadName};
 use pool::Pool;
 use probe::{ConnectionProbe, ProgramProbe};
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -41,80 +42,25 @@ use std::time::Duration;
 /// The folder of its own files in that of a run.
 const DIR: &str = "target";
 
-/// Why a described system cannot be put on trial.
+/// Why a described system cannot be put on trial, with the file or the key that it is about.
 #[derive(Debug, thiserror::Error)]
-pub enum SystemError {
-    /// One of its files cannot be read.
-    #[error("cannot read {path}: {source}", path = path.display())]
-    Unreadable {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-    /// It names a file that is not there.
-    #[error("there is no {path}, which the description names; {advice}", path = path.display())]
-    Missing {
-        /// Which.
-        path: PathBuf,
-        /// What to do about it.
-        advice: String,
-    },
-    /// The file is no description: the message shows the line and the key.
-    #[error("{path} does not describe a target: {source}", path = path.display())]
-    Malformed {
-        /// Which.
-        path: PathBuf,
-        /// Why.
-        source: Box<toml::de::Error>,
-    },
-    /// Something in it cannot be.
-    #[error("{key}: {why}")]
-    Wrong {
-        /// Under which key.
-        key: String,
-        /// Why not.
-        why: String,
-    },
-    /// The same, of a file.
-    #[error("{path}: {error}", path = path.display())]
-    In {
-        /// Which.
-        path: PathBuf,
-        /// What is wrong in it.
-        error: Box<SystemError>,
-    },
-    /// There is no such option, or it has no such value.
-    #[error(transparent)]
-    Option(#[from] UnknownOption),
-}
-
-/// What was chosen that there is not.
-#[derive(Debug, thiserror::Error)]
-#[error(transparent)]
-pub struct UnknownOption(#[from] UnknownName);
+#[error("{0}")]
+pub struct SystemError(String);
 
 impl From<UnknownName> for SystemError {
     fn from(unknown: UnknownName) -> Self {
-        SystemError::Option(unknown.into())
+        SystemError(unknown.to_string())
     }
 }
 
 impl SystemError {
-    fn wrong(key: impl Into<String>, why: impl Into<String>) -> Self {
-        let (key, why) = (key.into(), why.into());
-        SystemError::Wrong { key, why }
+    /// What stands under that key, or in that file, cannot be.
+    fn wrong(key: impl Display, why: impl Display) -> Self {
+        SystemError(format!("{key}: {why}"))
     }
 
-    fn of(self, file: &Path) -> Self {
-        let path = file.to_owned();
-        match self {
-            SystemError::Malformed { source, .. } => SystemError::Malformed { path, source },
-            error => SystemError::In {
-                path,
-                error: Box::new(error),
-            },
-        }
+    fn unreadable(path: &Path, why: &io::Error) -> Self {
+        SystemError(format!("cannot read {}: {why}", path.display()))
     }
 }
 

@@ -231,14 +231,13 @@ impl Description {
             true => path.join(FILE),
             false => path.to_owned(),
         };
-        let unreadable = |source| SystemError::Unreadable {
-            path: file.clone(),
-            source,
-        };
+        let unreadable = |error| SystemError::unreadable(&file, &error);
         let text = fs::read_to_string(&file).map_err(unreadable)?;
         let folder = file.canonicalize().map_err(unreadable)?;
         let folder = folder.parent().expect("a file is in a folder").to_owned();
-        let mut description = Description::parse(&text).map_err(|error| error.of(&file))?;
+        let mut description = Description::unchecked(&text, &file)?;
+        let checked = description.check();
+        checked.map_err(|error| SystemError::wrong(file.display(), error))?;
         description.take_in(&folder)?;
         Ok(description)
     }
@@ -283,13 +282,16 @@ impl Description {
     /// # Errors
     /// If it is none: with the line, the key, and what may stand there.
     pub(super) fn parse(text: &str) -> Result<Self, SystemError> {
-        let description: Description =
-            toml::from_str(text).map_err(|source| SystemError::Malformed {
-                path: PathBuf::from(FILE),
-                source: Box::new(source),
-            })?;
+        let description = Description::unchecked(text, Path::new(FILE))?;
         description.check()?;
         Ok(description)
+    }
+
+    /// Reads the text of that file, as far as TOML goes.
+    fn unchecked(text: &str, file: &Path) -> Result<Self, SystemError> {
+        let file = file.display();
+        toml::from_str(text)
+            .map_err(|why| SystemError(format!("{file} does not describe a target: {why}")))
     }
 
     /// Every text that has places, by the key under which it stands.
@@ -330,25 +332,25 @@ impl Description {
     /// # Errors
     /// The first thing that is wrong, with its key.
     pub(super) fn check(&self) -> Result<(), SystemError> {
-        let wrong = |key: &str, why: String| SystemError::wrong(key, why);
+        let wrong = |key: &str, why: &str| SystemError::wrong(key, why);
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
         if self.name.is_empty() || !self.name.chars().all(is_plain) {
             let why = format!(
                 "{:?} is no name: letters, digits, - _ and . only",
                 self.name
             );
-            return Err(wrong("name", why));
+            return Err(wrong("name", &why));
         }
         if self.workloads.is_empty() {
             let known: Vec<&str> = WorkloadName::all().map(WorkloadName::as_str).collect();
             let known = known.join(", ");
-            return Err(wrong("workloads", format!("name at least one of {known}")));
+            return Err(wrong("workloads", &format!("name at least one of {known}")));
         }
         if let Some(workload) = self.workloads.iter().find(|one| one.is_mix()) {
             let parts: Vec<&str> = workload.parts().map(WorkloadName::as_str).collect();
             let parts = parts.join(", ");
             let why = format!("{workload} is made of others: name {parts} in its place");
-            return Err(wrong("workloads", why));
+            return Err(wrong("workloads", &why));
         }
         let commands = [
             ("command", &self.command),
@@ -361,31 +363,28 @@ impl Description {
         let prepare = self.prepare.iter().map(|command| ("prepare", command));
         for (key, command) in commands.into_iter().chain(besides).chain(prepare) {
             if command.first().is_none_or(String::is_empty) {
-                return Err(wrong(key, "is empty: name a program".to_owned()));
+                return Err(wrong(key, "is empty: name a program"));
             }
         }
         if self.port == 0 {
-            return Err(wrong(
-                "port",
-                "0 is no port that clients can reach".to_owned(),
-            ));
+            return Err(wrong("port", "0 is no port that clients can reach"));
         }
         let most = u32::from(NODES_MAX);
         if !(1..=most).contains(&self.nodes) {
-            return Err(wrong("nodes", format!("must be from 1 to {most}")));
+            return Err(wrong("nodes", &format!("must be from 1 to {most}")));
         }
         if !(1..=1024).contains(&self.client.at_once) {
-            return Err(wrong("client.at_once", "must be from 1 to 1024".to_owned()));
+            return Err(wrong("client.at_once", "must be from 1 to 1024"));
         }
         self.check_names()?;
         let places = self.places();
         for (key, text) in self.texts_to_fill() {
-            template::check(text, &places).map_err(|error| wrong(&key, error.to_string()))?;
+            template::check(text, &places).map_err(|error| wrong(&key, &error.to_string()))?;
         }
         let places = PLACES_OF_LISTS.map(str::to_owned).into();
         for (name, list) in &self.lists {
             let checked = template::check(list.parts().0, &places);
-            checked.map_err(|error| wrong(&format!("lists.{name}"), error.to_string()))?;
+            checked.map_err(|error| wrong(&format!("lists.{name}"), &error.to_string()))?;
         }
         self.chosen(&BTreeMap::new()).map(drop)
     }

@@ -42,14 +42,12 @@ impl Description {
             }
             let path = folder.join(&name);
             let missing = |source: io::Error| match source.kind() {
-                io::ErrorKind::NotFound => SystemError::Missing {
-                    advice: how_to_build(&path),
-                    path: path.clone(),
-                },
-                _ => SystemError::Unreadable {
-                    path: path.clone(),
-                    source,
-                },
+                io::ErrorKind::NotFound => SystemError(format!(
+                    "there is no {}, which the description names; {}",
+                    path.display(),
+                    how_to_build(&path)
+                )),
+                _ => SystemError::unreadable(&path, &source),
             };
             let metadata = fs::metadata(&path).map_err(missing)?;
             if metadata.is_dir() {
