@@ -117,12 +117,11 @@ impl System {
 
     /// A text that is the same for all nodes.
     fn filled_for_all(&self, text: &str) -> String {
-        let value = |name: &str| match name {
-            "dir" => Some(self.dir().display().to_string()),
-            "port" => Some(self.description.port.to_string()),
-            name => Some(self.options.get(name).cloned().unwrap_or_default()),
-        };
-        template::fill(text, value).expect("it was checked when it was read")
+        template::fill(text, |name| match name {
+            "dir" => self.dir().display().to_string(),
+            "port" => self.description.port.to_string(),
+            name => self.options.get(name).cloned().unwrap_or_default(),
+        })
     }
 
     /// The arguments of the program that asks this node.
@@ -146,19 +145,15 @@ impl System {
             flags: &[],
             binary: None,
         };
-        let value = |name: &str| {
-            Some(match name {
-                "node" => node.to_string(),
-                "ip" => node.ip().to_string(),
-                "port" => node.port().to_string(),
-                name => self
-                    .description
-                    .value_of(&self.options, &spec, &deployment.dir, name),
-            })
+        let (description, dir) = (&self.description, &deployment.dir);
+        let value = |name: &str| match name {
+            "node" => node.to_string(),
+            "ip" => node.ip().to_string(),
+            "port" => node.port().to_string(),
+            name => description.value_of(&self.options, &spec, dir, name),
         };
-        let words = self.description.client.command.iter();
-        let filled = words.map(|word| template::fill(word, value).expect("it was checked"));
-        filled.collect()
+        let words = description.client.command.iter();
+        words.map(|word| template::fill(word, value)).collect()
     }
 
     /// Lays its files into the run's folder, where every process of the run finds them.

@@ -321,12 +321,6 @@ impl Description {
         all
     }
 
-    /// The names that its texts may have in them.
-    fn places(&self) -> BTreeSet<String> {
-        let own = self.lists.keys().chain(self.options.keys()).cloned();
-        PLACES.into_iter().map(str::to_owned).chain(own).collect()
-    }
-
     /// Whether it can be started and asked, as far as its texts tell.
     ///
     /// # Errors
@@ -377,14 +371,14 @@ impl Description {
             return Err(wrong("client.at_once", "must be from 1 to 1024"));
         }
         self.check_names()?;
-        let places = self.places();
+        let own = self.lists.keys().chain(self.options.keys());
+        let places: Vec<&str> = own.map(String::as_str).chain(PLACES).collect();
         for (key, text) in self.texts_to_fill() {
-            template::check(text, &places).map_err(|error| wrong(&key, &error.to_string()))?;
+            template::check(text, &places).map_err(|why| wrong(&key, &why))?;
         }
-        let places = PLACES_OF_LISTS.map(str::to_owned).into();
         for (name, list) in &self.lists {
-            let checked = template::check(list.parts().0, &places);
-            checked.map_err(|error| wrong(&format!("lists.{name}"), &error.to_string()))?;
+            let checked = template::check(list.parts().0, &PLACES_OF_LISTS);
+            checked.map_err(|why| wrong(&format!("lists.{name}"), &why))?;
         }
         self.chosen(&BTreeMap::new()).map(drop)
     }

@@ -47,10 +47,8 @@ impl Launch {
         dir: &Path,
     ) -> Self {
         let home = node.data_dir.parent().unwrap_or(node.data_dir);
-        let fill = |text: &str| {
-            let value = |name: &str| Some(description.value_of(options, node, dir, name));
-            template::fill(text, value).expect("it was checked when it was read")
-        };
+        let value = |name: &str| description.value_of(options, node, dir, name);
+        let fill = |text: &str| template::fill(text, value);
         let all = |words: &Vec<String>| words.iter().map(|word| fill(word)).collect::<Vec<_>>();
         let words = description.command.iter();
         let words = words.flat_map(|word| match word.as_str() {

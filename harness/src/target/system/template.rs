@@ -1,31 +1,15 @@
 //! Texts with places to fill: `--name=n{id}`. A brace of the text itself is doubled.
 
-use std::collections::BTreeSet;
-
-/// A text that cannot be filled.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum TemplateError {
-    /// It has a place that nothing fills.
-    #[error("there is nothing called {{{name}}}{hint}; there are: {known}")]
-    Unknown {
-        name: String,
-        /// What may be meant.
-        hint: String,
-        known: String,
-    },
-    /// It has a brace that is no place.
-    #[error("the brace at {0:?} names nothing: write {{{{ or }}}} for a brace of the text itself")]
-    Brace(String),
+/// The text with every place filled. It must have passed [`check`].
+pub(super) fn fill(text: &str, value: impl Fn(&str) -> String) -> String {
+    try_fill(text, |name| Ok(value(name))).expect("it was checked when it was read")
 }
 
-/// The text with every place filled.
+/// The same of any text.
 ///
 /// # Errors
-/// If a brace stands alone, or `fill` knows no such name.
-pub(super) fn fill(
-    text: &str,
-    mut value: impl FnMut(&str) -> Option<String>,
-) -> Result<String, TemplateError> {
+/// If a brace stands alone, or `value` has none for a name.
+fn try_fill(text: &str, value: impl Fn(&str) -> Result<String, String>) -> Result<String, String> {
     let mut filled = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find(['{', '}']) {
@@ -38,14 +22,13 @@ pub(super) fn fill(
         }
         let named = from.strip_prefix('{').and_then(|from| from.split_once('}'));
         let Some((name, after)) = named.filter(|(name, _)| is_name(name)) else {
-            return Err(TemplateError::Brace(from.chars().take(20).collect()));
+            let at: String = from.chars().take(20).collect();
+            return Err(format!(
+                "the brace at {at:?} names nothing: write {{{{ or }}}} for a brace of the text \
+                 itself"
+            ));
         };
-        let value = value(name).ok_or_else(|| TemplateError::Unknown {
-            name: name.to_owned(),
-            hint: String::new(),
-            known: String::new(),
-        })?;
-        filled.push_str(&value);
+        filled.push_str(&value(name)?);
         rest = after;
     }
     filled.push_str(rest);
@@ -56,22 +39,23 @@ pub(super) fn fill(
 ///
 /// # Errors
 /// If not; the message has the name that may be meant, and all there are.
-pub(super) fn check(text: &str, known: &BTreeSet<String>) -> Result<(), TemplateError> {
-    let checked = fill(text, |name| known.contains(name).then(String::new));
-    match checked {
-        Err(TemplateError::Unknown { name, .. }) => {
-            let close = |known: &&String| strsim::normalized_damerau_levenshtein(&name, known);
-            let best = known.iter().max_by(|a, b| close(a).total_cmp(&close(b)));
-            let best = best.filter(|known| close(known) > 0.5);
-            Err(TemplateError::Unknown {
-                hint: best.map_or_else(String::new, |best| format!(" (did you mean {{{best}}}?)")),
-                known: known.iter().cloned().collect::<Vec<_>>().join(", "),
-                name,
-            })
+pub(super) fn check(text: &str, known: &[&str]) -> Result<(), String> {
+    let value = |name: &str| {
+        if known.contains(&name) {
+            return Ok(String::new());
         }
-        Err(error) => Err(error),
-        Ok(_) => Ok(()),
-    }
+        let close = |known: &&str| strsim::normalized_damerau_levenshtein(name, known);
+        let mut known = known.to_vec();
+        known.sort_unstable();
+        let best = known.iter().max_by(|a, b| close(a).total_cmp(&close(b)));
+        let best = best.filter(|known| close(known) > 0.5);
+        let hint = best.map_or_else(String::new, |best| format!(" (did you mean {{{best}}}?)"));
+        let known = known.join(", ");
+        Err(format!(
+            "there is nothing called {{{name}}}{hint}; there are: {known}"
+        ))
+    };
+    try_fill(text, value).map(drop)
 }
 
 /// Letters, digits and `_`, not a digit first.
@@ -85,8 +69,7 @@ mod tests {
     use super::*;
 
     fn filled(text: &str) -> String {
-        let value = |name: &str| (name == "id").then(|| "3".to_owned());
-        fill(text, value).unwrap_or_else(|error| error.to_string())
+        try_fill(text, |_| Ok("3".to_owned())).unwrap_or_else(|error| error)
     }
 
     #[test]
@@ -103,9 +86,9 @@ mod tests {
         assert_eq!(filled("{ id }"), words);
         assert!(filled("a } b").starts_with("the brace at \"} b\""));
         assert!(filled("{id").starts_with("the brace at \"{id\""));
-        let known = ["id", "peers"].map(str::to_owned).into();
+        let known = ["peers", "id"];
         assert_eq!(
-            check("{peer}", &known).unwrap_err().to_string(),
+            check("{peer}", &known).unwrap_err(),
             "there is nothing called {peer} (did you mean {peers}?); there are: id, peers"
         );
         assert_eq!(check("{peers}", &known), Ok(()));

@@ -141,8 +141,8 @@ impl Description {
             binary: None,
         };
         for text in self.config.keys() {
-            let value = |name: &str| Some(self.value_of(options, &node, dir, name));
-            let path = home.join(template::fill(text, value).expect("it was checked"));
+            let value = |name: &str| self.value_of(options, &node, dir, name);
+            let path = home.join(template::fill(text, value));
             let is_inside = path.starts_with(home) || path.starts_with(dir);
             if !is_inside || path.components().any(|part| part == Component::ParentDir) {
                 let why = "does not lie in the folders of a run: begin it with {data}/, {home}/ or \

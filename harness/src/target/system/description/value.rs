@@ -33,15 +33,9 @@ impl Description {
             name => match (self.lists.get(name), options.get(name)) {
                 (Some(list), _) => {
                     let (each, join) = list.parts();
-                    let nodes = (1..).zip(node.addresses);
-                    let texts = nodes.map(|(id, ip): (u16, _)| {
-                        let value = |name: &str| match name {
-                            "id" => Some(id.to_string()),
-                            "ip" => Some(ip.to_string()),
-                            "port" => Some(port.to_string()),
-                            _ => Some(format!("{ip}:{port}")),
-                        };
-                        template::fill(each, value).expect("it was checked when it was read")
+                    let texts = (1..).zip(node.addresses).map(|(id, _)| {
+                        let other = NodeSpec { id, ..*node };
+                        template::fill(each, |name| self.value_of(options, &other, dir, name))
                     });
                     texts.collect::<Vec<_>>().join(join)
                 }
