@@ -303,17 +303,8 @@ impl Target for System {
     }
 
     fn unavailable(&self) -> Option<String> {
-        let Description {
-            command,
-            client,
-            prepare,
-            beside,
-            ..
-        } = &self.description;
-        let first = |command: &Vec<String>| command.first().cloned();
-        let besides = beside.values().filter_map(|beside| first(&beside.command));
-        let programs = [command, &client.command].into_iter().chain(prepare);
-        let mut programs = programs.filter_map(first).chain(besides);
+        let commands = self.description.commands();
+        let mut programs = commands.iter().filter_map(|(_, words)| words.first());
         let gone = |(name, path): (&String, &PathBuf)| {
             let words = format!(
                 "{name} is not at {}: a plan needs the whole folder that it was in",
@@ -321,7 +312,7 @@ impl Target for System {
             );
             (!path.exists()).then_some(words)
         };
-        let missing = programs.find_map(|program| self.missing(&program));
+        let missing = programs.find_map(|program| self.missing(program));
         missing.or_else(|| self.description.programs.iter().find_map(gone))
     }
 

@@ -294,19 +294,25 @@ impl Description {
             .map_err(|why| SystemError(format!("{file} does not describe a target: {why}")))
     }
 
+    /// The commands that a run cannot do without, by the key under which each stands.
+    pub(super) fn commands(&self) -> Vec<(String, &[String])> {
+        let mut all = vec![
+            ("command".to_owned(), &*self.command),
+            ("client.command".to_owned(), &*self.client.command),
+        ];
+        for words in &self.prepare {
+            all.push(("prepare".to_owned(), words));
+        }
+        for (name, beside) in &self.beside {
+            all.push((format!("beside.{name}"), &beside.command));
+        }
+        all
+    }
+
     /// Every text that has places, by the key under which it stands.
     pub(super) fn texts_to_fill(&self) -> Vec<(String, &str)> {
-        let commands = [
-            ("command", &self.command),
-            ("version", &self.version),
-            ("client.command", &self.client.command),
-        ];
-        let commands = commands.map(|(key, words)| (key.to_owned(), words));
-        let prepare = self.prepare.iter();
-        let prepare = prepare.map(|words| ("prepare".to_owned(), words));
-        let besides = self.beside.iter();
-        let besides = besides.map(|(name, beside)| (format!("beside.{name}"), &beside.command));
-        let commands = commands.into_iter().chain(prepare).chain(besides);
+        let mut commands = self.commands();
+        commands.push(("version".to_owned(), &self.version));
         let mut all: Vec<(String, &str)> = Vec::new();
         for (key, words) in commands {
             all.extend(words.iter().map(|word| (key.clone(), word.as_str())));
@@ -346,18 +352,9 @@ impl Description {
             let why = format!("{workload} is made of others: name {parts} in its place");
             return Err(wrong("workloads", &why));
         }
-        let commands = [
-            ("command", &self.command),
-            ("client.command", &self.client.command),
-        ];
-        let besides = self
-            .beside
-            .iter()
-            .map(|(name, beside)| (name.as_str(), &beside.command));
-        let prepare = self.prepare.iter().map(|command| ("prepare", command));
-        for (key, command) in commands.into_iter().chain(besides).chain(prepare) {
+        for (key, command) in self.commands() {
             if command.first().is_none_or(String::is_empty) {
-                return Err(wrong(key, "is empty: name a program"));
+                return Err(wrong(&key, "is empty: name a program"));
             }
         }
         if self.port == 0 {
@@ -465,6 +462,8 @@ mod tests {
         assert!(place.starts_with("command: there is nothing called {idd} (did you mean {id}?)"));
         let empty = refused(&SMALL.replace("['kv', '{id}']", "[]"));
         assert_eq!(empty, "command: is empty: name a program");
+        let beside = refused(&format!("{SMALL}[beside.proxy]\ncommand = []\n"));
+        assert_eq!(beside, "beside.proxy: is empty: name a program");
         let taken = refused(&format!("{SMALL}[lists]\ndata = 'n{{id}}'\n"));
         assert_eq!(
             taken,
