@@ -30,14 +30,15 @@ pub(super) struct Pool {
 /// By the network namespace that they were started in, and the node that they talk to.
 type Programs = BTreeMap<(Option<PathBuf>, SocketAddr), Vec<PooledProgram>>;
 
-/// A program, and how many use it: they hold what this one counts.
+/// A program, and how many use it: each user holds a clone of `users`.
 #[derive(Clone)]
 struct PooledProgram {
     program: Program,
     users: Arc<()>,
 }
 
-/// One's place at a program: a client has it, and so has what it has asked, until that is answered.
+/// One user of a program. A client shares it with its requests, so that it stays taken until the
+/// client is dropped and all of them are answered.
 struct ProgramSlot(#[allow(dead_code, reason = "it is counted")] Arc<()>);
 
 impl Pool {
@@ -110,7 +111,7 @@ impl Pool {
     }
 }
 
-/// A worker's client: a seat at a program.
+/// A worker's client: a slot at a program.
 pub(super) struct PooledClient {
     program: Program,
     slot: Arc<ProgramSlot>,
@@ -148,7 +149,7 @@ impl PooledClient {
             false => answer,
         };
         read(answer).map_err(|why| {
-            self.program.accuse(&request, &why);
+            self.program.report_wrong_answer(&request, &why);
             ("CLIENT_WRONG", why)
         })
     }

@@ -9,7 +9,6 @@ mod process;
 use super::answer::ProgramResponse;
 use super::request::ProgramRequest;
 use crate::target::ClientError;
-use parking_lot::Mutex;
 use process::Process;
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -41,7 +40,7 @@ impl ProtocolViolation {
         let Some(why) = self.0.get() else {
             return Ok(());
         };
-        let more = log.path().map_or_else(String::new, |path| {
+        let more = log.0.get().map_or_else(String::new, |path| {
             format!("; what it wrote to stderr is in {}", path.display())
         });
         Err(ClientError::new(format!("{why}{more}")))
@@ -50,19 +49,16 @@ impl ProtocolViolation {
 
 /// Where the stderr of all programs goes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct StderrLog(Arc<Mutex<Option<PathBuf>>>);
+pub(super) struct StderrLog(Arc<OnceLock<PathBuf>>);
 
 impl StderrLog {
     pub(super) fn keep(&self, path: PathBuf) {
-        *self.0.lock() = Some(path);
-    }
-
-    fn path(&self) -> Option<PathBuf> {
-        self.0.lock().clone()
+        // A run begins once.
+        let _ = self.0.set(path);
     }
 
     fn open(&self) -> Option<File> {
-        let path = self.path()?;
+        let path = self.0.get()?;
         OpenOptions::new().append(true).create(true).open(path).ok()
     }
 }
@@ -111,24 +107,25 @@ impl Program {
         };
         let mut process = Process::start(words, log).map_err(fails)?;
         let ready = timeout(ready_within, process.next_line()).await;
-        let wrong = match ready {
-            Ok(Some(line)) if line.trim_ascii() == b"ready" => None,
+        let wrong = |why| {
+            Err(ClientError::new(format!(
+                "the client program `{named}` {why}"
+            )))
+        };
+        match ready {
+            Ok(Some(line)) if line.trim_ascii() == b"ready" => {}
             Ok(Some(line)) => {
                 let line = String::from_utf8_lossy(&line);
-                Some(format!("began with {line:?}, not `ready`"))
+                return wrong(format!("began with {line:?}, not `ready`"));
             }
             Ok(None) => {
                 let end = process.last_words().await;
-                Some(format!("ended before it was ready: {end}"))
+                return wrong(format!("ended before it was ready: {end}"));
             }
-            Err(_) => Some(format!(
-                "did not say `ready` within {ready_within:?}{}",
-                busy()
-            )),
-        };
-        if let Some(wrong) = wrong {
-            let why = format!("the client program `{named}` {wrong}");
-            return Err(ClientError::new(why));
+            Err(_) => {
+                let busy = busy();
+                return wrong(format!("did not say `ready` within {ready_within:?}{busy}"));
+            }
         }
         let (requests, queue) = mpsc::unbounded_channel();
         let (count_sender, pending_count) = watch::channel(0);
@@ -138,7 +135,7 @@ impl Program {
             violation: violation.clone(),
             pending: BTreeMap::new(),
             count_sender,
-            last: 0,
+            last_id: 0,
         };
         tokio::spawn(task.run(queue));
         Ok(Program {
@@ -180,8 +177,8 @@ impl Program {
         answered.await.ok()
     }
 
-    /// What an answer that cannot be one is.
-    pub(super) fn accuse(&self, request: &ProgramRequest, why: &str) {
+    /// Ends the run: the program has answered that request with what cannot be its answer.
+    pub(super) fn report_wrong_answer(&self, request: &ProgramRequest, why: &str) {
         let line = request.line(0, Duration::ZERO);
         let line = line.trim_end();
         let why = format!("a client program answered {line} with what is no answer: {why}");
@@ -206,7 +203,8 @@ struct ProgramTask {
     pending: BTreeMap<u64, PendingRequest>,
     /// Tells how many of them there are.
     count_sender: watch::Sender<usize>,
-    last: u64,
+    /// The id of the last request.
+    last_id: u64,
 }
 
 impl ProgramTask {
@@ -214,38 +212,33 @@ impl ProgramTask {
         loop {
             self.count_sender.send_replace(self.pending.len());
             let until = self.pending.values().map(|pending| pending.until).min();
-            let silent = async {
-                match until {
-                    Some(until) => sleep_until(until).await,
-                    None => std::future::pending().await,
-                }
-            };
+            let overdue = sleep_until(until.unwrap_or_else(Instant::now));
             tokio::select! {
                 biased;
                 said = self.process.next_line() => match said {
-                    Some(line) => if let Err(why) = self.hear(&line) {
+                    Some(line) => if let Err(why) = self.receive(&line) {
                         return self.violation.record(why);
                     },
-                    None => return self.has_ended().await,
+                    None => return self.report_end().await,
                 },
                 queued = requests.recv() => match queued {
-                    Some(queued) => match self.say(queued).await {
+                    Some(queued) => match self.send(queued).await {
                         Ok(()) => {}
                         Err(error) if error.kind() == io::ErrorKind::TimedOut => {
-                            return self.accuse_of_silence();
+                            return self.report_silence();
                         }
-                        Err(_) => return self.has_ended().await,
+                        Err(_) => return self.report_end().await,
                     },
                     // Nobody will ask again.
                     None => return,
                 },
-                () = silent => return self.accuse_of_silence(),
+                () = overdue, if until.is_some() => return self.report_silence(),
             }
         }
     }
 
     /// Who gives no answer at all, not even that nobody knows, says nothing about the system.
-    fn accuse_of_silence(&self) {
+    fn report_silence(&self) {
         let latest = self.pending.values().min_by_key(|pending| pending.until);
         let request = latest.map(|pending| pending.line.trim());
         let (name, request) = (&self.name, request.unwrap_or_default());
@@ -255,9 +248,9 @@ impl ProgramTask {
         ));
     }
 
-    async fn say(&mut self, queued: QueuedRequest) -> io::Result<()> {
-        self.last += 1;
-        let line = queued.request.line(self.last, queued.within);
+    async fn send(&mut self, queued: QueuedRequest) -> io::Result<()> {
+        self.last_id += 1;
+        let line = queued.request.line(self.last_id, queued.within);
         let until = Instant::now() + queued.within + LATE;
         let pending = PendingRequest {
             line: line.clone(),
@@ -265,14 +258,14 @@ impl ProgramTask {
             _slot: queued.slot,
             answer: queued.answer,
         };
-        self.pending.insert(self.last, pending);
+        self.pending.insert(self.last_id, pending);
         self.count_sender.send_replace(self.pending.len());
         // One that does not even read is as silent as one that does not answer.
-        timeout_at(until, self.process.hears.write_all(line.as_bytes())).await?
+        timeout_at(until, self.process.stdin.write_all(line.as_bytes())).await?
     }
 
     /// Gives an answer to the one who waits for it.
-    fn hear(&mut self, line: &[u8]) -> Result<(), String> {
+    fn receive(&mut self, line: &[u8]) -> Result<(), String> {
         let text = String::from_utf8_lossy(line);
         let shown: String = text.chars().take(200).collect();
         let name = &self.name;
@@ -292,7 +285,7 @@ impl ProgramTask {
     }
 
     /// It ended though it was needed.
-    async fn has_ended(mut self) {
+    async fn report_end(mut self) {
         let end = self.process.last_words().await;
         // Whoever waits goes on waiting until it is told.
         let request = self

@@ -24,7 +24,7 @@ const LAST_WORDS_MAX: usize = 2_000;
 /// The process of a program, and those that it starts: they end with it.
 pub(super) struct Process {
     child: Child,
-    pub(super) hears: pipe::Sender,
+    pub(super) stdin: pipe::Sender,
     stdout: BufReader<pipe::Receiver>,
     /// What has come of the next line.
     line: Vec<u8>,
@@ -61,7 +61,7 @@ impl Process {
                 }
             })?;
         Ok(Process {
-            hears: pipe::Sender::from_owned_fd(OwnedFd::from(stdin))?,
+            stdin: pipe::Sender::from_owned_fd(OwnedFd::from(stdin))?,
             line: Vec::new(),
             stdout: BufReader::new(pipe::Receiver::from_owned_fd(OwnedFd::from(stdout))?),
             stderr_tail: kept,
