@@ -8,16 +8,16 @@ mod requests;
 mod session;
 mod trace;
 
-use super::http::{client as http, innermost, unanswered};
+use super::http::{client as http, unanswered};
 use super::{
     Administrator, Auditor, Boxed, Client, ClientError, ClockOffset, Completion, DefectNotes,
-    NodeProgram, NodeSpec, Probe, Reply, Target, View,
+    NodeProgram, NodeSpec, Outcome, Probe, Reply, Target, View,
 };
 use administrator::RaftAdministrator;
 use ordeal_nemesis::lever::OrderKind;
 use ordeal_workloads::{Name, Op, Request, Ret, WorkloadName};
 use requests::Capability;
-use reqwest::{Response, StatusCode};
+use reqwest::{RequestBuilder, Response, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -65,8 +65,8 @@ impl Target for Raft {
 
     /// Without a leader there are registers only, or what else can be done to one key at a time.
     fn serves_with(&self, flags: &[String]) -> Vec<WorkloadName> {
-        let told = |flag| administrator::told(flags, flag);
-        serves(match (told("--replication"), told("--conditional")) {
+        let value = |flag| administrator::flag_value(flags, flag);
+        serves(match (value("--replication"), value("--conditional")) {
             (Some("quorum"), Some("unsafe")) => Capability::Conditions,
             (Some("quorum"), _) => Capability::Registers,
             _ => Capability::Order,
@@ -314,18 +314,33 @@ impl RaftClient {
         if let Some(until) = self.until {
             asked = asked.timeout(until.saturating_duration_since(Instant::now()));
         }
-        let sent = asked.send().await;
-        let response = sent.map_err(|error| unanswered(&error))?;
-        if response.status() != StatusCode::OK {
-            return Err(refused(response).await);
-        }
-        response
-            .json()
-            .await
-            .map_err(|error| match error.is_decode() {
-                true => no_answer(),
-                false => unanswered(&error),
-            })
+        answer(asked).await
+    }
+}
+
+/// Sends a request once. Any response but `200 OK` is the completion that it amounts to.
+async fn send(request: RequestBuilder) -> Result<Response, Completion> {
+    let response = request.send().await.map_err(|error| unanswered(&error))?;
+    match response.status() {
+        StatusCode::OK => Ok(response),
+        _ => Err(refused(response).await),
+    }
+}
+
+/// The same, and reads the body.
+async fn answer<A: DeserializeOwned>(request: RequestBuilder) -> Result<A, Completion> {
+    let body = send(request).await?.json().await;
+    body.map_err(|error| match error.is_decode() {
+        true => no_answer(),
+        false => unanswered(&error),
+    })
+}
+
+/// Why there is no answer, in words.
+fn reason(completion: Completion) -> String {
+    match completion.outcome {
+        Outcome::Fail(why) | Outcome::Info(why) => why.0,
+        Outcome::Ok(_) => String::new(),
     }
 }
 
@@ -385,7 +400,7 @@ impl Probe for RaftProbe {
         Box::pin(async move {
             let request = self.http.get(&self.url).timeout(self.deadline);
             let asked = SystemTime::now();
-            let status: Status = request.send().await.ok()?.json().await.ok()?;
+            let status: Status = answer(request).await.ok()?;
             let role = json!(status.role).as_str().unwrap_or_default().to_owned();
             Some(View {
                 role,
@@ -407,15 +422,8 @@ impl Probe for RaftProbe {
         Box::pin(async move {
             let request = self.http.post(&self.promote_url).timeout(self.deadline);
             let request = request.json(&PromoteRequest::default());
-            let response = request.send().await.map_err(|error| innermost(&error))?;
-            if response.status() == StatusCode::OK {
-                let promoted = response.json::<PromoteResponse>().await;
-                return promoted
-                    .map(|promoted| promoted.epoch)
-                    .map_err(|error| innermost(&error));
-            }
-            let body = response.json::<ErrorBody>().await;
-            Err(body.map_or_else(|error| innermost(&error), |body| body.error.message))
+            let promoted: PromoteResponse = answer(request).await.map_err(reason)?;
+            Ok(promoted.epoch)
         })
     }
 }
@@ -496,10 +504,7 @@ mod tests {
         let mut client = Raft.client(nobody, Duration::from_secs(1)).unwrap();
         let completion = client.invoke(&Op::Add { element: 1 }).await;
         assert_eq!(completion.code, "NOT_CONNECTED");
-        assert!(matches!(
-            completion.outcome,
-            ordeal_checker::history::Outcome::Fail(_)
-        ));
+        assert!(matches!(completion.outcome, Outcome::Fail(_)));
     }
 
     #[tokio::test]

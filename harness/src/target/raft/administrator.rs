@@ -1,17 +1,16 @@
 //! Orders to the bundled node, over its port for administrators.
 
-use super::super::http::innermost;
 use super::super::{Administrator, Boxed, OrderFailure};
+use super::{answer, reason, send};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::lever::{Order, OrderKind, Standing};
-use reqwest::StatusCode;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use target_node::protocol::{ErrorBody, NodeId, Role, Status};
+use target_node::protocol::{NodeId, Role, Status};
 
 /// What the last flag of that name says: `--name=value`, or `--name value`.
-pub(super) fn told<'a>(flags: &'a [String], name: &str) -> Option<&'a str> {
+pub(super) fn flag_value<'a>(flags: &'a [String], name: &str) -> Option<&'a str> {
     let value = |(place, flag)| match str::strip_prefix(flag, name)? {
         "" => flags.get(place + 1).map(String::as_str),
         value => value.strip_prefix('='),
@@ -22,7 +21,7 @@ pub(super) fn told<'a>(flags: &'a [String], name: &str) -> Option<&'a str> {
 
 /// All, where nodes agree by Raft; the other modes of replication take none of these.
 pub(super) fn orders(flags: &[String]) -> BTreeSet<OrderKind> {
-    match told(flags, "--replication") {
+    match flag_value(flags, "--replication") {
         None | Some("raft") => OrderKind::ALL.into(),
         Some(_) => BTreeSet::new(),
     }
@@ -40,20 +39,10 @@ impl Administrator for RaftAdministrator {
             let (path, body) = request(order);
             let url = format!("{}/{path}", self.base);
             let request = self.http.post(url).timeout(self.deadline).json(&body);
-            let response = match request.send().await {
-                Ok(response) => response,
-                Err(error) if error.is_connect() => {
-                    return Err(OrderFailure::Refused(innermost(&error)));
-                }
-                Err(error) => return Err(OrderFailure::Unclear(innermost(&error))),
-            };
-            if response.status() == StatusCode::OK {
-                return Ok(());
-            }
-            match response.json::<ErrorBody>().await {
-                Ok(body) if body.error.definite => Err(OrderFailure::Refused(body.error.message)),
-                Ok(body) => Err(OrderFailure::Unclear(body.error.message)),
-                Err(error) => Err(OrderFailure::Unclear(innermost(&error))),
+            match send(request).await {
+                Ok(_) => Ok(()),
+                Err(why) if why.outcome.is_info() => Err(OrderFailure::Unclear(reason(why))),
+                Err(why) => Err(OrderFailure::Refused(reason(why))),
             }
         })
     }
@@ -61,16 +50,9 @@ impl Administrator for RaftAdministrator {
     fn standing(&mut self) -> Boxed<'_, Result<Standing, String>> {
         Box::pin(async move {
             let request = self.http.get(format!("{}/status", self.base));
-            let asked = request.timeout(self.deadline).send().await;
-            let response = asked.map_err(|error| innermost(&error))?;
             // One that starts or ends says so in the place of its status.
-            if response.status() != StatusCode::OK {
-                let code = response.status();
-                let body = response.json::<ErrorBody>().await;
-                return Err(body.map_or_else(|_| code.to_string(), |body| body.error.message));
-            }
-            let status: Status = response.json().await.map_err(|error| innermost(&error))?;
-            Ok(standing(&status))
+            let status = answer(request.timeout(self.deadline)).await;
+            Ok(standing(&status.map_err(reason)?))
         })
     }
 }
