@@ -60,59 +60,40 @@ impl HistoryFile {
         self.len
     }
 
-    /// The events in their order, read anew each time.
+    /// The events in their order, read anew each time: to the last one that was written, or to the
+    /// first error.
     ///
     /// # Errors
     /// If the file is gone.
-    pub(crate) fn events(&self) -> Result<Events, HistoryError> {
-        let path = printable::path(&self.path);
+    pub(crate) fn events(
+        &self,
+    ) -> Result<impl Iterator<Item = Result<Event, HistoryError>> + use<>, HistoryError> {
+        let (path, written) = (printable::path(&self.path), self.len);
         let file = File::open(&self.path).map_err(|source| HistoryError::Open {
             path: path.clone(),
             source,
         })?;
-        Ok(Events {
-            lines: events(BufReader::with_capacity(1 << 16, file), Format::Jsonl),
-            path,
-            found: 0,
-            written: self.len,
-        })
-    }
-}
-
-/// Event after event, to the last one that was written or to the first error.
-pub(crate) struct Events {
-    lines: Box<dyn Iterator<Item = Result<(usize, Event), FormatError>>>,
-    path: String,
-    found: u64,
-    written: u64,
-}
-
-impl Iterator for Events {
-    type Item = Result<Event, HistoryError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.found == self.written {
-            return None;
-        }
-        let path = || self.path.clone();
-        let next = match self.lines.next() {
-            Some(Ok((_, event))) => {
-                self.found += 1;
-                return Some(Ok(event));
+        let mut lines = events(BufReader::with_capacity(1 << 16, file), Format::Jsonl);
+        let mut has_failed = false;
+        Ok((0..written).map_while(move |found| {
+            if has_failed {
+                return None;
             }
-            Some(Err(source)) => HistoryError::Line {
-                path: path(),
-                source,
-            },
-            None => HistoryError::Short {
-                path: path(),
-                found: self.found,
-                written: self.written,
-            },
-        };
-        // It is told once.
-        self.written = self.found;
-        Some(Err(next))
+            let error = match lines.next() {
+                Some(Ok((_, event))) => return Some(Ok(event)),
+                Some(Err(source)) => HistoryError::Line {
+                    path: path.clone(),
+                    source,
+                },
+                None => HistoryError::Short {
+                    path: path.clone(),
+                    found,
+                    written,
+                },
+            };
+            has_failed = true;
+            Some(Err(error))
+        }))
     }
 }
 
