@@ -446,6 +446,8 @@ mod tests {
         let text = text.replace("'b'", "'{mode}'");
         let names = Description::parse(&text).unwrap().named_files();
         assert_eq!(names, ["a.py", "{mode}.py"].map(str::to_owned).into());
+        let braces = Description::parse(&SMALL.replace("client.py", "{{a}}.py")).unwrap();
+        assert_eq!(braces.named_files(), ["{a}.py".to_owned()].into());
         let text = toml::to_string(&description).unwrap();
         assert_eq!(Description::parse(&text).unwrap(), description, "{text}");
     }

@@ -9,7 +9,10 @@ pub(super) fn fill(text: &str, value: impl Fn(&str) -> String) -> String {
 ///
 /// # Errors
 /// If a brace stands alone, or `value` has none for a name.
-fn try_fill(text: &str, value: impl Fn(&str) -> Result<String, String>) -> Result<String, String> {
+pub(super) fn try_fill(
+    text: &str,
+    value: impl Fn(&str) -> Result<String, String>,
+) -> Result<String, String> {
     let mut filled = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find(['{', '}']) {

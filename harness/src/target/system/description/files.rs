@@ -212,25 +212,14 @@ fn how_to_build(program: &Path) -> String {
     }
 }
 
-/// The name with these values in their places. What a value itself has in braces is no place.
+/// The name with these values in their places; other places stay as they are.
 fn filled(name: &str, chosen: &BTreeMap<&str, &str>) -> String {
-    let (mut filled, mut rest) = (String::new(), name);
-    while let Some((before, from)) = rest.split_once('{') {
-        filled.push_str(before);
-        let place = from.split_once('}');
-        let value = place.and_then(|(option, after)| Some((chosen.get(option)?, after)));
-        match value {
-            Some((value, after)) => {
-                filled.push_str(value);
-                rest = after;
-            }
-            None => {
-                filled.push('{');
-                rest = from;
-            }
-        }
-    }
-    filled + rest
+    let value = |place: &str| match chosen.get(place) {
+        Some(value) => Ok((*value).to_owned()),
+        None => Ok(format!("{{{place}}}")),
+    };
+    // It was cut out of a text, perhaps between two braces.
+    template::try_fill(name, value).unwrap_or_else(|_| name.to_owned())
 }
 
 #[cfg(test)]
