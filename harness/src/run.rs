@@ -12,33 +12,44 @@
 //! Ctrl-C cuts the main phase short: what is installed is healed, and everything after it happens
 //! as if the time were up. A second one ends the process, and the sandbox with it.
 
-mod administration;
+// The phases, and what ends them early.
+mod error;
+mod guard;
+mod interrupt;
+mod trial;
+
+// The cluster, and who looks at it.
 mod audit;
 mod backoff;
-
-mod coverage;
-mod error;
-mod finished;
-mod gate;
-mod guard;
-mod injection;
-mod inspection;
-mod interrupt;
-mod judge;
-mod live;
 mod load_monitor;
+mod namespace;
 mod observer;
-mod page_cache;
+mod rig;
+
+// Clients.
+mod gate;
+mod inspection;
+mod worker;
+
+// Faults.
+mod administration;
+mod injection;
+mod scenario;
+mod unhealed;
+
+// What is taken down, and shown meanwhile.
+mod live;
 mod recorder;
 mod recording;
-mod recovery;
-mod rig;
-mod scenario;
-mod steps;
-mod trial;
-mod unhealed;
 mod watch;
-mod worker;
+
+// From the evidence to the verdict.
+mod coverage;
+mod finished;
+mod judge;
+mod page_cache;
+mod recovery;
+mod steps;
 
 pub(crate) use error::RunError;
 pub(crate) use finished::open_judged;
@@ -56,7 +67,7 @@ use ordeal_nemesis::disk::DiskBackend;
 use ordeal_nemesis::network::Backend;
 use ordeal_nemesis::sandbox::Sandbox;
 use ordeal_workloads::Load;
-use recording::record_run;
+use recording::Recordings;
 use std::sync::Arc;
 use trial::Trial;
 
@@ -93,8 +104,8 @@ pub(crate) async fn run(plan: Plan, setting: &Setting) -> Result<Evidence, RunEr
 }
 
 async fn phases(plan: Plan, setting: &Setting) -> Result<Evidence, RunError> {
-    let (recorders, recordings) = record_run(&setting.folder, &plan)?;
-    let mut trial = Trial::start(plan, setting, recorders)?;
+    let recordings = Recordings::start(&setting.folder, &plan)?;
+    let mut trial = Trial::start(plan, setting, &recordings)?;
     let phases = async {
         trial.first_write().await?;
         trial.warm_up().await?;

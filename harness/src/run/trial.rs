@@ -1,23 +1,23 @@
 //! A run between its first process and its last: what each phase needs, and what it has found.
 //!
-//! The phases are in files of their own, in their order: `start.rs`, `clients.rs`, `after_heal.rs`.
+//! Start and stop are here. Between them come `first_write.rs`, `main_phase.rs` with the warm-up,
+//! and `after_heal.rs` with recovery and the final reads.
 
 mod after_heal;
-mod clients;
-mod start;
+mod first_write;
+mod main_phase;
 
 use super::Setting;
 use super::audit::Audit;
 use super::error::RunError;
-use super::gate::Gate;
 use super::live::Live;
 use super::load_monitor::LoadMonitor;
-use super::observer::ClusterObservers;
+use super::observer::{ClusterObservers, ClusterView};
 use super::recorder::{HistoryRecorder, Recorder};
-use super::recording::Recorders;
+use super::recording::Recordings;
 use super::rig::Rig;
 use super::watch::watch;
-use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext};
+use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext, WorkerControl};
 use crate::evidence::{FaultLine, RunRecord};
 use crate::plan::Plan;
 use crate::target::ClientError;
@@ -27,7 +27,6 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use tokio::task::JoinSet;
-use tokio_util::sync::CancellationToken;
 
 /// A run between its first process and its last.
 pub(super) struct Trial<'a> {
@@ -35,22 +34,20 @@ pub(super) struct Trial<'a> {
     setting: &'a Setting,
     rig: Rig,
     observers: ClusterObservers,
+    /// What they see.
+    cluster: Arc<ClusterView>,
     audit: Audit,
     load_monitor: LoadMonitor,
     live: Arc<Live>,
     context: WorkerContext,
     faults: Recorder<FaultLine>,
-    gate: Gate,
+    control: WorkerControl,
     workers: JoinSet<Result<FinishedWorker, ClientError>>,
-    main_begun: CancellationToken,
-    clients_stop: CancellationToken,
     used_keys: BTreeSet<Key>,
     /// What workers have left open, each with its node.
     to_settle: VecDeque<Vec<Request>>,
     /// The harness's own processes, one for each node, apart from all workers.
     probers: Vec<ClientSession>,
-    /// A retired process is followed by the one this much further on.
-    stride: u64,
     probes: Arc<AtomicU64>,
     /// How it went so far.
     record: RunRecord,
@@ -64,50 +61,46 @@ impl<'a> Trial<'a> {
     pub(super) fn start(
         plan: Plan,
         setting: &'a Setting,
-        recorders: Recorders,
+        recordings: &Recordings,
     ) -> Result<Self, RunError> {
         let load_monitor = LoadMonitor::start(setting.clock);
-        let rig = Rig::start(&plan, setting)?;
+        let mut history = HistoryRecorder::new(recordings.history.recorder());
+        let cluster = Arc::new(ClusterView::of(&plan, &*setting.target));
+        let live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
+        let live = Arc::new(live);
+        let rig = Rig::start(&plan, setting, live.clone())?;
         let audit = Audit::start(setting, &plan);
         let record = RunRecord {
             facts: rig.facts(&plan, setting),
             rerun: setting.rerun.clone(),
             ..RunRecord::begun()
         };
-        let (mut history, clocks) = (recorders.history, recorders.clocks.as_ref());
-        let observers = ClusterObservers::start(&rig, setting, &plan, &recorders.cluster, clocks)?;
-        let live = Live::new(setting.clock, history.counters(), observers.cluster.clone());
-        let live = Arc::new(live);
-        rig.announce_deaths(live.clone());
+        let observers = ClusterObservers::start(&rig, setting, &plan, &cluster, recordings)?;
         if plan.stop_on_violation
             && let Some(watched) = setting.workload.watch()
         {
             let events = watch(watched, live.clone(), setting.violation.clone());
-            history.watched_by(events.map_err(RunError::Watch)?);
+            history.watch = Some(events.map_err(RunError::Watch)?);
         }
         let context = context(&plan, setting, &rig, history);
         let first = u64::from(plan.workers());
-        let stride = first + u64::from(plan.nodes);
-        let prober =
-            |node| ClientSession::new(context.clone(), Process(first + node as u64), node, stride);
+        let prober = |node| ClientSession::new(context.clone(), Process(first + node as u64), node);
         Ok(Trial {
             probers: (0..usize::from(plan.nodes)).map(prober).collect(),
             plan,
             setting,
             rig,
             observers,
+            cluster,
             audit,
             load_monitor,
             live,
             context,
-            faults: recorders.faults,
-            gate: Gate::default(),
+            faults: recordings.faults.recorder(),
+            control: WorkerControl::default(),
             workers: JoinSet::new(),
-            main_begun: CancellationToken::new(),
-            clients_stop: CancellationToken::new(),
             used_keys: BTreeSet::new(),
             to_settle: VecDeque::new(),
-            stride,
             probes: Arc::default(),
             record,
         })
@@ -125,13 +118,10 @@ impl<'a> Trial<'a> {
     /// If anything cannot be ended, or a client has done what none does.
     pub(super) async fn stop(self) -> Result<(Plan, RunRecord), RunError> {
         let setting = self.setting;
-        let (plan, record, audit) = self.end_processes().await?;
+        let (plan, mut record, audit) = self.end_processes().await?;
         setting.target.finish().await?;
-        let record = RunRecord {
-            signal: setting.interrupt.signal(),
-            trace: audit.end(&plan).await?,
-            ..record
-        };
+        record.signal = setting.interrupt.signal();
+        record.trace = audit.end(&plan).await?;
         Ok((plan, record))
     }
 
@@ -155,26 +145,16 @@ impl<'a> Trial<'a> {
     /// Ends the nodes and all clients.
     async fn end_processes(self) -> Result<(Plan, RunRecord, Audit), RunError> {
         self.live.end();
-        let Trial {
-            plan,
-            rig,
-            observers,
-            audit,
-            load_monitor,
-            mut record,
-            ..
-        } = self;
-        record.machine_load = load_monitor.stop().await?;
+        let (mut record, rig, observers) = (self.record, self.rig, self.observers);
+        record.machine_load = self.load_monitor.stop().await?;
         record.facts.extend(rig.unasked_losses());
-        let nodes = plan.processes();
         let deaths = tokio::task::spawn_blocking(move || {
             observers.stop();
-            rig.stop(nodes);
-            rig.unload_disks().map(|()| rig.deaths())
+            rig.stop().map(|()| rig.deaths())
         });
-        // Be it at this very end.
+        // Also those who died while they were stopped.
         record.deaths = deaths.await??;
-        Ok((plan, record, audit))
+        Ok((self.plan, record, self.audit))
     }
 }
 
@@ -189,6 +169,7 @@ fn context(plan: &Plan, setting: &Setting, rig: &Rig, recorder: HistoryRecorder)
             usual: plan.op_timeout.0,
             whole_read: plan.whole_read_timeout.0,
         },
+        stride: plan.process_stride(),
     }
 }
 

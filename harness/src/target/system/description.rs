@@ -231,14 +231,13 @@ impl Description {
             true => path.join(FILE),
             false => path.to_owned(),
         };
-        let unreadable = |source| SystemError::Unreadable {
-            path: file.clone(),
-            source,
-        };
+        let unreadable = |error| SystemError::unreadable(&file, &error);
         let text = fs::read_to_string(&file).map_err(unreadable)?;
         let folder = file.canonicalize().map_err(unreadable)?;
         let folder = folder.parent().expect("a file is in a folder").to_owned();
-        let mut description = Description::parse(&text).map_err(|error| error.of(&file))?;
+        let mut description = Description::unchecked(&text, &file)?;
+        let checked = description.check();
+        checked.map_err(|error| SystemError::wrong(file.display(), error))?;
         description.take_in(&folder)?;
         Ok(description)
     }
@@ -283,28 +282,37 @@ impl Description {
     /// # Errors
     /// If it is none: with the line, the key, and what may stand there.
     pub(super) fn parse(text: &str) -> Result<Self, SystemError> {
-        let description: Description =
-            toml::from_str(text).map_err(|source| SystemError::Malformed {
-                path: PathBuf::from(FILE),
-                source: Box::new(source),
-            })?;
+        let description = Description::unchecked(text, Path::new(FILE))?;
         description.check()?;
         Ok(description)
     }
 
+    /// Reads the text of that file, as far as TOML goes.
+    fn unchecked(text: &str, file: &Path) -> Result<Self, SystemError> {
+        let file = file.display();
+        toml::from_str(text)
+            .map_err(|why| SystemError(format!("{file} does not describe a target: {why}")))
+    }
+
+    /// The commands that a run cannot do without, by the key under which each stands.
+    pub(super) fn commands(&self) -> Vec<(String, &[String])> {
+        let mut all = vec![
+            ("command".to_owned(), &*self.command),
+            ("client.command".to_owned(), &*self.client.command),
+        ];
+        for words in &self.prepare {
+            all.push(("prepare".to_owned(), words));
+        }
+        for (name, beside) in &self.beside {
+            all.push((format!("beside.{name}"), &beside.command));
+        }
+        all
+    }
+
     /// Every text that has places, by the key under which it stands.
     pub(super) fn texts_to_fill(&self) -> Vec<(String, &str)> {
-        let commands = [
-            ("command", &self.command),
-            ("version", &self.version),
-            ("client.command", &self.client.command),
-        ];
-        let commands = commands.map(|(key, words)| (key.to_owned(), words));
-        let prepare = self.prepare.iter();
-        let prepare = prepare.map(|words| ("prepare".to_owned(), words));
-        let besides = self.beside.iter();
-        let besides = besides.map(|(name, beside)| (format!("beside.{name}"), &beside.command));
-        let commands = commands.into_iter().chain(prepare).chain(besides);
+        let mut commands = self.commands();
+        commands.push(("version".to_owned(), &self.version));
         let mut all: Vec<(String, &str)> = Vec::new();
         for (key, words) in commands {
             all.extend(words.iter().map(|word| (key.clone(), word.as_str())));
@@ -319,73 +327,55 @@ impl Description {
         all
     }
 
-    /// The names that its texts may have in them.
-    fn places(&self) -> BTreeSet<String> {
-        let own = self.lists.keys().chain(self.options.keys()).cloned();
-        PLACES.into_iter().map(str::to_owned).chain(own).collect()
-    }
-
     /// Whether it can be started and asked, as far as its texts tell.
     ///
     /// # Errors
     /// The first thing that is wrong, with its key.
     pub(super) fn check(&self) -> Result<(), SystemError> {
-        let wrong = |key: &str, why: String| SystemError::wrong(key, why);
+        let wrong = |key: &str, why: &str| SystemError::wrong(key, why);
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
         if self.name.is_empty() || !self.name.chars().all(is_plain) {
             let why = format!(
                 "{:?} is no name: letters, digits, - _ and . only",
                 self.name
             );
-            return Err(wrong("name", why));
+            return Err(wrong("name", &why));
         }
         if self.workloads.is_empty() {
             let known: Vec<&str> = WorkloadName::all().map(WorkloadName::as_str).collect();
             let known = known.join(", ");
-            return Err(wrong("workloads", format!("name at least one of {known}")));
+            return Err(wrong("workloads", &format!("name at least one of {known}")));
         }
         if let Some(workload) = self.workloads.iter().find(|one| one.is_mix()) {
             let parts: Vec<&str> = workload.parts().map(WorkloadName::as_str).collect();
             let parts = parts.join(", ");
             let why = format!("{workload} is made of others: name {parts} in its place");
-            return Err(wrong("workloads", why));
+            return Err(wrong("workloads", &why));
         }
-        let commands = [
-            ("command", &self.command),
-            ("client.command", &self.client.command),
-        ];
-        let besides = self
-            .beside
-            .iter()
-            .map(|(name, beside)| (name.as_str(), &beside.command));
-        let prepare = self.prepare.iter().map(|command| ("prepare", command));
-        for (key, command) in commands.into_iter().chain(besides).chain(prepare) {
+        for (key, command) in self.commands() {
             if command.first().is_none_or(String::is_empty) {
-                return Err(wrong(key, "is empty: name a program".to_owned()));
+                return Err(wrong(&key, "is empty: name a program"));
             }
         }
         if self.port == 0 {
-            return Err(wrong(
-                "port",
-                "0 is no port that clients can reach".to_owned(),
-            ));
+            return Err(wrong("port", "0 is no port that clients can reach"));
         }
         let most = u32::from(NODES_MAX);
         if !(1..=most).contains(&self.nodes) {
-            return Err(wrong("nodes", format!("must be from 1 to {most}")));
+            return Err(wrong("nodes", &format!("must be from 1 to {most}")));
         }
         if !(1..=1024).contains(&self.client.at_once) {
-            return Err(wrong("client.at_once", "must be from 1 to 1024".to_owned()));
+            return Err(wrong("client.at_once", "must be from 1 to 1024"));
         }
         self.check_names()?;
-        let places = self.places();
+        let own = self.lists.keys().chain(self.options.keys());
+        let places: Vec<&str> = own.map(String::as_str).chain(PLACES).collect();
         for (key, text) in self.texts_to_fill() {
-            template::check(text, &places).map_err(|error| wrong(&key, error.to_string()))?;
+            template::check(text, &places).map_err(|why| wrong(&key, &why))?;
         }
-        let places = PLACES_OF_LISTS.map(str::to_owned).into();
         for (name, list) in &self.lists {
-            let checked = template::check(list.parts().0, &places);
-            checked.map_err(|error| wrong(&format!("lists.{name}"), error.to_string()))?;
+            let checked = template::check(list.parts().0, &PLACES_OF_LISTS);
+            checked.map_err(|why| wrong(&format!("lists.{name}"), &why))?;
         }
         self.chosen(&BTreeMap::new()).map(drop)
     }
@@ -456,6 +446,8 @@ mod tests {
         let text = text.replace("'b'", "'{mode}'");
         let names = Description::parse(&text).unwrap().named_files();
         assert_eq!(names, ["a.py", "{mode}.py"].map(str::to_owned).into());
+        let braces = Description::parse(&SMALL.replace("client.py", "{{a}}.py")).unwrap();
+        assert_eq!(braces.named_files(), ["{a}.py".to_owned()].into());
         let text = toml::to_string(&description).unwrap();
         assert_eq!(Description::parse(&text).unwrap(), description, "{text}");
     }
@@ -472,6 +464,8 @@ mod tests {
         assert!(place.starts_with("command: there is nothing called {idd} (did you mean {id}?)"));
         let empty = refused(&SMALL.replace("['kv', '{id}']", "[]"));
         assert_eq!(empty, "command: is empty: name a program");
+        let beside = refused(&format!("{SMALL}[beside.proxy]\ncommand = []\n"));
+        assert_eq!(beside, "beside.proxy: is empty: name a program");
         let taken = refused(&format!("{SMALL}[lists]\ndata = 'n{{id}}'\n"));
         assert_eq!(
             taken,

@@ -42,14 +42,12 @@ impl Description {
             }
             let path = folder.join(&name);
             let missing = |source: io::Error| match source.kind() {
-                io::ErrorKind::NotFound => SystemError::Missing {
-                    advice: how_to_build(&path),
-                    path: path.clone(),
-                },
-                _ => SystemError::Unreadable {
-                    path: path.clone(),
-                    source,
-                },
+                io::ErrorKind::NotFound => SystemError(format!(
+                    "there is no {}, which the description names; {}",
+                    path.display(),
+                    how_to_build(&path)
+                )),
+                _ => SystemError::unreadable(&path, &source),
             };
             let metadata = fs::metadata(&path).map_err(missing)?;
             if metadata.is_dir() {
@@ -143,8 +141,8 @@ impl Description {
             binary: None,
         };
         for text in self.config.keys() {
-            let value = |name: &str| Some(self.value_of(options, &node, dir, name));
-            let path = home.join(template::fill(text, value).expect("it was checked"));
+            let value = |name: &str| self.value_of(options, &node, dir, name);
+            let path = home.join(template::fill(text, value));
             let is_inside = path.starts_with(home) || path.starts_with(dir);
             if !is_inside || path.components().any(|part| part == Component::ParentDir) {
                 let why = "does not lie in the folders of a run: begin it with {data}/, {home}/ or \
@@ -214,25 +212,14 @@ fn how_to_build(program: &Path) -> String {
     }
 }
 
-/// The name with these values in their places. What a value itself has in braces is no place.
+/// The name with these values in their places; other places stay as they are.
 fn filled(name: &str, chosen: &BTreeMap<&str, &str>) -> String {
-    let (mut filled, mut rest) = (String::new(), name);
-    while let Some((before, from)) = rest.split_once('{') {
-        filled.push_str(before);
-        let place = from.split_once('}');
-        let value = place.and_then(|(option, after)| Some((chosen.get(option)?, after)));
-        match value {
-            Some((value, after)) => {
-                filled.push_str(value);
-                rest = after;
-            }
-            None => {
-                filled.push('{');
-                rest = from;
-            }
-        }
-    }
-    filled + rest
+    let value = |place: &str| match chosen.get(place) {
+        Some(value) => Ok((*value).to_owned()),
+        None => Ok(format!("{{{place}}}")),
+    };
+    // It was cut out of a text, perhaps between two braces.
+    template::try_fill(name, value).unwrap_or_else(|_| name.to_owned())
 }
 
 #[cfg(test)]

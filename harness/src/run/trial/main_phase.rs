@@ -18,22 +18,15 @@ impl Trial<'_> {
         for (worker, session) in self.plan.each_worker().zip(sessions) {
             let generator = worker.requests(&*self.setting.workload, seed);
             let pace = WorkerPace::new(&self.plan, worker);
-            let (begun, stop) = (self.main_begun.clone(), self.clients_stop.clone());
-            self.workers.spawn(work(
-                session,
-                generator,
-                pace,
-                self.gate.clone(),
-                begun,
-                stop,
-            ));
+            let control = self.control.clone();
+            self.workers.spawn(work(session, generator, pace, control));
         }
         self.live.begin(self.plan.time.0 + self.plan.warm_up.0);
         tokio::select! {
             () = sleep(self.plan.warm_up.0) => {}
             () = self.setting.interrupt.requested() => {}
         }
-        self.main_begun.cancel();
+        self.control.main_begun.cancel();
         self.record.phases.main = self.setting.clock.now();
         Ok(())
     }
@@ -45,7 +38,7 @@ impl Trial<'_> {
             let mut context = self.context.clone();
             context.deadlines.usual = worker.deadline;
             let process = Process(u64::from(worker.number));
-            let mut session = ClientSession::new(context, process, worker.node, self.stride);
+            let mut session = ClientSession::new(context, process, worker.node);
             let interrupt = self.setting.interrupt.clone();
             tokio::spawn(async move {
                 tokio::select! {
@@ -81,14 +74,14 @@ impl Trial<'_> {
             }
         };
         let records = injection.heal().await?;
-        self.record.not_asked = left(&records, &self.rig.in_force(self.plan.processes()));
+        self.record.not_asked = left(&records, &self.rig.in_force());
         if let Some(why) = &self.record.not_asked {
             self.live.print(&format!(
                 "{why}: whether the cluster recovers is not asked; judging what there is"
             ));
         }
         self.record.phases.stopped = self.setting.clock.now();
-        self.clients_stop.cancel();
+        self.control.stop.cancel();
         while let Some(worker) = self.workers.join_next().await {
             self.collect(worker??);
         }
@@ -103,16 +96,17 @@ impl Trial<'_> {
     }
 
     fn inject(&self) -> Result<Injection, RunError> {
-        let context = InjectionContext {
-            cluster: self.observers.cluster.clone(),
+        Injection::start(InjectionContext {
+            plan: self.plan.clone(),
+            levers: self.rig.levers(),
+            cluster: self.cluster.clone(),
             clock: self.setting.clock,
             lines: self.faults.clone(),
             live: self.live.clone(),
-            counters: self.context.recorder.counters(),
-            gate: self.gate.clone(),
+            counters: self.context.recorder.counters.clone(),
+            gate: self.control.gate.clone(),
             times: self.setting.target.times(),
-        };
-        Injection::start(&self.plan, &self.rig, context)
+        })
     }
 
     fn collect(&mut self, worker: FinishedWorker) {
