@@ -10,7 +10,7 @@ use super::Judged;
 use super::initial::Initial;
 use super::object_record::{KeyOperations, ObjectRecord, Ops};
 use super::packed::{FileModel, OrderBy, PackedOperations, delay};
-use super::source::{SourceSpan, locate};
+use super::source::locate;
 use crate::budget::Budget;
 use crate::history::Operation;
 use crate::linearizability::{
@@ -67,16 +67,10 @@ impl<M: FileModel> KeyCase<'_, M> {
         let spans = OnceCell::new();
         let spans = || spans.get_or_init(|| self.packed.spans(self.by, before));
         let span = |telling: &Telling| {
-            let span = spans()[telling.operation.0];
+            let mut span = spans()[telling.operation.0];
             // What came back too late to matter is not told.
-            source.span(&match telling.returned {
-                Some(_) => span,
-                None => SourceSpan {
-                    end: None,
-                    completed: None,
-                    ..span
-                },
-            })
+            span.end = telling.returned.and(span.end);
+            source.span(&span)
         };
         let moment = |time| {
             let operations = self.operations(&self.object.initial, self.by);

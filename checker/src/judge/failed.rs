@@ -6,7 +6,7 @@
 use super::packed::{FileModel, Invocation, OrderBy, PackedOperations};
 use super::source::{SourcePosition, SourceSpan};
 use crate::budget::Budget;
-use crate::history::{Operation, OperationId, Process, Time};
+use crate::history::{Operation, OperationId, Process};
 use crate::indirect::{IndirectMap, SortIndirectly};
 use crate::linearizability::order_of;
 use crate::model::{Model, describe_op};
@@ -47,12 +47,7 @@ impl<M: Model> Default for FailedOperations<M> {
 
 impl<M: FileModel> FailedOperations<M> {
     /// Takes note of one that failed then and there.
-    pub(super) fn note(
-        &mut self,
-        key: &str,
-        invocation: &Invocation<M::Op>,
-        end: (Time, SourcePosition),
-    ) {
+    pub(super) fn note(&mut self, key: &str, invocation: &Invocation<M::Op>, end: SourcePosition) {
         if self.count == KEPT_MAX {
             return;
         }

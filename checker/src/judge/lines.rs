@@ -68,8 +68,8 @@ mod tests {
     fn what_is_noted_is_found() {
         let at = |line, index| SourcePosition {
             line,
-            event: 0,
             index,
+            ..SourcePosition::default()
         };
         let mut lines = InvocationLines::default();
         for (line, index) in [(3, 2), (5, 4), (6, u64::MAX), (900, 0)] {

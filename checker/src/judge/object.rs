@@ -12,7 +12,7 @@ use super::initial::Initial;
 use super::initial_rules::InitialRules;
 use super::level::Level;
 use super::object_record::{JudgeSettings, ObjectRecord};
-use super::packed::{Completion, FileModel, Invocation, PackedOperations};
+use super::packed::{FileModel, Invocation, PackedOperations};
 use super::reading::{ANOTHER_KEY, InputError, event_error, key_of, same};
 use super::source::SourcePosition;
 use super::{EventSink, Judged, Unjudgeable};
@@ -98,7 +98,6 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
             let invocation = Invocation {
                 process,
                 op: Keyed::new(key_of(event), op),
-                invoked: event.time,
                 at: self.record.source.read(line, event),
             };
             *self.open.slot(process) = Some((function_hash(event), invocation));
@@ -121,11 +120,7 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
         let Some(invocation) = invocation else {
             return Ok(());
         };
-        let completion = ret.map(|ret| Completion {
-            completed: event.time,
-            at,
-            ret,
-        });
+        let completion = ret.map(|ret| (at, ret));
         match event.kind {
             EventKind::Ok => {
                 self.look_for_flaws(&invocation, event, at);
@@ -133,7 +128,7 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
             }
             EventKind::Info => self.pack(invocation, None),
             // It did not happen.
-            EventKind::Fail | EventKind::Invoke => self.fail(invocation, event, at),
+            EventKind::Fail | EventKind::Invoke => self.fail(invocation, at),
         }
         Ok(())
     }
@@ -224,7 +219,7 @@ impl<M: FileModel> ObjectSink<M> {
     fn pack(
         &mut self,
         invocation: Invocation<Keyed<String, M::Op>>,
-        completion: Option<&Completion<M::Ret>>,
+        completion: Option<&(SourcePosition, M::Ret)>,
     ) {
         // Nobody knows its answer, and it changed nothing.
         if completion.is_none() && self.record.model.is_read(&invocation.op.op, None) {
@@ -238,15 +233,10 @@ impl<M: FileModel> ObjectSink<M> {
     }
 
     /// What did not happen may be what was seen.
-    fn fail(
-        &mut self,
-        invocation: Invocation<Keyed<String, M::Op>>,
-        event: &Event,
-        at: SourcePosition,
-    ) {
+    fn fail(&mut self, invocation: Invocation<Keyed<String, M::Op>>, at: SourcePosition) {
         if !self.record.model.is_read(&invocation.op.op, None) {
             let (key, invocation) = unkeyed(invocation);
-            self.record.failed.note(&key, &invocation, (event.time, at));
+            self.record.failed.note(&key, &invocation, at);
         }
     }
 
@@ -259,7 +249,7 @@ impl<M: FileModel> ObjectSink<M> {
         let Some(what) = (self.decoder.flaw)(event) else {
             return;
         };
-        let span = self.record.source.span(&invocation.span((event.time, at)));
+        let span = self.record.source.span(&invocation.span(at));
         let op = describe_op(&self.record.model, &invocation.op.op);
         self.flaws.push(Anomaly {
             kind: "duplicate-element".to_owned(),
@@ -277,7 +267,6 @@ fn unkeyed<O>(invocation: Invocation<Keyed<String, O>>) -> (String, Invocation<O
     let invocation = Invocation {
         process: invocation.process,
         op,
-        invoked: invocation.invoked,
         at: invocation.at,
     };
     (key, invocation)

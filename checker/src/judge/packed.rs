@@ -33,27 +33,15 @@ impl<M: Model<Op: Packable, Ret: Packable> + Send + 'static> FileModel for M {}
 pub(super) struct Invocation<O> {
     pub(super) process: Process,
     pub(super) op: O,
-    pub(super) invoked: Time,
     pub(super) at: SourcePosition,
 }
 
 impl<O> Invocation<O> {
-    /// Of the operation, which ended then and there.
-    pub(super) fn span(&self, (completed, end): (Time, SourcePosition)) -> SourceSpan {
-        SourceSpan {
-            begin: self.at,
-            end: Some(end),
-            invoked: self.invoked,
-            completed: Some(completed),
-        }
+    /// Of the operation, which ended there.
+    pub(super) fn span(&self, end: SourcePosition) -> SourceSpan {
+        let (begin, end) = (self.at, Some(end));
+        SourceSpan { begin, end }
     }
-}
-
-/// A completion with its result: when, and where that stands in the file.
-pub(super) struct Completion<R> {
-    pub(super) completed: Time,
-    pub(super) at: SourcePosition,
-    pub(super) ret: R,
 }
 
 /// The operations of one key.
@@ -61,29 +49,9 @@ pub(super) struct Completion<R> {
 pub(super) struct PackedOperations<O, R> {
     bytes: Vec<u8>,
     count: usize,
-    last: InvocationPoint,
+    /// The last invocation: the next one is written as the difference from that.
+    last: SourcePosition,
     kind: PhantomData<fn() -> (O, R)>,
-}
-
-/// When and where an operation was invoked: the next one is written as the difference from that.
-#[derive(Clone, Copy, Debug, Default)]
-struct InvocationPoint {
-    invoked: Time,
-    at: SourcePosition,
-}
-
-impl InvocationPoint {
-    /// When and where its operation ended, if that is known.
-    fn end<O, R>(&self, record: &PackedRecord<O, R>) -> Option<(Time, SourcePosition)> {
-        let completion = record.completion.as_ref()?;
-        let event = completion.event.wrapping_add(completion.line);
-        let at = SourcePosition {
-            line: self.at.line.wrapping_add_signed(completion.line),
-            event: self.at.event.wrapping_add_signed(event),
-            ..self.at
-        };
-        Some((Time(self.invoked.0.wrapping_add(completion.took)), at))
-    }
 }
 
 /// One operation as it is written. What is mostly equal to something else is written as the
@@ -112,37 +80,34 @@ impl<O, R> Default for PackedOperations<O, R> {
         PackedOperations {
             bytes: Vec::new(),
             count: 0,
-            last: InvocationPoint::default(),
+            last: SourcePosition::default(),
             kind: PhantomData,
         }
     }
 }
 
 impl<O: Serialize, R: Serialize> PackedOperations<O, R> {
-    /// Adds an operation; one without an answer may have happened or not.
-    pub(super) fn push(&mut self, invocation: &Invocation<O>, completion: Option<&Completion<R>>) {
-        let line = less(invocation.at.line, self.last.at.line);
-        let event = less(invocation.at.event, self.last.at.event);
+    /// Adds an operation; one without a completion may have happened or not.
+    pub(super) fn push(&mut self, invocation: &Invocation<O>, end: Option<&(SourcePosition, R)>) {
+        let begin = invocation.at;
+        let last = std::mem::replace(&mut self.last, begin);
+        let (line, event) = (less(begin.line, last.line), less(begin.event, last.event));
         let record = PackedRecord {
             process: invocation.process.0,
             op: &invocation.op,
-            invoked: less(invocation.invoked.0, self.last.invoked.0),
+            invoked: less(begin.time.0, last.time.0),
             line,
             event: event.wrapping_sub(line),
-            index: less(invocation.at.index, self.last.at.index).wrapping_sub(event),
-            completion: completion.map(|completion| {
-                let line = less(completion.at.line, invocation.at.line);
+            index: less(begin.index, last.index).wrapping_sub(event),
+            completion: end.map(|(end, ret)| {
+                let line = less(end.line, begin.line);
                 PackedCompletion {
-                    took: completion.completed.0.wrapping_sub(invocation.invoked.0),
+                    took: end.time.0.wrapping_sub(begin.time.0),
                     line,
-                    event: less(completion.at.event, invocation.at.event).wrapping_sub(line),
-                    ret: &completion.ret,
+                    event: less(end.event, begin.event).wrapping_sub(line),
+                    ret,
                 }
             }),
-        };
-        self.last = InvocationPoint {
-            invoked: invocation.invoked,
-            at: invocation.at,
         };
         self.count += 1;
         let bytes = postcard::to_extend(&record, Vec::with_capacity(64));
@@ -179,14 +144,8 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
         let mut operations = self.delayed(by, delay(before.len()));
         operations.sort_unstable_by_key(|operation| (operation.invoked(), operation.id()));
         let first = (0..).zip(before).map(|(rank, (op, ret))| {
-            let completion = Some((Time(2 * rank + 1), ret));
-            Operation::new(
-                OperationId(0),
-                Process::FIRST,
-                op,
-                Time(2 * rank),
-                completion,
-            )
+            let (invoked, completion) = (Time(2 * rank), Some((Time(2 * rank + 1), ret)));
+            Operation::new(OperationId(0), Process::FIRST, op, invoked, completion)
         });
         let recorded = operations.len();
         operations.extend(first);
@@ -204,23 +163,21 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
             OrderBy::TimeThenPosition => self.moments(),
             OrderBy::Time | OrderBy::Position => Vec::new(),
         };
-        let moment = |time: Time, at: SourcePosition| {
+        let moment = |at: SourcePosition| {
             Time(delay.saturating_add(match by {
-                OrderBy::Time => time.0,
+                OrderBy::Time => at.time.0,
                 OrderBy::Position => at.event,
                 OrderBy::TimeThenPosition => {
-                    moments.partition_point(|one| *one < (time, at.event)) as u64
+                    moments.partition_point(|one| *one < (at.time, at.event)) as u64
                 }
             }))
         };
         let mut operations = Vec::with_capacity(self.count);
-        self.each(|begin, record| {
-            let end = begin.end(&record);
-            let completion = record.completion.zip(end);
-            let completion =
-                completion.map(|(completion, (time, at))| (moment(time, at), completion.ret));
-            let id = OperationId(usize::try_from(begin.at.event).expect("events were counted"));
-            let (process, invoked) = (Process(record.process), moment(begin.invoked, begin.at));
+        self.each(|SourceSpan { begin, end }, record| {
+            let ret = record.completion.map(|completion| completion.ret);
+            let completion = end.map(moment).zip(ret);
+            let id = OperationId(usize::try_from(begin.event).expect("events were counted"));
+            let (process, invoked) = (Process(record.process), moment(begin));
             operations.push(Operation::new(id, process, record.op, invoked, completion));
         });
         operations
@@ -229,9 +186,9 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
     /// When and where something began or ended, in order.
     fn moments(&self) -> Vec<(Time, u64)> {
         let mut moments = Vec::with_capacity(2 * self.count);
-        self.each(|begin, record| {
-            moments.push((begin.invoked, begin.at.event));
-            moments.extend(begin.end(&record).map(|(time, at)| (time, at.event)));
+        self.each(|SourceSpan { begin, end }, _| {
+            moments.push((begin.time, begin.event));
+            moments.extend(end.map(|end| (end.time, end.event)));
         });
         moments.sort_unstable();
         moments
@@ -240,41 +197,40 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
     /// Where they stand, in the same order; so many came before them.
     pub(super) fn spans(&self, by: OrderBy, before: usize) -> Vec<SourceSpan> {
         let mut spans: Vec<SourceSpan> = Vec::with_capacity(before + self.count);
-        self.each(|begin, record| {
-            let end = begin.end(&record);
-            spans.push(SourceSpan {
-                begin: begin.at,
-                end: end.map(|(_, at)| at),
-                invoked: begin.invoked,
-                completed: end.map(|(time, _)| time),
-            });
-        });
+        self.each(|span, _| spans.push(span));
         spans.sort_indirectly(|span| match by {
             OrderBy::Position => (Time(0), span.begin.event),
-            OrderBy::Time | OrderBy::TimeThenPosition => (span.invoked, span.begin.event),
+            OrderBy::Time | OrderBy::TimeThenPosition => (span.begin.time, span.begin.event),
         });
         spans.splice(0..0, std::iter::repeat_n(SourceSpan::default(), before));
         spans
     }
 
-    fn each(&self, mut take: impl FnMut(InvocationPoint, PackedRecord<O, R>)) {
+    fn each(&self, mut take: impl FnMut(SourceSpan, PackedRecord<O, R>)) {
         let mut left = self.bytes.as_slice();
-        let mut begin = InvocationPoint::default();
+        let mut begin = SourcePosition::default();
         for _ in 0..self.count {
             let (record, rest): (PackedRecord<O, R>, _) =
                 postcard::take_from_bytes(left).expect("we wrote it");
             left = rest;
             let event = record.event.wrapping_add(record.line);
-            begin.invoked.0 = begin.invoked.0.wrapping_add_signed(record.invoked);
-            begin.at = SourcePosition {
-                line: begin.at.line.wrapping_add_signed(record.line),
-                event: begin.at.event.wrapping_add_signed(event),
-                index: begin
-                    .at
-                    .index
-                    .wrapping_add_signed(record.index.wrapping_add(event)),
+            let index = record.index.wrapping_add(event);
+            begin = SourcePosition {
+                line: begin.line.wrapping_add_signed(record.line),
+                event: begin.event.wrapping_add_signed(event),
+                index: begin.index.wrapping_add_signed(index),
+                time: Time(begin.time.0.wrapping_add_signed(record.invoked)),
             };
-            take(begin, record);
+            let end = record.completion.as_ref().map(|end| {
+                let event = end.event.wrapping_add(end.line);
+                SourcePosition {
+                    line: begin.line.wrapping_add_signed(end.line),
+                    event: begin.event.wrapping_add_signed(event),
+                    index: begin.index,
+                    time: Time(begin.time.0.wrapping_add(end.took)),
+                }
+            });
+            take(SourceSpan { begin, end }, record);
         }
     }
 }
@@ -289,11 +245,12 @@ mod tests {
     use super::*;
     use crate::model::{RegisterOp, RegisterRet};
 
-    fn at(number: u64) -> SourcePosition {
+    fn at(number: u64, time: u64) -> SourcePosition {
         SourcePosition {
             line: number,
             event: number / 2,
             index: u64::MAX - number,
+            time: Time(time),
         }
     }
 
@@ -303,19 +260,14 @@ mod tests {
         let invocation = |process, invoked, line, op| Invocation {
             process: Process(process),
             op,
-            invoked: Time(invoked),
-            at: at(line),
+            at: at(line, invoked),
         };
         let cas = RegisterOp::Cas {
             expect: None,
             new: i64::MIN,
         };
         packed.push(&invocation(u64::MAX, u64::MAX - 1, 900, cas), None);
-        let completion = Completion {
-            completed: Time(u64::MAX),
-            at: at(40),
-            ret: RegisterRet::Value(Some(-1)),
-        };
+        let completion = (at(40, u64::MAX), RegisterRet::Value(Some(-1)));
         packed.push(&invocation(0, 5, 30, RegisterOp::Read), Some(&completion));
         packed.push(&invocation(7, 5, 20, RegisterOp::Write(3)), None);
         let operations = packed.operations(OrderBy::Time, Vec::new());
@@ -336,27 +288,26 @@ mod tests {
         assert_eq!(seen, Some(&RegisterRet::Value(Some(-1))));
         assert!(operations[2].outcome().is_info());
         let spans = packed.spans(OrderBy::Time, 0);
-        assert_eq!(spans[1].begin, at(30));
+        assert_eq!(spans[1].begin, at(30, 5));
         let end = spans[1].end.expect("it was answered");
         assert_eq!((end.line, end.event), (40, 20));
-        assert_eq!((spans[2].begin, spans[2].end), (at(900), None));
+        assert_eq!(
+            (spans[2].begin, spans[2].end),
+            (at(900, u64::MAX - 1), None)
+        );
     }
 
     #[test]
     fn an_operation_takes_few_bytes() {
         let mut packed: PackedOperations<RegisterOp, RegisterRet> = PackedOperations::default();
         for number in 0..10_000_u64 {
+            let invoked = 1_000_000_000 + number * 50_000;
             let invocation = Invocation {
                 process: Process(number % 10),
                 op: RegisterOp::Write(i64::try_from(number).expect("few")),
-                invoked: Time(1_000_000_000 + number * 50_000),
-                at: at(number * 40),
+                at: at(number * 40, invoked),
             };
-            let completion = Completion {
-                completed: Time(1_000_000_000 + number * 50_000 + 40_000),
-                at: at(number * 40 + 20),
-                ret: RegisterRet::Written,
-            };
+            let completion = (at(number * 40 + 20, invoked + 40_000), RegisterRet::Written);
             packed.push(&invocation, Some(&completion));
         }
         assert!(packed.bytes.len() < 20 * 10_000, "{}", packed.bytes.len());

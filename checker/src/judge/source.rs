@@ -22,8 +22,6 @@ pub(super) struct SourceFile {
 pub(super) struct SourceSpan {
     pub(super) begin: SourcePosition,
     pub(super) end: Option<SourcePosition>,
-    pub(super) invoked: Time,
-    pub(super) completed: Option<Time>,
 }
 
 impl SourceSpan {
@@ -33,7 +31,7 @@ impl SourceSpan {
     }
 }
 
-/// Where an event was read.
+/// Where an event was read, and when it was.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct SourcePosition {
     /// The line that it ends on, counted from one.
@@ -42,6 +40,7 @@ pub(super) struct SourcePosition {
     pub(super) event: u64,
     /// What it says of itself.
     pub(super) index: u64,
+    pub(super) time: Time,
 }
 
 impl SourceFile {
@@ -56,6 +55,7 @@ impl SourceFile {
             line,
             event: self.events,
             index: event.index,
+            time: event.time,
         }
     }
 
@@ -95,11 +95,11 @@ impl SourceFile {
 
     /// `12.340000 s`, when something returned; without a clock `line 9`, where it did.
     pub(super) fn moment(&self, span: &SourceSpan) -> String {
-        match (span.end, span.completed) {
-            (Some(end), _) if !self.has_clock && self.has_lines => format!("line {}", end.line),
-            (Some(end), _) if !self.has_clock => format!("event {}", end.event),
-            (_, Some(time)) => time.to_string(),
-            (_, None) => "the end".to_owned(),
+        match span.end {
+            Some(end) if self.has_clock => end.time.to_string(),
+            Some(end) if self.has_lines => format!("line {}", end.line),
+            Some(end) => format!("event {}", end.event),
+            None => "the end".to_owned(),
         }
     }
 
@@ -110,18 +110,14 @@ impl SourceFile {
         }
         let number = |at: SourcePosition| if self.has_lines { at.line } else { at.event };
         let noun = if self.has_lines { "line" } else { "event" };
-        let begin = number(span.begin);
-        let end = span.end.map(number);
-        let where_it_is = match end {
-            Some(end) => format!("{noun}s {begin} to {end}"),
-            None => format!("{noun} {begin}"),
-        };
-        let (invoked, clock) = (span.invoked, self.has_clock);
-        match span.completed {
-            Some(returned) if clock => format!("{where_it_is}, {invoked} to {returned}"),
-            Some(_) => where_it_is,
-            None if clock => format!("{where_it_is}, from {invoked}, never returned"),
-            None => format!("{where_it_is}, never returned"),
+        let (begin, invoked) = (number(span.begin), span.begin.time);
+        match span.end.map(|end| (number(end), end.time)) {
+            Some((end, returned)) if self.has_clock => {
+                format!("{noun}s {begin} to {end}, {invoked} to {returned}")
+            }
+            Some((end, _)) => format!("{noun}s {begin} to {end}"),
+            None if self.has_clock => format!("{noun} {begin}, from {invoked}, never returned"),
+            None => format!("{noun} {begin}, never returned"),
         }
     }
 }
