@@ -35,11 +35,11 @@ mod feed;
 mod file;
 mod guess;
 mod initial;
-mod initial_rules;
 mod keys;
 mod level;
 mod lines;
 mod model_name;
+mod models;
 mod object;
 mod object_record;
 mod packed;
@@ -59,12 +59,14 @@ use std::path::{Path, PathBuf};
 use crate::budget::Budget;
 use crate::format::{Format, FormatError, steps};
 use crate::history::{Event, EventKind, MalformedHistory};
+use crate::model::Set;
 use crate::verdict::{Finding, Validity};
 use clients::SetBack;
 use clock::EventOrder;
 use keys::ObjectKeys;
+use models::FileModel;
 use object_record::JudgeSettings;
-use reading::{InputError, is_nil_read};
+use reading::InputError;
 use sinks::sink_for;
 use values::Values;
 
@@ -315,7 +317,7 @@ impl Judge {
         self.keys.follow(event);
         let is_answer = event.kind == EventKind::Ok;
         self.has_happened |= is_answer;
-        self.has_result |= is_answer && !(self.model == ModelName::Set && is_nil_read(event));
+        self.has_result |= is_answer && !(self.model == ModelName::Set && Set::lacks_result(event));
         Ok(())
     }
 

@@ -8,8 +8,9 @@ use serde_json::Value;
 
 use super::Judged;
 use super::initial::Initial;
+use super::models::FileModel;
 use super::object_record::{KeyOperations, ObjectRecord, Ops};
-use super::packed::{FileModel, OrderBy, PackedOperations, delay};
+use super::packed::{OrderBy, PackedOperations, delay};
 use super::source::locate;
 use crate::budget::Budget;
 use crate::history::Operation;
@@ -17,7 +18,6 @@ use crate::linearizability::{
     Contradiction, Decision, KeyHistory, KeyReport, KeyVerdict, Telling, check_each, explanation,
     finding, order_of,
 };
-use crate::model::Model;
 use crate::verdict::{Anomaly, Finding, Validity};
 
 /// What may be spent on each thing that might explain a violation.
@@ -32,7 +32,7 @@ pub(super) const LONG: usize = 50_000;
 const TOLD_MAX: usize = 200;
 
 /// One key of an object, at its turn.
-struct KeyCase<'o, M: Model> {
+struct KeyCase<'o, M: FileModel> {
     object: &'o ObjectRecord<M>,
     key: &'o str,
     packed: &'o PackedOperations<M::Op, M::Ret>,
@@ -114,7 +114,7 @@ impl<M: FileModel> KeyCase<'_, M> {
         } else {
             usize::MAX
         };
-        let seen = (self.object.initial_rules.candidates)(operations);
+        let seen = M::candidates(operations);
         // As much as an order takes that is easily found.
         let mut budget = SUPPOSED;
         budget.states_max = budget.states_max.min(1_000 + 2 * operations.len() as u64);
@@ -194,7 +194,7 @@ pub(super) fn judge<M: FileModel>(
 }
 
 /// Which first values would explain how many of the violations, in words.
-pub(super) fn by_first_values<M: Model>(
+pub(super) fn by_first_values<M: FileModel>(
     firsts: BTreeMap<String, Value>,
     invalid: u64,
     keys: usize,

@@ -3,7 +3,8 @@
 //! A client that takes a timeout for a failure records a write that did not happen, and a later
 //! read of its value. Who looks for the cause wants to know of that write.
 
-use super::packed::{FileModel, Invocation, OrderBy, PackedOperations};
+use super::models::FileModel;
+use super::packed::{Invocation, OrderBy, PackedOperations};
 use super::source::{SourcePosition, SourceSpan};
 use crate::budget::Budget;
 use crate::history::{Operation, OperationId, Process};
@@ -47,18 +48,20 @@ impl<M: Model> Default for FailedOperations<M> {
 
 impl<M: FileModel> FailedOperations<M> {
     /// Takes note of one that failed then and there.
-    pub(super) fn note(&mut self, key: &str, invocation: &Invocation<M::Op>, end: SourcePosition) {
+    pub(super) fn note(
+        &mut self,
+        key: String,
+        invocation: &Invocation<M::Op>,
+        end: SourcePosition,
+    ) {
         if self.count == KEPT_MAX {
             return;
         }
         self.count += 1;
-        let key = self
-            .keys
-            .slot(key.to_owned())
-            .get_or_insert_with(|| KeyFailures {
-                operations: PackedOperations::default(),
-                spans: Vec::new(),
-            });
+        let key = self.keys.slot(key).get_or_insert_with(|| KeyFailures {
+            operations: PackedOperations::default(),
+            spans: Vec::new(),
+        });
         key.operations.push(invocation, None);
         key.spans.push(invocation.span(end));
     }

@@ -9,38 +9,25 @@ use rustc_hash::FxBuildHasher;
 use super::clients::SetBack;
 use super::clock::EventOrder;
 use super::initial::Initial;
-use super::initial_rules::InitialRules;
 use super::level::Level;
+use super::models::FileModel;
 use super::object_record::{JudgeSettings, ObjectRecord};
-use super::packed::{FileModel, Invocation, PackedOperations};
-use super::reading::{ANOTHER_KEY, InputError, event_error, key_of, same};
+use super::packed::{Invocation, PackedOperations};
+use super::reading::{ANOTHER_KEY, InputError, event_error, key_of};
 use super::source::SourcePosition;
 use super::{EventSink, Judged, Unjudgeable};
 use crate::budget::Budget;
 use crate::history::{Event, EventKind, Process};
 use crate::indirect::IndirectMap;
-use crate::model::{Keyed, Model, describe_op};
+use crate::model::{Model, describe_op};
 use crate::verdict::Anomaly;
 
-/// How an invocation is read, and how a completion.
-pub(super) type ReadOp<O> = fn(&Event) -> Result<O, InputError>;
-pub(super) type ReadRet<O, R> = fn(&Keyed<String, O>, &Event) -> Result<R, InputError>;
-
-/// How one kind of object is written in files.
-pub(super) struct EventDecoder<O, R> {
-    pub(super) op: ReadOp<O>,
-    pub(super) ret: ReadRet<O, R>,
-    /// What no object answers, whatever was done to it.
-    pub(super) flaw: fn(&Event) -> Option<String>,
-    /// True for an answer that does not tell the result: nobody knows what it was.
-    pub(super) lacks_result: fn(&Event) -> bool,
-    /// The number of a process says whose lock it is, in all its lives: one that is too large to be
-    /// a process's own has to be that of a later life.
-    pub(super) has_owners: bool,
+/// An invocation that has no completion yet.
+struct Pending<O> {
+    function: FunctionHash,
+    key: String,
+    invocation: Invocation<O>,
 }
-
-/// What a process asked, and by which name.
-type PendingInvocation<M> = (FunctionHash, Invocation<Keyed<String, <M as Model>::Op>>);
 
 /// The name of an operation, in few bytes.
 type FunctionHash = u64;
@@ -55,10 +42,9 @@ type OperationsByKey<M> =
 /// What was read so far.
 pub(super) struct ObjectSink<M: Model> {
     record: ObjectRecord<M>,
-    decoder: EventDecoder<M::Op, M::Ret>,
     keys: OperationsByKey<M>,
     /// What each process waits for.
-    open: IndirectMap<Process, PendingInvocation<M>>,
+    open: IndirectMap<Process, Pending<M::Op>>,
     order: EventOrder,
     /// What no object answers.
     flaws: Vec<Anomaly>,
@@ -68,16 +54,10 @@ pub(super) struct ObjectSink<M: Model> {
 
 impl JudgeSettings {
     /// One in all, or one under each key, as the model is and its keys are told.
-    pub(super) fn sink<M: FileModel>(
-        self,
-        model: M,
-        initial_rules: InitialRules<M::Op, M::Ret>,
-        decoder: EventDecoder<M::Op, M::Ret>,
-    ) -> Box<dyn EventSink> {
+    pub(super) fn sink<M: FileModel>(self, model: M) -> Box<dyn EventSink> {
         Box::new(ObjectSink {
             is_sequential: self.level == Some(Level::Sequential),
-            record: ObjectRecord::new(self, model, initial_rules),
-            decoder,
+            record: ObjectRecord::new(self, model),
             keys: IndirectMap::new(),
             open: IndirectMap::new(),
             order: EventOrder::Times,
@@ -89,53 +69,55 @@ impl JudgeSettings {
 impl<M: FileModel> EventSink for ObjectSink<M> {
     fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
         let process = event.process;
+        let refused = |what: InputError| event_error(line, event, &what);
         if event.kind == EventKind::Invoke {
-            let op = (self.decoder.op)(event).map_err(|what| event_error(line, event, &what))?;
-            if let Some(what) = self.refuse_number(process) {
-                return Err(event_error(line, event, &what).into());
+            let op = M::op(event).map_err(refused)?;
+            if M::HAS_OWNERS && !self.record.clients.is_own_number(process) {
+                let (number, limit) = (process.0, Process::LIFE);
+                let what = format!(
+                    "its process has the number {number}, and the clients of a lock are told apart \
+                     by numbers below {limit}"
+                );
+                return Err(refused(what).into());
             }
             self.record.clients.invoke(line, event, 0)?;
-            let invocation = Invocation {
-                process,
-                op: Keyed::new(key_of(event), op),
-                at: self.record.source.read(line, event),
-            };
-            *self.open.slot(process) = Some((function_hash(event), invocation));
+            let at = self.record.source.read(line, event);
+            *self.open.slot(process) = Some(Pending {
+                function: function_hash(event),
+                key: key_of(event),
+                invocation: Invocation { process, op, at },
+            });
             return Ok(());
         }
-        let invocation = match self.open.remove(&process) {
-            Some((name, _)) if name != function_hash(event) => {
-                let what = "answers what its process did not ask";
-                return Err(event_error(line, event, what).into());
-            }
-            invocation => invocation.map(|(_, invocation)| invocation),
+        let pending = self.open.remove(&process);
+        let ret = match &pending {
+            Some(pending) => self.result(pending, event).map_err(refused)?,
+            None => None,
         };
-        let ret = match &invocation {
-            Some(invocation) => self.answer(invocation, event),
-            None => Ok(None),
-        };
-        let ret = ret.map_err(|what| event_error(line, event, &what))?;
         self.record.clients.complete(line, event)?;
         let at = self.record.source.read(line, event);
-        let Some(invocation) = invocation else {
+        let Some(pending) = pending else {
             return Ok(());
         };
-        let completion = ret.map(|ret| (at, ret));
         match event.kind {
             EventKind::Ok => {
-                self.look_for_flaws(&invocation, event, at);
-                self.pack(invocation, completion.as_ref());
+                self.look_for_flaws(&pending, event, at);
+                self.pack(pending, ret.map(|ret| (at, ret)).as_ref());
             }
-            EventKind::Info => self.pack(invocation, None),
-            // It did not happen.
-            EventKind::Fail | EventKind::Invoke => self.fail(invocation, at),
+            EventKind::Info => self.pack(pending, None),
+            _ if self.record.model.is_read(&pending.invocation.op, None) => {}
+            // What did not happen may be what was seen.
+            _ => self
+                .record
+                .failed
+                .note(pending.key, &pending.invocation, at),
         }
         Ok(())
     }
 
     fn begin_with(&mut self, initial: &Initial) -> Result<(), InputError> {
         for value in initial.values() {
-            (self.record.initial_rules.setup)(value)?;
+            M::setup(value)?;
         }
         self.record.initial = initial.clone();
         Ok(())
@@ -154,7 +136,7 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
 
     fn name_clients(&mut self, names: &[String]) -> Vec<String> {
         let mut names = names.to_vec();
-        if self.decoder.has_owners {
+        if M::HAS_OWNERS {
             self.record.initial.number_clients(&mut names);
             self.record.holders.clone_from(&names);
         }
@@ -167,8 +149,8 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
 
     /// What is open still stays so.
     fn finish(mut self: Box<Self>, budget: &Budget) -> Judged {
-        for (_, (_, invocation)) in self.open.take_all() {
-            self.pack(invocation, None);
+        for (_, pending) in self.open.take_all() {
+            self.pack(pending, None);
         }
         let keys = self.keys.take_all();
         let flaws = std::mem::take(&mut self.flaws);
@@ -180,94 +162,55 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
 }
 
 impl<M: FileModel> ObjectSink<M> {
-    /// Nothing, or why this process is none that has a life before.
-    fn refuse_number(&self, process: Process) -> Option<String> {
-        let is_known = self.record.clients.is_own_number(process);
-        let is_refused = self.decoder.has_owners && !is_known;
-        is_refused.then(|| {
-            format!(
-                "its process has the number {}, and the clients of a lock are told apart by \
-                 numbers below {}",
-                process.0,
-                Process::LIFE
-            )
-        })
-    }
-
-    /// The result in an answer, if it has one.
-    fn answer(
-        &self,
-        invocation: &Invocation<Keyed<String, M::Op>>,
-        event: &Event,
-    ) -> Result<Option<M::Ret>, InputError> {
-        if event.key.is_some() && invocation.op.key != key_of(event) {
+    /// The result in a completion, if it has one.
+    fn result(&self, asked: &Pending<M::Op>, event: &Event) -> Result<Option<M::Ret>, InputError> {
+        if asked.function != function_hash(event) {
+            return Err("answers what its process did not ask".to_owned());
+        }
+        if event.key.is_some() && asked.key != key_of(event) {
             return Err(ANOTHER_KEY.to_owned());
         }
-        if event.kind != EventKind::Ok || (self.decoder.lacks_result)(event) {
+        if event.kind != EventKind::Ok || M::lacks_result(event) {
             return Ok(None);
         }
         // A completion need not repeat the invocation, and may have a result in its place.
+        let op = &asked.invocation.op;
         if !event.value.is_null()
-            && let Ok(again) = (self.decoder.op)(event)
+            && let Ok(again) = M::op(event)
+            && again != *op
         {
-            let same = same(&self.record.model, &invocation.op.op, &again);
-            same.map_err(|error| self.record.values.restored_text(error))?;
+            let [again, op] = [&again, op].map(|op| describe_op(&self.record.model, op));
+            let what = format!("answers {again}, and {op} was asked");
+            return Err(self.record.values.restored_text(what));
         }
-        (self.decoder.ret)(&invocation.op, event).map(Some)
+        match event.key.is_none() && !asked.key.is_empty() {
+            true => M::ret_without_key(op, event).map(Some),
+            false => M::ret(op, event).map(Some),
+        }
     }
 
-    fn pack(
-        &mut self,
-        invocation: Invocation<Keyed<String, M::Op>>,
-        completion: Option<&(SourcePosition, M::Ret)>,
-    ) {
+    fn pack(&mut self, pending: Pending<M::Op>, end: Option<&(SourcePosition, M::Ret)>) {
         // Nobody knows its answer, and it changed nothing.
-        if completion.is_none() && self.record.model.is_read(&invocation.op.op, None) {
+        if end.is_none() && self.record.model.is_read(&pending.invocation.op, None) {
             return;
         }
-        let (key, invocation) = unkeyed(invocation);
-        self.keys
-            .slot(key)
-            .get_or_insert_default()
-            .push(&invocation, completion);
+        let packed = self.keys.slot(pending.key).get_or_insert_default();
+        packed.push(&pending.invocation, end);
     }
 
-    /// What did not happen may be what was seen.
-    fn fail(&mut self, invocation: Invocation<Keyed<String, M::Op>>, at: SourcePosition) {
-        if !self.record.model.is_read(&invocation.op.op, None) {
-            let (key, invocation) = unkeyed(invocation);
-            self.record.failed.note(&key, &invocation, at);
-        }
-    }
-
-    fn look_for_flaws(
-        &mut self,
-        invocation: &Invocation<Keyed<String, M::Op>>,
-        event: &Event,
-        at: SourcePosition,
-    ) {
-        let Some(what) = (self.decoder.flaw)(event) else {
+    fn look_for_flaws(&mut self, pending: &Pending<M::Op>, event: &Event, at: SourcePosition) {
+        let Some(what) = M::flaw(event) else {
             return;
         };
+        let invocation = &pending.invocation;
         let span = self.record.source.span(&invocation.span(at));
-        let op = describe_op(&self.record.model, &invocation.op.op);
+        let op = describe_op(&self.record.model, &invocation.op);
         self.flaws.push(Anomaly {
             kind: "duplicate-element".to_owned(),
-            key: (self.record.words)(&invocation.op.key).filter(|key| !key.is_empty()),
+            key: (self.record.words)(&pending.key).filter(|key| !key.is_empty()),
             message: format!("{}'s {op} ({span}) {what}.", event.process),
             events: vec![invocation.at.index],
             lines: vec![invocation.at.line],
         });
     }
-}
-
-/// The key, and the rest.
-fn unkeyed<O>(invocation: Invocation<Keyed<String, O>>) -> (String, Invocation<O>) {
-    let Keyed { key, op } = invocation.op;
-    let invocation = Invocation {
-        process: invocation.process,
-        op,
-        at: invocation.at,
-    };
-    (key, invocation)
 }

@@ -3,8 +3,8 @@
 use super::clients::ClientStates;
 use super::failed::FailedOperations;
 use super::initial::Initial;
-use super::initial_rules::InitialRules;
 use super::level::Level;
+use super::models::{FileModel, Setup};
 use super::packed::PackedOperations;
 use super::reading::InputError;
 use super::source::SourceFile;
@@ -28,9 +28,6 @@ pub(super) type KeyOperations<M> = (
     PackedOperations<<M as Model>::Op, <M as Model>::Ret>,
 );
 
-/// Operations with their results.
-type OpsWithResults<M> = Vec<(<M as Model>::Op, <M as Model>::Ret)>;
-
 /// What all objects have in common.
 pub(super) struct JudgeSettings {
     pub(super) level: Option<Level>,
@@ -44,7 +41,6 @@ pub(super) struct ObjectRecord<M: Model> {
     pub(super) model: M,
     pub(super) words: KeyWords,
     pub(super) values: Values,
-    pub(super) initial_rules: InitialRules<M::Op, M::Ret>,
     pub(super) initial: Initial,
     pub(super) clients: ClientStates,
     /// Of a lock, the names of clients that have one, in the order of their numbers.
@@ -53,18 +49,13 @@ pub(super) struct ObjectRecord<M: Model> {
     pub(super) failed: FailedOperations<M>,
 }
 
-impl<M: Model> ObjectRecord<M> {
+impl<M: FileModel> ObjectRecord<M> {
     /// Nothing read of it yet.
-    pub(super) fn new(
-        settings: JudgeSettings,
-        model: M,
-        initial_rules: InitialRules<M::Op, M::Ret>,
-    ) -> Self {
+    pub(super) fn new(settings: JudgeSettings, model: M) -> Self {
         ObjectRecord {
             model,
             words: settings.keys,
             values: settings.values,
-            initial_rules,
             initial: Initial::default(),
             clients: ClientStates::default(),
             holders: Vec::new(),
@@ -74,14 +65,8 @@ impl<M: Model> ObjectRecord<M> {
     }
 
     /// What was done to the object under that key before all that was recorded.
-    pub(super) fn before(
-        &self,
-        initial: &Initial,
-        key: &str,
-    ) -> Result<OpsWithResults<M>, InputError> {
-        initial
-            .of(key)
-            .map_or(Ok(Vec::new()), self.initial_rules.setup)
+    pub(super) fn before(&self, initial: &Initial, key: &str) -> Result<Setup<M>, InputError> {
+        initial.of(key).map_or(Ok(Vec::new()), M::setup)
     }
 
     /// A first value as the file would have it.

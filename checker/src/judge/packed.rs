@@ -19,15 +19,6 @@ use serde::{Deserialize, Serialize};
 use super::source::{SourcePosition, SourceSpan};
 use crate::history::{Operation, OperationId, Process, Time};
 use crate::indirect::SortIndirectly;
-use crate::model::Model;
-
-/// An operation or a result that can be packed.
-pub(super) trait Packable: Clone + Serialize + DeserializeOwned + Send {}
-impl<T: Clone + Serialize + DeserializeOwned + Send> Packable for T {}
-
-/// A model of such operations and results: one that files are judged by.
-pub(super) trait FileModel: Model<Op: Packable, Ret: Packable> + Send + 'static {}
-impl<M: Model<Op: Packable, Ret: Packable> + Send + 'static> FileModel for M {}
 
 /// An invocation: who asked what, when, and where that stands in the file.
 pub(super) struct Invocation<O> {

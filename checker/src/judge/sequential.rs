@@ -12,8 +12,9 @@ use serde_json::json;
 use super::Judged;
 use super::case::{LONG, SUPPOSED, by_first_values};
 use super::initial::Initial;
+use super::models::FileModel;
 use super::object_record::{KeyOperations, ObjectRecord};
-use super::packed::{FileModel, OrderBy};
+use super::packed::OrderBy;
 use super::source::SourceSpan;
 use crate::budget::Budget;
 use crate::history::{Operation, OperationId, Process};
@@ -100,7 +101,7 @@ fn first<M: FileModel>(object: &ObjectRecord<M>, keys: &[KeyOperations<M>]) -> O
     if !object.initial.is_unsaid() || operations.len() > LONG {
         return None;
     }
-    let mut seen = (object.initial_rules.candidates)(&operations).into_iter();
+    let mut seen = M::candidates(&operations).into_iter();
     let value = seen.find(|value| {
         let some = gather(object, keys, &object.initial.with(value.clone()));
         matches!(look(object, &some, &SUPPOSED), Decision::Valid { .. })

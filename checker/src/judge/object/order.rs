@@ -4,8 +4,9 @@ use super::ObjectSink;
 use crate::budget::Budget;
 use crate::judge::case::judge;
 use crate::judge::clock::EventOrder;
+use crate::judge::models::FileModel;
 use crate::judge::object_record::KeyOperations;
-use crate::judge::packed::{FileModel, OrderBy};
+use crate::judge::packed::OrderBy;
 use crate::judge::{Judged, dispute, sequential};
 use crate::verdict::{Anomaly, Validity};
 

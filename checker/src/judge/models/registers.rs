@@ -1,0 +1,93 @@
+//! Transactions on registers, as one object.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use super::{FileModel, Setup};
+use crate::history::{Event, Operation};
+use crate::judge::reading::InputError;
+use crate::model::{Registers, RegistersOp};
+use crate::transaction::{self, Name, Step};
+
+impl FileModel for Registers {
+    fn op(event: &Event) -> Result<Self::Op, InputError> {
+        if event.f != "txn" {
+            return Err(format!("registers have no {}", event.f));
+        }
+        let steps = transaction::steps_of(event)?;
+        let steps = steps.into_iter().map(|step| {
+            Ok(match step {
+                Step::Read(name, _) => RegistersOp::Read(number(&name)?),
+                Step::Write(name, value) => RegistersOp::Write(number(&name)?, value),
+                Step::Append(..) => return Err("registers have no append".to_owned()),
+            })
+        });
+        steps.collect()
+    }
+
+    /// What each read of the transaction saw.
+    fn ret(asked: &Self::Op, event: &Event) -> Result<Self::Ret, InputError> {
+        let is_write = |step: &RegistersOp| matches!(step, RegistersOp::Write(..));
+        if event.value.is_null() && asked.iter().all(is_write) {
+            return Ok(Vec::new());
+        }
+        let steps = transaction::steps_of(event)?;
+        let seen = steps.iter().filter_map(|step| match step {
+            Step::Read(_, None) => Some(Ok(None)),
+            Step::Read(_, Some(seen)) => Some(match seen.len() {
+                0 | 1 => Ok(seen.iter().next()),
+                _ => Err("a register holds one value".to_owned()),
+            }),
+            Step::Write(..) | Step::Append(..) => None,
+        });
+        seen.collect()
+    }
+
+    fn setup(value: &Value) -> Result<Setup<Self>, InputError> {
+        let wrong = || {
+            format!("begin with a map from their numbers to integers ({{1 0, 2 0}}), not {value}")
+        };
+        let map = value.as_object().ok_or_else(wrong)?;
+        let write = |(name, value): (&String, &Value)| {
+            Some(RegistersOp::Write(name.parse().ok()?, value.as_i64()?))
+        };
+        let writes: Option<Vec<_>> = map.iter().map(write).collect();
+        Ok(vec![(writes.ok_or_else(wrong)?, Vec::new())])
+    }
+
+    fn candidates(all: &[Operation<Self::Op, Self::Ret>]) -> Vec<Value> {
+        let mut written = BTreeSet::new();
+        for op in all.iter().flat_map(Operation::op) {
+            if let RegistersOp::Write(name, value) = op {
+                written.insert((*name, *value));
+            }
+        }
+        let mut firsts = BTreeMap::new();
+        for one in all {
+            let reads = one.op().iter().filter_map(|op| match op {
+                RegistersOp::Read(name) => Some(*name),
+                RegistersOp::Write(..) => None,
+            });
+            for (name, seen) in reads.zip(one.outcome().ok().into_iter().flatten()) {
+                let seen = seen.filter(|seen| !written.contains(&(name, *seen)));
+                if let Some(seen) = seen {
+                    firsts.entry(name.to_string()).or_insert(seen);
+                }
+            }
+        }
+        match firsts.is_empty() {
+            true => Vec::new(),
+            false => vec![json!(firsts)],
+        }
+    }
+}
+
+fn number(name: &Name) -> Result<i64, InputError> {
+    match name {
+        Name::Number(number) => Ok(*number),
+        Name::Word(word) => Err(format!(
+            "the model registers names them by numbers, not {word:?}; rw-register takes words"
+        )),
+    }
+}
