@@ -25,14 +25,13 @@
 //! *Before: [`format`](mod@crate::format) · [contents](crate) · next: while a run goes on,
 //! [`Monitor`](crate::linearizability::Monitor).*
 
-mod case;
 mod checks;
 mod clients;
 mod clock;
 mod dispute;
-mod failed;
 mod feed;
 mod file;
+mod file_state;
 mod guess;
 mod initial;
 mod keys;
@@ -41,11 +40,8 @@ mod lines;
 mod model_name;
 mod models;
 mod object;
-mod object_record;
-mod packed;
 mod question;
 mod reading;
-mod sequential;
 mod sinks;
 mod source;
 mod subject;
@@ -61,13 +57,14 @@ use crate::format::{Format, FormatError, steps};
 use crate::history::{Event, EventKind, MalformedHistory};
 use crate::model::Set;
 use crate::verdict::{Finding, Validity};
-use clients::SetBack;
+use clients::ClientStates;
 use clock::EventOrder;
+use file_state::FileState;
 use keys::ObjectKeys;
 use models::FileModel;
-use object_record::JudgeSettings;
 use reading::InputError;
 use sinks::sink_for;
+use source::SourceFile;
 use values::Values;
 
 pub use file::judge_file;
@@ -209,7 +206,7 @@ pub struct Judged {
 pub struct Judge {
     sink: Box<dyn EventSink>,
     model: ModelName,
-    values: Values,
+    file: FileState,
     keys: ObjectKeys,
     /// Some operation is known to have happened.
     has_happened: bool,
@@ -219,28 +216,15 @@ pub struct Judge {
 
 /// What becomes of the events of one kind of object.
 trait EventSink: Send {
-    fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable>;
-    fn finish(self: Box<Self>, budget: &Budget) -> Judged;
-
-    /// What objects hold at first, or why none of these does.
+    /// Refuses first values that no such object begins with.
     fn begin_with(&mut self, initial: &Initial) -> Result<(), InputError>;
 
-    /// What orders events; `is_still` where their times are none.
-    fn order_by(&mut self, order: EventOrder, is_still: bool) {
-        let _ = (order, is_still);
-    }
-
-    /// Clients have these names, in the order of their numbers; gives them with whoever else is
-    /// told by a name.
-    fn name_clients(&mut self, names: &[String]) -> Vec<String> {
-        names.to_vec()
-    }
-
-    /// Where the clock of a client was set back, if one was.
-    fn set_back(&self) -> Option<SetBack>;
+    fn see(&mut self, file: &mut FileState, line: usize, event: &Event) -> Result<(), Unjudgeable>;
 
     /// Keys that have a first value, and no operation.
-    fn unused_keys(&self) -> Vec<String>;
+    fn unused_keys(&self, initial: &Initial) -> Vec<String>;
+
+    fn finish(self: Box<Self>, file: &mut FileState, budget: &Budget) -> Judged;
 }
 
 /// Why a history is neither right nor wrong.
@@ -277,19 +261,29 @@ impl Judge {
         question: &Question,
         words: fn(&str) -> Option<String>,
     ) -> Result<Self, UnsupportedQuestion> {
-        let values = Values::default();
-        let terms = JudgeSettings {
-            level: question.level,
-            keys: words,
-            values: values.clone(),
-        };
-        let mut sink = sink_for(model, terms)?;
-        let begun = sink.begin_with(&question.initial.for_model(model, &values));
+        let mut sink = sink_for(model, question.level)?;
+        let mut values = Values::default();
+        let initial = question.initial.for_model(model, &mut values);
+        let begun = sink.begin_with(&initial);
         begun.map_err(|why| UnsupportedQuestion::first_value(model, &question.initial, &why))?;
+        let file = FileState {
+            level: question.level,
+            words: match model {
+                // They are one object, unless events say more.
+                ModelName::Registers => |key| (!key.is_empty()).then(|| key.to_owned()),
+                _ => words,
+            },
+            initial,
+            values,
+            clients: ClientStates::default(),
+            source: SourceFile::default(),
+            order: EventOrder::Times,
+            names: Vec::new(),
+        };
         Ok(Judge {
             sink,
             model,
-            values,
+            file,
             keys: ObjectKeys::new(true),
             has_happened: false,
             has_result: false,
@@ -312,8 +306,8 @@ impl Judge {
         if self.model.is_transactions() {
             self.keys.qualify_names(event);
         }
-        self.values.number(self.model, event);
-        self.sink.see(line, event)?;
+        self.file.values.number(self.model, event);
+        self.sink.see(&mut self.file, line, event)?;
         self.keys.follow(event);
         let is_answer = event.kind == EventKind::Ok;
         self.has_happened |= is_answer;
@@ -322,14 +316,15 @@ impl Judge {
     }
 
     /// The verdict on all that was seen, with so much spent on each key.
-    pub fn finish(self, budget: &Budget) -> Judged {
-        let mut judged = self.sink.finish(budget);
+    pub fn finish(mut self, budget: &Budget) -> Judged {
+        let mut judged = self.sink.finish(&mut self.file, budget);
         if !self.has_result && judged.finding.validity != Validity::Invalid {
             judged.finding.validity = Validity::Unknown;
             let why = if self.has_happened { UNSEEN } else { NOTHING };
             why.clone_into(&mut judged.finding.summary);
         }
-        verdict_text::restore_values(&mut judged, &self.values);
+        verdict_text::restore_values(&mut judged, &self.file.values);
+        verdict_text::name_clients(&mut judged, &self.file.names);
         judged
     }
 }

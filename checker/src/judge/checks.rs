@@ -7,15 +7,14 @@ mod merge;
 mod total_queue;
 mod unique_ids;
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 
 use serde_json::Value;
 
-use super::clients::{ClientStates, SetBack};
+use super::file_state::FileState;
 use super::initial::Initial;
 use super::lines::InvocationLines;
 use super::reading::{ANOTHER_KEY, InputError, event_error};
-use super::source::SourceFile;
 use super::{EventSink, Judged, Unjudgeable};
 use crate::budget::Budget;
 use crate::history::{Event, EventKind, Process, Time};
@@ -54,11 +53,8 @@ pub(super) trait Check: Send {
 /// What was read so far: a check for each object, by its key.
 pub(super) struct CheckSink {
     begin: fn() -> Box<dyn Check>,
-    initial: Initial,
     checks: BTreeMap<String, Box<dyn Check>>,
-    clients: ClientStates,
     open: BTreeMap<Process, (Event, u64)>,
-    source: SourceFile,
     lines: InvocationLines,
 }
 
@@ -71,27 +67,25 @@ impl CheckSink {
     pub(super) fn of(begin: fn() -> Box<dyn Check>) -> Self {
         CheckSink {
             begin,
-            initial: Initial::default(),
             checks: BTreeMap::new(),
-            clients: ClientStates::default(),
             open: BTreeMap::new(),
-            source: SourceFile::default(),
             lines: InvocationLines::default(),
         }
     }
 
-    /// The check of the object that an invocation is about.
-    fn check_of(&mut self, invocation: &Event) -> Result<&mut Box<dyn Check>, InputError> {
-        let key = invocation.key.as_ref();
-        let key = key.map_or(String::new(), Value::to_string);
-        if !self.checks.contains_key(&key) {
-            let mut check = (self.begin)();
-            if let Some(first) = self.initial.of(&key) {
-                check.begin_with(first)?;
+    /// Shows an invocation to the check of its object, which begins where it is the first.
+    fn invoke(&mut self, initial: &Initial, event: &Event) -> Result<(), InputError> {
+        let check = match self.checks.entry(key_of(event)) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                let mut check = (self.begin)();
+                if let Some(first) = initial.of(new.key()) {
+                    check.begin_with(first)?;
+                }
+                new.insert(check)
             }
-            self.checks.insert(key.clone(), check);
-        }
-        Ok(self.checks.get_mut(&key).expect("it was put there"))
+        };
+        check.invoke(&event.f, &event.value, event.time)
     }
 
     /// Shows its check an operation: both events, each with its rank in the file.
@@ -103,31 +97,33 @@ impl CheckSink {
         if completion.key.is_some() && completion.key != invocation.key {
             return Err(ANOTHER_KEY.to_owned());
         }
-        self.check_of(invocation)?.complete(&CompletedOperation {
-            process: invocation.process,
-            f: &invocation.f,
-            invoked_value: &invocation.value,
-            began,
-            kind: completion.kind,
-            completed_value: &completion.value,
-            ended,
-            completed: completion.time,
-        })
+        let check = self.checks.get_mut(&key_of(invocation));
+        check
+            .expect("it has seen the invocation")
+            .complete(&CompletedOperation {
+                process: invocation.process,
+                f: &invocation.f,
+                invoked_value: &invocation.value,
+                began,
+                kind: completion.kind,
+                completed_value: &completion.value,
+                ended,
+                completed: completion.time,
+            })
     }
 }
 
 impl EventSink for CheckSink {
-    fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
+    fn see(&mut self, file: &mut FileState, line: usize, event: &Event) -> Result<(), Unjudgeable> {
         match event.kind {
-            EventKind::Invoke => self.clients.invoke(line, event, 0)?,
-            _ => _ = self.clients.complete(line, event)?,
+            EventKind::Invoke => file.clients.invoke(line, event, 0)?,
+            _ => _ = file.clients.complete(line, event)?,
         }
-        let at = self.source.read(line, event);
+        let at = file.source.read(line, event);
         self.lines.note(at);
         let told = if event.kind == EventKind::Invoke {
             self.open.insert(event.process, (event.clone(), at.event));
-            let check = self.check_of(event);
-            check.and_then(|check| check.invoke(&event.f, &event.value, event.time))
+            self.invoke(&file.initial, event)
         } else if let Some((invocation, began)) = self.open.remove(&event.process) {
             self.complete((&invocation, began), (event, at.event))
         } else {
@@ -140,19 +136,14 @@ impl EventSink for CheckSink {
         for value in initial.values() {
             (self.begin)().begin_with(value)?;
         }
-        self.initial = initial.clone();
         Ok(())
     }
 
-    fn set_back(&self) -> Option<SetBack> {
-        self.clients.set_back()
+    fn unused_keys(&self, initial: &Initial) -> Vec<String> {
+        initial.unused_keys(self.checks.keys())
     }
 
-    fn unused_keys(&self) -> Vec<String> {
-        self.initial.unused_keys(self.checks.keys())
-    }
-
-    fn finish(mut self: Box<Self>, _: &Budget) -> Judged {
+    fn finish(mut self: Box<Self>, file: &mut FileState, _: &Budget) -> Judged {
         for (invocation, began) in std::mem::take(&mut self.open).into_values() {
             let unknown = Event {
                 kind: EventKind::Info,
@@ -168,17 +159,22 @@ impl EventSink for CheckSink {
         let rank = |event: u64| usize::try_from(event - 1).expect("events were counted");
         for (key, finding) in &mut findings {
             for anomaly in self.lines.locate(&mut finding.anomalies, rank) {
-                anomaly.message += &self.source.refer(anomaly);
+                anomaly.message += &file.source.refer(anomaly);
                 anomaly.key = (!key.is_empty()).then(|| key.clone());
             }
         }
         let finding = merged(findings).unwrap_or_else(|| (self.begin)().finding());
         Judged {
-            events: self.source.events(),
+            events: file.source.events(),
             finding,
             explanation: None,
         }
     }
+}
+
+/// The key as JSON, or nothing.
+fn key_of(event: &Event) -> String {
+    event.key.as_ref().map_or(String::new(), Value::to_string)
 }
 
 fn unknown(f: &str, known: &str) -> InputError {

@@ -144,25 +144,23 @@ impl EventFeed {
         names: &[String],
     ) -> Result<(Judged, Vec<String>), Unjudgeable> {
         self.turn()?;
-        let notes = self.clock.notes(self.judge.sink.set_back()).into_iter();
+        let file = &mut self.judge.file;
+        let notes = self.clock.notes(file.clients.set_back()).into_iter();
         let notes = notes.map(|note| verdict_text::named(&note, names));
         let mut notes: Vec<String> = notes.collect();
+        file.names = names.to_vec();
+        (file.order, file.source.is_still) = (self.clock.order(), self.clock.is_still());
         if self.is_unasked {
-            self.judge.sink.order_by(EventOrder::Times, true);
+            (file.order, file.source.is_still) = (EventOrder::Times, true);
             notes = vec![UNASKED.to_owned()];
-        } else {
-            let is_still = self.clock.is_still();
-            self.judge.sink.order_by(self.clock.order(), is_still);
         }
-        let unused_keys = self.judge.sink.unused_keys();
+        let unused_keys = self.judge.sink.unused_keys(&file.initial);
         if !unused_keys.is_empty() {
             let names = unused_keys.join(", ");
             notes.push(format!("--initial names what no operation is on: {names}"));
         }
-        let names = self.judge.sink.name_clients(names);
         let mut judged = self.judge.finish(budget);
         judged.events = usize::try_from(self.place).expect("they were read one by one");
-        verdict_text::name_clients(&mut judged, &names);
         Ok((judged, notes))
     }
 }

@@ -71,7 +71,7 @@ impl Initial {
     }
 
     /// The same as that model takes it: with a number for each value that is none.
-    pub(super) fn for_model(&self, model: ModelName, values: &Values) -> Initial {
+    pub(super) fn for_model(&self, model: ModelName, values: &mut Values) -> Initial {
         let mut initial = Initial {
             value: self.value.clone(),
             is_whole: model.has_named_parts(),

@@ -4,7 +4,7 @@ use super::EventSink;
 use super::checks::{Bank, CheckSink, LongFork, TotalQueue, UniqueIds};
 use super::level::{Level, NoSuchLevel};
 use super::model_name::ModelName;
-use super::object_record::{JudgeSettings, WHOLE};
+use super::object::ObjectSink;
 use super::transactions::Transactions;
 use crate::model::{
     AppendString, BinarySemaphore, CasRegister, Counter, FencedLock, FifoQueue, Mutex,
@@ -15,31 +15,28 @@ use crate::transaction::{self, Kind};
 /// Nothing read of it yet.
 pub(super) fn sink_for(
     model: ModelName,
-    mut settings: JudgeSettings,
+    level: Option<Level>,
 ) -> Result<Box<dyn EventSink>, NoSuchLevel> {
-    if let Some(level) = settings.level.filter(|level| !level.fits(model)) {
+    if let Some(level) = level.filter(|level| !level.fits(model)) {
         return Err(NoSuchLevel { model, level });
     }
-    let isolation = match settings.level {
+    let isolation = match level {
         Some(Level::Isolation(isolation)) => isolation,
         _ => transaction::Level::StrictSerializable,
     };
-    if model == ModelName::Registers {
-        settings.keys = WHOLE;
-    }
     Ok(match model {
-        ModelName::Register => settings.sink(CasRegister),
-        ModelName::VersionedRegister => settings.sink(VersionedRegister),
-        ModelName::Kv => settings.sink(AppendString),
-        ModelName::Set => settings.sink(Set),
-        ModelName::Queue => settings.sink(FifoQueue),
-        ModelName::Stack => settings.sink(Stack),
-        ModelName::Counter => settings.sink(Counter),
-        ModelName::Mutex => settings.sink(BinarySemaphore),
-        ModelName::OwnerAwareMutex => settings.sink(Mutex),
-        ModelName::ReentrantLock => settings.sink(ReentrantLock),
-        ModelName::FencedLock => settings.sink(FencedLock),
-        ModelName::Registers => settings.sink(Registers),
+        ModelName::Register => ObjectSink::boxed(CasRegister),
+        ModelName::VersionedRegister => ObjectSink::boxed(VersionedRegister),
+        ModelName::Kv => ObjectSink::boxed(AppendString),
+        ModelName::Set => ObjectSink::boxed(Set),
+        ModelName::Queue => ObjectSink::boxed(FifoQueue),
+        ModelName::Stack => ObjectSink::boxed(Stack),
+        ModelName::Counter => ObjectSink::boxed(Counter),
+        ModelName::Mutex => ObjectSink::boxed(BinarySemaphore),
+        ModelName::OwnerAwareMutex => ObjectSink::boxed(Mutex),
+        ModelName::ReentrantLock => ObjectSink::boxed(ReentrantLock),
+        ModelName::FencedLock => ObjectSink::boxed(FencedLock),
+        ModelName::Registers => ObjectSink::boxed(Registers),
         ModelName::ListAppend => Box::new(Transactions::new(Kind::ListAppend, isolation)),
         ModelName::RwRegister => Box::new(Transactions::new(Kind::RwRegister, isolation)),
         ModelName::Bank => Box::new(CheckSink::new::<Bank>()),

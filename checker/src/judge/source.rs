@@ -10,11 +10,11 @@ pub(super) struct SourceFile {
     events: u64,
     last_line: u64,
     /// True where the file tells the time, and not only the order.
-    has_clock: bool,
+    has_times: bool,
     /// True where no two events share a line.
     has_lines: bool,
     /// What it says of times is no clock.
-    is_still: bool,
+    pub(super) is_still: bool,
 }
 
 /// Where an operation was read, and when it was. What was before all others stands nowhere.
@@ -47,7 +47,7 @@ impl SourceFile {
     /// Takes note of an event of the file, which ends on that line.
     pub(super) fn read(&mut self, line: usize, event: &Event) -> SourcePosition {
         let line = line as u64;
-        self.has_clock |= event.time.0 != event.index && !self.is_still;
+        self.has_times |= event.time.0 != event.index;
         self.has_lines = line != self.last_line && (self.has_lines || self.events == 0);
         self.last_line = line;
         self.events += 1;
@@ -59,9 +59,8 @@ impl SourceFile {
         }
     }
 
-    /// The times of its events tell nothing.
-    pub(super) fn stand_still(&mut self) {
-        (self.is_still, self.has_clock) = (true, false);
+    fn has_clock(&self) -> bool {
+        self.has_times && !self.is_still
     }
 
     pub(super) fn events(&self) -> usize {
@@ -96,7 +95,7 @@ impl SourceFile {
     /// `12.340000 s`, when something returned; without a clock `line 9`, where it did.
     pub(super) fn moment(&self, span: &SourceSpan) -> String {
         match span.end {
-            Some(end) if self.has_clock => end.time.to_string(),
+            Some(end) if self.has_clock() => end.time.to_string(),
             Some(end) if self.has_lines => format!("line {}", end.line),
             Some(end) => format!("event {}", end.event),
             None => "the end".to_owned(),
@@ -112,11 +111,11 @@ impl SourceFile {
         let noun = if self.has_lines { "line" } else { "event" };
         let (begin, invoked) = (number(span.begin), span.begin.time);
         match span.end.map(|end| (number(end), end.time)) {
-            Some((end, returned)) if self.has_clock => {
+            Some((end, returned)) if self.has_clock() => {
                 format!("{noun}s {begin} to {end}, {invoked} to {returned}")
             }
             Some((end, _)) => format!("{noun}s {begin} to {end}"),
-            None if self.has_clock => format!("{noun} {begin}, from {invoked}, never returned"),
+            None if self.has_clock() => format!("{noun} {begin}, from {invoked}, never returned"),
             None => format!("{noun} {begin}, never returned"),
         }
     }

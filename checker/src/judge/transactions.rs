@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::clients::{ClientStates, SetBack};
 use super::clock::EventOrder;
+use super::file_state::FileState;
 use super::initial::Initial;
 use super::lines::InvocationLines;
 use super::reading::{InputError, event_error};
-use super::source::SourceFile;
 use super::{EventSink, Judged, Unjudgeable, dispute, verdict_text};
 use crate::budget::Budget;
 use crate::format::{FormatError, UNNAMED};
@@ -19,19 +18,13 @@ use crate::verdict::Validity;
 pub(super) struct Transactions {
     kind: Kind,
     level: Level,
-    initial: Initial,
     log: TransactionLog,
-    clients: ClientStates,
     /// By process, what is asked and not answered yet: since when, and what.
     open: BTreeMap<Process, (Time, Vec<Step>)>,
-    source: SourceFile,
     lines: InvocationLines,
-    order: EventOrder,
     /// The latest event so far, and whether each was later than that before it.
     latest: Time,
     is_strict: bool,
-    /// The file says no times, but only an order.
-    is_still: bool,
 }
 
 impl Transactions {
@@ -39,16 +32,11 @@ impl Transactions {
         Transactions {
             kind,
             level,
-            initial: Initial::default(),
             log: TransactionLog::new(kind),
-            clients: ClientStates::default(),
             open: BTreeMap::new(),
-            source: SourceFile::default(),
             lines: InvocationLines::default(),
-            order: EventOrder::Times,
             latest: Time(0),
             is_strict: true,
-            is_still: false,
         }
     }
 
@@ -66,44 +54,49 @@ impl Transactions {
     }
 
     /// The verdict, and whether it is wrong whatever the order between clients was.
-    fn judged(&self, budget: &Budget) -> (Judged, bool) {
+    fn judged(&self, file: &FileState, budget: &Budget) -> (Judged, bool) {
         let isolation = transaction::isolation_of(&self.log, budget);
         let is_certain = isolation.validity(Level::StrongSessionSerializable) == Validity::Invalid;
         let mut finding = isolation.finding(self.level);
         let rank = |index: u64| self.log.rank(usize::try_from(index).expect("an index"));
         for anomaly in self.lines.locate(&mut finding.anomalies, rank) {
-            anomaly.message += &self.source.introduce(anomaly);
+            anomaly.message += &file.source.introduce(anomaly);
         }
         let mut judged = Judged {
-            events: self.source.events(),
+            events: file.source.events(),
             finding,
             explanation: None,
         };
-        if self.is_still {
+        if file.source.is_still {
             verdict_text::remove_times(&mut judged);
         }
         (judged, is_certain)
     }
 
     /// The same by the places of events in the file; by their times first, if that is true.
-    fn numbered(&mut self, has_times: bool, budget: &Budget) -> (Judged, bool) {
+    fn numbered(
+        &mut self,
+        file: &mut FileState,
+        has_times: bool,
+        budget: &Budget,
+    ) -> (Judged, bool) {
         self.log.order_by_places(has_times);
-        self.is_still = true;
-        self.judged(budget)
+        file.source.is_still = true;
+        self.judged(file, budget)
     }
 }
 
 impl EventSink for Transactions {
-    fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
+    fn see(&mut self, file: &mut FileState, line: usize, event: &Event) -> Result<(), Unjudgeable> {
         let (process, time) = (event.process, event.time);
-        self.is_strict &= time > self.latest || self.source.events() == 0;
+        self.is_strict &= time > self.latest || file.source.events() == 0;
         self.latest = time;
         if event.kind == EventKind::Invoke {
             let steps = self.steps(line, event)?;
-            self.clients.invoke(line, event, self.log.next_rank())?;
+            file.clients.invoke(line, event, self.log.next_rank())?;
             self.log.invoke(process, time);
             self.open.insert(process, (time, steps));
-            let at = self.source.read(line, event);
+            let at = file.source.read(line, event);
             self.lines.note(at);
             return Ok(());
         }
@@ -116,7 +109,7 @@ impl EventSink for Transactions {
         {
             return Err(event_error(line, event, &what).into());
         }
-        let rank = self.clients.complete(line, event)?;
+        let rank = file.clients.complete(line, event)?;
         let asked = self.open.remove(&process).unwrap_or_default().1;
         let outcome = match event.kind {
             EventKind::Ok => OutcomeKind::Ok,
@@ -125,59 +118,46 @@ impl EventSink for Transactions {
         };
         let steps = answer.unwrap_or(asked);
         self.log.complete(rank, time, outcome, &steps);
-        self.source.read(line, event);
+        file.source.read(line, event);
         Ok(())
     }
 
     fn begin_with(&mut self, initial: &Initial) -> Result<(), InputError> {
         self.log.initial_contents = initial.initial_contents(self.kind)?;
-        self.initial = initial.clone();
         Ok(())
     }
 
-    fn name_clients(&mut self, names: &[String]) -> Vec<String> {
-        // Whatever records a whole test says which process invoked what.
-        self.log.initial_contents.is_excerpt = names == [UNNAMED];
-        names.to_vec()
-    }
-
-    fn unused_keys(&self) -> Vec<String> {
+    fn unused_keys(&self, initial: &Initial) -> Vec<String> {
         let names: Vec<String> = self.log.names().iter().map(Name::to_string).collect();
-        self.initial.unused_keys(names.iter())
+        initial.unused_keys(names.iter())
     }
 
-    fn order_by(&mut self, order: EventOrder, is_still: bool) {
-        (self.order, self.is_still) = (order, is_still);
-    }
-
-    fn set_back(&self) -> Option<SetBack> {
-        self.clients.set_back()
-    }
-
-    fn finish(mut self: Box<Self>, budget: &Budget) -> Judged {
+    fn finish(mut self: Box<Self>, file: &mut FileState, budget: &Budget) -> Judged {
         for (process, (since, steps)) in std::mem::take(&mut self.open) {
-            let rank = self.clients.leave(process);
+            let rank = file.clients.leave(process);
             self.log.complete(rank, since, OutcomeKind::Info, &steps);
         }
+        // Whatever records a whole test says which process invoked what.
+        self.log.initial_contents.is_excerpt = file.names == [UNNAMED];
         self.log.finish();
-        match (self.order, self.clients.set_back()) {
-            (EventOrder::Times, None) => self.judged(budget).0,
+        match (file.order, file.clients.set_back()) {
+            (EventOrder::Times, None) => self.judged(file, budget).0,
             (EventOrder::Times, Some(_)) => {
-                let (judged, is_certain) = self.numbered(false, budget);
+                let (judged, is_certain) = self.numbered(file, false, budget);
                 if self.level < Level::StrictSerializable {
                     return judged;
                 }
-                let is_in_order = self.clients.are_lines_in_order();
+                let is_in_order = file.clients.are_lines_in_order();
                 dispute::by_lines(judged, is_in_order, |judged| {
                     is_certain.then(|| judged.clone())
                 })
             }
             (EventOrder::Disputed, None) if self.level == Level::StrictSerializable => {
-                let by_times = self.numbered(true, budget).0;
-                dispute::agreed(self.numbered(false, budget).0, by_times)
+                let by_times = self.numbered(file, true, budget).0;
+                dispute::agreed(self.numbered(file, false, budget).0, by_times)
             }
-            _ if self.is_strict => self.judged(budget).0,
-            _ => self.numbered(false, budget).0,
+            _ if self.is_strict => self.judged(file, budget).0,
+            _ => self.numbered(file, false, budget).0,
         }
     }
 }

@@ -5,7 +5,6 @@
 //! not use, from where it is read to where it is told.
 
 use std::borrow::Cow;
-use std::sync::{Arc, PoisonError, RwLock};
 
 use rustc_hash::FxHashMap;
 use serde_json::Value;
@@ -20,12 +19,9 @@ const COUNT: i64 = 1 << 40;
 const BEGINNING: &str = "-92233";
 const LENGTH: usize = 20;
 
-/// The values of a file, shared by those who read and those who tell.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Values(Arc<RwLock<ValueTable>>);
-
+/// The values of a file that have such a number.
 #[derive(Debug, Default)]
-struct ValueTable {
+pub(super) struct Values {
     /// By their JSON.
     numbers: FxHashMap<String, i64>,
     all: Vec<Value>,
@@ -61,7 +57,7 @@ fn is_written_list(step: &Value) -> bool {
 
 impl Values {
     /// Gives an event, whose key stands beside its value, a number for each value that is none.
-    pub(super) fn number(&self, model: ModelName, event: &mut Cow<'_, Event>) {
+    pub(super) fn number(&mut self, model: ModelName, event: &mut Cow<'_, Event>) {
         if model.has_steps() {
             return self.number_steps(model, event);
         }
@@ -77,7 +73,7 @@ impl Values {
     }
 
     /// The same for what an object, or one of several registers, holds at first.
-    pub(super) fn number_initial(&self, model: ModelName, value: &mut Value) {
+    pub(super) fn number_initial(&mut self, model: ModelName, value: &mut Value) {
         match model {
             ModelName::Register
             | ModelName::Registers
@@ -97,7 +93,7 @@ impl Values {
     }
 
     /// `[version value]`, and of a cas `[version [expected new]]`, which an answer may repeat.
-    fn number_versioned(&self, event: &mut Cow<'_, Event>) {
+    fn number_versioned(&mut self, event: &mut Cow<'_, Event>) {
         let is_each = event.f == "cas";
         let is_number = |value: &Value| is_known(value, is_each) || is_each && value.is_boolean();
         if event.value.get(1).is_none_or(is_number) {
@@ -109,12 +105,9 @@ impl Values {
         }
     }
 
-    fn number_steps(&self, model: ModelName, event: &mut Cow<'_, Event>) {
+    fn number_steps(&mut self, model: ModelName, event: &mut Cow<'_, Event>) {
         let steps = event.value.as_array().map_or(&[][..], Vec::as_slice);
-        if model != ModelName::ListAppend && steps.iter().any(is_written_list) {
-            let mut table = self.0.write().unwrap_or_else(PoisonError::into_inner);
-            table.has_lists = true;
-        }
+        self.has_lists |= model != ModelName::ListAppend && steps.iter().any(is_written_list);
         let is_number = |step: &Value| {
             let value = step.get(2);
             value.is_none_or(|value| is_known(value, self.is_each(model, step)))
@@ -136,11 +129,10 @@ impl Values {
     fn is_each(&self, model: ModelName, step: &Value) -> bool {
         let is_read = step.get(0).is_some_and(|f| f == "r");
         let count = step.get(2).and_then(Value::as_array).map_or(0, Vec::len);
-        let table = || self.0.read().unwrap_or_else(PoisonError::into_inner);
-        is_read && (model == ModelName::ListAppend || count < 2 && !table().has_lists)
+        is_read && (model == ModelName::ListAppend || count < 2 && !self.has_lists)
     }
 
-    fn replace(&self, value: &mut Value, is_each: bool) {
+    fn replace(&mut self, value: &mut Value, is_each: bool) {
         match is_each {
             true => self.replace_each(value),
             false => self.replace_one(value),
@@ -148,32 +140,30 @@ impl Values {
     }
 
     /// The value, or all of a list.
-    fn replace_each(&self, value: &mut Value) {
+    fn replace_each(&mut self, value: &mut Value) {
         match value {
             Value::Array(items) => items.iter_mut().for_each(|item| self.replace_one(item)),
             value => self.replace_one(value),
         }
     }
 
-    fn replace_one(&self, value: &mut Value) {
+    fn replace_one(&mut self, value: &mut Value) {
         if is_known(value, false) {
             return;
         }
-        let mut table = self.0.write().unwrap_or_else(PoisonError::into_inner);
         let text = value.to_string();
-        let next = FIRST + i64::try_from(table.all.len()).expect("there are fewer than 2^40");
-        let number = *table.numbers.entry(text).or_insert(next);
+        let next = FIRST + i64::try_from(self.all.len()).expect("there are fewer than 2^40");
+        let number = *self.numbers.entry(text).or_insert(next);
         let value = std::mem::replace(value, Value::from(number));
         if number == next {
-            table.all.push(value);
+            self.all.push(value);
         }
     }
 
     /// What that number stands for.
     fn of(&self, number: i64) -> Option<Value> {
-        let table = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let at = usize::try_from(number.checked_sub(FIRST)?).ok()?;
-        table.all.get(at).cloned()
+        self.all.get(at).cloned()
     }
 
     /// The value with all that its numbers stand for.
@@ -220,7 +210,7 @@ mod tests {
 
     #[test]
     fn what_is_no_number_has_one_and_is_told_as_it_was() {
-        let values = Values::default();
+        let mut values = Values::default();
         let mut list = json!(["a", 1, null, {"b": [2.5]}, "a", i64::MIN, true]);
         let before = list.clone();
         values.replace_each(&mut list);

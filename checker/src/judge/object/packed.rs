@@ -16,9 +16,9 @@ use std::marker::PhantomData;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::source::{SourcePosition, SourceSpan};
 use crate::history::{Operation, OperationId, Process, Time};
 use crate::indirect::SortIndirectly;
+use crate::judge::source::{SourcePosition, SourceSpan};
 
 /// An invocation: who asked what, when, and where that stands in the file.
 pub(super) struct Invocation<O> {

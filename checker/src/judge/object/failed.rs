@@ -3,12 +3,12 @@
 //! A client that takes a timeout for a failure records a write that did not happen, and a later
 //! read of its value. Who looks for the cause wants to know of that write.
 
-use super::models::FileModel;
 use super::packed::{Invocation, OrderBy, PackedOperations};
-use super::source::{SourcePosition, SourceSpan};
 use crate::budget::Budget;
 use crate::history::{Operation, OperationId, Process};
 use crate::indirect::{IndirectMap, SortIndirectly};
+use crate::judge::models::FileModel;
+use crate::judge::source::{SourcePosition, SourceSpan};
 use crate::linearizability::order_of;
 use crate::model::{Model, describe_op};
 

@@ -9,16 +9,16 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use super::Judged;
 use super::case::{LONG, SUPPOSED, by_first_values};
-use super::initial::Initial;
-use super::models::FileModel;
-use super::object_record::{KeyOperations, ObjectRecord};
 use super::packed::OrderBy;
-use super::source::SourceSpan;
+use super::record::{KeyOperations, ObjectRecord, setup};
 use crate::budget::Budget;
 use crate::history::{Operation, OperationId, Process};
 use crate::indirect::SortIndirectly;
+use crate::judge::Judged;
+use crate::judge::initial::Initial;
+use crate::judge::models::FileModel;
+use crate::judge::source::SourceSpan;
 use crate::model::Model;
 use crate::sequential::{Decision, ObjectOperation, decide};
 use crate::verdict::{Anomaly, Finding, Validity, counted};
@@ -41,8 +41,7 @@ struct MergedOperations<M: Model> {
 /// The verdict, where `judged` is that on linearizability, and `firsts` says which first values
 /// would make that right.
 pub(super) fn relaxed<M: FileModel>(
-    object: &ObjectRecord<M>,
-    keys: &[KeyOperations<M>],
+    object: &ObjectRecord<'_, M>,
     mut judged: Judged,
     firsts: Option<&str>,
     budget: &Budget,
@@ -62,10 +61,11 @@ pub(super) fn relaxed<M: FileModel>(
     }
     judged.explanation = None;
     finding.anomalies.clear();
+    let keys = &object.keys[..];
     let mut share = *budget;
     share.states_max /= SHARES;
     let search = |keys, budget| {
-        let some = gather(object, keys, &object.initial);
+        let some = gather(object, keys, &object.file.initial);
         (look(object, &some, budget), some)
     };
     let alone = keys.iter().filter(|_| keys.len() > 1);
@@ -83,42 +83,42 @@ pub(super) fn relaxed<M: FileModel>(
             finding.summary = format!("{count} operations are undecided: the budget is spent");
         }
         Decision::Invalid { prefix } => {
-            let key = key.and_then(|key| (object.words)(key));
+            let key = key.and_then(|key| (object.file.words)(key));
             tell(object, finding, key, &some, &prefix);
             let firsts = firsts.map(str::to_owned);
-            finding.summary += &firsts.or_else(|| first(object, keys)).unwrap_or_default();
+            finding.summary += &firsts.or_else(|| first(object)).unwrap_or_default();
         }
     }
     judged
 }
 
 /// Which first value of a single object would put it in order, in words.
-fn first<M: FileModel>(object: &ObjectRecord<M>, keys: &[KeyOperations<M>]) -> Option<String> {
-    let [(key, packed)] = keys else {
+fn first<M: FileModel>(object: &ObjectRecord<'_, M>) -> Option<String> {
+    let keys @ [(key, packed)] = &object.keys[..] else {
         return None;
     };
     let operations = packed.operations(OrderBy::Position, Vec::new());
-    if !object.initial.is_unsaid() || operations.len() > LONG {
+    if !object.file.initial.is_unsaid() || operations.len() > LONG {
         return None;
     }
     let mut seen = M::candidates(&operations).into_iter();
     let value = seen.find(|value| {
-        let some = gather(object, keys, &object.initial.with(value.clone()));
+        let some = gather(object, keys, &object.file.initial.with(value.clone()));
         matches!(look(object, &some, &SUPPOSED), Decision::Valid { .. })
     })?;
     let firsts = BTreeMap::from([(key.clone(), object.restored(value))]);
-    Some(by_first_values(firsts, 1, 1, object))
+    Some(by_first_values(firsts, 1, object))
 }
 
 /// Those on these keys, where that is what objects hold at first.
 fn gather<M: FileModel>(
-    object: &ObjectRecord<M>,
+    object: &ObjectRecord<'_, M>,
     keys: &[KeyOperations<M>],
     initial: &Initial,
 ) -> MergedOperations<M> {
     let (mut all, mut begin) = (Vec::new(), Vec::with_capacity(keys.len()));
     for (number, (key, packed)) in (0..).zip(keys) {
-        let before = object.before(initial, key).unwrap_or_default();
+        let before = setup::<M>(initial, key);
         let first = before.iter().fold(object.model.init(), |state, (op, ret)| {
             let next = object.model.step(&state, op, Some(ret));
             next.unwrap_or(state)
@@ -144,7 +144,7 @@ fn gather<M: FileModel>(
 }
 
 fn look<M: Model>(
-    object: &ObjectRecord<M>,
+    object: &ObjectRecord<'_, M>,
     some: &MergedOperations<M>,
     budget: &Budget,
 ) -> Decision {
@@ -161,7 +161,7 @@ fn look<M: Model>(
 
 /// Says what no order explains: where the longest one ends for each process.
 fn tell<M: Model>(
-    object: &ObjectRecord<M>,
+    object: &ObjectRecord<'_, M>,
     finding: &mut Finding,
     key: Option<String>,
     some: &MergedOperations<M>,
@@ -180,7 +180,7 @@ fn tell<M: Model>(
         let what = object
             .model
             .describe(operation.op(), operation.outcome().ok());
-        let span = object.source.span(&some.spans[*at]);
+        let span = object.file.source.span(&some.spans[*at]);
         format!("{}'s {what} ({span})", operation.process())
     });
     let told: Vec<String> = told.collect();

@@ -6,14 +6,14 @@ use std::sync::Mutex;
 
 use serde_json::Value;
 
-use super::Judged;
-use super::initial::Initial;
-use super::models::FileModel;
-use super::object_record::{KeyOperations, ObjectRecord, Ops};
 use super::packed::{OrderBy, PackedOperations, delay};
-use super::source::locate;
+use super::record::{ObjectRecord, Ops, setup};
 use crate::budget::Budget;
 use crate::history::Operation;
+use crate::judge::Judged;
+use crate::judge::initial::Initial;
+use crate::judge::models::FileModel;
+use crate::judge::source::locate;
 use crate::linearizability::{
     Contradiction, Decision, KeyHistory, KeyReport, KeyVerdict, Telling, check_each, explanation,
     finding, order_of,
@@ -33,7 +33,7 @@ const TOLD_MAX: usize = 200;
 
 /// One key of an object, at its turn.
 struct KeyCase<'o, M: FileModel> {
-    object: &'o ObjectRecord<M>,
+    object: &'o ObjectRecord<'o, M>,
     key: &'o str,
     packed: &'o PackedOperations<M::Op, M::Ret>,
     by: OrderBy,
@@ -42,27 +42,25 @@ struct KeyCase<'o, M: FileModel> {
 impl<M: FileModel> KeyCase<'_, M> {
     /// The operations, where that is what the object holds at first.
     fn operations(&self, initial: &Initial, by: OrderBy) -> Ops<M> {
-        let before = self.object.before(initial, self.key);
-        self.packed.operations(by, before.unwrap_or_default())
+        self.packed.operations(by, setup::<M>(initial, self.key))
     }
 
     /// How many operations came before all that were recorded.
     fn before(&self) -> usize {
-        let before = self.object.before(&self.object.initial, self.key);
-        before.map_or(0, |before| before.len())
+        setup::<M>(&self.object.file.initial, self.key).len()
     }
 
     fn turn(&self, loose: Option<OrderBy>) -> KeyHistory<M::Op, M::Ret> {
-        let initial = &self.object.initial;
+        let initial = &self.object.file.initial;
         KeyHistory {
-            key: (self.object.words)(self.key),
+            key: (self.object.file.words)(self.key),
             operations: self.operations(initial, self.by),
             loose: loose.map(|by| self.object.by_client(self.operations(initial, by))),
         }
     }
 
     fn tell(&self, verdict: &KeyVerdict, is_only: bool) -> KeyReport {
-        let source = &self.object.source;
+        let source = &self.object.file.source;
         let before = self.before();
         let spans = OnceCell::new();
         let spans = || spans.get_or_init(|| self.packed.spans(self.by, before));
@@ -73,7 +71,7 @@ impl<M: FileModel> KeyCase<'_, M> {
             source.span(&span)
         };
         let moment = |time| {
-            let operations = self.operations(&self.object.initial, self.by);
+            let operations = self.operations(&self.object.file.initial, self.by);
             let returned = |op: &Operation<_, _>| op.returned() == Some(time);
             let rank = operations.iter().position(returned);
             source.moment(&rank.map(|rank| spans()[rank]).unwrap_or_default())
@@ -98,11 +96,11 @@ impl<M: FileModel> KeyCase<'_, M> {
         let timing = (self.by, delay(self.before()));
         let (failed, model) = (&self.object.failed, &self.object.model);
         for witness in failed.witnesses(model, self.key, &needed, history, timing, &SUPPOSED) {
-            let span = self.object.source.span(&witness.span);
+            let span = self.object.file.source.span(&witness.span);
             told.add(&format!(
                 "{}'s {} ({span}) was recorded as failed, and would explain it had it happened.",
                 witness.process,
-                self.object.values.restored_text(witness.what)
+                self.object.file.values.restored_text(witness.what)
             ));
         }
     }
@@ -119,7 +117,8 @@ impl<M: FileModel> KeyCase<'_, M> {
         let mut budget = SUPPOSED;
         budget.states_max = budget.states_max.min(1_000 + 2 * operations.len() as u64);
         seen.into_iter().take(tried).find(|value| {
-            let operations = self.operations(&self.object.initial.with(value.clone()), self.by);
+            let operations =
+                self.operations(&self.object.file.initial.with(value.clone()), self.by);
             order_of(&self.object.model, &operations, &budget).is_some()
         })
     }
@@ -129,12 +128,12 @@ impl<M: FileModel> KeyCase<'_, M> {
 /// `flaws` are what no object answers. With it, which first values would explain all violations, in
 /// words.
 pub(super) fn judge<M: FileModel>(
-    object: &ObjectRecord<M>,
-    keys: &[KeyOperations<M>],
+    object: &ObjectRecord<'_, M>,
     flaws: Vec<Anomaly>,
     (by, loose): (OrderBy, Option<OrderBy>),
     budget: &Budget,
 ) -> (Judged, Option<String>) {
+    let keys = &object.keys;
     let case = |at: usize| KeyCase {
         object,
         key: &keys[at].0,
@@ -149,13 +148,13 @@ pub(super) fn judge<M: FileModel>(
         |at| case(at).turn(loose),
         |at, mut verdict| {
             let case = case(at);
-            verdict.reword(&|words| object.values.restored_text(words));
+            verdict.reword(&|words| object.file.values.restored_text(words));
             let mut told = case.tell(&verdict, keys.len() == 1);
             let Decision::Invalid(contradiction) = &verdict.decision else {
                 return told;
             };
-            let operations = case.operations(&object.initial, by);
-            if object.initial.is_unsaid()
+            let operations = case.operations(&object.file.initial, by);
+            if object.file.initial.is_unsaid()
                 && let Some(first) = case.first(&operations)
             {
                 let mut firsts = firsts.lock().expect("nobody panics with it in hand");
@@ -172,7 +171,7 @@ pub(super) fn judge<M: FileModel>(
     if !firsts.is_empty() {
         let invalid = finding.statistics["keys_invalid"].as_u64().unwrap_or(0);
         let is_all = firsts.len() as u64 == invalid;
-        let words = by_first_values(firsts, invalid, keys.len(), object);
+        let words = by_first_values(firsts, invalid, object);
         finding.summary += &words;
         explained = Some(words).filter(|_| is_all);
     }
@@ -186,7 +185,7 @@ pub(super) fn judge<M: FileModel>(
         add_flaws(&mut finding, flaws);
     }
     let judged = Judged {
-        events: object.source.events(),
+        events: object.file.source.events(),
         finding,
         explanation,
     };
@@ -197,15 +196,17 @@ pub(super) fn judge<M: FileModel>(
 pub(super) fn by_first_values<M: FileModel>(
     firsts: BTreeMap<String, Value>,
     invalid: u64,
-    keys: usize,
-    object: &ObjectRecord<M>,
+    object: &ObjectRecord<'_, M>,
 ) -> String {
     let explained = firsts.len();
     let what = match explained as u64 == invalid {
         true => "it".to_owned(),
         false => format!("{explained} of these {invalid} keys"),
     };
-    let initial = object.initial.with_keys(firsts, explained == keys);
+    let initial = object
+        .file
+        .initial
+        .with_keys(firsts, explained == object.keys.len());
     let initial = initial.to_string();
     let is_word = |sign: char| sign.is_ascii_alphanumeric() || "-._".contains(sign);
     let value = match initial.chars().all(is_word) {
