@@ -28,15 +28,12 @@ const SHARES: u64 = 16;
 /// So many processes are told to be stuck.
 const TOLD_MAX: usize = 8;
 
-/// An operation, and the number of its key.
-type OnKey<M> = (u32, Operation<<M as Model>::Op, <M as Model>::Ret>);
-
-/// Operations on some keys, in the order of the file.
-struct MergedOperations<M: Model> {
-    operations: Vec<OnKey<M>>,
-    spans: Vec<SourceSpan>,
-    begin: Vec<M::State>,
-}
+/// An operation, the number of its key, and where it stands.
+type OnKey<M> = (
+    Operation<<M as Model>::Op, <M as Model>::Ret>,
+    u32,
+    SourceSpan,
+);
 
 /// The verdict, where `judged` is that on linearizability, and `firsts` says which first values
 /// would make that right.
@@ -64,10 +61,7 @@ pub(super) fn relaxed<M: FileModel>(
     let keys = &object.keys[..];
     let mut share = *budget;
     share.states_max /= SHARES;
-    let search = |keys, budget| {
-        let some = gather(object, keys, &object.file.initial);
-        (look(object, &some, budget), some)
-    };
+    let search = |keys, budget| search(object, keys, &object.file.initial, budget);
     let alone = keys.iter().filter(|_| keys.len() > 1);
     let mut alone = alone.map(|key| (Some(&key.0), search(std::slice::from_ref(key), &share)));
     let wrong = alone.find(|(_, (decision, _))| matches!(decision, Decision::Invalid { .. }));
@@ -103,19 +97,22 @@ fn first<M: FileModel>(object: &ObjectRecord<'_, M>) -> Option<String> {
     }
     let mut seen = M::candidates(&operations).into_iter();
     let value = seen.find(|value| {
-        let some = gather(object, keys, &object.file.initial.with(value.clone()));
-        matches!(look(object, &some, &SUPPOSED), Decision::Valid { .. })
+        let initial = object.file.initial.with(value.clone());
+        let (decision, _) = search(object, keys, &initial, &SUPPOSED);
+        matches!(decision, Decision::Valid { .. })
     })?;
     let firsts = BTreeMap::from([(key.clone(), object.restored(value))]);
     Some(by_first_values(firsts, 1, object))
 }
 
-/// Those on these keys, where that is what objects hold at first.
-fn gather<M: FileModel>(
+/// Looks for an order of the operations on these keys, where that is what objects hold at first.
+/// Gives them, too, in the order of the file.
+fn search<M: FileModel>(
     object: &ObjectRecord<'_, M>,
     keys: &[KeyOperations<M>],
     initial: &Initial,
-) -> MergedOperations<M> {
+    budget: &Budget,
+) -> (Decision, Vec<OnKey<M>>) {
     let (mut all, mut begin) = (Vec::new(), Vec::with_capacity(keys.len()));
     for (number, (key, packed)) in (0..).zip(keys) {
         let before = setup::<M>(initial, key);
@@ -127,36 +124,17 @@ fn gather<M: FileModel>(
         let operations = packed.operations(OrderBy::Position, Vec::new());
         let operations = object.by_client(operations).into_iter();
         let spans = packed.spans(OrderBy::Position, 0);
-        all.extend(operations.zip(spans).map(|(one, span)| (span, number, one)));
+        all.extend(operations.zip(spans).map(|(one, span)| (one, number, span)));
     }
-    all.sort_indirectly(|(span, ..)| span.begin.event);
-    let mut some = MergedOperations {
-        operations: Vec::with_capacity(all.len()),
-        spans: Vec::with_capacity(all.len()),
-        begin,
-    };
-    for (rank, (span, number, mut operation)) in all.into_iter().enumerate() {
+    all.sort_indirectly(|(.., span)| span.begin.event);
+    for (rank, (operation, ..)) in all.iter_mut().enumerate() {
         operation.renumber(OperationId(rank));
-        some.operations.push((number, operation));
-        some.spans.push(span);
     }
-    some
-}
-
-fn look<M: Model>(
-    object: &ObjectRecord<'_, M>,
-    some: &MergedOperations<M>,
-    budget: &Budget,
-) -> Decision {
-    let operations = some
-        .operations
+    let operations = all
         .iter()
-        .map(|(number, operation)| ObjectOperation {
-            object: *number,
-            operation,
-        });
+        .map(|&(ref operation, object, _)| ObjectOperation { object, operation });
     let operations: Vec<_> = operations.collect();
-    decide(&object.model, &operations, some.begin.clone(), budget)
+    (decide(&object.model, &operations, begin, budget), all)
 }
 
 /// Says what no order explains: where the longest one ends for each process.
@@ -164,23 +142,23 @@ fn tell<M: Model>(
     object: &ObjectRecord<'_, M>,
     finding: &mut Finding,
     key: Option<String>,
-    some: &MergedOperations<M>,
+    some: &[OnKey<M>],
     prefix: &[OperationId],
 ) {
-    let mut is_done = vec![false; some.operations.len()];
+    let mut is_done = vec![false; some.len()];
     prefix.iter().for_each(|id| is_done[id.0] = true);
     let mut stuck: BTreeMap<Process, usize> = BTreeMap::new();
-    for (at, (_, operation)) in some.operations.iter().enumerate() {
+    for (at, (operation, ..)) in some.iter().enumerate() {
         if operation.outcome().ok().is_some() && !is_done[at] {
             stuck.entry(operation.process()).or_insert(at);
         }
     }
     let told = stuck.values().take(TOLD_MAX).map(|at| {
-        let operation = &some.operations[*at].1;
+        let (operation, _, span) = &some[*at];
         let what = object
             .model
             .describe(operation.op(), operation.outcome().ok());
-        let span = object.file.source.span(&some.spans[*at]);
+        let span = object.file.source.span(span);
         format!("{}'s {what} ({span})", operation.process())
     });
     let told: Vec<String> = told.collect();
@@ -194,9 +172,9 @@ fn tell<M: Model>(
     finding.validity = Validity::Invalid;
     finding.summary = format!(
         "{what} is not sequentially consistent ({} operations)",
-        some.operations.len()
+        some.len()
     );
-    let spans = || stuck.values().map(|at| some.spans[*at].begin);
+    let spans = || stuck.values().map(|at| some[*at].2.begin);
     finding.anomalies = vec![Anomaly {
         kind: "nonsequential".to_owned(),
         key,
