@@ -18,6 +18,7 @@ use crate::linearizability::{
     Contradiction, Decision, KeyHistory, KeyReport, KeyVerdict, Telling, check_each, explanation,
     finding, order_of,
 };
+use crate::model::describe_op;
 use crate::verdict::{Anomaly, Finding, Validity};
 
 /// What may be spent on each thing that might explain a violation.
@@ -95,12 +96,13 @@ impl<M: FileModel> KeyCase<'_, M> {
         let history = if all.len() <= LONG { &all[..] } else { &[] };
         let timing = (self.by, delay(self.before()));
         let (failed, model) = (&self.object.failed, &self.object.model);
-        for witness in failed.witnesses(model, self.key, &needed, history, timing, &SUPPOSED) {
-            let span = self.object.file.source.span(&witness.span);
+        let (file, key) = (self.object.file, self.key);
+        for (one, span) in failed.witnesses(model, key, &needed, history, timing, &SUPPOSED) {
+            let (process, span) = (one.process(), file.source.span(&span));
+            let what = file.values.restored_text(describe_op(model, one.op()));
             told.add(&format!(
-                "{}'s {} ({span}) was recorded as failed, and would explain it had it happened.",
-                witness.process,
-                self.object.file.values.restored_text(witness.what)
+                "{process}'s {what} ({span}) was recorded as failed, and would explain it had it \
+                 happened."
             ));
         }
     }

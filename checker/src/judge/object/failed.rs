@@ -5,12 +5,12 @@
 
 use super::packed::{Invocation, OrderBy, PackedOperations};
 use crate::budget::Budget;
-use crate::history::{Operation, OperationId, Process};
+use crate::history::{Operation, OperationId};
 use crate::indirect::{IndirectMap, SortIndirectly};
 use crate::judge::models::FileModel;
 use crate::judge::source::{SourcePosition, SourceSpan};
 use crate::linearizability::order_of;
-use crate::model::{Model, describe_op};
+use crate::model::Model;
 
 /// More are not kept.
 const KEPT_MAX: usize = 100_000;
@@ -30,12 +30,8 @@ struct KeyFailures<M: Model> {
     spans: Vec<SourceSpan>,
 }
 
-/// One that would explain it: who, what, and where that stands.
-pub(super) struct FailureWitness {
-    pub(super) process: Process,
-    pub(super) what: String,
-    pub(super) span: SourceSpan,
-}
+/// One that would explain it, and where it stands.
+type FailureWitness<M> = (Operation<<M as Model>::Op, <M as Model>::Ret>, SourceSpan);
 
 impl<M: Model> Default for FailedOperations<M> {
     fn default() -> Self {
@@ -77,7 +73,7 @@ impl<M: FileModel> FailedOperations<M> {
         history: &[Operation<M::Op, M::Ret>],
         (by, delay): (OrderBy, u64),
         budget: &Budget,
-    ) -> Vec<FailureWitness> {
+    ) -> Vec<FailureWitness<M>> {
         let Some(failed) = self.keys.get(key) else {
             return Vec::new();
         };
@@ -110,7 +106,7 @@ impl<M: FileModel> KeyFailures<M> {
         model: &M,
         contradiction: &[Operation<M::Op, M::Ret>],
         budget: &Budget,
-    ) -> Vec<FailureWitness> {
+    ) -> Vec<FailureWitness<M>> {
         if failures.is_empty() {
             return Vec::new();
         }
@@ -126,11 +122,7 @@ impl<M: FileModel> KeyFailures<M> {
         let witnesses = order.into_iter().filter_map(|id| {
             let began = all[id.0].1?;
             let span = *self.spans.iter().find(|span| span.begin.event == began)?;
-            Some(FailureWitness {
-                process: operations[id.0].process(),
-                what: describe_op(model, operations[id.0].op()),
-                span,
-            })
+            Some((operations[id.0].clone(), span))
         });
         witnesses.take(TOLD_MAX).collect()
     }
