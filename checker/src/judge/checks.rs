@@ -17,7 +17,7 @@ use super::lines::InvocationLines;
 use super::reading::{ANOTHER_KEY, InputError, event_error};
 use super::{EventSink, Judged, Unjudgeable};
 use crate::budget::Budget;
-use crate::history::{Event, EventKind, Process, Time};
+use crate::history::{Event, EventKind, Process};
 use crate::verdict::Finding;
 use merge::merged;
 
@@ -26,23 +26,19 @@ pub(super) use long_fork::LongFork;
 pub(super) use total_queue::TotalQueue;
 pub(super) use unique_ids::UniqueIds;
 
-/// What a process asked and got, and which events of the file those are, counted from one.
+/// The two events of an operation, each with its rank in the file, counted from one.
 pub(super) struct CompletedOperation<'e> {
-    process: Process,
-    f: &'e str,
-    invoked_value: &'e Value,
+    invocation: &'e Event,
     began: u64,
-    /// Nobody knows of its end where there is none.
-    kind: EventKind,
-    completed_value: &'e Value,
+    /// Where the file has none, one that says that nobody knows.
+    completion: &'e Event,
     ended: u64,
-    completed: Time,
 }
 
 /// One of those checks, fed by a file.
 pub(super) trait Check: Send {
     /// Somebody asks for something.
-    fn invoke(&mut self, f: &str, value: &Value, at: Time) -> Result<(), InputError>;
+    fn invoke(&mut self, event: &Event) -> Result<(), InputError>;
     /// Something is over, or its end is not known.
     fn complete(&mut self, operation: &CompletedOperation<'_>) -> Result<(), InputError>;
     /// What is there at first, where that is something.
@@ -59,18 +55,14 @@ pub(super) struct CheckSink {
 }
 
 impl CheckSink {
-    pub(super) fn new<C: Check + Default + 'static>() -> Self {
-        CheckSink::of(|| Box::new(C::default()))
-    }
-
     /// Of objects that begin so.
-    pub(super) fn of(begin: fn() -> Box<dyn Check>) -> Self {
-        CheckSink {
+    pub(super) fn boxed(begin: fn() -> Box<dyn Check>) -> Box<dyn EventSink> {
+        Box::new(CheckSink {
             begin,
             checks: BTreeMap::new(),
             open: BTreeMap::new(),
             lines: InvocationLines::default(),
-        }
+        })
     }
 
     /// Shows an invocation to the check of its object, which begins where it is the first.
@@ -85,7 +77,7 @@ impl CheckSink {
                 new.insert(check)
             }
         };
-        check.invoke(&event.f, &event.value, event.time)
+        check.invoke(event)
     }
 
     /// Shows its check an operation: both events, each with its rank in the file.
@@ -98,18 +90,13 @@ impl CheckSink {
             return Err(ANOTHER_KEY.to_owned());
         }
         let check = self.checks.get_mut(&key_of(invocation));
-        check
-            .expect("it has seen the invocation")
-            .complete(&CompletedOperation {
-                process: invocation.process,
-                f: &invocation.f,
-                invoked_value: &invocation.value,
-                began,
-                kind: completion.kind,
-                completed_value: &completion.value,
-                ended,
-                completed: completion.time,
-            })
+        let check = check.expect("it has seen the invocation");
+        check.complete(&CompletedOperation {
+            invocation,
+            began,
+            completion,
+            ended,
+        })
     }
 }
 

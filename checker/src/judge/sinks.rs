@@ -39,10 +39,10 @@ pub(super) fn sink_for(
         ModelName::Registers => ObjectSink::boxed(Registers),
         ModelName::ListAppend => Box::new(Transactions::new(Kind::ListAppend, isolation)),
         ModelName::RwRegister => Box::new(Transactions::new(Kind::RwRegister, isolation)),
-        ModelName::Bank => Box::new(CheckSink::new::<Bank>()),
-        ModelName::OverdraftBank => Box::new(CheckSink::of(|| Box::new(Bank::with_debts()))),
-        ModelName::LongFork => Box::new(CheckSink::new::<LongFork>()),
-        ModelName::TotalQueue => Box::new(CheckSink::new::<TotalQueue>()),
-        ModelName::UniqueIds => Box::new(CheckSink::new::<UniqueIds>()),
+        ModelName::Bank => CheckSink::boxed(|| Box::new(Bank::default())),
+        ModelName::OverdraftBank => CheckSink::boxed(|| Box::new(Bank::with_debts())),
+        ModelName::LongFork => CheckSink::boxed(|| Box::new(LongFork::default())),
+        ModelName::TotalQueue => CheckSink::boxed(|| Box::new(TotalQueue::default())),
+        ModelName::UniqueIds => CheckSink::boxed(|| Box::new(UniqueIds::default())),
     })
 }

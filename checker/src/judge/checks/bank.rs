@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::anomalies::FoundAnomalies;
 use super::{Check, CompletedOperation, unknown};
-use crate::history::{EventKind, Process, Time};
+use crate::history::{Event, EventKind, Process};
 use crate::judge::reading::{InputError, integer};
 use crate::verdict::{Finding, Validity, counted};
 
@@ -83,25 +83,23 @@ impl Bank {
 }
 
 impl Check for Bank {
-    fn invoke(&mut self, f: &str, _: &Value, _: Time) -> Result<(), InputError> {
-        match f {
+    fn invoke(&mut self, event: &Event) -> Result<(), InputError> {
+        match event.f.as_str() {
             "transfer" | "read" => Ok(()),
             other => Err(unknown(other, "transfer or read")),
         }
     }
 
     fn complete(&mut self, operation: &CompletedOperation<'_>) -> Result<(), InputError> {
-        if operation.f != "read" || operation.kind != EventKind::Ok {
+        if operation.invocation.f != "read" || operation.completion.kind != EventKind::Ok {
             return Ok(());
         }
-        let balances = balances(operation.completed_value).ok_or_else(|| {
-            format!(
-                "expected balances by account ({{1 10, 2 10}} or [10 10]), found {}",
-                operation.completed_value
-            )
+        let value = &operation.completion.value;
+        let balances = balances(value).ok_or_else(|| {
+            format!("expected balances by account ({{1 10, 2 10}} or [10 10]), found {value}")
         })?;
         if let Some((name, _)) = balances.iter().find(|(_, balance)| balance.is_null()) {
-            let process = operation.process;
+            let process = operation.invocation.process;
             self.found.push("nil-balance", &[operation.began], || {
                 format!("{process} read nil on account {name}, which is no balance.")
             });
@@ -110,7 +108,7 @@ impl Check for Bank {
         let accounts = balances.into_iter();
         let accounts = accounts.map(|(name, balance)| Ok((name, integer(balance)?)));
         let accounts = accounts.collect::<Result<Accounts, InputError>>()?;
-        self.read(operation.process, operation.began, &accounts);
+        self.read(operation.invocation.process, operation.began, &accounts);
         Ok(())
     }
 

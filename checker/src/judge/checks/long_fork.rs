@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use super::anomalies::FoundAnomalies;
 use super::{Check, CompletedOperation, unknown};
-use crate::history::{EventKind, Process, Time};
+use crate::history::{Event, EventKind, Process, Time};
 use crate::indirect::SortIndirectly;
 use crate::judge::reading::InputError;
 use crate::transaction::{self, Elements, Step};
@@ -75,9 +75,9 @@ impl LongFork {
             .is_none_or(|(written, _)| *written != value)
         {
             self.unwritten.push(UnwrittenRead {
-                process: operation.process,
+                process: operation.invocation.process,
                 event: operation.began,
-                completed: operation.completed,
+                completed: operation.completion.time,
                 name: name.to_owned(),
                 value,
             });
@@ -96,14 +96,15 @@ impl LongFork {
 }
 
 impl Check for LongFork {
-    fn invoke(&mut self, f: &str, value: &Value, at: Time) -> Result<(), InputError> {
-        if f != "txn" {
-            return Err(unknown(f, "txn"));
+    fn invoke(&mut self, event: &Event) -> Result<(), InputError> {
+        if event.f != "txn" {
+            return Err(unknown(&event.f, "txn"));
         }
-        for step in transaction::steps_in(value, false)? {
+        for step in transaction::steps_in(&event.value, false)? {
             match step {
                 Step::Write(name, value) => {
-                    if self.written.insert(name.to_string(), (value, at)).is_some() {
+                    let earlier = self.written.insert(name.to_string(), (value, event.time));
+                    if earlier.is_some() {
                         return Err(format!(
                             "{name} is written twice, and a long fork shows only where each is \
                              written once: see rw-register"
@@ -118,15 +119,15 @@ impl Check for LongFork {
     }
 
     fn complete(&mut self, operation: &CompletedOperation<'_>) -> Result<(), InputError> {
-        if operation.kind != EventKind::Ok {
+        if operation.completion.kind != EventKind::Ok {
             return Ok(());
         }
-        let asked = transaction::steps_in(operation.invoked_value, false)?;
-        if transaction::is_bare_answer(&asked, operation.completed_value) {
+        let asked = transaction::steps_in(&operation.invocation.value, false)?;
+        if transaction::is_bare_answer(&asked, &operation.completion.value) {
             return Ok(());
         }
         let mut seen = BTreeMap::new();
-        for step in transaction::steps_in(operation.completed_value, true)? {
+        for step in transaction::steps_in(&operation.completion.value, true)? {
             if let Step::Read(name, value) = step {
                 let name = name.to_string();
                 if let Some(value) = &value {
@@ -140,7 +141,7 @@ impl Check for LongFork {
             let (names, seen) = seen.into_iter().unzip();
             self.groups.entry(names).or_default().push(GroupRead {
                 seen,
-                process: operation.process,
+                process: operation.invocation.process,
                 event: operation.began,
             });
         }

@@ -1,7 +1,5 @@
 //! What is found of several objects, each under a key of its own, as one finding.
 
-use serde_json::Value;
-
 use crate::verdict::Finding;
 
 /// One finding of all objects: what the worst of them says, and all that is wrong.
@@ -17,28 +15,13 @@ pub(super) fn merged(findings: Vec<(String, Finding)>) -> Option<Finding> {
     let mut all = findings.next()?;
     for finding in findings {
         all.anomalies.extend(finding.anomalies);
-        for (name, value) in finding.statistics {
-            let sum = all.statistics.entry(name).or_default();
-            *sum = plus(sum.take(), value);
+        // All the statistics that a check has: how many there are of each kind.
+        let counts = finding.statistics["violations"].as_object();
+        let sums = all.statistics.entry("violations".to_owned()).or_default();
+        for (kind, count) in counts.into_iter().flatten() {
+            sums[kind] = (sums[kind].as_u64().unwrap_or(0) + count.as_u64().unwrap_or(0)).into();
         }
     }
     (all.validity, all.summary) = (validity, summary);
     Some(all)
-}
-
-/// Numbers are added, in maps name by name.
-fn plus(one: Value, other: Value) -> Value {
-    match (one, other) {
-        (Value::Object(mut one), Value::Object(other)) => {
-            for (name, value) in other {
-                let sum = one.entry(name).or_insert(Value::Null);
-                *sum = plus(sum.take(), value);
-            }
-            Value::Object(one)
-        }
-        (one, other) => match (one.as_u64(), other.as_u64()) {
-            (Some(one), Some(other)) => Value::from(one + other),
-            _ => other,
-        },
-    }
 }

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::anomalies::FoundAnomalies;
 use super::{Check, CompletedOperation, unknown};
-use crate::history::{EventKind, Process, Time};
+use crate::history::{Event, EventKind, Process};
 use crate::judge::reading::{InputError, list_or_nil};
 use crate::verdict::{Finding, Validity, counted};
 
@@ -87,9 +87,9 @@ impl TotalQueue {
 }
 
 impl Check for TotalQueue {
-    fn invoke(&mut self, f: &str, value: &Value, _: Time) -> Result<(), InputError> {
-        match f {
-            "enqueue" => self.element(value).asked += 1,
+    fn invoke(&mut self, event: &Event) -> Result<(), InputError> {
+        match event.f.as_str() {
+            "enqueue" => self.element(&event.value).asked += 1,
             "dequeue" | "drain" => {}
             other => return Err(unknown(other, "enqueue, dequeue or drain")),
         }
@@ -97,9 +97,9 @@ impl Check for TotalQueue {
     }
 
     fn complete(&mut self, operation: &CompletedOperation<'_>) -> Result<(), InputError> {
-        let (asked, answer) = (operation.invoked_value, operation.completed_value);
-        let (process, began) = (operation.process, operation.began);
-        match (operation.f, operation.kind) {
+        let (asked, answer) = (&operation.invocation.value, &operation.completion.value);
+        let (process, began) = (operation.invocation.process, operation.began);
+        match (operation.invocation.f.as_str(), operation.completion.kind) {
             ("enqueue", EventKind::Ok) => {
                 let counts = self.element(asked);
                 counts.acknowledged.push((process, operation.ended));

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::anomalies::FoundAnomalies;
 use super::{Check, CompletedOperation, unknown};
-use crate::history::{EventKind, Process, Time};
+use crate::history::{Event, EventKind, Process};
 use crate::judge::reading::InputError;
 use crate::verdict::{Finding, Validity, counted};
 
@@ -18,19 +18,19 @@ pub(in crate::judge) struct UniqueIds {
 }
 
 impl Check for UniqueIds {
-    fn invoke(&mut self, f: &str, _: &Value, _: Time) -> Result<(), InputError> {
-        match f {
+    fn invoke(&mut self, event: &Event) -> Result<(), InputError> {
+        match event.f.as_str() {
             "generate" => Ok(()),
             other => Err(unknown(other, "generate")),
         }
     }
 
     fn complete(&mut self, operation: &CompletedOperation<'_>) -> Result<(), InputError> {
-        if operation.kind != EventKind::Ok {
+        if operation.completion.kind != EventKind::Ok {
             return Ok(());
         }
-        let (process, event) = (operation.process, operation.began);
-        let id = operation.completed_value.to_string();
+        let (process, event) = (operation.invocation.process, operation.began);
+        let id = operation.completion.value.to_string();
         let (first, at) = *self
             .first
             .entry(id.as_str().into())
