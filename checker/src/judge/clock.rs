@@ -84,6 +84,16 @@ impl FileClock {
         }
     }
 
+    /// How many events there were.
+    pub(super) fn events(&self) -> usize {
+        self.events
+    }
+
+    /// True where indices rose so far, and this one is lower than the last.
+    pub(super) fn goes_back(&self, index: Option<u64>) -> bool {
+        self.is_indexed && index.is_some_and(|index| index < self.last_index)
+    }
+
     /// True where the events have no times that tell them apart.
     pub(super) fn is_still(&self) -> bool {
         !self.is_timed || self.untimed.is_some() || self.is_constant && self.events > 1
@@ -105,33 +115,32 @@ impl FileClock {
     }
 
     /// What has to be known of the order before anybody relies on the answer.
-    pub(super) fn notes(&self, set_back: Option<SetBack>) -> Vec<String> {
+    pub(super) fn note(&self, set_back: Option<SetBack>) -> Option<String> {
         let by = match self.is_indexed {
             true => "the order of :index counts",
             false => "the order of the lines counts",
         };
-        let mut notes = Vec::new();
         if let Some(line) = self.untimed.filter(|_| self.is_timed) {
-            notes.push(format!(
+            return Some(format!(
                 "line {line} has no time, and others have one: {by}"
             ));
-        } else if self.is_timed && self.is_constant && self.events > 1 {
-            notes.push(format!("all times are equal: {by}"));
-        } else if let Some(set_back) = set_back {
-            notes.push(format!(
-                "{}'s clock was set back before line {} (times go back by up to {}): {by}",
-                set_back.process,
-                set_back.line,
-                duration(set_back.by)
-            ));
-        } else if let Some((by, earlier, later)) = self.contradiction() {
-            notes.push(format!(
-                "times and :index contradict each other, by {} at most: line {later} comes after \
-                 line {earlier} by its :index, and before it by its time",
-                duration(by)
+        }
+        if self.is_timed && self.is_constant && self.events > 1 {
+            return Some(format!("all times are equal: {by}"));
+        }
+        if let Some(set_back) = set_back {
+            let (process, line, most) = (set_back.process, set_back.line, duration(set_back.by));
+            return Some(format!(
+                "{process}'s clock was set back before line {line} (times go back by up to \
+                 {most}): {by}"
             ));
         }
-        notes
+        let (by, earlier, later) = self.contradiction()?;
+        Some(format!(
+            "times and :index contradict each other, by {} at most: line {later} comes after line \
+             {earlier} by its :index, and before it by its time",
+            duration(by)
+        ))
     }
 }
 

@@ -35,9 +35,6 @@ pub(super) struct EventFeed {
     /// when they began.
     is_unasked: bool,
     clock: FileClock,
-    place: u64,
-    /// That of the last event, where each so far had a larger one than that before it.
-    last_index: Option<u64>,
     /// Events of one moment that their clients can only have seen after others of that moment, and
     /// what is wrong with each where those do not come.
     early: Vec<(StampedEvent, Unjudgeable)>,
@@ -58,16 +55,20 @@ impl EventFeed {
             judge,
             is_unasked,
             clock: FileClock::default(),
-            place: 0,
-            last_index: None,
             early: Vec::new(),
         }
     }
 
     pub(super) fn see(&mut self, stamped: &StampedEvent) -> Result<(), Unjudgeable> {
-        self.follow(stamped)?;
+        // Events without a time come in the order of their indices; who finds too late that they do
+        // not cannot put them in order any more.
+        let Stamp { index, is_timed } = stamped.stamp;
+        if !is_timed && self.clock.events() >= LOOK_AHEAD && self.clock.goes_back(index) {
+            let what = "has no time, and a lower :index than the event before it: sort the file \
+                        by :index";
+            return Err(FormatError::new(stamped.line, what).into());
+        }
         self.clock.see(stamped.line, &stamped.event, stamped.stamp);
-        self.place += 1;
         if self.is_unasked {
             return self.answer_alone(stamped);
         }
@@ -121,22 +122,6 @@ impl EventFeed {
         self.judge.see(stamped.line, &event)
     }
 
-    /// Events without a time come in the order of their indices; who finds too late that they do
-    /// not cannot put them in order any more.
-    fn follow(&mut self, stamped: &StampedEvent) -> Result<(), FormatError> {
-        let Stamp { index, is_timed } = stamped.stamp;
-        let is_first = self.place == 0;
-        let is_back = index.is_some() && index < self.last_index;
-        if !is_timed && self.place >= LOOK_AHEAD as u64 && is_back {
-            let what = "has no time, and a lower :index than the event before it: sort the file \
-                        by :index";
-            return Err(FormatError::new(stamped.line, what));
-        }
-        let goes_on = is_first || self.last_index.is_some() && index > self.last_index;
-        self.last_index = index.filter(|_| goes_on);
-        Ok(())
-    }
-
     /// The verdict, and what else has to be known.
     pub(super) fn finish(
         mut self,
@@ -145,9 +130,8 @@ impl EventFeed {
     ) -> Result<(Judged, Vec<String>), Unjudgeable> {
         self.turn()?;
         let file = &mut self.judge.file;
-        let notes = self.clock.notes(file.clients.set_back()).into_iter();
-        let notes = notes.map(|note| verdict_text::named(&note, names));
-        let mut notes: Vec<String> = notes.collect();
+        let note = self.clock.note(file.clients.set_back());
+        let mut notes = Vec::from_iter(note.map(|note| verdict_text::named(&note, names)));
         file.names = names.to_vec();
         (file.order, file.source.is_still) = (self.clock.order(), self.clock.is_still());
         if self.is_unasked {
@@ -160,7 +144,7 @@ impl EventFeed {
             notes.push(format!("--initial names what no operation is on: {names}"));
         }
         let mut judged = self.judge.finish(budget);
-        judged.events = usize::try_from(self.place).expect("they were read one by one");
+        judged.events = self.clock.events();
         Ok((judged, notes))
     }
 }
