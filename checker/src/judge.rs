@@ -61,6 +61,7 @@ use clients::ClientStates;
 use clock::EventOrder;
 use file_state::FileState;
 use keys::ObjectKeys;
+use model_name::Method;
 use models::FileModel;
 use reading::InputError;
 use sinks::sink_for;
@@ -303,7 +304,7 @@ impl Judge {
             steps::rename(event);
         }
         // Other models have objects of their own under each key.
-        if self.model.is_transactions() {
+        if self.model.method() == Method::Dependencies {
             self.keys.qualify_names(event);
         }
         self.file.values.number(self.model, event);

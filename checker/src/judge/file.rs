@@ -8,7 +8,7 @@ use std::path::Path;
 use super::feed::{EventFeed, LOOK_AHEAD, StampedEvent};
 use super::guess::{alike, guess, no_guess};
 use super::keys::{KeyDetection, ObjectKeys, under_key};
-use super::model_name::ModelName;
+use super::model_name::{Method, ModelName, Payload};
 use super::question::{FileVerdict, NotJudged, Question};
 use super::{Judge, JudgeError, Subject, Unjudgeable};
 use crate::format::{Format, FormatError, Reading};
@@ -251,7 +251,8 @@ impl LookAhead {
 
     /// True where `[a b]` is a key and its value, and not a value: see [`KeyDetection`].
     fn has_keys(&mut self, model: ModelName, lines: &mut Reading) -> Result<bool, FormatError> {
-        if model.has_steps() || model.is_object() && !model.has_values() {
+        let is_typed = model.method() == Method::Search && model.payload() == Payload::Typed;
+        if model.has_steps() || is_typed {
             return Ok(true);
         }
         loop {

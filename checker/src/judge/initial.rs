@@ -10,7 +10,7 @@ use std::str::FromStr;
 
 use serde_json::{Map, Value};
 
-use super::model_name::ModelName;
+use super::model_name::{InitialMap, ModelName};
 use super::reading::InputError;
 use super::values::Values;
 use crate::format::edn;
@@ -74,7 +74,7 @@ impl Initial {
     pub(super) fn for_model(&self, model: ModelName, values: &mut Values) -> Initial {
         let mut initial = Initial {
             value: self.value.clone(),
-            is_whole: model.has_named_parts(),
+            is_whole: model.initial_map() == InitialMap::Parts,
         };
         let is_map = initial.value.as_ref().is_some_and(Value::is_object);
         if is_map || model != ModelName::Registers {

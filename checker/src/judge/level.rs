@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::model_name::ModelName;
+use super::model_name::{Method, ModelName};
 use crate::transaction;
 
 /// What must hold of a history, where that is not the strictest that there is.
@@ -43,17 +43,13 @@ impl Level {
         all
     };
 
-    fn is_of_objects(self) -> bool {
-        matches!(self, Level::Linearizable | Level::Sequential)
-    }
-
     /// True where histories of that model are judged at it.
     pub fn fits(self, model: ModelName) -> bool {
         let strict = Level::Isolation(transaction::Level::StrictSerializable);
-        match model {
-            ModelName::ListAppend | ModelName::RwRegister => matches!(self, Level::Isolation(_)),
-            ModelName::Registers => self == strict || self.is_of_objects(),
-            _ => model.is_object() && self.is_of_objects(),
+        match (model.method(), self) {
+            (Method::Dependencies, Level::Isolation(_)) => true,
+            (Method::Search, Level::Linearizable | Level::Sequential) => true,
+            _ => model == ModelName::Registers && self == strict,
         }
     }
 }

@@ -2,51 +2,113 @@
 
 use std::fmt;
 
-/// Makes [`ModelName`] of rows: variant, name, and what it is by which names of operations.
+/// How the histories of a model are judged.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Method {
+    /// An order of all operations is searched for: `judge/models/`.
+    Search,
+    /// Dependencies between transactions are followed.
+    Dependencies,
+    /// One kind of anomaly is looked for: `judge/checks/`.
+    Check,
+}
+
+/// What stands in the value of an event.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Payload {
+    /// What the model says: an integer, a string, `[version value]`.
+    Typed,
+    /// Any value; those that are no integers get a number (`judge/values.rs`).
+    Any,
+    /// The steps of a transaction, with any values.
+    Steps,
+}
+
+/// What a map of first values names.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum InitialMap {
+    /// Several objects, by their keys.
+    Keys,
+    /// The parts of one object, as the accounts of a bank.
+    Parts,
+}
+
+/// Makes [`ModelName`] of rows: what it is by which names of operations, and then its variant, its
+/// name, [`Method`], [`Payload`] and [`InitialMap`].
 macro_rules! models {
-    ($($variant:ident $name:literal $summary:literal)*) => {
+    ($(#[doc = $about:literal] $id:ident $name:literal $method:ident $value:ident $map:ident)*) => {
         /// A model by its name: what a file can be judged as.
         ///
         /// A [`Subject`](super::Subject) is one of these, too: `Subject::Set.into()`.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[non_exhaustive]
         pub enum ModelName {
-            $(#[doc = $summary] $variant,)*
+            $(#[doc = $about] $id,)*
         }
 
         impl ModelName {
             /// All, with the names that a command line takes.
-            pub const ALL: &'static [(&'static str, ModelName)] = &[$(($name, Self::$variant)),*];
+            pub const ALL: &'static [(&'static str, ModelName)] = &[$(($name, Self::$id)),*];
 
             /// What is judged, and by which names of operations it is known, in one line.
             pub fn summary(self) -> &'static str {
-                [$($summary),*][self as usize]
+                [$($about),*][self as usize].trim_start()
+            }
+
+            pub(super) fn method(self) -> Method {
+                match self { $(Self::$id => Method::$method,)* }
+            }
+
+            pub(super) fn payload(self) -> Payload {
+                match self { $(Self::$id => Payload::$value,)* }
+            }
+
+            pub(super) fn initial_map(self) -> InitialMap {
+                match self { $(Self::$id => InitialMap::$map,)* }
             }
         }
     };
 }
 
 models! {
-    Register "register" "registers with compare-and-set: read, write, cas"
-    Kv "kv" "strings under keys: get, put, append"
-    Set "set" "sets: add, remove, contains, and read of the whole"
-    Queue "queue" "a first-in first-out queue: enqueue, dequeue"
-    Stack "stack" "a last-in first-out stack: push, pop"
-    Counter "counter" "a counter: add, read"
-    Mutex "mutex" "a lock that whoever releases it frees: acquire, release"
-    FencedLock "fenced-lock" "a lock with tokens: acquire, which returns one, and release"
-    Registers "registers" "few transactions on registers of any values: txn of w and r"
-    ListAppend "list-append" "transactions on lists: txn of append and r"
-    RwRegister "rw-register" "transactions on registers: txn of w and r"
-    VersionedRegister "versioned-register" "registers that tell [version value]: read, write, cas"
-    ReentrantLock "reentrant-lock" "a lock that its holder can take again: acquire, release"
-    Bank "bank" "accounts whose total stays: transfer, and read of all"
-    LongFork "long-fork" "writes that all see in one order: txn of one w, or of many r"
-    TotalQueue "total-queue" "a queue in any order: enqueue, dequeue, and drain in the end"
-    UniqueIds "unique-ids" "ids that are given once: generate"
-    OwnerAwareMutex "owner-aware-mutex" "a lock that only its holder may release: acquire, release"
-    OverdraftBank "overdraft-bank"
-        "accounts that may be in debt, whose total stays: transfer, and read of all"
+    /// registers with compare-and-set: read, write, cas
+    Register "register" Search Any Keys
+    /// strings under keys: get, put, append
+    Kv "kv" Search Typed Keys
+    /// sets: add, remove, contains, and read of the whole
+    Set "set" Search Any Keys
+    /// a first-in first-out queue: enqueue, dequeue
+    Queue "queue" Search Any Keys
+    /// a last-in first-out stack: push, pop
+    Stack "stack" Search Any Keys
+    /// a counter: add, read
+    Counter "counter" Search Typed Keys
+    /// a lock that whoever releases it frees: acquire, release
+    Mutex "mutex" Search Typed Keys
+    /// a lock with tokens: acquire, which returns one, and release
+    FencedLock "fenced-lock" Search Typed Keys
+    /// few transactions on registers of any values: txn of w and r
+    Registers "registers" Search Steps Parts
+    /// transactions on lists: txn of append and r
+    ListAppend "list-append" Dependencies Steps Keys
+    /// transactions on registers: txn of w and r
+    RwRegister "rw-register" Dependencies Steps Keys
+    /// registers that tell [version value]: read, write, cas
+    VersionedRegister "versioned-register" Search Typed Keys
+    /// a lock that its holder can take again: acquire, release
+    ReentrantLock "reentrant-lock" Search Typed Keys
+    /// accounts whose total stays: transfer, and read of all
+    Bank "bank" Check Typed Parts
+    /// writes that all see in one order: txn of one w, or of many r
+    LongFork "long-fork" Check Steps Parts
+    /// a queue in any order: enqueue, dequeue, and drain in the end
+    TotalQueue "total-queue" Check Typed Keys
+    /// ids that are given once: generate
+    UniqueIds "unique-ids" Check Typed Parts
+    /// a lock that only its holder may release: acquire, release
+    OwnerAwareMutex "owner-aware-mutex" Search Typed Keys
+    /// accounts that may be in debt, whose total stays: transfer, and read of all
+    OverdraftBank "overdraft-bank" Check Typed Parts
 }
 
 impl ModelName {
@@ -55,45 +117,9 @@ impl ModelName {
         Vec::from_iter(Self::ALL.iter().map(|(name, _)| *name)).join(", ")
     }
 
-    /// True where dependencies are followed, and no order is searched for.
-    pub(super) fn is_transactions(self) -> bool {
-        matches!(self, ModelName::ListAppend | ModelName::RwRegister)
-    }
-
     /// True where each operation has steps.
     pub(super) fn has_steps(self) -> bool {
-        self.is_transactions() || matches!(self, ModelName::Registers | ModelName::LongFork)
-    }
-
-    /// True where operations have values that need not be integers.
-    pub(super) fn has_values(self) -> bool {
-        let is_object = matches!(
-            self,
-            ModelName::Register | ModelName::Set | ModelName::Queue | ModelName::Stack
-        );
-        is_object || self.has_steps()
-    }
-
-    /// True where a map of first values is that of one object, and not of several by their keys.
-    pub(super) fn has_named_parts(self) -> bool {
-        use ModelName::{Bank, LongFork, OverdraftBank, Registers, UniqueIds};
-        matches!(
-            self,
-            Registers | Bank | OverdraftBank | LongFork | UniqueIds
-        )
-    }
-
-    /// True where it is judged by an order of all operations.
-    pub(super) fn is_object(self) -> bool {
-        let is_check = matches!(
-            self,
-            ModelName::Bank
-                | ModelName::LongFork
-                | ModelName::OverdraftBank
-                | ModelName::TotalQueue
-                | ModelName::UniqueIds
-        );
-        !is_check && !self.is_transactions()
+        self.payload() == Payload::Steps
     }
 }
 

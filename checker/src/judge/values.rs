@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
-use super::model_name::ModelName;
+use super::model_name::{ModelName, Payload};
 use crate::history::{Event, EventKind};
 
 /// The first number that stands for something else, and how many there are.
@@ -64,7 +64,7 @@ impl Values {
         if model == ModelName::VersionedRegister {
             return self.number_versioned(event);
         }
-        if model.has_values()
+        if model.payload() == Payload::Any
             && let Some(is_each) = has_many(model, event)
             && !is_known(&event.value, is_each)
         {
