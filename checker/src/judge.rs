@@ -70,7 +70,7 @@ use values::Values;
 
 pub use file::judge_file;
 pub use initial::{Initial, NoValue};
-pub use level::{Level, NoSuchLevel};
+pub use level::Level;
 pub use model_name::ModelName;
 pub use question::{FileVerdict, NotJudged, Question, UnsupportedQuestion};
 pub use subject::Subject;
@@ -266,7 +266,11 @@ impl Judge {
         let mut values = Values::default();
         let initial = question.initial.for_model(model, &mut values);
         let begun = sink.begin_with(&initial);
-        begun.map_err(|why| UnsupportedQuestion::first_value(model, &question.initial, &why))?;
+        begun.map_err(|why| UnsupportedQuestion::FirstValue {
+            model,
+            initial: question.initial.to_string(),
+            why,
+        })?;
         let file = FileState {
             level: question.level,
             words: match model {
@@ -341,10 +345,23 @@ impl std::fmt::Debug for Judge {
 /// # Errors
 /// If it cannot be read, is not a history, or what it is cannot be told.
 pub fn check_file(path: &Path, options: &Options) -> Result<Report, JudgeError> {
-    let mut question = Question::from(*options);
-    question.only_subjects = true;
+    let question = Question {
+        format: options.format,
+        model: options.model.map(ModelName::from),
+        budget: options.budget,
+        only_subjects: true,
+        ..Question::default()
+    };
     match judge_file(path, &question) {
-        Ok(answer) => Ok(answer.into_report()),
+        Ok(answer) => Ok(Report {
+            path: answer.path,
+            format: answer.format,
+            model: Subject::of(answer.model).expect("only those were asked for"),
+            events: answer.events,
+            torn: answer.torn,
+            finding: answer.finding,
+            explanation: answer.explanation,
+        }),
         Err(NotJudged::File(error)) => Err(error),
         Err(NotJudged::Unsupported { source, .. }) => {
             unreachable!("nothing of that was asked: {source}")

@@ -77,7 +77,10 @@ fn judge_lines(
     if model == ModelName::TotalQueue {
         ahead.arrange_by_time(&mut lines).map_err(unread)?;
     }
-    let judge = begin(path, model, question)?;
+    let judge = Judge::asked(model, question).map_err(|source| NotJudged::Unsupported {
+        path: path.to_owned(),
+        source,
+    })?;
     let is_unasked = model.has_steps() && ahead.all().all(|event| event.kind != EventKind::Invoke);
     let keys = ObjectKeys::new(has_keys);
     let mut feed = EventFeed::new(Judge { keys, ..judge }, is_unasked);
@@ -126,13 +129,6 @@ fn open(path: &Path, format: Option<Format>) -> Result<Reading, JudgeError> {
     let input = BufReader::with_capacity(1 << 16, File::open(path).map_err(io)?);
     let reading = Reading::open(input, format).map_err(io)?;
     reading.ok_or_else(|| JudgeError::UnknownFormat(path.to_owned()))
-}
-
-fn begin(path: &Path, model: ModelName, question: &Question) -> Result<Judge, NotJudged> {
-    Judge::asked(model, question).map_err(|source| NotJudged::Unsupported {
-        path: path.to_owned(),
-        source,
-    })
 }
 
 /// Why a file without events has none.

@@ -17,16 +17,6 @@ pub enum Level {
     Sequential,
 }
 
-/// That a model is not judged at that level.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{model} is not judged at the level {level}: {fits}", fits = fits(*model))]
-pub struct NoSuchLevel {
-    /// What the history is of.
-    pub model: ModelName,
-    /// What was asked for.
-    pub level: Level,
-}
-
 impl Level {
     /// All, with the names that a command line takes: those of objects first, and of each kind the
     /// strictest.
@@ -62,7 +52,7 @@ impl fmt::Display for Level {
 }
 
 /// The names of the levels at which it is judged.
-fn fits(model: ModelName) -> String {
+pub(super) fn levels_of(model: ModelName) -> String {
     let names = Level::ALL.iter().filter(|(_, level)| level.fits(model));
     let names: Vec<&str> = names.map(|(name, _)| *name).collect();
     match names.is_empty() {

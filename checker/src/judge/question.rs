@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use super::JudgeError;
 use super::initial::Initial;
-use super::level::{Level, NoSuchLevel};
+use super::level::{Level, levels_of};
 use super::model_name::ModelName;
-use super::{JudgeError, Options, Report, Subject};
 use crate::budget::Budget;
 use crate::format::Format;
 use crate::verdict::Finding;
@@ -37,17 +37,6 @@ pub struct Question {
     pub(super) only_subjects: bool,
 }
 
-impl From<Options> for Question {
-    fn from(options: Options) -> Self {
-        Question {
-            format: options.format,
-            model: options.model.map(ModelName::from),
-            budget: options.budget,
-            ..Question::default()
-        }
-    }
-}
-
 /// What became of one file.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -68,21 +57,6 @@ pub struct FileVerdict {
     pub explanation: Option<String>,
     /// A sentence each: what ordered the events where their times do not, and the like.
     pub notes: Vec<String>,
-}
-
-impl FileVerdict {
-    /// Of a model that the first interface has.
-    pub(super) fn into_report(self) -> Report {
-        Report {
-            path: self.path,
-            format: self.format,
-            model: Subject::of(self.model).expect("only those were asked for"),
-            events: self.events,
-            torn: self.torn,
-            finding: self.finding,
-            explanation: self.explanation,
-        }
-    }
 }
 
 /// Why there is no answer.
@@ -107,8 +81,13 @@ pub enum NotJudged {
 #[non_exhaustive]
 pub enum UnsupportedQuestion {
     /// It is not judged at that level.
-    #[error(transparent)]
-    Level(#[from] NoSuchLevel),
+    #[error("{model} is not judged at the level {level}: {fits}", fits = levels_of(*model))]
+    Level {
+        /// What the history is of.
+        model: ModelName,
+        /// What was asked for.
+        level: Level,
+    },
     /// It does not begin with that.
     #[error("--initial {initial}: it is judged as {model}, which {why}")]
     FirstValue {
@@ -119,18 +98,4 @@ pub enum UnsupportedQuestion {
         /// What may be.
         why: String,
     },
-}
-
-impl UnsupportedQuestion {
-    pub(super) fn first_value(
-        model: ModelName,
-        initial: &Initial,
-        why: &str,
-    ) -> UnsupportedQuestion {
-        UnsupportedQuestion::FirstValue {
-            model,
-            initial: initial.to_string(),
-            why: why.to_owned(),
-        }
-    }
 }

@@ -2,9 +2,10 @@
 
 use super::EventSink;
 use super::checks::{Bank, CheckSink, LongFork, TotalQueue, UniqueIds};
-use super::level::{Level, NoSuchLevel};
+use super::level::Level;
 use super::model_name::ModelName;
 use super::object::ObjectSink;
+use super::question::UnsupportedQuestion;
 use super::transactions::Transactions;
 use crate::model::{
     AppendString, BinarySemaphore, CasRegister, Counter, FencedLock, FifoQueue, Mutex,
@@ -16,9 +17,9 @@ use crate::transaction::{self, Kind};
 pub(super) fn sink_for(
     model: ModelName,
     level: Option<Level>,
-) -> Result<Box<dyn EventSink>, NoSuchLevel> {
+) -> Result<Box<dyn EventSink>, UnsupportedQuestion> {
     if let Some(level) = level.filter(|level| !level.fits(model)) {
-        return Err(NoSuchLevel { model, level });
+        return Err(UnsupportedQuestion::Level { model, level });
     }
     let isolation = match level {
         Some(Level::Isolation(isolation)) => isolation,

@@ -35,19 +35,19 @@ pub enum Subject {
 
 impl Subject {
     /// All, with the names that a command line takes.
-    pub const ALL: [(&'static str, Subject); 11] = named([
-        Subject::Register,
-        Subject::Kv,
-        Subject::Set,
-        Subject::Queue,
-        Subject::Stack,
-        Subject::Counter,
-        Subject::Mutex,
-        Subject::FencedLock,
-        Subject::Registers,
-        Subject::ListAppend,
-        Subject::RwRegister,
-    ]);
+    pub const ALL: [(&'static str, Subject); 11] = [
+        ("register", Subject::Register),
+        ("kv", Subject::Kv),
+        ("set", Subject::Set),
+        ("queue", Subject::Queue),
+        ("stack", Subject::Stack),
+        ("counter", Subject::Counter),
+        ("mutex", Subject::Mutex),
+        ("fenced-lock", Subject::FencedLock),
+        ("registers", Subject::Registers),
+        ("list-append", Subject::ListAppend),
+        ("rw-register", Subject::RwRegister),
+    ];
 
     /// What is judged, and by which names of operations it is known, in one line.
     pub fn summary(self) -> &'static str {
@@ -70,17 +70,7 @@ impl Subject {
     }
 }
 
-/// Each with the name of its model. Models have the same order, and later ones come after these.
-const fn named<const N: usize>(subjects: [Subject; N]) -> [(&'static str, Subject); N] {
-    let mut all = [("", Subject::Register); N];
-    let mut at = 0;
-    while at < N {
-        all[at] = (ModelName::ALL[subjects[at] as usize].0, subjects[at]);
-        at += 1;
-    }
-    all
-}
-
+/// Models have the same order, and later ones come after these.
 impl From<Subject> for ModelName {
     fn from(subject: Subject) -> Self {
         match subject {
