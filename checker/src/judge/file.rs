@@ -66,12 +66,9 @@ fn judge_lines(
         return Err(nothing(path, lines).into());
     }
     let is_moot = model.is_none() && ahead.is_unread();
-    let model = match model {
-        Some(model) => model,
-        // As which of the two makes no difference.
-        None if is_moot => ModelName::Set,
-        None => return Err(ahead.unknown_model(path).into()),
-    };
+    // As which of the two makes no difference.
+    let model = model.or(is_moot.then_some(ModelName::Set));
+    let model = model.ok_or_else(|| ahead.unknown_model(path))?;
     let has_keys = ahead.has_keys(model, &mut lines).map_err(unread)?;
     ahead.arrange(&mut lines).map_err(unread)?;
     if model == ModelName::TotalQueue {
@@ -207,7 +204,8 @@ impl LookAhead {
     ) -> Result<Option<ModelName>, FormatError> {
         let model = match question.model {
             Some(model) => Some(model),
-            None => self.guess(lines)?,
+            // What is read in the end may tell, as of a set or a counter.
+            None => self.read_until(lines, |ahead| guess(ahead.all()))?,
         };
         Ok(match question.only_subjects {
             true => model.and_then(Subject::of).map(ModelName::from),
@@ -215,13 +213,16 @@ impl LookAhead {
         })
     }
 
-    /// What these are of. What is read in the end may tell, as of a set or a counter.
-    fn guess(&mut self, lines: &mut Reading) -> Result<Option<ModelName>, FormatError> {
+    /// Reads on, twice as far each time, until these events tell that, or no more are looked at.
+    fn read_until<T>(
+        &mut self,
+        lines: &mut Reading,
+        tell: fn(&Self) -> Option<T>,
+    ) -> Result<Option<T>, FormatError> {
         loop {
-            let model = guess(self.all());
-            let count = self.events.len();
-            if model.is_some() || self.is_all || count >= LOOK_AHEAD_MAX {
-                return Ok(model);
+            let (told, count) = (tell(self), self.events.len());
+            if told.is_some() || self.is_all || count >= LOOK_AHEAD_MAX {
+                return Ok(told);
             }
             self.read(lines, 2 * count)?;
         }
@@ -240,8 +241,8 @@ impl LookAhead {
         let names: BTreeSet<&str> = self.all().map(|event| event.f.as_str()).collect();
         JudgeError::UnknownModel {
             path: path.to_owned(),
-            operations: names.into_iter().collect::<Vec<_>>().join(", "),
-            why: no_guess(self.all()),
+            why: no_guess(&names),
+            operations: Vec::from_iter(names).join(", "),
         }
     }
 
@@ -251,13 +252,8 @@ impl LookAhead {
         if model.has_steps() || is_typed {
             return Ok(true);
         }
-        loop {
-            let (keys, count) = (KeyDetection::of(self.all()), self.events.len());
-            if keys.are_there().is_some() || self.is_all || count >= LOOK_AHEAD_MAX {
-                return Ok(keys.are_likely());
-            }
-            self.read(lines, 2 * count)?;
-        }
+        let told = self.read_until(lines, |ahead| KeyDetection::of(ahead.all()).are_there())?;
+        Ok(told.unwrap_or(true))
     }
 
     /// What the names of operations leave open, where a violation may come from that.

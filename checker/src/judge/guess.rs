@@ -73,7 +73,7 @@ pub(super) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<Model
         }
     }
     let is_transaction = names.remove("txn");
-    let has_keys = keys.are_likely();
+    let has_keys = keys.are_there().unwrap_or(true);
     let said = |event: &&'e Event| under_key(event, has_keys);
     let gives_tokens = acquired.iter().any(|event| token_of(said(event)).is_some());
     let reads_many = reads.iter().map(said).any(Value::is_array);
@@ -127,13 +127,9 @@ fn is_versioned(value: &Value) -> bool {
 }
 
 /// Why [`guess`] could not tell.
-pub(super) fn no_guess<'e>(events: impl Iterator<Item = &'e Event>) -> String {
-    let names: BTreeSet<&str> = events.map(|event| event.f.as_str()).collect();
-    let foreign: Vec<&str> = names
-        .iter()
-        .filter(|name| !KNOWN.contains(name))
-        .copied()
-        .collect();
+pub(super) fn no_guess(names: &BTreeSet<&str>) -> String {
+    let mut foreign = Vec::from_iter(names.iter().copied());
+    foreign.retain(|name| !KNOWN.contains(name));
     let only = |allowed: &[&str]| names.iter().all(|name| allowed.contains(name));
     match foreign.as_slice() {
         _ if names.is_empty() => "there are none".to_owned(),

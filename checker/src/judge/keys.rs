@@ -75,11 +75,6 @@ impl KeyDetection {
         let is_known = self.is_asked || self.is_missing;
         is_known.then_some(self.is_asked)
     }
-
-    /// The same, where there are no more events that could tell.
-    pub(super) fn are_likely(self) -> bool {
-        self.are_there().unwrap_or(true)
-    }
 }
 
 /// Where operations name what they are on: beside their values, or in `[key value]`, as with
