@@ -68,8 +68,8 @@ use crate::history::Event;
 
 pub(crate) use client::UNNAMED;
 pub use edn::{EdnLines, write_edn};
-use jepsen::EventStream;
 pub(crate) use jepsen::Stamp;
+use jepsen::{EventStream, Reader};
 pub use reading::Reading;
 
 /// How a file is written.
@@ -160,8 +160,7 @@ fn is_ours(text: &str) -> bool {
 
 impl fmt::Display for Format {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = Format::ALL.iter().find(|(_, format)| format == self);
-        f.pad(name.map_or("?", |(name, _)| name))
+        f.pad(Format::ALL[*self as usize].0)
     }
 }
 
@@ -224,17 +223,18 @@ pub type Line = Result<(usize, Event), FormatError>;
 
 /// The events of a file, one after the other.
 pub fn events<R: BufRead + 'static>(input: R, format: Format) -> Box<dyn Iterator<Item = Line>> {
-    source(input, format, EVENT_MAX)
+    let (mut source, mut reader) = (source(input, format, EVENT_MAX), Reader::default());
+    Box::new(std::iter::from_fn(move || source.next(&mut reader)))
 }
 
-/// The same, with what else the file says; a longer line or event is refused.
+/// Where they come from; a longer line or event is refused.
 fn source<R: BufRead + 'static>(
     input: R,
     format: Format,
     event_max: usize,
 ) -> Box<dyn EventStream> {
     match format {
-        Format::Jsonl => Box::new(json::JsonlEvents::new(input, event_max)),
+        Format::Jsonl => Box::new(json::JsonlEvents::new(input, event_max, false)),
         Format::Edn => Box::new(jepsen::MapEvents::new(edn::Forms::new(input, event_max))),
         Format::Json => Box::new(jepsen::MapEvents::new(json::Objects::new(input, event_max))),
         Format::Console => Box::new(console::ConsoleEvents::new(input, event_max)),
@@ -254,7 +254,8 @@ mod tests {
         ] {
             let text = [beginning, &"1,".repeat(600), "1", end].concat();
             let mut events = source(std::io::Cursor::new(text), format, 4096);
-            let error = events.next().expect("there is one").expect_err("too many");
+            let next = events.next(&mut Reader::default());
+            let error = next.expect("there is one").expect_err("too many");
             let words = "line 1: an event with more than 512 values";
             assert_eq!(error.to_string(), words, "{format}");
         }
@@ -274,10 +275,8 @@ mod tests {
             let text = beginning.to_owned() + &more.repeat(8192);
             let input = std::io::Cursor::new(text.into_bytes());
             let mut events = source(std::io::BufReader::with_capacity(64, input), format, 4096);
-            let error = events
-                .next()
-                .expect("there is one")
-                .expect_err("it has no end");
+            let next = events.next(&mut Reader::default());
+            let error = next.expect("there is one").expect_err("it has no end");
             let words = "line 1: an event or a line of more than 4096 bytes";
             assert_eq!(error.to_string(), words, "{format}");
         }

@@ -17,14 +17,13 @@ use serde_json::Value;
 
 use super::client::is_nemesis;
 use super::jepsen::{EventStream, Field, Reader};
-use super::line::{TextLines, next_event};
+use super::line::{LineEvent, TextLines, next_event};
 use super::{FormatError, Line, edn};
 use crate::history::Event;
 
 /// The events of such a file.
 pub(super) struct ConsoleEvents<R> {
     lines: TextLines<R>,
-    reader: Reader,
     /// The file has nothing but operations.
     is_bare: Option<bool>,
     /// What went wrong may be told on more lines than one.
@@ -37,7 +36,6 @@ impl<R: BufRead> ConsoleEvents<R> {
     pub(super) fn new(input: R, line_max: usize) -> Self {
         ConsoleEvents {
             lines: TextLines::new(input, line_max),
-            reader: Reader::default(),
             is_bare: None,
             has_reason: false,
             takes_unended: false,
@@ -45,7 +43,7 @@ impl<R: BufRead> ConsoleEvents<R> {
     }
 
     /// The next line's event: nothing where it has none.
-    fn event(&mut self) -> Result<Option<(usize, Option<Event>)>, FormatError> {
+    fn event(&mut self, reader: &mut Reader) -> Result<Option<LineEvent>, FormatError> {
         let Some(line) = self.lines.next()? else {
             return Ok(None);
         };
@@ -74,7 +72,7 @@ impl<R: BufRead> ConsoleEvents<R> {
                 false => Ok(Some((number, None))),
             };
         }
-        let event = operation(said, &mut self.reader);
+        let event = operation(said, reader);
         let event = event.map_err(|what| FormatError::new(number, what))?;
         self.has_reason = event.as_ref().is_none_or(|event| event.error.is_some());
         Ok(Some((number, event)))
@@ -82,8 +80,8 @@ impl<R: BufRead> ConsoleEvents<R> {
 }
 
 impl<R: BufRead> EventStream for ConsoleEvents<R> {
-    fn reader(&self) -> Option<&Reader> {
-        Some(&self.reader)
+    fn next(&mut self, reader: &mut Reader) -> Option<Line> {
+        next_event(|| self.event(reader))
     }
 
     fn take_unended(&mut self) {
@@ -92,14 +90,6 @@ impl<R: BufRead> EventStream for ConsoleEvents<R> {
 }
 
 const NO_OPERATION: &str = "expected an operation: its process, :type, :f and value, apart by tabs";
-
-impl<R: BufRead> Iterator for ConsoleEvents<R> {
-    type Item = Line;
-
-    fn next(&mut self) -> Option<Line> {
-        next_event(|| self.event())
-    }
-}
 
 /// Who writes operations into a log.
 const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];

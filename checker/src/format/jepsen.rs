@@ -38,7 +38,9 @@ pub(super) struct Reader {
     is_mixed: bool,
     /// The latest time so far.
     latest: u64,
-    stamp: Stamp,
+    pub(super) stamp: Stamp,
+    /// Lines of JSON that began like ours have turned out to be Jepsen's.
+    pub(super) is_jepsens: bool,
 }
 
 impl Reader {
@@ -52,10 +54,6 @@ impl Reader {
             is_timed: true,
         };
         self.clients.alias(event.process.0, event.kind)
-    }
-
-    pub(super) fn stamp(&self) -> Stamp {
-        self.stamp
     }
 
     /// The names of the clients that have one.
@@ -119,30 +117,18 @@ impl Reader {
     }
 }
 
-/// The events of a file, and what else it says of them.
-pub(super) trait EventStream: Iterator<Item = Line> {
-    /// What was read so far; nothing where the file is ours.
-    fn reader(&self) -> Option<&Reader>;
-
-    /// What the last event said of its place.
-    fn stamp(&self) -> Stamp {
-        self.reader().map(Reader::stamp).unwrap_or_default()
-    }
+/// The events of a file of one format.
+pub(super) trait EventStream {
+    /// The next one; `reader` has what was read before it.
+    fn next(&mut self, reader: &mut Reader) -> Option<Line>;
 
     /// Where nothing tells whether the last line is whole, it is taken for that from now on.
     fn take_unended(&mut self) {}
 }
 
-impl<I: Maps> EventStream for MapEvents<I> {
-    fn reader(&self) -> Option<&Reader> {
-        Some(&self.reader)
-    }
-}
-
 /// Turns maps into events.
 pub(super) struct MapEvents<I> {
     maps: I,
-    reader: Reader,
     failed: bool,
 }
 
@@ -150,25 +136,22 @@ impl<I> MapEvents<I> {
     pub(super) fn new(maps: I) -> Self {
         MapEvents {
             maps,
-            reader: Reader::default(),
             failed: false,
         }
     }
 }
 
-impl<I: Maps> Iterator for MapEvents<I> {
-    type Item = Line;
-
-    fn next(&mut self) -> Option<Line> {
+impl<I: Maps> EventStream for MapEvents<I> {
+    fn next(&mut self, reader: &mut Reader) -> Option<Line> {
         while !self.failed {
-            let line = match self.maps.next(&mut self.reader.fields) {
+            let line = match self.maps.next(&mut reader.fields) {
                 Ok(line) => line?,
                 Err(error) => {
                     self.failed = true;
                     return Some(Err(error));
                 }
             };
-            match self.reader.event() {
+            match reader.event() {
                 Ok(Some(event)) => return Some(Ok((line, event))),
                 Ok(None) => {}
                 Err(what) => return Some(Err(FormatError::new(line, what))),

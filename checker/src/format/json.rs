@@ -4,8 +4,8 @@ use std::io::BufRead;
 
 use serde_json::{Map, Value};
 
-use super::jepsen::{EventStream, Fields, Maps, Reader, Stamp, is_no_time};
-use super::line::{TextLines, next_event};
+use super::jepsen::{EventStream, Fields, Maps, Reader, is_no_time};
+use super::line::{LineEvent, TextLines, next_event};
 use super::refusal::{no_json, refusal};
 use super::{FormatError, Line, too_long, too_many, values_max};
 use crate::history::Event;
@@ -21,31 +21,18 @@ use crate::history::Event;
 /// What both write before that line is the same event either way, so nothing has to be read again.
 pub(super) struct JsonlEvents<R> {
     lines: TextLines<R>,
-    /// Where it may be Jepsen's: what is known of it then.
-    jepsen: Option<Reader>,
-    is_jepsen: bool,
+    /// Nobody said that it is ours: it may be Jepsen's.
+    is_guessed: bool,
 }
 
 impl<R: BufRead> JsonlEvents<R> {
-    /// Ours.
-    pub(super) fn new(input: R, event_max: usize) -> Self {
-        JsonlEvents {
-            lines: TextLines::new(input, event_max),
-            jepsen: None,
-            is_jepsen: false,
-        }
-    }
-
-    /// Ours as far as can be told.
-    pub(super) fn guessed(input: R, event_max: usize) -> Self {
-        JsonlEvents {
-            jepsen: Some(Reader::default()),
-            ..JsonlEvents::new(input, event_max)
-        }
+    pub(super) fn new(input: R, event_max: usize, is_guessed: bool) -> Self {
+        let lines = TextLines::new(input, event_max);
+        JsonlEvents { lines, is_guessed }
     }
 
     /// The next line's event: nothing where no client did it.
-    fn event(&mut self) -> Result<Option<(usize, Option<Event>)>, FormatError> {
+    fn event(&mut self, reader: &mut Reader) -> Result<Option<LineEvent>, FormatError> {
         let Some(line) = self.lines.next()? else {
             return Ok(None);
         };
@@ -61,27 +48,27 @@ impl<R: BufRead> JsonlEvents<R> {
             Ok(text) => serde_json::from_str::<Event>(text),
             Err(_) => serde_json::from_slice(line.text),
         };
-        let wrong = match (ours, &mut self.jepsen) {
-            (Ok(event), None) => return Ok(Some((number, Some(event)))),
-            (Ok(mut event), Some(reader)) if !self.is_jepsen => {
+        let wrong = match ours {
+            Ok(event) if !self.is_guessed => return Ok(Some((number, Some(event)))),
+            Ok(mut event) if !reader.is_jepsens => {
                 let process = reader.follow(&event);
                 // It goes on after an unknown outcome, as no process of ours does.
-                self.is_jepsen = process != event.process;
+                reader.is_jepsens = process != event.process;
                 event.process = process;
                 return Ok(Some((number, Some(event))));
             }
-            (ours, Some(reader)) => match serde_json::from_slice(line.text) {
-                Ok(map) if self.is_jepsen || is_jepsens(&map) => {
-                    self.is_jepsen = true;
-                    reader.fields.put_all(map);
-                    let event = reader.event();
-                    let event = event.map_err(|what| FormatError::new(number, what))?;
-                    return Ok(Some((number, event)));
-                }
-                _ => ours.err(),
-            },
-            (Err(error), None) => Some(error),
+            ours => ours.err(),
         };
+        if self.is_guessed
+            && let Ok(map) = serde_json::from_slice(line.text)
+            && (reader.is_jepsens || is_jepsens(&map))
+        {
+            reader.is_jepsens = true;
+            reader.fields.put_all(map);
+            let event = reader.event();
+            let event = event.map_err(|what| FormatError::new(number, what))?;
+            return Ok(Some((number, event)));
+        }
         let Some(error) = wrong else {
             return Err(FormatError::new(number, "expected an object"));
         };
@@ -111,26 +98,9 @@ fn is_jepsens(map: &Map<String, Value>) -> bool {
         || is_untimed
 }
 
-impl<R: BufRead> Iterator for JsonlEvents<R> {
-    type Item = Line;
-
-    fn next(&mut self) -> Option<Line> {
-        next_event(|| self.event())
-    }
-}
-
 impl<R: BufRead> EventStream for JsonlEvents<R> {
-    fn reader(&self) -> Option<&Reader> {
-        self.jepsen.as_ref().filter(|_| self.is_jepsen)
-    }
-
-    /// Ours are ordered by their times alone: the index is no order between processes.
-    fn stamp(&self) -> Stamp {
-        let ours = Stamp {
-            index: None,
-            is_timed: true,
-        };
-        self.reader().map_or(ours, Reader::stamp)
+    fn next(&mut self, reader: &mut Reader) -> Option<Line> {
+        next_event(|| self.event(reader))
     }
 }
 

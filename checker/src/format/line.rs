@@ -58,9 +58,12 @@ impl<R: BufRead> TextLines<R> {
     }
 }
 
+/// The number of a line, and its event if it has one.
+pub(super) type LineEvent = (usize, Option<Event>);
+
 /// The next event, where each line is asked for its own, and some have none.
 pub(super) fn next_event(
-    mut event: impl FnMut() -> Result<Option<(usize, Option<Event>)>, FormatError>,
+    mut event: impl FnMut() -> Result<Option<LineEvent>, FormatError>,
 ) -> Option<Line> {
     loop {
         match event().transpose()? {

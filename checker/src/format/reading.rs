@@ -3,7 +3,7 @@
 use std::io::{self, BufRead};
 
 use super::decoded::{BEGINNING, decoded, is_plain};
-use super::jepsen::{EventStream, Stamp};
+use super::jepsen::{EventStream, Reader, Stamp};
 use super::{EVENT_MAX, Format, FormatError, Line, json, source};
 use crate::history::Process;
 
@@ -24,6 +24,7 @@ use crate::history::Process;
 pub struct Reading {
     format: Format,
     events: Box<dyn EventStream>,
+    reader: Reader,
     torn: Option<FormatError>,
 }
 
@@ -56,19 +57,27 @@ impl Reading {
         };
         let events = match (guess, format) {
             // Jepsen's may begin like ours.
-            (Format::Jsonl, None) => Box::new(json::JsonlEvents::guessed(input, EVENT_MAX)),
+            (Format::Jsonl, None) => Box::new(json::JsonlEvents::new(input, EVENT_MAX, true)),
             _ => source(input, guess, EVENT_MAX),
         };
         Ok(Some(Reading {
             format: guess,
             events,
+            reader: Reader::default(),
             torn: None,
         }))
     }
 
     /// What the last event said of its place.
     pub(crate) fn stamp(&self) -> Stamp {
-        self.events.stamp()
+        match self.format() {
+            // Ours are ordered by their times alone: the index is no order between processes.
+            Format::Jsonl => Stamp {
+                index: None,
+                is_timed: true,
+            },
+            _ => self.reader.stamp,
+        }
     }
 
     /// The name of a client that has one in the file, and in events a number.
@@ -80,7 +89,7 @@ impl Reading {
 
     /// The names of the clients that have one, from [`Process::NAMED`] on.
     pub(crate) fn names(&self) -> &[String] {
-        self.events.reader().map_or(&[], |reader| reader.names())
+        self.reader.names()
     }
 
     /// Takes a last line as it stands, where nothing tells whether it is whole.
@@ -91,7 +100,7 @@ impl Reading {
     /// How it is read: where that was guessed, as far as it has been read.
     pub fn format(&self) -> Format {
         match self.format {
-            Format::Jsonl if self.events.reader().is_some() => Format::Json,
+            Format::Jsonl if self.reader.is_jepsens => Format::Json,
             format => format,
         }
     }
@@ -111,7 +120,7 @@ impl Iterator for Reading {
     type Item = Line;
 
     fn next(&mut self) -> Option<Line> {
-        let next = self.events.next();
+        let next = self.events.next(&mut self.reader);
         if let Some(Err(FormatError { is_torn: true, .. })) = next {
             self.torn = next?.err();
             return None;
