@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::refusal::wrong_process;
+use super::refusal::PROCESS;
 use crate::history::{EventKind, Process};
 
 /// Who did something, as a file says it.
@@ -68,7 +68,7 @@ impl ClientNumbers {
             ClientField::Named(name) => self.named(name, kind, "")?,
             ClientField::Missing if is_alone => Some(self.number(SOMEBODY)),
             ClientField::Missing => self.named(String::new(), kind, " without a :process")?,
-            ClientField::Malformed(found) => return Err(wrong_process(&found)),
+            ClientField::Malformed(found) => return Err(PROCESS.refuses(Some(&found))),
         };
         self.has_asked |= number.is_some() && kind == EventKind::Invoke;
         Ok(number.map(|number| self.retired.alias(number, kind)))

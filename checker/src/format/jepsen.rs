@@ -3,12 +3,12 @@
 mod fields;
 
 use super::client::ClientNumbers;
-use super::refusal::{wrong_kind, wrong_time};
+use super::refusal::{KIND, TIME};
 use super::steps::is_steps;
 use super::{FormatError, Line};
 use crate::history::{Event, Process, Time};
+use fields::Parsed;
 pub(super) use fields::{Field, Fields, is_no_time};
-use fields::{KindField, TimeField};
 
 /// Where operation maps come from, one after the other.
 pub(super) trait Maps {
@@ -67,16 +67,15 @@ impl Reader {
         fields.observe();
         let who = fields.who();
         let kind = match fields.kind {
-            KindField::Known(kind) => kind,
+            Some(Ok(kind)) => kind,
             _ if who.is_nemesis() => return Ok(None),
-            KindField::Missing => return Err(wrong_kind(None)),
-            KindField::Unknown(found) => return Err(wrong_kind(Some(&found))),
+            wrong => return Err(KIND.refuses(wrong.and_then(Result::err).as_ref())),
         };
         let Some(process) = self.clients.process(who, kind, is_steps(&fields.value))? else {
             return Ok(None);
         };
         let index = self.index;
-        let time = self.time(&fields.time, fields.index)?;
+        let time = self.time(fields.time, fields.index)?;
         self.index += 1;
         Ok(Some(Event {
             index,
@@ -95,22 +94,18 @@ impl Reader {
     }
 
     /// When it was; without a time, its place.
-    fn time(&mut self, when: &TimeField, index: Option<u64>) -> Result<Time, String> {
-        let is_timed = match when {
-            TimeField::At(time) => {
-                self.latest = self.latest.max(*time);
-                true
-            }
-            TimeField::Missing => false,
-            TimeField::Malformed(found) => return Err(wrong_time(found)),
-        };
+    fn time(&mut self, when: Parsed<u64>, index: Option<u64>) -> Result<Time, String> {
+        let when = when.transpose();
+        let when = when.map_err(|found| TIME.refuses(Some(&found)))?;
+        let is_timed = when.is_some();
+        self.latest = self.latest.max(when.unwrap_or(0));
         self.stamp = Stamp { index, is_timed };
         self.is_mixed |= *self.is_timed.get_or_insert(is_timed) != is_timed;
         if self.is_mixed && index.is_none() {
             return Err("some events have a :time, and some have none, nor an :index".into());
         }
         Ok(match when {
-            TimeField::At(time) => Time(*time),
+            Some(time) => Time(time),
             _ if self.is_mixed => Time(self.latest),
             _ => Time(self.index),
         })

@@ -2,51 +2,33 @@
 
 use serde_json::{Map, Value};
 
-/// What a field has to be.
-struct FieldRule {
-    name: &'static str,
-    is_needed: bool,
-    expected: &'static str,
-    fits: fn(&Value) -> bool,
-}
-
-const fn needed(name: &'static str, expected: &'static str, fits: fn(&Value) -> bool) -> FieldRule {
-    FieldRule {
-        name,
-        is_needed: true,
-        expected,
-        fits,
-    }
-}
-
-const fn optional(
-    name: &'static str,
-    expected: &'static str,
-    fits: fn(&Value) -> bool,
-) -> FieldRule {
-    FieldRule {
-        is_needed: false,
-        ..needed(name, expected, fits)
-    }
-}
+/// The name of a field, what it has to be in words, and whether a value is that.
+pub(super) struct FieldRule(&'static str, &'static str, fn(&Value) -> bool);
 
 const NUMBER: &str = "a whole number from 0";
+const KINDS: &str = "\"invoke\", \"ok\", \"fail\" or \"info\"";
+const NANOSECONDS: &str = "nanoseconds as a whole number from 0";
 
-/// All that an [`Event`](crate::history::Event) demands.
-const FIELDS: [FieldRule; 9] = [
-    needed("index", NUMBER, Value::is_u64),
-    needed("process", NUMBER, Value::is_u64),
-    needed("type", "\"invoke\", \"ok\", \"fail\" or \"info\"", is_kind),
-    needed("f", "the name of an operation", Value::is_string),
-    needed(
-        "time",
-        "nanoseconds as a whole number from 0",
-        Value::is_u64,
-    ),
-    optional("node", "a name", Value::is_string),
-    optional("term", NUMBER, Value::is_u64),
-    optional("log_index", NUMBER, Value::is_u64),
-    optional("phase", "a name", Value::is_string),
+pub(super) const PROCESS: FieldRule = FieldRule("process", NUMBER, Value::is_u64);
+pub(super) const KIND: FieldRule = FieldRule("type", KINDS, is_kind);
+pub(super) const TIME: FieldRule = FieldRule("time", NANOSECONDS, Value::is_u64);
+
+/// What an [`Event`](crate::history::Event) demands.
+const NEEDED: [FieldRule; 5] = [
+    FieldRule("index", NUMBER, Value::is_u64),
+    PROCESS,
+    KIND,
+    FieldRule("f", "the name of an operation", Value::is_string),
+    TIME,
+];
+
+/// What may be missing in it, or null.
+const OPTIONAL: [FieldRule; 5] = [
+    FieldRule("node", "a name", Value::is_string),
+    FieldRule("term", NUMBER, Value::is_u64),
+    FieldRule("log_index", NUMBER, Value::is_u64),
+    FieldRule("phase", "a name", Value::is_string),
+    FieldRule("error", "an object of \"code\" and \"message\"", is_error),
 ];
 
 fn is_kind(value: &Value) -> bool {
@@ -55,9 +37,7 @@ fn is_kind(value: &Value) -> bool {
 }
 
 fn is_error(value: &Value) -> bool {
-    ["code", "message"]
-        .iter()
-        .all(|name| value[name].is_string())
+    value["code"].is_string() && value["message"].is_string()
 }
 
 /// Longer values are not told whole.
@@ -80,24 +60,6 @@ pub(super) fn refusal(line: &[u8], error: &serde_json::Error) -> String {
     }
 }
 
-/// Why what stands under `type` is none, or that nothing does.
-pub(super) fn wrong_kind(found: Option<&Value>) -> String {
-    let [_, _, kind, ..] = &FIELDS;
-    kind.refuses(found)
-}
-
-/// Why what stands under `process` is no client.
-pub(super) fn wrong_process(found: &Value) -> String {
-    let [_, process, ..] = &FIELDS;
-    process.refuses(Some(found))
-}
-
-/// Why what stands under `time` is none.
-pub(super) fn wrong_time(found: &Value) -> String {
-    let [_, _, _, _, time, ..] = &FIELDS;
-    time.refuses(Some(found))
-}
-
 /// What is wrong with a text that is no JSON, without where.
 pub(super) fn no_json(error: &serde_json::Error) -> String {
     format!("no JSON: {}", bare(error))
@@ -105,8 +67,8 @@ pub(super) fn no_json(error: &serde_json::Error) -> String {
 
 impl FieldRule {
     /// What is wrong with that value, or with its absence.
-    fn refuses(&self, found: Option<&Value>) -> String {
-        let (name, expected) = (self.name, self.expected);
+    pub(super) fn refuses(&self, found: Option<&Value>) -> String {
+        let FieldRule(name, expected, _) = self;
         match found {
             None => format!("no field {name:?}: expected {expected}"),
             Some(value) => {
@@ -119,17 +81,13 @@ impl FieldRule {
 
 /// The first field that is not as it has to be.
 fn of_fields(object: &Map<String, Value>) -> Option<String> {
-    let wrong = |field: &FieldRule| {
-        let found = object.get(field.name);
-        let is_wrong = match found {
-            None => field.is_needed,
-            Some(Value::Null) if !field.is_needed => false,
-            Some(value) => !(field.fits)(value),
-        };
-        is_wrong.then(|| field.refuses(found))
-    };
-    let error = optional("error", "an object of \"code\" and \"message\"", is_error);
-    FIELDS.iter().chain([&error]).find_map(wrong)
+    let is_there =
+        |FieldRule(name, ..): &&FieldRule| object.get(*name).is_some_and(|value| !value.is_null());
+    let mut rules = NEEDED.iter().chain(OPTIONAL.iter().filter(is_there));
+    rules.find_map(|rule @ FieldRule(name, _, fits)| {
+        let found = object.get(*name);
+        (!found.is_some_and(fits)).then(|| rule.refuses(found))
+    })
 }
 
 /// Without the line, which counts from the beginning of the event.

@@ -11,11 +11,11 @@ pub(in crate::format) struct Fields {
     pub(super) process: ClientField,
     /// The name of a client that has a number, too: we write it beside that.
     client: Option<String>,
-    pub(super) kind: KindField,
+    pub(super) kind: Parsed<EventKind>,
     pub(super) f: Option<String>,
     pub(super) key: Option<Value>,
     pub(super) value: Value,
-    pub(super) time: TimeField,
+    pub(super) time: Parsed<u64>,
     pub(super) node: Option<String>,
     pub(super) term: Option<u64>,
     pub(super) log_index: Option<u64>,
@@ -28,35 +28,17 @@ pub(in crate::format) struct Fields {
     pub(super) empty: Option<bool>,
 }
 
-/// What a map says of the time.
-#[derive(Default)]
-pub(super) enum TimeField {
-    #[default]
-    Missing,
-    At(u64),
-    /// What stands there instead.
-    Malformed(Value),
-}
+/// What a field says; or what stands there instead; or nothing, where it is missing.
+pub(super) type Parsed<T> = Option<Result<T, Value>>;
 
-#[derive(Default)]
-pub(super) enum KindField {
-    Known(EventKind),
-    /// What stands there instead.
-    Unknown(Value),
-    #[default]
-    Missing,
-}
-
-impl KindField {
-    fn of(name: &[u8]) -> Option<EventKind> {
-        Some(match name {
-            b"invoke" => EventKind::Invoke,
-            b"ok" => EventKind::Ok,
-            b"fail" => EventKind::Fail,
-            b"info" => EventKind::Info,
-            _ => return None,
-        })
-    }
+fn kind_of(name: &[u8]) -> Option<EventKind> {
+    Some(match name {
+        b"invoke" => EventKind::Invoke,
+        b"ok" => EventKind::Ok,
+        b"fail" => EventKind::Fail,
+        b"info" => EventKind::Info,
+        _ => return None,
+    })
 }
 
 /// A key that means something.
@@ -117,20 +99,13 @@ impl Fields {
             }
             Field::Client => self.client = text(value),
             Field::Kind => {
-                let known = value
-                    .as_str()
-                    .and_then(|name| KindField::of(name.as_bytes()));
-                self.kind = known.map_or(KindField::Unknown(value), KindField::Known);
+                let known = value.as_str().and_then(|name| kind_of(name.as_bytes()));
+                self.kind = Some(known.ok_or(value));
             }
             Field::F => self.f = text(value),
             Field::Key => self.key = Some(value).filter(|key| !key.is_null()),
             Field::Value => self.value = value,
-            Field::Time => {
-                self.time = match value {
-                    value if is_no_time(&value) => TimeField::Missing,
-                    value => whole(&value).map_or(TimeField::Malformed(value), TimeField::At),
-                }
-            }
+            Field::Time => self.time = (!is_no_time(&value)).then(|| whole(&value).ok_or(value)),
             Field::Node => self.node = text(value),
             Field::Term => self.term = value.as_u64(),
             Field::LogIndex => self.log_index = value.as_u64(),
@@ -145,8 +120,8 @@ impl Fields {
     /// The same of a word as EDN has it, without a detour, if it is of the usual kind.
     pub(in crate::format) fn put_word(&mut self, field: Field, word: &[u8]) -> bool {
         match (field, word) {
-            (Field::Kind, [b':', name @ ..]) => match KindField::of(name) {
-                Some(kind) => self.kind = KindField::Known(kind),
+            (Field::Kind, [b':', name @ ..]) => match kind_of(name) {
+                Some(kind) => self.kind = Some(Ok(kind)),
                 None => return false,
             },
             (Field::F, [b':', name @ ..]) if name.is_ascii() && !name.starts_with(b":") => {
@@ -157,7 +132,7 @@ impl Fields {
                 None => return false,
             },
             (Field::Time, digits) => match digits_of(digits) {
-                Some(time) => self.time = TimeField::At(time),
+                Some(time) => self.time = Some(Ok(time)),
                 None => return false,
             },
             (Field::Index, digits) => match digits_of(digits) {
@@ -184,9 +159,9 @@ impl Fields {
     /// answered.
     pub(super) fn observe(&mut self) {
         let (is_refused, is_empty) = (self.swapped == Some(false), self.empty == Some(true));
-        let is_failed = matches!(self.kind, KindField::Known(EventKind::Fail));
+        let is_failed = matches!(self.kind, Some(Ok(EventKind::Fail)));
         if is_failed && (is_refused || is_empty) {
-            self.kind = KindField::Known(EventKind::Ok);
+            self.kind = Some(Ok(EventKind::Ok));
         }
         if !is_failed || !is_refused {
             return;
