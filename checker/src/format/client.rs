@@ -35,7 +35,8 @@ const SOMEBODY: &str = "somebody";
 /// The clients of a file, so far.
 #[derive(Default)]
 pub(super) struct ClientNumbers {
-    retired: Retired,
+    /// Under which number each process goes on that had an unknown outcome.
+    aliases: BTreeMap<u64, u64>,
     named: BTreeMap<String, NamedClient>,
     /// By number, from [`Process::NAMED`] on.
     names: Vec<String>,
@@ -64,19 +65,25 @@ impl ClientNumbers {
             ClientField::Named(name) if is_nemesis(&name) => None,
             // As we write whoever the file does not name.
             ClientField::Named(name) if is_alone && name == SOMEBODY => Some(self.number(SOMEBODY)),
-            ClientField::Named(name) if is_alone => Some(self.known(name)),
-            ClientField::Named(name) => self.named(name, kind, "")?,
+            ClientField::Named(name) if is_alone => Some(self.client(&name).number),
+            ClientField::Named(name) => self.named(&name, kind, "")?,
             ClientField::Missing if is_alone => Some(self.number(SOMEBODY)),
-            ClientField::Missing => self.named(String::new(), kind, " without a :process")?,
+            ClientField::Missing => self.named("", kind, " without a :process")?,
             ClientField::Malformed(found) => return Err(PROCESS.refuses(Some(&found))),
         };
         self.has_asked |= number.is_some() && kind == EventKind::Invoke;
-        Ok(number.map(|number| self.retired.alias(number, kind)))
+        Ok(number.map(|number| self.alias(number, kind)))
     }
 
-    /// The same of a process of ours.
+    /// Gives a process that goes on after an unknown outcome a new number: its own, and in how many
+    /// lives it was before ([`Process`] tells them so).
     pub(super) fn alias(&mut self, process: u64, kind: EventKind) -> Process {
-        self.retired.alias(process, kind)
+        let alias = *self.aliases.get(&process).unwrap_or(&process);
+        if kind == EventKind::Info {
+            let next = alias.wrapping_add(Process::LIFE);
+            self.aliases.insert(process, next);
+        }
+        Process(alias)
     }
 
     /// The names of those from [`Process::NAMED`] on.
@@ -84,55 +91,43 @@ impl ClientNumbers {
         &self.names
     }
 
-    fn named(&mut self, name: String, kind: EventKind, of: &str) -> Result<Option<u64>, String> {
-        let told = match name.is_empty() {
+    fn named(&mut self, name: &str, kind: EventKind, of: &str) -> Result<Option<u64>, String> {
+        let told = || match name.is_empty() {
             true => UNNAMED.to_owned(),
             false => format!("{name:?}"),
         };
-        let Some(client) = self.named.get_mut(&name) else {
-            return match kind {
-                EventKind::Invoke => Ok(Some(self.introduce(name))),
-                // As a nemesis tells what it did.
-                EventKind::Info if !name.is_empty() => Ok(None),
-                _ => Err(format!("an answer{of}, of which {told} asked nothing")),
-            };
-        };
-        match (kind, client.is_waiting) {
+        let is_waiting = self.named.get(name).is_some_and(|known| known.is_waiting);
+        match (kind, is_waiting) {
             (EventKind::Invoke, true) if name.is_empty() => Err(format!(
                 "a second operation{of} while the first is open: nothing tells which of them an \
                  answer is to; give each client a :process"
             )),
             (EventKind::Invoke, true) => Err(format!(
-                "{told} asks again before its last operation was answered"
+                "{} asks again before its last operation was answered",
+                told()
             )),
+            // As a nemesis tells what it did.
             (EventKind::Info, false) if !name.is_empty() => Ok(None),
             (EventKind::Ok | EventKind::Fail | EventKind::Info, false) => {
-                Err(format!("an answer{of}, of which {told} asked nothing"))
+                Err(format!("an answer{of}, of which {} asked nothing", told()))
             }
             (kind, _) => {
+                let client = self.client(name);
                 client.is_waiting = kind == EventKind::Invoke;
                 Ok(Some(client.number))
             }
         }
     }
 
-    /// A client that asks for the first time.
-    fn introduce(&mut self, name: String) -> u64 {
-        let number = self.number(if name.is_empty() { UNNAMED } else { &name });
-        let is_waiting = true;
-        self.named.insert(name, NamedClient { number, is_waiting });
-        number
-    }
-
-    /// A client of which there are answers alone.
-    fn known(&mut self, name: String) -> u64 {
-        if let Some(client) = self.named.get(&name) {
-            return client.number;
+    /// The client of that name, who has a number from now on.
+    fn client(&mut self, name: &str) -> &mut NamedClient {
+        if !self.named.contains_key(name) {
+            let number = self.number(if name.is_empty() { UNNAMED } else { name });
+            let is_waiting = false;
+            self.named
+                .insert(name.to_owned(), NamedClient { number, is_waiting });
         }
-        let number = self.number(&name);
-        let is_waiting = false;
-        self.named.insert(name, NamedClient { number, is_waiting });
-        number
+        self.named.get_mut(name).expect("it was put there")
     }
 
     /// The next number, for whoever is told so.
@@ -146,21 +141,4 @@ impl ClientNumbers {
 pub(super) fn is_nemesis(name: &str) -> bool {
     let beginning = name.get(.."nemesis".len());
     beginning.is_some_and(|beginning| beginning.eq_ignore_ascii_case("nemesis"))
-}
-
-/// Gives a process that goes on after an unknown outcome a new number: its own, and in how many
-/// lives it was before ([`Process`] tells them so).
-#[derive(Default)]
-struct Retired {
-    names: BTreeMap<u64, u64>,
-}
-
-impl Retired {
-    fn alias(&mut self, process: u64, kind: EventKind) -> Process {
-        let name = *self.names.get(&process).unwrap_or(&process);
-        if kind == EventKind::Info {
-            self.names.insert(process, name.wrapping_add(Process::LIFE));
-        }
-        Process(name)
-    }
 }
