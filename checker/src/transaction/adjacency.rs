@@ -5,13 +5,9 @@
 //!   to       1  2  0              one after the other in memory, as a walk reads them
 //! ```
 
-use super::effort::Effort;
+use petgraph::Direction;
 
-/// Edges that can be gone through several times, each time in the same order.
-pub(super) trait EdgeSource {
-    /// Calls `visit` with both ends of each edge.
-    fn for_each_edge(&self, visit: &mut impl FnMut(u32, u32));
-}
+use super::effort::Effort;
 
 /// Where each node leads, or from where one comes to it.
 pub(super) struct Adjacency {
@@ -20,14 +16,48 @@ pub(super) struct Adjacency {
     to: Vec<u32>,
 }
 
-impl Adjacency {
-    /// The edges of `source` between so many nodes, if there is room for them.
-    pub(super) fn gather(nodes: usize, source: &impl EdgeSource, effort: &Effort) -> Option<Self> {
-        let mut rows = Adjacency {
-            starts: vec![0; nodes + 1],
-            to: Vec::new(),
+/// Takes all edges twice: first to count them, and then to put each into its row.
+pub(super) struct RowWriter {
+    rows: Adjacency,
+    direction: Direction,
+    is_counted: bool,
+}
+
+impl RowWriter {
+    #[inline]
+    pub(super) fn add(&mut self, from: u32, to: u32) {
+        let (row, other) = match self.direction {
+            Direction::Outgoing => (from, to),
+            Direction::Incoming => (to, from),
         };
-        source.for_each_edge(&mut |from, _| rows.starts[from as usize] += 1);
+        let start = &mut self.rows.starts[row as usize];
+        if self.is_counted {
+            // Each row is filled from its end, so that its start is where it belongs in the end.
+            *start -= 1;
+            self.rows.to[*start as usize] = other;
+        } else {
+            *start += 1;
+        }
+    }
+}
+
+impl Adjacency {
+    /// The edges between so many nodes, if there is room for them. `edges` is called twice, and
+    /// adds the same each time.
+    pub(super) fn gather(
+        nodes: usize,
+        direction: Direction,
+        effort: &Effort,
+        edges: impl Fn(&mut RowWriter),
+    ) -> Option<Self> {
+        let (starts, to) = (vec![0; nodes + 1], Vec::new());
+        let mut writer = RowWriter {
+            rows: Adjacency { starts, to },
+            direction,
+            is_counted: false,
+        };
+        edges(&mut writer);
+        let rows = &mut writer.rows;
         let mut count = 0_u32;
         for start in &mut rows.starts {
             count = count
@@ -39,13 +69,9 @@ impl Adjacency {
             return None;
         }
         rows.to = vec![0; count as usize];
-        // Each row is filled from its end, so that its start is where it belongs in the end.
-        source.for_each_edge(&mut |from, to| {
-            let start = &mut rows.starts[from as usize];
-            *start -= 1;
-            rows.to[*start as usize] = to;
-        });
-        effort.look().then_some(rows)
+        writer.is_counted = true;
+        edges(&mut writer);
+        effort.look().then_some(writer.rows)
     }
 
     pub(super) fn row(&self, node: u32) -> &[u32] {

@@ -11,7 +11,9 @@
 //! is no cycle. It takes four bytes an edge and nine a node, one direction after the other, and of
 //! a right history nothing more is ever needed.
 
-use super::adjacency::{Adjacency, EdgeSource};
+use petgraph::Direction;
+
+use super::adjacency::Adjacency;
 use super::edges::visit_edges;
 use super::effort::Effort;
 use super::object::ObjectHistories;
@@ -27,15 +29,14 @@ pub(super) fn peel(
     let mut edges = 0;
     let nodes = visit_edges(objects, allowed, effort, &mut |_, _, _| edges += 1);
     let mut left = vec![true; nodes];
-    for is_forward in [true, false] {
-        let among = RemainingEdges {
-            objects,
-            left: &left,
-            allowed,
-            is_forward,
-            effort,
-        };
-        let rows = Adjacency::gather(nodes, &among, effort)?;
+    for direction in [Direction::Outgoing, Direction::Incoming] {
+        let rows = Adjacency::gather(nodes, direction, effort, |rows| {
+            visit_edges(objects, allowed, effort, &mut |from, to, _| {
+                if left[from as usize] && left[to as usize] {
+                    rows.add(from, to);
+                }
+            });
+        })?;
         take_out(&rows, &mut left);
         effort.release(rows.size());
         if !left.contains(&true) {
@@ -43,33 +44,6 @@ pub(super) fn peel(
         }
     }
     effort.look().then_some((left, edges))
-}
-
-/// The edges between those who are left.
-struct RemainingEdges<'a, 'h> {
-    objects: &'a ObjectHistories<'h>,
-    left: &'a [bool],
-    allowed: Reasons,
-    is_forward: bool,
-    effort: &'a Effort,
-}
-
-impl EdgeSource for RemainingEdges<'_, '_> {
-    fn for_each_edge(&self, visit: &mut impl FnMut(u32, u32)) {
-        visit_edges(
-            self.objects,
-            self.allowed,
-            self.effort,
-            &mut |from, to, _| {
-                if self.left[from as usize] && self.left[to as usize] {
-                    match self.is_forward {
-                        true => visit(from, to),
-                        false => visit(to, from),
-                    }
-                }
-            },
-        );
-    }
 }
 
 /// Takes out whom nobody leads to who is left.

@@ -21,8 +21,10 @@ mod register;
 
 use std::collections::BTreeMap;
 
+use petgraph::Direction;
+
 use super::Kind;
-use super::adjacency::{Adjacency, EdgeSource};
+use super::adjacency::{Adjacency, RowWriter};
 use super::describe::TransactionText;
 use super::effort::{BudgetSpent, Effort};
 use super::level::Level;
@@ -171,16 +173,19 @@ impl<'h> WeakLevelCheck<'h> {
     /// A cycle of transactions, each of which comes before the next, if there is one.
     fn find_cycle(self, effort: &Effort) -> Result<Option<LevelViolation>, BudgetSpent> {
         let nodes = self.log.len();
-        let rows =
-            Adjacency::gather(nodes, &EdgeList(&self.edges, true), effort).ok_or(BudgetSpent)?;
+        let edges = |rows: &mut RowWriter| {
+            for (from, to) in &self.edges {
+                rows.add(*from, *to);
+            }
+        };
+        let gather = |direction| Adjacency::gather(nodes, direction, effort, edges);
         let mut left = vec![true; nodes];
-        take_out(&rows, &mut left);
+        take_out(&gather(Direction::Outgoing).ok_or(BudgetSpent)?, &mut left);
         if !left.contains(&true) {
             return Ok(None);
         }
         // Before each of those who are left there is another one.
-        let before =
-            Adjacency::gather(nodes, &EdgeList(&self.edges, false), effort).ok_or(BudgetSpent)?;
+        let before = gather(Direction::Incoming).ok_or(BudgetSpent)?;
         let is_left = |index: &u32| left[*index as usize];
         let mut path: Vec<u32> = self.log.indices().find(is_left).into_iter().collect();
         let mut met: BTreeMap<u32, usize> = BTreeMap::new();
@@ -202,19 +207,5 @@ impl<'h> WeakLevelCheck<'h> {
         };
         let message = format!("Each of them {why}, and the first what the last had");
         (kind, indices, message)
-    }
-}
-
-/// Edges; reversed where the second field is false.
-struct EdgeList<'e>(&'e [(u32, u32)], bool);
-
-impl EdgeSource for EdgeList<'_> {
-    fn for_each_edge(&self, visit: &mut impl FnMut(u32, u32)) {
-        for (from, to) in self.0 {
-            match self.1 {
-                true => visit(*from, *to),
-                false => visit(*to, *from),
-            }
-        }
     }
 }

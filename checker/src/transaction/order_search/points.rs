@@ -11,9 +11,7 @@
 //! The second is snapshot isolation as Crooks and others 2017 have it, each state of their
 //! execution being what lies between two ends.
 
-use super::super::adjacency::EdgeSource;
-use super::super::edges::visit_edges;
-use super::super::effort::Effort;
+use super::super::adjacency::RowWriter;
 use super::super::level::Level;
 use super::super::object::ObjectHistories;
 use super::super::reason::Reasons;
@@ -22,7 +20,7 @@ use super::super::reason::Reasons;
 #[derive(Clone, Copy)]
 pub(super) struct Points {
     /// One or two of each.
-    width: u32,
+    pub(super) width: u32,
     gates: u32,
 }
 
@@ -62,49 +60,26 @@ impl Points {
     pub(super) fn are_two(self) -> bool {
         self.width == 2
     }
-}
 
-/// What must come before what, whatever else is chosen.
-pub(super) struct RequiredEdges<'a, 'h> {
-    pub(super) objects: &'a ObjectHistories<'h>,
-    pub(super) points: Points,
-    pub(super) level: Level,
-    pub(super) effort: &'a Effort,
-    pub(super) is_forward: bool,
-}
-
-impl RequiredEdges<'_, '_> {
-    /// How many points there are.
-    pub(super) fn count(&self) -> usize {
-        let allowed = self.level.reasons();
-        let nodes = visit_edges(self.objects, allowed, self.effort, &mut |_, _, _| {});
-        nodes * self.points.width as usize
+    /// Adds what an edge between two nodes asks of their points.
+    pub(super) fn connect(self, from: u32, to: u32, why: Reasons, rows: &mut RowWriter) {
+        if !self.are_two() {
+            rows.add(from, to);
+        } else if from >= self.gates {
+            // A gate hands on what led to it.
+            rows.add(self.begin(from), self.begin(to));
+            rows.add(self.end(from), self.end(to));
+        } else if why == Reasons::RW {
+            rows.add(self.begin(from), self.end(to));
+        } else {
+            rows.add(self.end(from), self.begin(to));
+        }
     }
-}
 
-impl EdgeSource for RequiredEdges<'_, '_> {
-    fn for_each_edge(&self, visit: &mut impl FnMut(u32, u32)) {
-        let points = self.points;
-        let mut visit = |from, to| match self.is_forward {
-            true => visit(from, to),
-            false => visit(to, from),
-        };
-        let allowed = self.level.reasons();
-        visit_edges(self.objects, allowed, self.effort, &mut |from, to, why| {
-            if !points.are_two() {
-                visit(from, to);
-            } else if from >= points.gates {
-                // A gate hands on what led to it.
-                visit(points.begin(from), points.begin(to));
-                visit(points.end(from), points.end(to));
-            } else if why == Reasons::RW {
-                visit(points.begin(from), points.end(to));
-            } else {
-                visit(points.end(from), points.begin(to));
-            }
-        });
-        if points.are_two() {
-            (0..points.gates).for_each(|node| visit(points.begin(node), points.end(node)));
+    /// Adds that each transaction begins before it ends.
+    pub(super) fn connect_ends(self, rows: &mut RowWriter) {
+        if self.are_two() {
+            (0..self.gates).for_each(|node| rows.add(self.begin(node), self.end(node)));
         }
     }
 }

@@ -4,13 +4,16 @@ mod choice;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::adjacency::Adjacency;
+use petgraph::Direction;
+
+use super::super::adjacency::{Adjacency, RowWriter};
+use super::super::edges::visit_edges;
 use super::super::effort::Effort;
 use super::super::level::Level;
 use super::super::object::ObjectHistories;
 use super::OrderAnswer;
 use super::access::{NOBODY, VersionAccess, VersionAccesses};
-use super::points::{Points, RequiredEdges};
+use super::points::Points;
 use crate::history::Time;
 use choice::WaitChoice;
 
@@ -63,16 +66,16 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
         effort: &'a Effort,
     ) -> Option<Self> {
         let points = Points::of(level, objects);
-        let forced = |is_forward| RequiredEdges {
-            objects,
-            points,
-            level,
-            effort,
-            is_forward,
+        // What must come before what, whatever else is chosen.
+        let forced = |rows: &mut RowWriter| {
+            let mut connect = |from, to, why| points.connect(from, to, why, rows);
+            visit_edges(objects, level.reasons(), effort, &mut connect);
+            points.connect_ends(rows);
         };
-        let count = forced(true).count();
-        let after = Adjacency::gather(count, &forced(true), effort)?;
-        let before = Adjacency::gather(count, &forced(false), effort)?;
+        let nodes = visit_edges(objects, level.reasons(), effort, &mut |_, _, _| {});
+        let count = nodes * points.width as usize;
+        let after = Adjacency::gather(count, Direction::Outgoing, effort, forced)?;
+        let before = Adjacency::gather(count, Direction::Incoming, effort, forced)?;
         let accesses = VersionAccesses::of(objects, points.are_two());
         let room = accesses.size() + count * 24 + objects.all.len() * 28;
         if !effort.hold(room) || !effort.look() {
@@ -103,7 +106,7 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
             visited_in: vec![0; count],
             traversals: 0,
         };
-        search.turns = search.turns();
+        search.turns = search.turns(nodes);
         let begin = (0..)
             .zip(&search.leading)
             .filter(|(_, leading)| **leading == 0);
@@ -148,9 +151,8 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
     }
 
     /// When each transaction was over, or was read; whoever only reads comes as soon as it can.
-    fn turns(&self) -> Vec<Time> {
+    fn turns(&self, nodes: usize) -> Vec<Time> {
         let log = self.objects.log;
-        let nodes = self.positions.len() / if self.points.are_two() { 2 } else { 1 };
         let mut turns = vec![Time(0); nodes];
         for index in log.indices() {
             if self.accesses_of(index).any(|access| access.is_write) {
