@@ -5,7 +5,7 @@
 
 use super::super::Kind;
 use super::super::list::unseen;
-use super::super::object::{NONE, ObjectHistories};
+use super::super::object::ObjectHistories;
 use super::super::register::{read_versions, writers};
 
 /// That a transaction reads or makes a version of an object.
@@ -22,6 +22,8 @@ pub(super) struct VersionAccess {
 pub(super) struct VersionAccesses {
     /// By transaction.
     all: Vec<VersionAccess>,
+    /// Where those of each transaction begin, and those of the last end.
+    starts: Vec<u32>,
     /// Who made each version.
     writers: Vec<u32>,
     /// Who read which version, in the order of versions.
@@ -66,6 +68,13 @@ impl VersionAccesses {
         }
         accesses.all.sort_unstable();
         accesses.readers.sort_unstable();
+        accesses.starts = vec![0; objects.log.len() + 1];
+        for access in &accesses.all {
+            accesses.starts[access.index as usize + 1] += 1;
+        }
+        for at in 1..accesses.starts.len() {
+            accesses.starts[at] += accesses.starts[at - 1];
+        }
         accesses
     }
 
@@ -74,20 +83,12 @@ impl VersionAccesses {
         u32::try_from(self.writers.len()).expect("there are fewer than 2^32 writes")
     }
 
-    /// Where the accesses of each transaction begin, and those of the last end.
-    pub(super) fn starts(&self, transactions: u32) -> Vec<u32> {
-        let mut starts = vec![0; transactions as usize + 1];
-        for access in &self.all {
-            starts[access.index as usize + 1] += 1;
+    /// What that transaction reads and writes; nothing, of a gate.
+    pub(super) fn by(&self, node: u32) -> &[VersionAccess] {
+        match self.starts.get(node as usize..node as usize + 2) {
+            Some(&[start, end]) => &self.all[start as usize..end as usize],
+            _ => &[],
         }
-        for at in 1..starts.len() {
-            starts[at] += starts[at - 1];
-        }
-        starts
-    }
-
-    pub(super) fn get(&self, at: usize) -> VersionAccess {
-        self.all[at]
     }
 
     pub(super) fn writer(&self, version: u32) -> u32 {
@@ -118,6 +119,3 @@ impl VersionAccesses {
             + 8 * self.readers.len()
     }
 }
-
-/// No version yet, or nobody.
-pub(super) const NOBODY: u32 = NONE;

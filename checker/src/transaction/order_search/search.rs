@@ -10,9 +10,9 @@ use super::super::adjacency::{Adjacency, RowWriter};
 use super::super::edges::visit_edges;
 use super::super::effort::Effort;
 use super::super::level::Level;
-use super::super::object::ObjectHistories;
+use super::super::object::{NONE, ObjectHistories};
 use super::OrderAnswer;
-use super::access::{NOBODY, VersionAccess, VersionAccesses};
+use super::access::{VersionAccess, VersionAccesses};
 use super::points::Points;
 use crate::history::Time;
 use choice::WaitChoice;
@@ -28,8 +28,6 @@ pub(super) struct OrderSearch<'a, 'h> {
     after: Adjacency,
     before: Adjacency,
     accesses: VersionAccesses,
-    /// Where the accesses of each transaction begin.
-    starts: Vec<u32>,
     /// Edges beyond those that are forced, in the order in which they came.
     edges: Vec<Edge>,
     after_too: BTreeMap<u32, Vec<u32>>,
@@ -88,7 +86,6 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
             leading: after.leading(),
             after,
             before,
-            starts: accesses.starts(objects.log.indices().end),
             unread: accesses.readings(),
             accesses,
             edges: Vec::new(),
@@ -97,9 +94,9 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
             choices: Vec::new(),
             involved: BTreeSet::new(),
             order: Vec::with_capacity(count),
-            positions: vec![NOBODY; count],
+            positions: vec![NONE; count],
             versions: vec![Vec::new(); objects.all.len()],
-            writing: vec![NOBODY; objects.all.len()],
+            writing: vec![NONE; objects.all.len()],
             ready: BTreeSet::new(),
             waiting: BTreeMap::new(),
             turns: Vec::new(),
@@ -155,7 +152,7 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
         let log = self.objects.log;
         let mut turns = vec![Time(0); nodes];
         for index in log.indices() {
-            if self.accesses_of(index).any(|access| access.is_write) {
+            if self.accesses.by(index).iter().any(|access| access.is_write) {
                 let never = Time(u64::MAX);
                 turns[index as usize] = log.returned(index).unwrap_or(never);
             }
@@ -169,18 +166,6 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
         turns
     }
 
-    /// What that transaction reads and writes.
-    fn accesses_of(&self, node: u32) -> impl Iterator<Item = VersionAccess> + use<'_, 'a, 'h> {
-        let bounds = |at: usize| self.starts.get(at).map_or(0, |start| *start as usize);
-        let node = node as usize;
-        let all = if node + 1 < self.starts.len() {
-            bounds(node)..bounds(node + 1)
-        } else {
-            0..0
-        };
-        all.map(|at| self.accesses.get(at))
-    }
-
     /// Takes note that all is there that must come before.
     fn offer(&mut self, point: u32) {
         let turn = self.turns[self.points.node(point) as usize];
@@ -188,7 +173,7 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
     }
 
     fn is_next(&self, point: u32) -> bool {
-        self.positions[point as usize] == NOBODY && self.leading[point as usize] == 0
+        self.positions[point as usize] == NONE && self.leading[point as usize] == 0
     }
 
     fn try_next(&mut self, point: u32) {
@@ -203,19 +188,19 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
 
     /// An object that somebody has still to read, or to write, before that point can come.
     fn obstacle(&self, point: u32) -> Option<u32> {
-        let node = self.points.node(point);
+        let accesses = self.accesses.by(self.points.node(point));
         let is_read = |version: u32| {
-            let mut own = self.accesses_of(node).filter(|access| !access.is_write);
+            let mut own = accesses.iter().filter(|access| !access.is_write);
             let own =
                 u32::from(self.points.is_begin(point) && own.any(|own| own.version == version));
             self.unread[version as usize] > own
         };
-        let mut written = self.accesses_of(node).filter(|access| access.is_write);
+        let mut written = accesses.iter().filter(|access| access.is_write);
         let obstacle = written.find(|access| {
             let object = access.object as usize;
             let is_written = self.points.are_two() && self.points.is_begin(point);
             let last = self.versions[object].last().copied();
-            is_written && self.writing[object] != NOBODY
+            is_written && self.writing[object] != NONE
                 || self.points.is_end(point) && last.is_some_and(is_read)
         });
         obstacle.map(|access| access.object)
@@ -238,7 +223,7 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
     /// The last point is in no order any more.
     fn take_back(&mut self) -> u32 {
         let point = self.order.pop().expect("there is one to take back");
-        self.positions[point as usize] = NOBODY;
+        self.positions[point as usize] = NONE;
         for next in self.following(point) {
             self.leading[next as usize] += 1;
         }
@@ -251,7 +236,7 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
     fn apply(&mut self, point: u32, is_done: bool) {
         let node = self.points.node(point);
         let (is_begin, is_end) = (self.points.is_begin(point), self.points.is_end(point));
-        let accesses: smallvec::SmallVec<[VersionAccess; 8]> = self.accesses_of(node).collect();
+        let accesses: smallvec::SmallVec<[VersionAccess; 8]> = self.accesses.by(node).into();
         for access in accesses {
             let (object, version) = (access.object as usize, access.version);
             match (access.is_write, is_done) {
@@ -259,14 +244,14 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
                 (false, false) if is_begin => self.unread[version as usize] += 1,
                 (true, true) if is_end => {
                     self.versions[object].push(version);
-                    self.writing[object] = NOBODY;
+                    self.writing[object] = NONE;
                 }
                 (true, false) if is_end => {
                     self.versions[object].pop();
-                    self.writing[object] = if is_begin { NOBODY } else { node };
+                    self.writing[object] = if is_begin { NONE } else { node };
                 }
                 (true, true) => self.writing[object] = node,
-                (true, false) => self.writing[object] = NOBODY,
+                (true, false) => self.writing[object] = NONE,
                 (false, _) => {}
             }
             // Of many readers only the last keep somebody waiting.

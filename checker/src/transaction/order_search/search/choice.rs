@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rustc_hash::FxHashMap;
 
-use super::{Edge, NOBODY, OrderSearch};
+use super::{Edge, NONE, OrderSearch};
 use crate::history::Time;
 
 /// So many waiting points are checked for whether they wait for themselves.
@@ -114,9 +114,10 @@ impl OrderSearch<'_, '_> {
     fn waits(&self, point: u32) -> Vec<WaitsFor> {
         let (points, node) = (self.points, self.points.node(point));
         let mut waits = Vec::new();
-        for access in self.accesses_of(node).filter(|access| access.is_write) {
+        let accesses = self.accesses.by(node).iter();
+        for access in accesses.filter(|access| access.is_write) {
             let writing = self.writing[access.object as usize];
-            if points.are_two() && points.is_begin(point) && writing != NOBODY {
+            if points.are_two() && points.is_begin(point) && writing != NONE {
                 waits.push(WaitsFor {
                     point,
                     blocker: points.end(writing),
@@ -130,7 +131,7 @@ impl OrderSearch<'_, '_> {
             let writer = self.accesses.writer(version);
             let readers = self.accesses.readers(version);
             let left = readers.filter(|reader| {
-                *reader != node && self.positions[points.begin(*reader) as usize] == NOBODY
+                *reader != node && self.positions[points.begin(*reader) as usize] == NONE
             });
             waits.extend(left.map(|reader| WaitsFor {
                 point,
@@ -156,7 +157,7 @@ impl OrderSearch<'_, '_> {
                 continue;
             }
             for before in self.preceding(at) {
-                if self.positions[before as usize] == NOBODY
+                if self.positions[before as usize] == NONE
                     && visited_in[before as usize] != self.traversals
                 {
                     visited_in[before as usize] = self.traversals;
@@ -175,12 +176,7 @@ impl OrderSearch<'_, '_> {
             let Some(wait) = choice.untried.pop() else {
                 continue;
             };
-            let edges: Vec<Edge> = choice
-                .tried
-                .iter()
-                .copied()
-                .chain([wait.alternative])
-                .collect();
+            let edges = [&choice.tried[..], &[wait.alternative]].concat();
             choice.tried.push((wait.blocker, wait.point));
             self.choices.push(choice);
             if edges.into_iter().all(|edge| self.add(edge).is_ok()) {
@@ -195,7 +191,7 @@ impl OrderSearch<'_, '_> {
 
     /// From now on the one comes before the other; an error where they then form a cycle.
     fn add(&mut self, (from, to): Edge) -> Result<(), PointCycle> {
-        let is_there = |search: &Self, point: u32| search.positions[point as usize] != NOBODY;
+        let is_there = |search: &Self, point: u32| search.positions[point as usize] != NONE;
         let is_so =
             is_there(self, from) && self.positions[from as usize] < self.positions[to as usize];
         while !is_so && is_there(self, to) {
@@ -221,7 +217,7 @@ impl OrderSearch<'_, '_> {
             // The last that came is the last of either.
             self.after_too.entry(from).or_default().pop();
             self.before_too.entry(to).or_default().pop();
-            if self.positions[from as usize] == NOBODY {
+            if self.positions[from as usize] == NONE {
                 self.leading[to as usize] -= 1;
                 if self.is_next(to) {
                     self.offer(to);
@@ -244,7 +240,7 @@ impl OrderSearch<'_, '_> {
             }
             self.effort.visit();
             for before in self.preceding(at) {
-                if self.positions[before as usize] == NOBODY && before != to {
+                if self.positions[before as usize] == NONE && before != to {
                     next.entry(before).or_insert_with(|| {
                         left.push_back(before);
                         at
@@ -260,7 +256,7 @@ impl OrderSearch<'_, '_> {
         self.traversals += 1;
         let mut path: Vec<u32> = Vec::new();
         let mut all = 0..u32::try_from(self.positions.len()).expect("points are numbered by u32");
-        let is_left = |search: &Self, point: u32| search.positions[point as usize] == NOBODY;
+        let is_left = |search: &Self, point: u32| search.positions[point as usize] == NONE;
         let mut next = all.find(|point| is_left(self, *point));
         while let Some(point) = next {
             if self.visited_in[point as usize] == self.traversals {
