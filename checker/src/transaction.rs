@@ -174,12 +174,8 @@ pub fn check(
     history: &History<Vec<Step>, Vec<Step>>,
     budget: &Budget,
 ) -> Serializability {
-    judge(
-        &TransactionLog::of(kind, history),
-        budget,
-        &[Level::StrictSerializable],
-    )
-    .into_serializability()
+    let log = TransactionLog::of(kind, history);
+    judge(&log, budget, &[Level::StrictSerializable]).verdict
 }
 
 /// The same at every isolation level.
@@ -253,7 +249,11 @@ fn judge_once<'h>(
     verdict.states = effort.states();
     verdict.violations = violations.reported;
     verdict.counts = violations.counts;
-    let isolation = Isolation::new(verdict, bounds, violations.ruled_out);
+    let isolation = Isolation {
+        verdict,
+        bounds,
+        ruled_out: violations.ruled_out,
+    };
     (isolation, objects)
 }
 

@@ -2,14 +2,14 @@
 
 use serde_json::json;
 
-use super::effort::Effort;
+use super::effort::{BudgetSpent, Effort};
 use super::level::Level;
 use super::object::ObjectHistories;
-use super::order_search::{OrderAnswer, find_order};
+use super::order_search::find_unordered;
 use super::peel::peel;
 use super::violations::Violations;
 use super::weak_levels::{self, LevelViolation};
-use super::{Kind, Serializability, Violation};
+use super::{Kind, Serializability};
 use crate::verdict::{Finding, Validity, counted};
 
 /// Why nothing is known where the search for an order was given up.
@@ -22,10 +22,10 @@ pub(super) const STATES: &str =
 /// that is known to hold, and the weakest that is known not to. Those between are undecided.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Isolation {
-    verdict: Serializability,
-    bounds: LevelBounds,
+    pub(super) verdict: Serializability,
+    pub(super) bounds: LevelBounds,
     /// By violation, the weakest level that it rules out.
-    ruled_out: Vec<Level>,
+    pub(super) ruled_out: Vec<Level>,
 }
 
 /// The strongest level that is known to hold, and the weakest that is known not to.
@@ -64,19 +64,19 @@ impl LevelBounds {
             if bounds.broken.is_some_and(|broken| broken <= level) {
                 continue;
             }
-            match judge_level(objects, level, effort) {
-                LevelVerdict::Holds => {
+            match find_violation(objects, level, effort) {
+                Ok(None) => {
                     bounds.holds = is_judged.then_some(level);
                     break;
                 }
-                LevelVerdict::Violated(broken) => {
+                Ok(Some(broken)) => {
                     bounds.broken = Some(match level {
                         Level::Serializable => Level::RepeatableRead,
                         _ => level,
                     });
                     why = Some(broken);
                 }
-                LevelVerdict::Undecided => {}
+                Err(BudgetSpent) => {}
             }
         }
         // What rules out the weakest rules out the others.
@@ -97,22 +97,14 @@ impl LevelBounds {
     }
 }
 
-/// What is known of one level.
-enum LevelVerdict {
-    Holds,
-    Violated(LevelViolation),
-    /// The effort was spent before.
-    Undecided,
-}
-
-/// Whether there is an order such as that level asks for, or why not.
-fn judge_level(objects: &ObjectHistories<'_>, level: Level, effort: &Effort) -> LevelVerdict {
+/// Why there is no order such as that level asks for, if there is none.
+fn find_violation(
+    objects: &ObjectHistories<'_>,
+    level: Level,
+    effort: &Effort,
+) -> Result<Option<LevelViolation>, BudgetSpent> {
     if level <= Level::ReadCommitted {
-        return match weak_levels::find_violation(objects, level, effort) {
-            Ok(None) => LevelVerdict::Holds,
-            Ok(Some(broken)) => LevelVerdict::Violated(broken),
-            Err(_) => LevelVerdict::Undecided,
-        };
+        return weak_levels::find_violation(objects, level, effort);
     }
     // The order of lists is known, but for who may have written at the same time.
     let is_plain = objects.log.kind() == Kind::ListAppend && level >= Level::RepeatableRead;
@@ -120,38 +112,20 @@ fn judge_level(objects: &ObjectHistories<'_>, level: Level, effort: &Effort) -> 
         && let Some((left, _)) = peel(objects, level.reasons(), effort)
         && !left.contains(&true)
     {
-        return LevelVerdict::Holds;
+        return Ok(None);
     }
-    let indices = match find_order(objects, level, effort) {
-        OrderAnswer::Exists => return LevelVerdict::Holds,
-        OrderAnswer::Undecided => return LevelVerdict::Undecided,
-        OrderAnswer::Impossible(indices) => indices,
-    };
+    let indices = find_unordered(objects, level, effort)?;
     let kind = match level {
         Level::SnapshotIsolation => "G-nonadjacent",
         Level::StrongSessionSerializable => "G2-item-process",
         Level::StrictSerializable => "G2-item-realtime",
         _ => "G2-item",
     };
-    let message = String::from(
-        "No order explains what they read, whichever of two who wrote the same came first",
-    );
-    LevelVerdict::Violated((kind, indices, message))
+    let why = "No order explains what they read, whichever of two who wrote the same came first";
+    Ok(indices.map(|indices| (kind, indices, why.to_owned())))
 }
 
 impl Isolation {
-    pub(super) fn new(
-        verdict: Serializability,
-        bounds: LevelBounds,
-        ruled_out: Vec<Level>,
-    ) -> Self {
-        Isolation {
-            verdict,
-            bounds,
-            ruled_out,
-        }
-    }
-
     /// The same, with what an order of the other proves of the same transactions.
     pub(super) fn or(mut self, other: Isolation) -> Isolation {
         if other.strongest() <= self.strongest() {
@@ -180,10 +154,6 @@ impl Isolation {
         other
     }
 
-    pub(super) fn into_serializability(self) -> Serializability {
-        self.verdict
-    }
-
     /// All that was found, as [`check`](super::check) gives it.
     pub fn serializability(&self) -> &Serializability {
         &self.verdict
@@ -197,12 +167,6 @@ impl Isolation {
     /// Whether that level holds.
     pub fn validity(&self, level: Level) -> Validity {
         self.bounds.at(level)
-    }
-
-    /// Each violation, and the weakest level that it rules out, with all above.
-    pub fn violations(&self) -> impl Iterator<Item = (&Violation, Level)> {
-        let violations = self.verdict.violations.iter();
-        violations.zip(self.ruled_out.iter().copied())
     }
 
     /// The verdict at that level in the form that every check gives, with what rules it out.
@@ -233,7 +197,7 @@ impl Isolation {
 
     /// What is said of that level, and of the strongest that holds.
     fn summary(&self, level: Level, finding: &Finding) -> String {
-        let transactions = self.verdict.transactions_in_words();
+        let transactions = counted(self.verdict.transactions, "transaction");
         let condition = self.verdict.condition();
         let summary = match finding.validity {
             // All that was found is about this level.

@@ -26,29 +26,18 @@ mod access;
 mod points;
 mod search;
 
-use super::effort::Effort;
+use super::effort::{BudgetSpent, Effort};
 use super::level::Level;
 use super::object::ObjectHistories;
 use search::OrderSearch;
 
-/// Whether there is an order.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum OrderAnswer {
-    Exists,
-    /// None: whatever is chosen, these transactions come before themselves.
-    Impossible(Vec<u32>),
-    /// The effort was spent before it was known.
-    Undecided,
-}
-
-/// Looks for an order of all transactions that a level from snapshot isolation on asks for.
-pub(super) fn find_order(
+/// Looks for an order of all transactions that a level from snapshot isolation on asks for. Where
+/// there is none, gives transactions that come before themselves whatever is chosen.
+pub(super) fn find_unordered(
     objects: &ObjectHistories<'_>,
     level: Level,
     effort: &Effort,
-) -> OrderAnswer {
-    match OrderSearch::new(objects, level, effort) {
-        Some(search) => search.run(),
-        None => OrderAnswer::Undecided,
-    }
+) -> Result<Option<Vec<u32>>, BudgetSpent> {
+    let search = OrderSearch::new(objects, level, effort);
+    search.ok_or(BudgetSpent)?.run()
 }

@@ -72,13 +72,8 @@ impl Serializability {
         }
     }
 
-    /// `1 transaction`, `2 transactions`.
-    pub(super) fn transactions_in_words(&self) -> String {
-        counted(self.transactions, "transaction")
-    }
-
     fn summary(&self) -> (Validity, String) {
-        let transactions = self.transactions_in_words();
+        let transactions = counted(self.transactions, "transaction");
         let undecided = self.undecided.as_ref();
         if let Some(first) = self.violations.first() {
             let count = self.counts.values().sum::<usize>() + self.cycles_untold;
@@ -110,14 +105,11 @@ impl Serializability {
 
     /// What has to be so where a level holds, if anything: what reads alone tell of first values.
     pub(super) fn condition(&self) -> String {
-        let objects = match (self.kind, self.unwritten) {
-            (_, 0) => return String::new(),
-            (Kind::ListAppend, 1) => "list",
-            (Kind::ListAppend, _) => "lists",
-            (Kind::RwRegister, 1) => "register",
-            (Kind::RwRegister, _) => "registers",
+        let objects = match (self.unwritten, self.kind) {
+            (0, _) => return String::new(),
+            (count, Kind::ListAppend) => counted(count, "list"),
+            (count, Kind::RwRegister) => counted(count, "register"),
         };
-        let count = self.unwritten;
-        format!(", if {count} {objects} held at first what was read and nobody had written")
+        format!(", if {objects} held at first what was read and nobody had written")
     }
 }

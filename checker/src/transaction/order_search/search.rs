@@ -8,10 +8,9 @@ use petgraph::Direction;
 
 use super::super::adjacency::{Adjacency, RowWriter};
 use super::super::edges::visit_edges;
-use super::super::effort::Effort;
+use super::super::effort::{BudgetSpent, Effort};
 use super::super::level::Level;
 use super::super::object::{NONE, ObjectHistories};
-use super::OrderAnswer;
 use super::access::{VersionAccess, VersionAccesses};
 use super::points::Points;
 use crate::history::Time;
@@ -112,28 +111,24 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
         Some(search)
     }
 
-    /// Until all are in order, or there is none.
-    pub(super) fn run(mut self) -> OrderAnswer {
+    /// Until all are in order, or there is no order: then the transactions that have none.
+    pub(super) fn run(mut self) -> Result<Option<Vec<u32>>, BudgetSpent> {
         loop {
             while let Some((_, point)) = self.ready.pop_first() {
                 if !self.effort.tick() {
-                    return OrderAnswer::Undecided;
+                    return Err(BudgetSpent);
                 }
                 self.try_next(point);
             }
             if self.order.len() == self.positions.len() {
-                return OrderAnswer::Exists;
+                return Ok(None);
             }
-            if let Err(cycle) = self.learn()
-                && !self.choose_again()
-            {
-                return match !self.effort.visit() {
-                    true => OrderAnswer::Undecided,
-                    false => OrderAnswer::Impossible(self.transactions(&cycle)),
-                };
-            }
+            let cycle = self.learn().err().filter(|_| !self.choose_again());
             if !self.effort.visit() {
-                return OrderAnswer::Undecided;
+                return Err(BudgetSpent);
+            }
+            if let Some(cycle) = cycle {
+                return Ok(Some(self.transactions(&cycle)));
             }
         }
     }
