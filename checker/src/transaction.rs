@@ -141,7 +141,6 @@ use std::collections::BTreeMap;
 use crate::budget::Budget;
 use crate::history::History;
 use crate::verdict::Validity;
-use describe::TransactionText;
 use effort::Effort;
 use first_value::Assumption;
 use graph::Graph;
@@ -269,7 +268,7 @@ fn undecided(
     }
     let what = objects.log.kind().objects();
     if let Some(index) = objects.foreign {
-        let who = TransactionText(objects.log).who(index);
+        let who = objects.log.process(index);
         reasons.push(format!(
             "a transaction of {who} has a step that is none of {what}"
         ));
@@ -330,7 +329,7 @@ impl Serializability {
                 Kind::ListAppend => list::compare_reads,
                 Kind::RwRegister => register::compare_reads,
             };
-            let held = compare_reads(object, log, happened, effort, violations);
+            let held = compare_reads(object, happened, effort, violations);
             self.unwritten += usize::from(held);
         }
         let compared = format!("reads of all {total} {what} were compared, cycles are left open");

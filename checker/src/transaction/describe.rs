@@ -1,6 +1,7 @@
 //! Transactions, and what they saw, in words.
 
 use super::log::{ObservedValue, OutcomeKind, TransactionLog};
+use super::reason::Reasons;
 use super::{Elements, Kind, Step};
 
 /// So many elements of a list are written out; of a longer one its end.
@@ -10,9 +11,15 @@ pub(crate) const TRANSACTIONS_MAX: usize = 12;
 /// So many steps of a transaction are written out.
 const STEPS_MAX: usize = 12;
 
-/// How transactions are told.
+/// An edge of a cycle that is to be explained.
 #[derive(Clone, Copy)]
-pub(super) struct TransactionText<'h>(pub(super) &'h TransactionLog);
+pub(super) struct NamedEdge<'n> {
+    /// The two transactions, by their indices in the log.
+    pub(super) indices: (u32, u32),
+    /// What the message calls them: `T1`, `T2`.
+    pub(super) names: (&'n str, &'n str),
+    pub(super) why: Reasons,
+}
 
 /// What a kind of violation is, for somebody who does not know its name.
 pub(super) fn title(kind: &str) -> String {
@@ -45,86 +52,72 @@ pub(super) fn title(kind: &str) -> String {
     format!("{title}{order}")
 }
 
-impl TransactionText<'_> {
-    /// `[1, 2]`; of a long list how much there is, and its end.
-    pub(super) fn list(elements: &Elements) -> String {
-        let length = elements.len();
-        let left_out = match length > ELEMENTS_MAX {
-            true => length - ELEMENTS_MAX / 2,
-            false => 0,
-        };
-        let mut words: Vec<String> = Vec::new();
-        if left_out > 0 {
-            words.push(format!("({left_out} more)"));
-        }
-        words.extend(elements.iter().skip(left_out).map(|one| one.to_string()));
-        format!("[{}]", words.join(", "))
+/// `[1, 2]`; of a long list how much there is, and its end.
+pub(super) fn in_brackets(elements: &Elements) -> String {
+    let length = elements.len();
+    let left_out = match length > ELEMENTS_MAX {
+        true => length - ELEMENTS_MAX / 2,
+        false => 0,
+    };
+    let mut words: Vec<String> = Vec::new();
+    if left_out > 0 {
+        words.push(format!("({left_out} more)"));
     }
+    words.extend(elements.iter().skip(left_out).map(|one| one.to_string()));
+    format!("[{}]", words.join(", "))
+}
 
-    /// A register's value, or that it has none.
-    pub(super) fn value(value: Option<i64>) -> String {
-        value.map_or_else(|| "nil".to_owned(), |value| value.to_string())
+/// A register's value, or that it has none.
+pub(super) fn or_nil(value: Option<i64>) -> String {
+    value.map_or_else(|| "nil".to_owned(), |value| value.to_string())
+}
+
+/// What a read saw of the object of that number.
+pub(super) fn seen(log: &TransactionLog, object: u32, seen: ObservedValue) -> String {
+    match seen {
+        ObservedValue::List(version) => in_brackets(&log.versions(object).elements(version)),
+        ObservedValue::Value(value) => or_nil(value),
     }
+}
 
-    /// Whose transaction that is.
-    pub(super) fn who(self, index: u32) -> String {
-        self.0.process(index).to_string()
-    }
-
-    /// What a read saw of the object of that number.
-    pub(super) fn seen(self, object: u32, seen: ObservedValue) -> String {
-        match seen {
-            ObservedValue::List(version) => {
-                TransactionText::list(&self.0.versions(object).elements(version))
-            }
-            ObservedValue::Value(value) => TransactionText::value(value),
-        }
-    }
-
-    fn step(self, step: &Step) -> String {
-        match step {
-            Step::Append(name, value) => format!("append {name} {value}"),
-            Step::Write(name, value) => format!("write {name} {value}"),
-            Step::Read(name, Some(seen)) => {
-                let seen = match self.0.kind() {
-                    Kind::ListAppend => TransactionText::list(seen),
-                    Kind::RwRegister => TransactionText::value(seen.iter().next()),
-                };
-                format!("read {name} → {seen}")
-            }
-            Step::Read(name, None) => format!("read {name}"),
-        }
-    }
-
-    /// `T1 is p3's (append x 1)`, `T2 is p4's (read x → [1]), whose result is unknown`, each on a
-    /// line.
-    pub(super) fn introduce(self, indices: &[u32]) -> String {
-        let first = (1..).zip(indices).take(TRANSACTIONS_MAX);
-        let each = first.map(|(number, index)| {
-            let all = self.0.steps(*index);
-            let mut words: Vec<String> = all
-                .iter()
-                .take(STEPS_MAX)
-                .map(|step| self.step(step))
-                .collect();
-            if all.len() > STEPS_MAX {
-                words.push(format!("{} more steps", all.len() - STEPS_MAX));
-            }
-            let ended = match self.0.outcome(*index) {
-                OutcomeKind::Ok => "",
-                OutcomeKind::Fail => ", which certainly failed",
-                OutcomeKind::Info => ", whose result is unknown",
+fn step(log: &TransactionLog, step: &Step) -> String {
+    match step {
+        Step::Append(name, value) => format!("append {name} {value}"),
+        Step::Write(name, value) => format!("write {name} {value}"),
+        Step::Read(name, Some(seen)) => {
+            let seen = match log.kind() {
+                Kind::ListAppend => in_brackets(seen),
+                Kind::RwRegister => or_nil(seen.iter().next()),
             };
-            let who = self.who(*index);
-            format!("T{number} is {who}'s ({}){ended}", words.join(", "))
-        });
-        let mut each: Vec<String> = each.collect();
-        if indices.len() > TRANSACTIONS_MAX {
-            each.push(format!(
-                "There are {} more",
-                indices.len() - TRANSACTIONS_MAX
-            ));
+            format!("read {name} → {seen}")
         }
-        each.join(".\n")
+        Step::Read(name, None) => format!("read {name}"),
     }
+}
+
+/// `T1 is p3's (append x 1)`, `T2 is p4's (read x → [1]), whose result is unknown`, each on a
+/// line.
+pub(super) fn introduce(log: &TransactionLog, indices: &[u32]) -> String {
+    let first = (1..).zip(indices).take(TRANSACTIONS_MAX);
+    let each = first.map(|(number, index)| {
+        let all = log.steps(*index);
+        let first = all.iter().take(STEPS_MAX);
+        let mut words: Vec<String> = first.map(|one| step(log, one)).collect();
+        if all.len() > STEPS_MAX {
+            words.push(format!("{} more steps", all.len() - STEPS_MAX));
+        }
+        let ended = match log.outcome(*index) {
+            OutcomeKind::Ok => "",
+            OutcomeKind::Fail => ", which certainly failed",
+            OutcomeKind::Info => ", whose result is unknown",
+        };
+        let who = log.process(*index);
+        format!("T{number} is {who}'s ({}){ended}", words.join(", "))
+    });
+    let mut each: Vec<String> = each.collect();
+    if indices.len() > TRANSACTIONS_MAX {
+        let more = indices.len() - TRANSACTIONS_MAX;
+        each.push(format!("There are {more} more"));
+    }
+    each.join(".\n")
 }

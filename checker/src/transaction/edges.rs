@@ -26,8 +26,8 @@ pub(super) fn visit_edges(
             break;
         }
         match log.kind() {
-            Kind::ListAppend => list::edges(object, log, happened, effort, &mut edges),
-            Kind::RwRegister => register::edges(object, log, happened, effort, &mut edges),
+            Kind::ListAppend => list::edges(object, happened, effort, &mut edges),
+            Kind::RwRegister => register::edges(object, happened, effort, &mut edges),
         }
     }
     if allowed.meets(Reasons::PROCESS) {

@@ -47,13 +47,13 @@ pub(super) fn mark(objects: &mut ObjectHistories<'_>) {
                 let again = declared.iter().filter(|value| object.is_written(*value));
                 again.filter(is_read).collect()
             }
-            (None, Kind::RwRegister) => object.first_of_register(log).into_iter().collect(),
+            (None, Kind::RwRegister) => object.first_of_register().into_iter().collect(),
             (None, Kind::ListAppend) => Vec::new(),
         };
         object.is_zero_open = log.kind() == Kind::RwRegister
             && object.declared.is_none()
             && object.is_written(0)
-            && object.is_read_before_any_commit(log, 0)
+            && object.is_read_before_any_commit(0)
             && !object.has_unwritten();
         object.is_ambiguous |= object.is_first_open();
     }
@@ -69,9 +69,8 @@ fn precedes(log: &TransactionLog, reader: u32, writer: u32) -> bool {
 impl ObjectHistory<'_> {
     /// All writes of that value.
     fn writes_with(&self, value: i64) -> &[u32] {
-        let value_at = |at: &u32| self.writes[*at as usize].value;
-        let begin = self.by_value.partition_point(|at| value_at(at) < value);
-        let end = self.by_value.partition_point(|at| value_at(at) <= value);
+        let begin = self.by_value.partition_point(|at| self.value(*at) < value);
+        let end = self.by_value.partition_point(|at| self.value(*at) <= value);
         &self.by_value[begin..end]
     }
 
@@ -96,13 +95,14 @@ impl ObjectHistory<'_> {
     }
 
     /// True where everybody who wrote that value did so later.
-    fn is_read_first(&self, log: &TransactionLog, reader: u32, value: i64) -> bool {
+    fn is_read_first(&self, reader: u32, value: i64) -> bool {
         let mut writes = self.writes_with(value).iter();
-        writes.all(|write| precedes(log, reader, self.writer(*write)))
+        writes.all(|write| precedes(self.log, reader, self.writer(*write)))
     }
 
     /// True where somebody read that value who had asked before any write was acknowledged.
-    fn is_read_before_any_commit(&self, log: &TransactionLog, value: i64) -> bool {
+    fn is_read_before_any_commit(&self, value: i64) -> bool {
+        let log = self.log;
         let writers = self.writes.iter().map(|write| write.writer);
         let committed = writers.filter(|writer| log.outcome(*writer) == OutcomeKind::Ok);
         let first = committed.min_by_key(|writer| log.returned(*writer));
@@ -113,27 +113,27 @@ impl ObjectHistory<'_> {
     }
 
     /// The values that were written to a register, and that it may have held at first.
-    fn ambiguous_values(&self, log: &TransactionLog) -> BTreeSet<i64> {
+    fn ambiguous_values(&self) -> BTreeSet<i64> {
         let mut values = BTreeSet::from_iter(self.first_again.iter().copied());
         values.extend(self.is_zero_open.then_some(0));
         if self.declared.is_none() {
-            values.extend(self.values_read_first(log));
+            values.extend(self.values_read_first());
         }
         values
     }
 
     /// What a register held at first and is written again.
-    fn first_of_register(&self, log: &TransactionLog) -> Option<i64> {
+    fn first_of_register(&self) -> Option<i64> {
         if self.has_unwritten() {
             return None;
         }
-        self.values_read_first(log).next()
+        self.values_read_first().next()
     }
 
     /// The values of a register that were read before anybody wrote them.
-    fn values_read_first(&self, log: &TransactionLog) -> impl Iterator<Item = i64> {
+    fn values_read_first(&self) -> impl Iterator<Item = i64> {
         let seen = self.values_read();
-        let early = seen.filter(|(reader, value)| self.is_read_first(log, *reader, *value));
+        let early = seen.filter(|(reader, value)| self.is_read_first(*reader, *value));
         early.map(|(_, value)| value)
     }
 
@@ -153,7 +153,6 @@ pub(super) fn told_apart(
 ) -> Option<TransactionLog> {
     let again = objects.all.iter().filter(|one| !one.first_again.is_empty());
     let apart = StepsApart {
-        log: objects.log,
         objects: again.map(|one| (one.name, one)).collect(),
         assumption,
         are_free: Cell::new(true),
@@ -167,11 +166,10 @@ pub(super) fn told_apart(
 /// The same transactions on registers, where a read that may be of a first value or of a later
 /// write has no result.
 pub(super) fn without_ambiguous_reads(objects: &ObjectHistories<'_>) -> TransactionLog {
-    let log = objects.log;
     let open = objects.all.iter().filter(|one| one.is_first_open());
-    let open = open.map(|one| (one.name, one.ambiguous_values(log)));
+    let open = open.map(|one| (one.name, one.ambiguous_values()));
     let ambiguous: BTreeMap<&Name, BTreeSet<i64>> = open.collect();
-    log.with_steps(|_, mut steps| {
+    objects.log.with_steps(|_, mut steps| {
         for step in &mut steps {
             if let Step::Read(name, seen) = step
                 && let Some(values) = ambiguous.get(name)
@@ -189,7 +187,6 @@ fn own_value(write: usize) -> i64 {
 }
 
 struct StepsApart<'a, 'h> {
-    log: &'h TransactionLog,
     /// Those whose first value was written again.
     objects: BTreeMap<&'h Name, &'a ObjectHistory<'h>>,
     assumption: Assumption,
@@ -216,7 +213,7 @@ impl StepsApart<'_, '_> {
                 }
                 Step::Read(name, Some(seen)) => {
                     seen.iter().for_each(|value| self.look(object, value));
-                    let seen = match self.log.kind() {
+                    let seen = match object.log.kind() {
                         Kind::ListAppend => object.list_apart(&seen),
                         Kind::RwRegister => {
                             let values = seen.iter();
@@ -256,7 +253,7 @@ impl StepsApart<'_, '_> {
     fn seen(&self, object: &ObjectHistory<'_>, reader: u32, value: i64, own: &[usize]) -> i64 {
         let own = own.last().copied();
         let own = own.filter(|own| object.writes[*own].value == value);
-        let write = own.or_else(|| object.seen_by(self.log, reader, value, self.assumption));
+        let write = own.or_else(|| object.seen_by(reader, value, self.assumption));
         object.apart(value, write)
     }
 }
@@ -269,13 +266,8 @@ impl ObjectHistory<'_> {
     }
 
     /// Whose write of a first value that transaction saw; nobody's where it was the first.
-    fn seen_by(
-        &self,
-        log: &TransactionLog,
-        reader: u32,
-        value: i64,
-        assumption: Assumption,
-    ) -> Option<usize> {
+    fn seen_by(&self, reader: u32, value: i64, assumption: Assumption) -> Option<usize> {
+        let log = self.log;
         let can_be_seen = |write: &&u32| {
             let writer = self.writer(**write);
             let is_seen = match assumption {
@@ -284,7 +276,7 @@ impl ObjectHistory<'_> {
                     .returned(writer)
                     .is_some_and(|at| at <= log.invoked(reader)),
             };
-            is_seen && writer != reader && log.outcome(writer) != OutcomeKind::Fail
+            is_seen && writer != reader && !self.has_failed(**write)
         };
         let writes = self.writes_with(value).iter();
         let last = writes.filter(can_be_seen).max_by_key(|write| **write);

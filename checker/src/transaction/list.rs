@@ -24,7 +24,7 @@ mod explain_edge;
 
 use super::edge_visitor::EdgeVisitor;
 use super::effort::Effort;
-use super::log::{OutcomeKind, TransactionLog};
+use super::log::OutcomeKind;
 use super::object::{ExternalRead, NONE, ObjectHistory};
 use super::reason::Reasons;
 use super::versions::Version;
@@ -38,7 +38,6 @@ pub(super) use explain_edge::explain_edge;
 /// certainly happened. True where only reads show that something was in it at first.
 pub(super) fn compare_reads(
     object: &mut ObjectHistory<'_>,
-    log: &TransactionLog,
     happened: &mut [bool],
     effort: &Effort,
     violations: &mut Violations,
@@ -46,7 +45,8 @@ pub(super) fn compare_reads(
     let Some(version) = longest(object) else {
         return false;
     };
-    let longest = object.versions.elements(version);
+    let versions = object.versions();
+    let longest = versions.elements(version);
     let order = longest.iter();
     object.order = order
         .map(|value| object.write_of(value).unwrap_or(NONE))
@@ -59,7 +59,7 @@ pub(super) fn compare_reads(
     let (mut odd, counts) = (Vec::new(), longest.counts());
     for (at, read) in object.reads.iter_mut().enumerate() {
         effort.tick();
-        if object.versions.is_beginning(read.version(), version) {
+        if versions.is_beginning(read.version(), version) {
             read.length = counts[read.version().size()] - read.own;
         } else {
             odd.push(at);
@@ -67,7 +67,6 @@ pub(super) fn compare_reads(
     }
     let list = ListAnomalies {
         object,
-        log,
         longest: &longest,
     };
     list.report(&odd, happened, violations);
@@ -83,7 +82,6 @@ fn longest(object: &ObjectHistory<'_>) -> Option<Version> {
 /// The edges of one list.
 pub(super) fn edges(
     object: &ObjectHistory<'_>,
-    log: &TransactionLog,
     happened: &[bool],
     effort: &Effort,
     edges: &mut EdgeVisitor<'_>,
@@ -91,10 +89,8 @@ pub(super) fn edges(
     if object.is_doubled {
         return;
     }
-    let usable = |write: u32| {
-        let index = (write != NONE).then(|| object.writer(write));
-        index.filter(|index| log.outcome(*index) != OutcomeKind::Fail)
-    };
+    let usable =
+        |write: u32| (write != NONE && !object.has_failed(write)).then(|| object.writer(write));
     let order: Vec<Option<u32>> = object.order.iter().map(|write| usable(*write)).collect();
     let known: Vec<u32> = order.iter().flatten().copied().collect();
     for pair in known.windows(2) {
@@ -105,12 +101,8 @@ pub(super) fn edges(
     for (at, writer) in order.iter().enumerate().rev() {
         next[at] = writer.or(next[at + 1]);
     }
-    let mut at_end: Vec<(u32, Reasons)> = known
-        .last()
-        .map(|last| (*last, Reasons::WW))
-        .into_iter()
-        .collect();
-    for read in object.reads.iter().filter(|read| read.length != NONE) {
+    let mut at_end = Vec::from_iter(known.last().map(|last| (*last, Reasons::WW)));
+    for read in object.ordered_reads() {
         effort.tick();
         let length = read.length as usize;
         if let Some(last) = length.checked_sub(1).and_then(|last| order[last]) {
@@ -121,7 +113,7 @@ pub(super) fn edges(
             None => at_end.push((read.reader, Reasons::RW)),
         }
     }
-    let unseen = unseen(object, log, happened);
+    let unseen = unseen(object, happened);
     if !unseen.is_empty() {
         // Who wrote the last that was seen may have read it too: the stronger reason first.
         at_end.sort_indirectly(|(index, why)| (*index, *why == Reasons::RW));
@@ -131,15 +123,12 @@ pub(super) fn edges(
 }
 
 /// The transactions that certainly appended what no read shows, each once, in order.
-pub(super) fn unseen(
-    object: &ObjectHistory<'_>,
-    log: &TransactionLog,
-    happened: &[bool],
-) -> Vec<u32> {
+pub(super) fn unseen(object: &ObjectHistory<'_>, happened: &[bool]) -> Vec<u32> {
     let unseen = object.writes.iter().zip(object.positions());
     let unseen = unseen.filter(|(_, at)| *at == NONE);
     let mut indices: Vec<u32> = unseen.map(|(write, _)| write.writer).collect();
     indices.dedup();
+    let log = object.log;
     indices.retain(|index| happened[*index as usize] && log.outcome(*index) != OutcomeKind::Fail);
     indices
 }

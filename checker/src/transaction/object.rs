@@ -11,7 +11,7 @@
 //! in every serial order, for nobody else does anything meanwhile. Only the first read tells of
 //! others, and of a list that the transaction had appended to before only the part before that.
 
-use super::describe::TransactionText;
+use super::describe::{self, in_brackets, or_nil};
 use super::effort::Effort;
 use super::first_value;
 use super::level::Level;
@@ -44,7 +44,9 @@ pub(super) struct ExternalRead {
 /// One list or register.
 pub(super) struct ObjectHistory<'h> {
     pub(super) name: &'h Name,
-    pub(super) versions: &'h Versions,
+    pub(super) log: &'h TransactionLog,
+    /// By which the log knows it.
+    pub(super) number: u32,
     /// In the order of transactions, and of their steps.
     pub(super) writes: Vec<Write>,
     /// In the order of transactions.
@@ -98,11 +100,6 @@ impl ExternalRead {
         Version::unpacked(self.seen)
     }
 
-    /// How many elements of a list's order, its own included.
-    pub(super) fn count(&self) -> usize {
-        (self.length + self.own) as usize
-    }
-
     /// Of a register.
     pub(super) fn value(&self) -> Option<i64> {
         (self.length > 0).then(|| i64::from_le_bytes(self.seen))
@@ -138,7 +135,7 @@ impl<'h> ObjectHistories<'h> {
             effort.hold(size_of::<u32>() * object.writes.len());
             effort.tick();
             object.own_accesses = OwnAccesses::default();
-            object.index(log);
+            object.index();
         }
         if !log.is_apart() {
             first_value::mark(&mut objects);
@@ -178,7 +175,7 @@ impl<'h> ObjectHistories<'h> {
                 if let Err((did, level)) = fits {
                     violations.push_at("internal", level, || {
                         let name = log.name(number);
-                        let seen = TransactionText(log).seen(number, seen);
+                        let seen = describe::seen(log, number, seen);
                         let message = format!("T1 {did} {name}, and then read it as {seen}");
                         (vec![index], message)
                     });
@@ -195,7 +192,8 @@ impl<'h> ObjectHistories<'h> {
             effort.hold(size_of::<ObjectHistory>() + size_of::<u32>());
             self.all.push(ObjectHistory {
                 name: self.log.name(number),
-                versions: self.log.versions(number),
+                log: self.log,
+                number,
                 writes: Vec::new(),
                 reads: Vec::new(),
                 by_value: Vec::new(),
@@ -213,18 +211,18 @@ impl<'h> ObjectHistories<'h> {
         &mut self.all[*index as usize]
     }
 
-    /// The object of that step, if it was looked at.
-    pub(super) fn get(&self, step: LoggedStep) -> Option<&ObjectHistory<'h>> {
-        self.numbered(step.object)
-    }
-
     /// The object to which the log gives that number, if it was looked at.
     pub(super) fn numbered(&self, number: u32) -> Option<&ObjectHistory<'h>> {
         self.all.get(self.indices[number as usize] as usize)
     }
+
+    /// The same, unless nobody can tell who wrote what was read of it.
+    pub(super) fn judged(&self, number: u32) -> Option<&ObjectHistory<'h>> {
+        self.numbered(number).filter(|object| !object.is_ambiguous)
+    }
 }
 
-impl ObjectHistory<'_> {
+impl<'h> ObjectHistory<'h> {
     fn own_accesses_of(&mut self, index: u32) -> &mut OwnAccesses {
         let own = &mut self.own_accesses;
         if own.index != Some(index) {
@@ -262,8 +260,8 @@ impl ObjectHistory<'_> {
         written: &[i64],
         seen: Version,
     ) -> Result<(), (String, Level)> {
-        let seen = self.versions.elements(seen);
-        let before = before.map(|before| self.versions.elements(before));
+        let seen = self.versions().elements(seen);
+        let before = before.map(|before| self.versions().elements(before));
         let kept = match &before {
             None => seen.len().saturating_sub(written.len()),
             Some(before) => before.len(),
@@ -272,14 +270,14 @@ impl ObjectHistory<'_> {
         if base.chain(written.iter().copied()).eq(seen.iter()) {
             return Ok(());
         }
-        let appended = TransactionText::list(&Elements::from(written));
+        let appended = in_brackets(&Elements::from(written));
         // What others did meanwhile may be seen where reads need not be of one moment.
         let is_own_there = written.iter().all(|own| seen.iter().any(|one| one == *own));
         let level = match is_own_there {
             true => Level::SnapshotIsolation,
             false => Level::ReadUncommitted,
         };
-        let did = match before.as_ref().map(TransactionText::list) {
+        let did = match before.as_ref().map(in_brackets) {
             None => format!("appended {appended} to"),
             Some(before) if written.is_empty() => format!("had read {before} in"),
             Some(before) => format!("had read {before} in and appended {appended} to"),
@@ -297,7 +295,7 @@ impl ObjectHistory<'_> {
             (None, Some(ObservedValue::Value(before))) if before == seen => Ok(()),
             (None, Some(ObservedValue::Value(before))) => {
                 self.read_again.extend(seen.map(|value| (index, value)));
-                let did = format!("had read {} in", TransactionText::value(before));
+                let did = format!("had read {} in", or_nil(before));
                 Err((did, Level::SnapshotIsolation))
             }
             (None, _) => {
@@ -319,29 +317,29 @@ impl ObjectHistory<'_> {
     }
 
     /// True of a list whose reads tell what it held at first: an excerpt never appends to it.
-    pub(super) fn is_preloaded(&self, log: &TransactionLog) -> bool {
-        log.initial_contents.is_excerpt && self.declared.is_none() && self.writes.is_empty()
+    pub(super) fn is_preloaded(&self) -> bool {
+        self.log.initial_contents.is_excerpt && self.declared.is_none() && self.writes.is_empty()
+    }
+
+    /// All that was seen of a list.
+    pub(super) fn versions(&self) -> &'h Versions {
+        self.log.versions(self.number)
     }
 
     /// What that read saw of a list.
     pub(super) fn seen(&self, read: &ExternalRead) -> Elements {
-        self.versions.elements(read.version())
+        self.versions().elements(read.version())
     }
 
     /// Sorts the writes by their values, and looks for values that were written twice.
-    fn index(&mut self, log: &TransactionLog) {
+    fn index(&mut self) {
         let count = u32::try_from(self.writes.len()).expect("there are fewer than 2^32 writes");
-        let writes = &self.writes;
         let mut by_value: Vec<u32> = (0..count).collect();
-        by_value.sort_by_key(|at| writes[*at as usize].value);
-        let fails = |at: u32| log.outcome(writes[at as usize].writer) == OutcomeKind::Fail;
-        let value = |at: u32| writes[at as usize].value;
-        if by_value
-            .windows(2)
-            .any(|pair| value(pair[0]) == value(pair[1]))
-        {
-            by_value.sort_by_key(|at| (value(*at), !fails(*at)));
-            let is_twice = |pair: &[u32]| value(pair[0]) == value(pair[1]) && !fails(pair[0]);
+        by_value.sort_by_key(|at| self.value(*at));
+        let is_same = |pair: &[u32]| self.value(pair[0]) == self.value(pair[1]);
+        if by_value.windows(2).any(is_same) {
+            by_value.sort_by_key(|at| (self.value(*at), !self.has_failed(*at)));
+            let is_twice = |pair: &[u32]| is_same(pair) && !self.has_failed(pair[0]);
             self.is_ambiguous = by_value.windows(2).any(is_twice);
         }
         self.by_value = by_value;
@@ -349,15 +347,24 @@ impl ObjectHistory<'_> {
 
     /// The write of that value, as an index into `writes`: of several one that may have happened.
     pub(super) fn write_of(&self, value: i64) -> Option<u32> {
-        let value_at = |at: &u32| self.writes[*at as usize].value;
-        let end = self.by_value.partition_point(|at| value_at(at) <= value);
+        let end = self.by_value.partition_point(|at| self.value(*at) <= value);
         let last = *self.by_value.get(end.checked_sub(1)?)?;
-        (value_at(&last) == value).then_some(last)
+        (self.value(last) == value).then_some(last)
     }
 
     /// The transaction of that write.
     pub(super) fn writer(&self, write: u32) -> u32 {
         self.writes[write as usize].writer
+    }
+
+    /// What it wrote.
+    pub(super) fn value(&self, write: u32) -> i64 {
+        self.writes[write as usize].value
+    }
+
+    /// True where its transaction certainly failed.
+    pub(super) fn has_failed(&self, write: u32) -> bool {
+        self.log.outcome(self.writer(write)) == OutcomeKind::Fail
     }
 
     /// True where its transaction wrote nothing more to this object.
@@ -389,6 +396,17 @@ impl ObjectHistory<'_> {
         let count = u32::try_from(self.writes.len()).expect("there are fewer than 2^32 writes");
         let start = u32::try_from(start).expect("below their count");
         (start..count).take_while(move |at| self.writer(*at) == index)
+    }
+
+    /// The first read of a list that shows the element at that position of its order.
+    pub(super) fn read_at(&self, at: usize) -> Option<&ExternalRead> {
+        let mut reads = self.ordered_reads();
+        reads.find(|read| (read.length + read.own) as usize > at)
+    }
+
+    /// The reads of a list that are a beginning of its longest.
+    pub(super) fn ordered_reads(&self) -> impl Iterator<Item = &ExternalRead> {
+        self.reads.iter().filter(|read| read.length != NONE)
     }
 
     /// What that transaction saw of others here.

@@ -22,10 +22,10 @@ mod clock;
 
 use std::collections::BTreeMap;
 
-use super::describe::TransactionText;
+use super::describe::{NamedEdge, or_nil};
 use super::edge_visitor::EdgeVisitor;
 use super::effort::Effort;
-use super::log::{OutcomeKind, TransactionLog};
+use super::log::OutcomeKind;
 use super::object::ObjectHistory;
 use super::reason::Reasons;
 use super::violations::Violations;
@@ -34,7 +34,6 @@ use super::violations::Violations;
 /// certainly happened. True where only reads show what was there at first, and it is not nil.
 pub(super) fn compare_reads(
     object: &mut ObjectHistory<'_>,
-    log: &TransactionLog,
     happened: &mut [bool],
     effort: &Effort,
     violations: &mut Violations,
@@ -51,7 +50,7 @@ pub(super) fn compare_reads(
             continue;
         };
         let writer = object.writer(write);
-        if log.outcome(writer) == OutcomeKind::Fail {
+        if object.has_failed(write) {
             violations.push("G1a", || {
                 let message = format!("T2 read {value} from {name}, which T1 wrote, and T1 failed");
                 (vec![writer, reader], message)
@@ -83,7 +82,7 @@ pub(super) fn compare_reads(
         None => garbage(object, &unwritten, violations),
     }
     object.initial = declared.or(unwritten.keys().next().copied());
-    lost_updates(object, log, violations);
+    lost_updates(object, violations);
     let mut again = object.read_again.iter();
     let is_read = unwritten.keys().any(Option::is_some)
         || again.any(|(_, value)| object.write_of(*value).is_none());
@@ -100,7 +99,7 @@ fn unexpected(
     for (seen, reader) in unwritten.iter().filter(|(seen, _)| **seen != first) {
         violations.push("garbage-read", || {
             let name = object.name;
-            let (seen, first) = (TransactionText::value(*seen), TransactionText::value(first));
+            let (seen, first) = (or_nil(*seen), or_nil(first));
             let message = format!("T1 read {seen} from {name}: it held {first} at first");
             (vec![*reader], message)
         });
@@ -119,10 +118,7 @@ fn garbage(
     };
     for (second, other) in values {
         violations.push("garbage-read", || {
-            let (first, second) = (
-                TransactionText::value(*first),
-                TransactionText::value(*second),
-            );
+            let (first, second) = (or_nil(*first), or_nil(*second));
             let message = format!(
                 "T1 read {first} and T2 {second} from {name}: nobody wrote either, and \
                  only one can have been there at first"
@@ -134,12 +130,11 @@ fn garbage(
 
 /// Who read each value, or what was there at first, and then wrote; in the order of transactions. A
 /// value is left out that came from nowhere, or whose writer failed.
-fn updates(object: &ObjectHistory<'_>, log: &TransactionLog) -> BTreeMap<Option<i64>, Vec<u32>> {
+fn updates(object: &ObjectHistory<'_>) -> BTreeMap<Option<i64>, Vec<u32>> {
     let mut updates: BTreeMap<Option<i64>, Vec<u32>> = BTreeMap::new();
     for read in &object.reads {
         let seen = read.value();
-        if origin_of(object, log, seen) != ValueOrigin::Nobody && object.is_written_by(read.reader)
-        {
+        if origin_of(object, seen) != ValueOrigin::Nobody && object.is_written_by(read.reader) {
             updates.entry(seen).or_default().push(read.reader);
         }
     }
@@ -156,24 +151,22 @@ enum ValueOrigin {
     Nobody,
 }
 
-fn origin_of(object: &ObjectHistory<'_>, log: &TransactionLog, seen: Option<i64>) -> ValueOrigin {
+fn origin_of(object: &ObjectHistory<'_>, seen: Option<i64>) -> ValueOrigin {
     if object.initial == Some(seen) {
         return ValueOrigin::Start;
     }
-    let writer = seen.and_then(|value| object.write_of(value));
-    let writer = writer.map(|write| object.writer(write));
-    match writer {
-        Some(writer) if log.outcome(writer) != OutcomeKind::Fail => ValueOrigin::Writer(writer),
+    match seen.and_then(|value| object.write_of(value)) {
+        Some(write) if !object.has_failed(write) => ValueOrigin::Writer(object.writer(write)),
         _ => ValueOrigin::Nobody,
     }
 }
 
-fn lost_updates(object: &ObjectHistory<'_>, log: &TransactionLog, violations: &mut Violations) {
+fn lost_updates(object: &ObjectHistory<'_>, violations: &mut Violations) {
     let name = object.name;
-    for (seen, updaters) in updates(object, log) {
+    for (seen, updaters) in updates(object) {
         for pair in updaters.windows(2) {
             violations.push("lost-update", || {
-                let seen = TransactionText::value(seen);
+                let seen = or_nil(seen);
                 let message = format!(
                     "Both wrote to {name} when it was {seen}: neither saw what the other did"
                 );
@@ -186,17 +179,16 @@ fn lost_updates(object: &ObjectHistory<'_>, log: &TransactionLog, violations: &m
 /// The edges of one register.
 pub(super) fn edges(
     object: &ObjectHistory<'_>,
-    log: &TransactionLog,
     happened: &[bool],
     effort: &Effort,
     edges: &mut EdgeVisitor<'_>,
 ) {
-    let updates = updates(object, log);
+    let updates = updates(object);
     let mut at_start = Vec::new();
     for read in &object.reads {
         effort.tick();
         let (reader, seen) = (read.reader, read.value());
-        match origin_of(object, log, seen) {
+        match origin_of(object, seen) {
             ValueOrigin::Nobody => continue,
             ValueOrigin::Start => at_start.push((reader, Reasons::RW)),
             ValueOrigin::Writer(writer) => {
@@ -210,25 +202,22 @@ pub(super) fn edges(
             // Of several updates one is lost: a cycle of each with the first says all of it.
             edges.connect(reader, *first, Reasons::RW);
             if reader == *first {
-                others
-                    .iter()
-                    .for_each(|other| edges.connect(reader, *other, Reasons::RW));
+                for other in others {
+                    edges.connect(reader, *other, Reasons::RW);
+                }
             }
         }
     }
-    edges.connect_all(&at_start, &writers(object, log, happened));
+    edges.connect_all(&at_start, &writers(object, happened));
     if edges.wants(Reasons::OVER) {
-        clock::edges(object, log, happened, edges);
+        clock::edges(object, happened, edges);
     }
 }
 
 /// Who read what somebody wrote, and who that was.
-pub(super) fn read_versions<'o>(
-    object: &'o ObjectHistory<'_>,
-    log: &'o TransactionLog,
-) -> impl Iterator<Item = (u32, u32)> + 'o {
+pub(super) fn read_versions(object: &ObjectHistory<'_>) -> impl Iterator<Item = (u32, u32)> {
     object.reads.iter().filter_map(|read| {
-        let ValueOrigin::Writer(writer) = origin_of(object, log, read.value()) else {
+        let ValueOrigin::Writer(writer) = origin_of(object, read.value()) else {
             return None;
         };
         (writer != read.reader).then_some((read.reader, writer))
@@ -236,30 +225,21 @@ pub(super) fn read_versions<'o>(
 }
 
 /// Who certainly wrote to it, each once, in order of invocation.
-pub(super) fn writers(
-    object: &ObjectHistory<'_>,
-    log: &TransactionLog,
-    happened: &[bool],
-) -> Vec<u32> {
+pub(super) fn writers(object: &ObjectHistory<'_>, happened: &[bool]) -> Vec<u32> {
     let mut writers: Vec<u32> = object.writes.iter().map(|write| write.writer).collect();
     writers.dedup();
+    let log = object.log;
     writers.retain(|index| happened[*index as usize] && log.outcome(*index) != OutcomeKind::Fail);
     writers
 }
 
-/// Why the transaction `from` came before `to` by what they did to this register, in words.
-pub(super) fn explain_edge(
-    object: &ObjectHistory<'_>,
-    words: TransactionText<'_>,
-    (from, to): (u32, u32),
-    names: (&str, &str),
-    why: Reasons,
-) -> Option<String> {
+/// Why the one transaction came before the other by what they did to this register, in words.
+pub(super) fn explain_edge(object: &ObjectHistory<'_>, edge: NamedEdge<'_>) -> Option<String> {
+    let why = edge.why;
     if why == Reasons::OVER || why == Reasons::MISSED {
-        return clock::explain_edge(object, words, (from, to), names, why);
+        return clock::explain_edge(object, edge);
     }
-    let (t, u, name) = (names.0, names.1, object.name);
-    let value = |write: u32| object.writes[write as usize].value;
+    let ((from, to), (t, u), name) = (edge.indices, edge.names, object.name);
     let seen = |index: u32| Some(object.read_of(index)?.value());
     let written = object.writes_of(to).next();
     if why == Reasons::WW || why == Reasons::WR {
@@ -267,13 +247,13 @@ pub(super) fn explain_edge(
         let is_theirs = object.writer(object.write_of(read)?) == from;
         return is_theirs.then(|| match written {
             Some(write) if why == Reasons::WW => {
-                let two = value(write);
+                let two = object.value(write);
                 format!("{t} wrote {read} to {name}, which {u} read and overwrote with {two}")
             }
             _ => format!("{t} wrote {read} to {name}, and {u} read it"),
         });
     }
-    let two = value(written?);
+    let two = object.value(written?);
     match (seen(from)?, seen(to)) {
         (None, _) => Some(format!("{t} read {name} as nil, and {u} wrote {two} to it")),
         (Some(one), Some(Some(other))) if one == other => Some(format!(

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Violation;
-use super::describe::{TransactionText, title};
+use super::describe::{introduce, title};
 use super::level::Level;
 use super::log::TransactionLog;
 use crate::history::OperationId;
@@ -53,7 +53,7 @@ impl<'h> Violations<'h> {
             return;
         }
         let (indices, message) = describe();
-        let who = TransactionText(self.log).introduce(&indices);
+        let who = introduce(self.log, &indices);
         let transactions = indices.iter().map(|index| OperationId(*index as usize));
         self.reported.push(Violation {
             kind: kind.into(),

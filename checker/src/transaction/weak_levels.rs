@@ -25,11 +25,11 @@ use petgraph::Direction;
 
 use super::Kind;
 use super::adjacency::{Adjacency, RowWriter};
-use super::describe::TransactionText;
+use super::describe;
 use super::effort::{BudgetSpent, Effort};
 use super::level::Level;
 use super::log::{LoggedStep, MicroOp, ObservedValue, OutcomeKind, TransactionLog};
-use super::object::ObjectHistories;
+use super::object::{ObjectHistories, ObjectHistory};
 use super::peel::take_out;
 
 /// What rules a level out: the kind of anomaly, its transactions, and a message.
@@ -53,6 +53,33 @@ pub(super) fn find_violation(
         Err(violation) => Ok(Some(violation)),
         Ok(()) => check.find_cycle(effort),
     }
+}
+
+/// A read that cannot be: at odds with what its transaction did itself (`internal`), or else one
+/// that fits into no order of versions.
+fn odd_read(
+    kind: &'static str,
+    object: &ObjectHistory<'_>,
+    reader: u32,
+    seen: ObservedValue,
+) -> LevelViolation {
+    let why = match kind {
+        "internal" => "is not what it did itself",
+        _ => "goes with nothing else",
+    };
+    let seen = describe::seen(object.log, object.number, seen);
+    let message = format!("T1 read {} as {seen}, which {why}", object.name);
+    (kind, vec![reader], message)
+}
+
+/// A read of that write, whose transaction failed (G1a) or else wrote more there (G1b).
+fn dirty_read(object: &ObjectHistory<'_>, write: u32, reader: u32) -> LevelViolation {
+    let (kind, why) = match object.has_failed(write) {
+        true => ("G1a", "T1 failed"),
+        false => ("G1b", "T1 wrote more there itself"),
+    };
+    let message = format!("T2 read the {} of T1, and {why}", object.value(write));
+    (kind, vec![object.writer(write), reader], message)
 }
 
 /// Which transactions come before which at one of these levels.
@@ -124,50 +151,6 @@ impl<'h> WeakLevelCheck<'h> {
             }
         }
         Ok(())
-    }
-
-    /// A transaction read something at odds with what it did itself.
-    fn internal(&self, index: u32, object: u32, seen: ObservedValue) -> LevelViolation {
-        let words = TransactionText(self.log);
-        let name = self.log.name(object);
-        let seen = words.seen(object, seen);
-        let message = format!("T1 read {name} as {seen}, which is not what it did itself");
-        ("internal", vec![index], message)
-    }
-
-    /// A transaction read what fits into no order of versions.
-    fn unordered(
-        &self,
-        kind: &'static str,
-        index: u32,
-        object: u32,
-        seen: ObservedValue,
-    ) -> LevelViolation {
-        let words = TransactionText(self.log);
-        let name = self.log.name(object);
-        let seen = words.seen(object, seen);
-        let message = format!("T1 read {name} as {seen}, which goes with nothing else");
-        (kind, vec![index], message)
-    }
-
-    /// A transaction read what a failed one wrote (G1a), or what its writer then overwrote (G1b).
-    fn dirty_read(
-        &self,
-        kind: &'static str,
-        writer: u32,
-        reader: u32,
-        value: i64,
-    ) -> LevelViolation {
-        let indices = vec![writer, reader];
-        let why = match kind {
-            "G1a" => "T1 failed",
-            _ => "T1 wrote more there itself",
-        };
-        (
-            kind,
-            indices,
-            format!("T2 read the {value} of T1, and {why}"),
-        )
     }
 
     /// A cycle of transactions, each of which comes before the next, if there is one.

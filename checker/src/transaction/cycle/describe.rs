@@ -1,6 +1,6 @@
 //! The name of the anomaly that a cycle is, and its description in words.
 
-use super::super::describe::{TRANSACTIONS_MAX, TransactionText};
+use super::super::describe::{NamedEdge, TRANSACTIONS_MAX};
 use super::super::object::ObjectHistories;
 use super::super::reason::Reasons;
 use super::super::{Kind, list, register};
@@ -33,8 +33,6 @@ pub(super) fn anomaly_name(cycle: &Cycle) -> String {
 
 /// Why each came before the next.
 pub(super) fn describe(objects: &ObjectHistories<'_>, cycle: &Cycle) -> String {
-    let indices: Vec<u32> = cycle.iter().map(|(index, _)| *index).collect();
-    let words = TransactionText(objects.log);
     let mut parts = Vec::new();
     for (at, (from, why)) in cycle.iter().enumerate() {
         // Of a long one its beginning, and what closes it.
@@ -42,15 +40,17 @@ pub(super) fn describe(objects: &ObjectHistories<'_>, cycle: &Cycle) -> String {
             continue;
         }
         let next = (at + 1) % cycle.len();
-        let names = (format!("T{}", at + 1), format!("T{}", next + 1));
-        let (t, u) = (names.0.as_str(), names.1.as_str());
-        let reason = explain_edge(objects, words, (*from, indices[next]), (t, u), *why);
+        let (t, u) = (format!("T{}", at + 1), format!("T{}", next + 1));
+        let edge = NamedEdge {
+            indices: (*from, cycle[next].0),
+            names: (&t, &u),
+            why: *why,
+        };
+        let reason = explain_edge(objects, edge);
         parts.push(format!("{t} came before {u}: {reason}"));
     }
-    parts.push(format!(
-        "So {}: no order is like that",
-        chain_of_names(cycle.len())
-    ));
+    let chain = chain_of_names(cycle.len());
+    parts.push(format!("So {chain}: no order is like that"));
     parts.join(".\n")
 }
 
@@ -66,29 +66,22 @@ fn chain_of_names(length: usize) -> String {
     names.join(" before ")
 }
 
-fn explain_edge(
-    objects: &ObjectHistories<'_>,
-    words: TransactionText<'_>,
-    indices: (u32, u32),
-    (t, u): (&str, &str),
-    why: Reasons,
-) -> String {
-    let (from, to) = indices;
-    if why == Reasons::PROCESS {
-        return format!("{} did {t} and then {u}", words.who(from));
+fn explain_edge(objects: &ObjectHistories<'_>, edge: NamedEdge<'_>) -> String {
+    let ((from, to), (t, u), log) = (edge.indices, edge.names, objects.log);
+    if edge.why == Reasons::PROCESS {
+        return format!("{} did {t} and then {u}", log.process(from));
     }
-    let log = objects.log;
-    if why == Reasons::TIME {
+    if edge.why == Reasons::TIME {
         let completed = log.returned(from);
         let completed = completed.map_or(String::new(), |at| format!(" ({at})"));
         let invoked = log.invoked(to);
         return format!("{t} had completed{completed} before {u} was invoked ({invoked})");
     }
     let touched = log.logged_steps(to).into_iter();
-    let mut touched = touched.filter_map(|step| objects.get(step));
+    let mut touched = touched.filter_map(|step| objects.numbered(step.object));
     let explanation = touched.find_map(|object| match log.kind() {
-        Kind::ListAppend => list::explain_edge(object, words, indices, (t, u), why),
-        Kind::RwRegister => register::explain_edge(object, words, indices, (t, u), why),
+        Kind::ListAppend => list::explain_edge(object, edge),
+        Kind::RwRegister => register::explain_edge(object, edge),
     });
     explanation.unwrap_or_else(|| UNEXPLAINED.to_owned())
 }

@@ -7,15 +7,13 @@
 //! ```
 
 use super::super::Elements;
-use super::super::describe::TransactionText;
-use super::super::log::{OutcomeKind, TransactionLog};
+use super::super::describe::in_brackets;
 use super::super::object::{ExternalRead, NONE, ObjectHistory};
 use super::super::violations::Violations;
 
 /// Looks for anomalies in the reads of a list, whose longest read is `longest`.
 pub(super) struct ListAnomalies<'a, 'h> {
     pub(super) object: &'a ObjectHistory<'h>,
-    pub(super) log: &'a TransactionLog,
     pub(super) longest: &'a Elements,
 }
 
@@ -48,10 +46,7 @@ impl<'h> ListAnomalies<'_, 'h> {
         for read in odd.iter().map(|at| &object.reads[*at]) {
             violations.push("incompatible-order", || {
                 let reader = self.reader(self.longest.len().saturating_sub(1));
-                let (longest, seen) = (
-                    TransactionText::list(self.longest),
-                    TransactionText::list(&self.object.seen(read)),
-                );
+                let (longest, seen) = (in_brackets(self.longest), self.seen(read));
                 let message = format!(
                     "T1 read {name} as {longest} and T2 as {seen}: neither is the \
                      beginning of the other"
@@ -71,10 +66,13 @@ impl<'h> ListAnomalies<'_, 'h> {
 
     /// The first reader who saw the element at that position of the order.
     fn read_at(&self, at: usize) -> &ExternalRead {
-        let mut reads = self.object.reads.iter();
-        let saw = |read: &&ExternalRead| read.length != NONE && read.count() > at;
-        let first = reads.find(saw);
+        let first = self.object.read_at(at);
         first.expect("the order is that of a read")
+    }
+
+    /// What that read saw, in words.
+    fn seen(&self, read: &ExternalRead) -> String {
+        in_brackets(&self.object.seen(read))
     }
 
     fn reader(&self, at: usize) -> u32 {
@@ -84,7 +82,7 @@ impl<'h> ListAnomalies<'_, 'h> {
     /// How many elements of the longest read were there at first.
     pub(super) fn initial_len(&self) -> usize {
         match self.object.declared {
-            None if self.object.is_preloaded(self.log) => self.object.order.len(),
+            None if self.object.is_preloaded() => self.object.order.len(),
             None => 0,
             Some(declared) => {
                 let pairs = declared.iter().zip(self.longest.iter());
@@ -98,15 +96,10 @@ impl<'h> ListAnomalies<'_, 'h> {
     /// Reads that miss some of what somebody said was there.
     fn missing_declared(&self, declared: &Elements, violations: &mut Violations) {
         let (object, name, first) = (self.object, self.object.name, self.initial_len());
-        let misses = |read: &&ExternalRead| {
-            read.length != NONE && first.min(read.length as usize) < declared.len()
-        };
-        for read in object.reads.iter().filter(misses) {
+        let misses = |read: &&ExternalRead| first.min(read.length as usize) < declared.len();
+        for read in object.ordered_reads().filter(misses) {
             violations.push("garbage-read", || {
-                let (seen, declared) = (
-                    TransactionText::list(&object.seen(read)),
-                    TransactionText::list(declared),
-                );
+                let (seen, declared) = (self.seen(read), in_brackets(declared));
                 let message = format!("T1 read {name} as {seen}: it held {declared} at first");
                 (vec![read.reader], message)
             });
@@ -116,11 +109,10 @@ impl<'h> ListAnomalies<'_, 'h> {
     /// Reads that miss some of what a preloaded list held.
     fn missing_initial(&self, violations: &mut Violations) {
         let (object, name, first) = (self.object, self.object.name, self.initial_len());
-        let is_short = |read: &&ExternalRead| read.length != NONE && (read.length as usize) < first;
-        for read in object.reads.iter().filter(is_short) {
+        let is_short = |read: &&ExternalRead| (read.length as usize) < first;
+        for read in object.ordered_reads().filter(is_short) {
             violations.push("garbage-read", || {
-                let [seen, all] = [read, self.read_at(first - 1)]
-                    .map(|read| TransactionText::list(&self.object.seen(read)));
+                let [seen, all] = [read, self.read_at(first - 1)].map(|read| self.seen(read));
                 let missed = self.longest.iter().nth(read.length as usize);
                 let missed = missed.expect("it is shorter than the longest");
                 let message = format!(
@@ -137,8 +129,7 @@ impl<'h> ListAnomalies<'_, 'h> {
         let object = self.object;
         let order = object.order.iter().zip(self.longest.iter());
         for (at, (write, value)) in order.enumerate().skip(self.initial_len()) {
-            let failed = |write: u32| self.log.outcome(object.writer(write)) == OutcomeKind::Fail;
-            if *write == NONE || failed(*write) {
+            if *write == NONE || object.has_failed(*write) {
                 self.aborted_or_garbage_read(value, || self.read_at(at), violations);
             }
         }
@@ -161,17 +152,17 @@ impl<'h> ListAnomalies<'_, 'h> {
         let Some(write) = self.object.write_of(value) else {
             violations.push("garbage-read", || {
                 let read = read();
-                let seen = TransactionText::list(&self.object.seen(read));
+                let seen = self.seen(read);
                 let message = format!("T1 read {name} as {seen}, and nobody appended {value}");
                 (vec![read.reader], message)
             });
             return;
         };
         let writer = self.object.writer(write);
-        if self.log.outcome(writer) == OutcomeKind::Fail {
+        if self.object.has_failed(write) {
             violations.push("G1a", || {
                 let read = read();
-                let seen = TransactionText::list(&self.object.seen(read));
+                let seen = self.seen(read);
                 let message =
                     format!("T2 read {name} as {seen}, with the {value} of T1, which failed");
                 (vec![writer, read.reader], message)
@@ -182,21 +173,17 @@ impl<'h> ListAnomalies<'_, 'h> {
     /// Appends to what a failed transaction had left.
     fn dirty_updates(&self, violations: &mut Violations) {
         let (object, name) = (self.object, self.object.name);
-        let fails = |write: u32| self.log.outcome(object.writer(write)) == OutcomeKind::Fail;
         let known = object.order.iter().filter(|write| **write != NONE);
         let known: Vec<u32> = known.copied().collect();
-        for pair in known
-            .windows(2)
-            .filter(|pair| fails(pair[0]) && !fails(pair[1]))
-        {
+        for &[failed, next] in known.array_windows() {
+            if !object.has_failed(failed) || object.has_failed(next) {
+                continue;
+            }
             violations.push("dirty-update", || {
-                let [one, two] = [0, 1].map(|at| object.writes[pair[at] as usize].value);
+                let (one, two) = (object.value(failed), object.value(next));
                 let message =
                     format!("T2 appended {two} to {name} after the {one} of T1, which failed");
-                (
-                    vec![object.writer(pair[0]), object.writer(pair[1])],
-                    message,
-                )
+                (vec![object.writer(failed), object.writer(next)], message)
             });
         }
     }
@@ -207,7 +194,7 @@ impl<'h> ListAnomalies<'_, 'h> {
         };
         let name = self.object.name;
         violations.push("duplicate-elements", || {
-            let seen = TransactionText::list(seen);
+            let seen = in_brackets(seen);
             let message =
                 format!("T1 read {name} as {seen}: {value} is in it twice, and was appended once");
             (vec![reader], message)
@@ -254,19 +241,18 @@ impl<'h> ListAnomalies<'_, 'h> {
     /// Reads that end between two appends of one transaction.
     fn intermediate_reads(&self, violations: &mut Violations) {
         let (object, name) = (self.object, self.object.name);
-        for read in object.reads.iter().filter(|read| read.length != NONE) {
+        for read in object.ordered_reads() {
             let last = (read.length as usize).checked_sub(1);
             let last = last.map_or(NONE, |last| object.order[last]);
             if last == NONE || object.is_last(last) {
                 continue;
             }
             let writer = object.writer(last);
-            if writer == read.reader || self.log.outcome(writer) == OutcomeKind::Fail {
+            if writer == read.reader || object.has_failed(last) {
                 continue;
             }
             violations.push("G1b", || {
-                let value = |write: u32| object.writes[write as usize].value;
-                let (one, next) = (value(last), value(last + 1));
+                let (one, next) = (object.value(last), object.value(last + 1));
                 let message =
                     format!("T2 saw T1's {one} in {name}, without T1's {next} that follows");
                 (vec![writer, read.reader], message)
@@ -277,7 +263,7 @@ impl<'h> ListAnomalies<'_, 'h> {
     /// Two that read the same and then both appended: one did not see the other's.
     fn lost_updates(&self, violations: &mut Violations) {
         let (object, name) = (self.object, self.object.name);
-        let reads = object.reads.iter().filter(|read| read.length != NONE);
+        let reads = object.ordered_reads();
         let updates = reads.filter(|read| object.is_written_by(read.reader));
         let mut updates: Vec<_> = updates.map(|read| (read.length, read.reader)).collect();
         updates.sort_unstable();
@@ -287,7 +273,7 @@ impl<'h> ListAnomalies<'_, 'h> {
                 let read = object.read_of(indices[0]).expect("it is among the reads");
                 let seen = object.seen(read);
                 let seen = seen.iter().take(pair[0].0 as usize).collect();
-                let seen = TransactionText::list(&seen);
+                let seen = in_brackets(&seen);
                 let message = format!(
                     "Both appended to {name} when it was {seen}: neither saw what the other did"
                 );

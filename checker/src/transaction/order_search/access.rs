@@ -37,8 +37,8 @@ impl VersionAccesses {
         for (number, object) in judged.filter(|(_, object)| !object.is_ambiguous) {
             let first = accesses.count();
             let writers = match objects.log.kind() {
-                Kind::RwRegister => writers(object, objects.log, &objects.happened),
-                Kind::ListAppend if are_two => unseen(object, objects.log, &objects.happened),
+                Kind::RwRegister => writers(object, &objects.happened),
+                Kind::ListAppend if are_two => unseen(object, &objects.happened),
                 Kind::ListAppend => Vec::new(),
             };
             for (version, index) in (first..).zip(&writers) {
@@ -50,7 +50,7 @@ impl VersionAccesses {
                 });
             }
             if objects.log.kind() == Kind::RwRegister {
-                for (index, writer) in read_versions(object, objects.log) {
+                for (index, writer) in read_versions(object) {
                     let Ok(at) = writers.binary_search(&writer) else {
                         continue;
                     };

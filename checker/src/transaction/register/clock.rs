@@ -22,7 +22,7 @@
 //! Whoever stands in the chain that leads to it, or from it, would come before itself: then the
 //! chain is left or entered before, and of those on the other side the nearest few are told.
 
-use super::super::describe::TransactionText;
+use super::super::describe::NamedEdge;
 use super::super::edge_visitor::EdgeVisitor;
 use super::super::log::TransactionLog;
 use super::super::object::ObjectHistory;
@@ -34,13 +34,9 @@ use crate::history::Time;
 const NEAR: usize = 16;
 
 /// The edges of one register that time adds.
-pub(super) fn edges(
-    object: &ObjectHistory<'_>,
-    log: &TransactionLog,
-    happened: &[bool],
-    edges: &mut EdgeVisitor<'_>,
-) {
-    let begun = writers(object, log, happened);
+pub(super) fn edges(object: &ObjectHistory<'_>, happened: &[bool], edges: &mut EdgeVisitor<'_>) {
+    let log = object.log;
+    let begun = writers(object, happened);
     if begun.len() < 2 {
         return;
     }
@@ -50,7 +46,7 @@ pub(super) fn edges(
     let before = CompletedWriters::chain(over, edges);
     let after = LaterWriters::chain(begun, edges);
     for read in &object.reads {
-        let ValueOrigin::Writer(writer) = origin_of(object, log, read.value()) else {
+        let ValueOrigin::Writer(writer) = origin_of(object, read.value()) else {
             continue;
         };
         if writer == read.reader {
@@ -129,11 +125,8 @@ impl LaterWriters {
     ) {
         let is_before = |index: &u32| log.invoked(*index) <= written;
         let start = self.begun.partition_point(is_before);
-        let own = self
-            .begun
-            .binary_search(&reader)
-            .ok()
-            .filter(|own| *own >= start);
+        let own = self.begun.binary_search(&reader).ok();
+        let own = own.filter(|own| *own >= start);
         let chained = own.map_or(start, |own| own + 1);
         if let Some(gate) = self.gates.get(chained) {
             edges.connect(reader, *gate, Reasons::MISSED);
@@ -145,19 +138,11 @@ impl LaterWriters {
 }
 
 /// Why that follows for these two, in words.
-pub(super) fn explain_edge(
-    object: &ObjectHistory<'_>,
-    words: TransactionText<'_>,
-    (from, to): (u32, u32),
-    (t, u): (&str, &str),
-    why: Reasons,
-) -> Option<String> {
-    let (log, name) = (words.0, object.name);
-    let value = |index: u32| {
-        let last = object.writes_of(index).last()?;
-        Some(object.writes[last as usize].value)
-    };
-    if why == Reasons::MISSED {
+pub(super) fn explain_edge(object: &ObjectHistory<'_>, edge: NamedEdge<'_>) -> Option<String> {
+    let ((from, to), (t, u), name) = (edge.indices, edge.names, object.name);
+    let log = object.log;
+    let value = |index: u32| Some(object.value(object.writes_of(index).last()?));
+    if edge.why == Reasons::MISSED {
         let (seen, other) = (object.read_of(from)?.value()?, value(to)?);
         let written = log.returned(object.writer(object.write_of(seen)?))?;
         let invoked = log.invoked(to);
@@ -175,7 +160,7 @@ pub(super) fn explain_edge(
         let is_theirs = object.writer(object.write_of(seen)?) == to && read.reader != to;
         (is_theirs && over < log.invoked(read.reader)).then_some((read.reader, seen))
     })?;
-    let (who, asked) = (words.who(reader), log.invoked(reader));
+    let (who, asked) = (log.process(reader), log.invoked(reader));
     Some(format!(
         "{t} had written {lost} to {name} ({over}) before {who} asked ({asked}) and read the \
          {kept} of {u}"

@@ -7,14 +7,13 @@
 use super::super::Elements;
 use super::super::effort::Effort;
 use super::super::list::doubled;
-use super::super::log::{MicroOp, ObservedValue, OutcomeKind};
+use super::super::log::{MicroOp, ObservedValue};
 use super::super::object::{NONE, ObjectHistories, ObjectHistory};
 use super::super::versions::Version;
-use super::{LevelViolation, WeakLevelCheck};
+use super::{LevelViolation, WeakLevelCheck, dirty_read, odd_read};
 
 /// A list, in the order of its longest read.
 struct ListOrder<'o, 'h> {
-    number: u32,
     object: &'o ObjectHistory<'h>,
     longest: Version,
     /// By position in the order, which append that was; [`NONE`] of what was there at first.
@@ -48,11 +47,8 @@ pub(super) fn check_reads(
     })?;
     let mut lists: Vec<Option<ListOrder<'_, '_>>> = Vec::with_capacity(longest.len());
     for (number, longest) in (0..).zip(&longest) {
-        let object = objects
-            .numbered(number)
-            .filter(|object| !object.is_ambiguous);
-        lists.push(match (object, longest) {
-            (Some(object), Some(longest)) => Some(order_of(check, (number, object), *longest)?),
+        lists.push(match (objects.judged(number), longest) {
+            (Some(object), Some(longest)) => Some(order_of(check, object, *longest)?),
             _ => None,
         });
     }
@@ -70,11 +66,11 @@ pub(super) fn check_reads(
 
 fn order_of<'o, 'h>(
     check: &mut WeakLevelCheck<'_>,
-    (number, object): (u32, &'o ObjectHistory<'h>),
+    object: &'o ObjectHistory<'h>,
     (longest, reader): (Version, u32),
 ) -> Result<ListOrder<'o, 'h>, LevelViolation> {
-    let elements: Elements = object.versions.elements(longest);
-    let odd = |kind| check.unordered(kind, reader, number, ObservedValue::List(longest));
+    let elements: Elements = object.versions().elements(longest);
+    let odd = |kind| odd_read(kind, object, reader, ObservedValue::List(longest));
     if doubled(&elements).is_some() {
         return Err(odd("duplicate-elements"));
     }
@@ -82,7 +78,7 @@ fn order_of<'o, 'h>(
     let mut positions = vec![NONE; object.writes.len()];
     let declared: Option<Vec<i64>> = object.declared.map(|declared| declared.iter().collect());
     let mut declared = declared.as_ref().map(|declared| declared.iter());
-    let is_preloaded = object.is_preloaded(check.log);
+    let is_preloaded = object.is_preloaded();
     let mut first = 0;
     for (at, value) in (0..).zip(elements.iter()) {
         let is_there = declared
@@ -110,7 +106,6 @@ fn order_of<'o, 'h>(
         check.happened[object.writer(*write) as usize] = true;
     }
     Ok(ListOrder {
-        number,
         object,
         longest,
         order,
@@ -134,7 +129,8 @@ impl ListOrder<'_, '_> {
                 // Whoever did not finish may have appended what comes after that alone.
                 is_missed = check.counts(index);
             } else if *at < last || is_missed {
-                return Err(check.internal(index, self.number, ObservedValue::List(self.longest)));
+                let seen = ObservedValue::List(self.longest);
+                return Err(odd_read("internal", object, index, seen));
             } else {
                 last = *at;
             }
@@ -176,26 +172,22 @@ impl ListOrder<'_, '_> {
                 MicroOp::Read(ObservedValue::List(version)) => *version,
                 _ => continue,
             };
-            if !object.versions.is_beginning(version, self.longest) {
-                let seen = ObservedValue::List(version);
-                return Err(check.unordered("incompatible-order", reader, self.number, seen));
+            let odd = |kind| Err(odd_read(kind, object, reader, ObservedValue::List(version)));
+            if !object.versions().is_beginning(version, self.longest) {
+                return odd("incompatible-order");
             }
             let length = self.counts[version.size()];
             if length < self.first {
-                let seen = ObservedValue::List(version);
-                return Err(check.unordered("garbage-read", reader, self.number, seen));
+                return odd("garbage-read");
             }
             let is_seen = |write: &u32| self.positions[*write as usize] < length;
             let (before, later) = own.split_at(appended);
             if !before.iter().all(is_seen) || later.iter().any(is_seen) {
-                return Err(check.internal(reader, self.number, ObservedValue::List(version)));
+                return odd("internal");
             }
             if check.is_committed() {
-                self.check_committed(
-                    check,
-                    reader,
-                    &self.order[self.first as usize..length as usize],
-                )?;
+                let seen = &self.order[self.first as usize..length as usize];
+                self.check_committed(check, reader, seen)?;
             }
         }
         Ok(())
@@ -209,17 +201,15 @@ impl ListOrder<'_, '_> {
         seen: &[u32],
     ) -> Result<(), LevelViolation> {
         let object = self.object;
-        let value = |write: u32| object.writes[write as usize].value;
-        let fails = |write: &&u32| check.log.outcome(object.writer(**write)) == OutcomeKind::Fail;
-        if let Some(write) = seen.iter().find(fails) {
-            return Err(check.dirty_read("G1a", object.writer(*write), reader, value(*write)));
+        if let Some(write) = seen.iter().find(|write| object.has_failed(**write)) {
+            return Err(dirty_read(object, *write, reader));
         }
         let Some(last) = seen.last().copied() else {
             return Ok(());
         };
         let writer = object.writer(last);
         if writer != reader && !object.is_last(last) {
-            return Err(check.dirty_read("G1b", writer, reader, value(last)));
+            return Err(dirty_read(object, last, reader));
         }
         check.connect(writer, reader);
         Ok(())
