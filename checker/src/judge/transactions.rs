@@ -93,7 +93,7 @@ impl EventSink for Transactions {
         self.latest = time;
         if event.kind == EventKind::Invoke {
             let steps = self.steps(line, event)?;
-            file.clients.invoke(line, event, self.log.next_rank())?;
+            file.clients.invoke(line, event, self.log.len())?;
             self.log.invoke(process, time);
             self.open.insert(process, (time, steps));
             let at = file.source.read(line, event);

@@ -38,11 +38,10 @@ const VISITS_MAX: u64 = 1_000_000;
 
 /// Without and with the order of each process, and of time.
 const ORDERS: [Reasons; 3] = [
-    DEPENDENCIES,
-    DEPENDENCIES.and(Reasons::PROCESS),
-    DEPENDENCIES.and(Reasons::PROCESS).and(Reasons::REAL_TIME),
+    Level::Serializable.reasons(),
+    Level::StrongSessionSerializable.reasons(),
+    Level::StrictSerializable.reasons(),
 ];
-const DEPENDENCIES: Reasons = Reasons::WW.and(Reasons::WR).and(Reasons::RW);
 /// What is left out for G0, and for G1c. What was overwritten is only known by somebody's read: if
 /// that is a part of it, it tells more.
 const WITHOUT: [Reasons; 2] = [

@@ -71,11 +71,9 @@ impl Level {
             _ => Level::ReadUncommitted,
         }
     }
-}
 
-impl Level {
     /// Why one transaction must come before another at a level from snapshot isolation on.
-    pub(super) fn reasons(self) -> Reasons {
+    pub(super) const fn reasons(self) -> Reasons {
         let dependencies = Reasons::WW.and(Reasons::WR).and(Reasons::RW);
         match self {
             Level::StrictSerializable => Reasons::ANY,

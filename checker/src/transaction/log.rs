@@ -120,7 +120,7 @@ impl TransactionLog {
     /// A transaction is invoked: the rank to complete it by. Until then its outcome is unknown, and
     /// so are its steps.
     pub(crate) fn invoke(&mut self, process: Process, invoked: Time) -> usize {
-        let rank = self.count();
+        let rank = self.indices().end;
         self.entries.push(LoggedTransaction {
             process,
             invoked,
@@ -129,16 +129,7 @@ impl TransactionLog {
             rank,
             over: rank + 1,
         });
-        self.next_rank() - 1
-    }
-
-    /// That of the next transaction.
-    pub(crate) fn next_rank(&self) -> usize {
-        self.entries.len()
-    }
-
-    fn count(&self) -> u32 {
-        u32::try_from(self.entries.len()).expect("transactions are numbered by u32")
+        rank as usize
     }
 
     /// Its outcome, with the steps of its completion; of its invocation where that has none.
@@ -150,7 +141,7 @@ impl TransactionLog {
         steps: &[Step],
     ) {
         let at = self.pack(steps);
-        let over = self.count();
+        let over = self.indices().end;
         let entry = &mut self.entries[rank];
         (entry.completed, entry.over) = (completed, over);
         entry.steps = at << 2 | outcome as u64;
@@ -249,7 +240,8 @@ impl TransactionLog {
         self.is_apart
     }
 
-    pub(super) fn len(&self) -> usize {
+    /// How many there are: the rank of the next.
+    pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
 
@@ -323,10 +315,6 @@ impl TransactionLog {
 
     pub(super) fn versions(&self, object: u32) -> &Versions {
         &self.versions[object as usize]
-    }
-
-    pub(super) fn object_count(&self) -> usize {
-        self.names.len()
     }
 
     fn elements(&self, object: u32, seen: ObservedValue) -> Elements {

@@ -116,7 +116,7 @@ impl<'h> ObjectHistories<'h> {
         let mut objects = ObjectHistories {
             log,
             all: Vec::new(),
-            indices: vec![NONE; log.object_count()],
+            indices: vec![NONE; log.names().len()],
             happened: Vec::new(),
             foreign: None,
         };

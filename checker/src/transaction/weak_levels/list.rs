@@ -33,7 +33,7 @@ pub(super) fn check_reads(
     effort: &Effort,
 ) -> Result<(), LevelViolation> {
     // By list, the longest read and who read it.
-    let mut longest: Vec<Option<(Version, u32)>> = vec![None; objects.log.object_count()];
+    let mut longest: Vec<Option<(Version, u32)>> = vec![None; objects.log.names().len()];
     check.for_each_object(effort, &mut |_, reader, number, ops| {
         for op in ops {
             if let MicroOp::Read(ObservedValue::List(version)) = op {
