@@ -86,6 +86,7 @@ pub fn check(adds: &[Add], reads: &[SetRead]) -> Finding {
     losses.finding(adds, reads)
 }
 
+#[derive(Default)]
 struct LossCheck<'a> {
     reads: Vec<CompleteRead<'a>>,
     /// All of them, those at one element together.
@@ -117,17 +118,14 @@ impl CompleteRead<'_> {
     }
 
     fn name(&self) -> String {
-        let kind = if self.read.is_final {
-            "final read"
-        } else {
-            "read"
+        let (process, invoked) = (self.read.process, self.read.invoked);
+        let kind = match self.read.is_final {
+            true => "final read",
+            false => "read",
         };
         match &self.read.node {
-            Some(node) => format!("the {kind} of {node} at {}", self.read.invoked),
-            None => format!(
-                "the {kind} by {} at {}",
-                self.read.process, self.read.invoked
-            ),
+            Some(node) => format!("the {kind} of {node} at {invoked}"),
+            None => format!("the {kind} by {process} at {invoked}"),
         }
     }
 }
@@ -153,13 +151,8 @@ impl<'a> LossCheck<'a> {
         LossCheck {
             reads: complete,
             attempts,
-            lost: Vec::new(),
-            lost_by: BTreeMap::new(),
-            stale: Vec::new(),
-            unexpected: Vec::new(),
             duplicates,
-            recovered: 0,
-            tested: 0,
+            ..LossCheck::default()
         }
     }
 
@@ -172,27 +165,18 @@ impl<'a> LossCheck<'a> {
         let Some((since, known)) = self.known(add) else {
             return;
         };
-        let later = || {
-            self.reads
-                .iter()
-                .filter(|complete| complete.read.invoked > since)
-        };
-        let (with, without): (Vec<&CompleteRead>, Vec<&CompleteRead>) = later().partition(has);
-        self.tested += u64::from(acknowledged && later().any(|complete| complete.read.is_final));
+        let later = self.reads.iter().filter(|one| one.read.invoked > since);
+        self.tested += u64::from(acknowledged && later.clone().any(|one| one.read.is_final));
+        let (with, without): (Vec<&CompleteRead>, Vec<&CompleteRead>) = later.partition(has);
         let Some(first) = without.first() else {
             return;
         };
-        let mut message = format!(
-            "{} {known}, but {} does not have it",
-            add.element,
-            first.name()
-        );
-        if without.len() > 1 {
-            let others = match without.len() - 1 {
-                1 => "does one other read".to_owned(),
-                others => format!("do {others} other reads"),
-            };
-            message.push_str(&format!(", nor {others}"));
+        let (element, first) = (add.element, first.name());
+        let mut message = format!("{element} {known}, but {first} does not have it");
+        match without.len() - 1 {
+            0 => {}
+            1 => message.push_str(", nor does one other read"),
+            others => message.push_str(&format!(", nor do {others} other reads")),
         }
         let kept = with.iter().rev().find(|complete| complete.read.is_final);
         let is_lost = kept.is_none() && without.iter().any(|complete| complete.read.is_final);
@@ -213,13 +197,10 @@ impl<'a> LossCheck<'a> {
                 AddOutcome::Unknown | AddOutcome::Failed => (None, None),
             };
             self.lost_by.entry(by).or_default().push(add.element);
-        }
-        if is_lost {
-            &mut self.lost
+            self.lost.push(anomaly);
         } else {
-            &mut self.stale
+            self.stale.push(anomaly);
         }
-        .push(anomaly);
     }
 
     /// Since when the element is certainly there, and how that is known: it was acknowledged, or a
@@ -227,15 +208,8 @@ impl<'a> LossCheck<'a> {
     fn known(&self, add: &Add) -> Option<(Time, String)> {
         let acknowledged = match &add.outcome {
             AddOutcome::Acknowledged { at, node, term } => {
-                let by = node
-                    .as_ref()
-                    .map_or(String::new(), |node| format!(" by {node}"));
-                let term = term.map_or(String::new(), |term| format!(" in term {term}"));
-                let process = add.process;
-                Some((
-                    *at,
-                    format!("was acknowledged to {process} at {at}{by}{term}"),
-                ))
+                let (process, by) = (add.process, by_whom(node.as_deref(), *term));
+                Some((*at, format!("was acknowledged to {process} at {at}{by}")))
             }
             AddOutcome::Unknown | AddOutcome::Failed => None,
         };
@@ -244,17 +218,10 @@ impl<'a> LossCheck<'a> {
             let has = complete.has(add.element);
             has.then(|| (returned, format!("was in {}", complete.name())))
         };
-        let first_read = self
-            .reads
-            .iter()
-            .filter_map(saw)
-            .min_by_key(|(returned, _)| *returned);
-        match (acknowledged, first_read) {
-            // What was acknowledged is said to have been, unless it was seen even before.
-            (Some(acknowledged), Some(read)) if read.0 < acknowledged.0 => Some(read),
-            (Some(acknowledged), _) => Some(acknowledged),
-            (None, first_read) => first_read,
-        }
+        // What was acknowledged is said to have been, unless it was seen even before.
+        let seen = self.reads.iter().filter_map(saw);
+        let all = acknowledged.into_iter().chain(seen);
+        all.min_by_key(|(since, _)| *since)
     }
 
     /// Elements that were read but never attempted, or whose every attempt certainly failed, or
@@ -265,12 +232,8 @@ impl<'a> LossCheck<'a> {
             for element in &complete.elements {
                 let attempts = self.attempts(*element);
                 let failed = |add: &&Add| add.outcome == AddOutcome::Failed;
-                let too_late = |add: &&Add| {
-                    complete
-                        .read
-                        .returned
-                        .is_some_and(|read| read < add.invoked)
-                };
+                let returned = complete.read.returned;
+                let too_late = |add: &&Add| returned.is_some_and(|read| read < add.invoked);
                 let why = if attempts.is_empty() {
                     "nobody ever tried to add it"
                 } else if attempts.iter().all(failed) {
@@ -315,14 +278,8 @@ impl<'a> LossCheck<'a> {
         let statistics = [
             ("attempted", adds.len() as u64),
             ("acknowledged", acknowledged),
-            (
-                "failed",
-                count(|outcome| matches!(outcome, AddOutcome::Failed)),
-            ),
-            (
-                "unknown",
-                count(|outcome| matches!(outcome, AddOutcome::Unknown)),
-            ),
+            ("failed", count(|outcome| *outcome == AddOutcome::Failed)),
+            ("unknown", count(|outcome| *outcome == AddOutcome::Unknown)),
             ("tested", tested),
             ("final_reads", finals as u64),
             ("final_reads_tried", finals_tried as u64),
@@ -374,6 +331,13 @@ impl<'a> LossCheck<'a> {
     }
 }
 
+/// ` by n2 in term 4`, as far as that is known.
+fn by_whom(node: Option<&str>, term: Option<u64>) -> String {
+    let node = node.map_or(String::new(), |node| format!(" by {node}"));
+    let term = term.map_or(String::new(), |term| format!(" in term {term}"));
+    node + &term
+}
+
 /// How many groups of lost elements a summary names: the largest.
 const GROUPS_MAX: usize = 3;
 
@@ -381,32 +345,22 @@ const GROUPS_MAX: usize = 3;
 fn groups(lost: &BTreeMap<Acknowledger, Vec<i64>>) -> String {
     let mut groups: Vec<_> = lost.iter().collect();
     groups.sort_indirectly(|(_, elements)| std::cmp::Reverse(elements.len()));
-    let named = groups
-        .iter()
-        .take(GROUPS_MAX)
-        .map(|((node, term), elements)| {
-            let by = node
-                .as_ref()
-                .map_or(String::new(), |node| format!(" by {node}"));
-            let term = term.map_or(String::new(), |term| format!(" in term {term}"));
-            let (low, high) = (elements.iter().min(), elements.iter().max());
-            let range = match (low, high) {
-                (Some(low), Some(high)) if low < high => format!("{low} to {high}"),
-                (low, _) => low.map_or(String::new(), i64::to_string),
-            };
-            let how = match (node, term.is_empty()) {
-                (None, true) => "of an unknown node".to_owned(),
-                _ => format!("acknowledged{by}{term}"),
-            };
-            format!("{} {how}: {range}", elements.len())
-        });
-    let mut words: Vec<String> = named.collect();
-    let rest = groups.iter().skip(GROUPS_MAX);
-    let (count, elements) = rest.fold((0, 0), |(count, sum), group| {
-        (count + 1, sum + group.1.len())
+    let (named, rest) = groups.split_at(groups.len().min(GROUPS_MAX));
+    let named = named.iter().map(|((node, term), elements)| {
+        let range = match (elements.iter().min(), elements.iter().max()) {
+            (Some(low), Some(high)) if low < high => format!("{low} to {high}"),
+            (low, _) => low.map_or(String::new(), i64::to_string),
+        };
+        let how = match (node, term) {
+            (None, None) => "of an unknown node".to_owned(),
+            _ => format!("acknowledged{}", by_whom(node.as_deref(), *term)),
+        };
+        format!("{} {how}: {range}", elements.len())
     });
-    if count > 0 {
-        words.push(format!("{elements} by {count} others"));
+    let mut words: Vec<String> = named.collect();
+    if !rest.is_empty() {
+        let elements: usize = rest.iter().map(|(_, elements)| elements.len()).sum();
+        words.push(format!("{elements} by {} others", rest.len()));
     }
     match words.as_slice() {
         [] => String::new(),
