@@ -13,10 +13,7 @@ mod load;
 
 use std::env;
 use std::fs;
-use std::io::Read;
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc;
-use std::thread;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use load::Load;
@@ -28,12 +25,6 @@ use ordeal_checker::model::{CasRegister, PerKey};
 const MEGABYTES_MAX: u64 = 2048;
 /// For making the history, which is not on the clock, and for the last look at it.
 const GRACE: Duration = Duration::from_secs(20);
-
-#[derive(Clone, Debug)]
-struct Cell {
-    kind: String,
-    load: Load,
-}
 
 fn main() {
     let words: Vec<String> = env::args()
@@ -102,28 +93,22 @@ struct Answer {
     megabytes: u64,
 }
 
-fn ask_child(cell: &Cell, seed: u64, seconds: u64) -> Answer {
-    let load = cell.load;
-    let expected = if load.is_violated { "invalid" } else { "valid" };
-    // The shell sets the limit, as only a process can for itself, and becomes the cell.
-    let limit = format!("ulimit -d {}; exec \"$0\" \"$@\"", MEGABYTES_MAX * 1024);
-    let mut child = Command::new("sh")
-        .args(["-c", &limit])
-        .arg(env::current_exe().expect("we run"))
-        .arg("--cell")
-        .arg(&cell.kind)
-        .args([load.operations, load.clients as u64, load.crash_per_1000].map(|n| n.to_string()))
-        .arg(if load.is_violated {
-            "violated"
-        } else {
-            "valid"
-        })
-        .args([seed, seconds].map(|n| n.to_string()))
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("a child starts");
-    let line = line_within(&mut child, Duration::from_secs(seconds) + GRACE);
+/// `cell` is its kind, operations, clients, crashes in 1000, and `valid` or `violated`.
+fn ask_child(cell: &str, seed: u64, seconds: u64) -> Answer {
+    let expected = if cell.ends_with("violated") {
+        "invalid"
+    } else {
+        "valid"
+    };
+    // The shell sets the limit of memory, as only a process can for itself.
+    let (kilobytes, patience) = (MEGABYTES_MAX * 1024, seconds + GRACE.as_secs());
+    let script = format!(
+        "ulimit -d {kilobytes}; \
+         exec timeout --foreground -s KILL {patience} \"$0\" --cell {cell} {seed} {seconds}"
+    );
+    let this = env::current_exe().expect("we run");
+    let output = Command::new("sh").args(["-c", &script]).arg(this).output();
+    let line = String::from_utf8(output.expect("a child starts").stdout).expect("we wrote it");
     let parts: Vec<&str> = line.split_whitespace().collect();
     let [verdict, microseconds, megabytes, _states] = parts[..] else {
         return Answer {
@@ -137,7 +122,7 @@ fn ask_child(cell: &Cell, seed: u64, seconds: u64) -> Answer {
     let megabytes: u64 = megabytes.parse().expect("we wrote it");
     assert!(
         verdict == expected || verdict == "unknown",
-        "WRONG: {cell:?} seed {seed}: {verdict}"
+        "WRONG: {cell} seed {seed}: {verdict}"
     );
     let is_right =
         verdict == expected && megabytes <= MEGABYTES_MAX && microseconds <= seconds * 1_000_000;
@@ -162,31 +147,12 @@ fn ask_child(cell: &Cell, seed: u64, seconds: u64) -> Answer {
     }
 }
 
-/// What the child says, if it says it in time.
-fn line_within(child: &mut Child, time: Duration) -> String {
-    let mut out = child.stdout.take().expect("it is piped");
-    let (sender, said) = mpsc::channel();
-    let reader = thread::spawn(move || {
-        let mut line = String::new();
-        // What cannot be read was not said.
-        let _ = out.read_to_string(&mut line);
-        let _ = sender.send(line);
-    });
-    let line = said.recv_timeout(time).unwrap_or_else(|_| {
-        child.kill().expect("it is ours");
-        String::new()
-    });
-    child.wait().expect("it is ours");
-    reader.join().expect("it only reads");
-    line
-}
-
 struct Choice {
     kinds: Vec<String>,
     operations: Vec<u64>,
     clients: Vec<u64>,
     crashes: Vec<u64>,
-    violated: Vec<bool>,
+    truths: &'static [&'static str],
     seconds: u64,
     seed: u64,
 }
@@ -215,10 +181,10 @@ fn choice(words: &[String]) -> Choice {
         operations: list("n=", &[1_000, 10_000, 100_000, 1_000_000]),
         clients: list("c=", &[5, 10, 20, 50, 100]),
         crashes: list("crash=", &[0, 1, 5, 20]),
-        violated: match (has("valid"), has("violated")) {
-            (true, false) => vec![false],
-            (false, true) => vec![true],
-            _ => vec![false, true],
+        truths: match (has("valid"), has("violated")) {
+            (true, false) => &["valid"],
+            (false, true) => &["violated"],
+            _ => &["valid", "violated"],
         },
         seconds: list("seconds=", &[60])[0],
         seed: list("seed=", &[1])[0],
@@ -244,9 +210,8 @@ fn run_table(words: &[String]) {
     let choice = choice(words);
     let (mut decided, mut cells) = (0, 0);
     for kind in &choice.kinds {
-        let (keys, values) = load_of(kind);
-        for &is_violated in &choice.violated {
-            let truth = if is_violated { "violated" } else { "valid" };
+        load_of(kind); // refuses what is no kind
+        for truth in choice.truths {
             println!(
                 "\n{kind}, {truth}\n\n| crash/1000 | C | {:?} |",
                 choice.operations
@@ -257,19 +222,8 @@ fn run_table(words: &[String]) {
                 for &clients in &choice.clients {
                     let mut row = format!("| {crash_per_1000} | {clients} |");
                     for &operations in &choice.operations {
-                        let clients = usize::try_from(clients).expect("few clients");
-                        let load = Load {
-                            operations,
-                            clients,
-                            crash_per_1000,
-                            keys,
-                            values,
-                            is_violated,
-                        };
-                        let cell = Cell {
-                            kind: kind.clone(),
-                            load,
-                        };
+                        let cell =
+                            format!("{kind} {operations} {clients} {crash_per_1000} {truth}");
                         let answer = ask_child(&cell, choice.seed, choice.seconds);
                         row.push_str(&format!(" {} |", answer.words));
                         cells += 1;
