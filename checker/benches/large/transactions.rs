@@ -40,6 +40,11 @@ pub(crate) enum Fault {
 /// one, as in Elle's generator, for otherwise what is read grows with the square of the history.
 pub(crate) fn large(count: u64, fault: Fault) -> Transactions {
     let mut builder = HistoryBuilder::new();
+    let mut push = |process: u64, from: u64, to: u64, steps: Vec<Step>| {
+        let invoked = builder.invoke(Process(process), Time(from), asked(&steps));
+        let completed = builder.complete(Process(process), Time(to), Outcome::Ok(steps));
+        invoked.and(completed).expect("well-formed");
+    };
     let mut lists: Vec<(i64, Vec<i64>)> = (0..100).map(|name| (name, Vec::new())).collect();
     let (mut next_name, mut next_value, mut draw) = (100, 0, 1_u64);
     let mut random = |bound: u64| {
@@ -64,49 +69,17 @@ pub(crate) fn large(count: u64, fault: Fault) -> Transactions {
                 next_name += 1;
             }
         }
-        push(&mut builder, number, 2 * number, 2 * number + 15, steps);
+        push(number, 2 * number, 2 * number + 15, steps);
     }
     let at = 2 * count;
     if fault == Fault::Stale {
-        push(&mut builder, count, at + 20, at + 29, vec![read(0, &[])]);
+        push(count, at + 20, at + 29, vec![read(0, &[])]);
     }
     if fault == Fault::Skew {
-        push(
-            &mut builder,
-            count,
-            at,
-            at + 9,
-            vec![append(-1, 1), append(-2, 1)],
-        );
-        push(
-            &mut builder,
-            count + 1,
-            at,
-            at + 9,
-            vec![read(-1, &[1]), read(-2, &[])],
-        );
-        push(
-            &mut builder,
-            count + 2,
-            at + 20,
-            at + 29,
-            vec![read(-1, &[1]), read(-2, &[1])],
-        );
+        let both = |second: &[i64]| vec![read(-1, &[1]), read(-2, second)];
+        push(count, at, at + 9, vec![append(-1, 1), append(-2, 1)]);
+        push(count + 1, at, at + 9, both(&[]));
+        push(count + 2, at + 20, at + 29, both(&[1]));
     }
     builder.finish()
-}
-
-fn push(
-    builder: &mut HistoryBuilder<Vec<Step>, Vec<Step>>,
-    process: u64,
-    from: u64,
-    to: u64,
-    steps: Vec<Step>,
-) {
-    builder
-        .invoke(Process(process), Time(from), asked(&steps))
-        .expect("well-formed");
-    builder
-        .complete(Process(process), Time(to), Outcome::Ok(steps))
-        .expect("well-formed");
 }
