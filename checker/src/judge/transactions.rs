@@ -7,7 +7,7 @@ use super::file_state::FileState;
 use super::initial::Initial;
 use super::lines::InvocationLines;
 use super::reading::{InputError, event_error};
-use super::{EventSink, Judged, Unjudgeable, dispute, verdict_text};
+use super::{EventSink, Judged, Unjudgeable, dispute};
 use crate::budget::Budget;
 use crate::format::{FormatError, UNNAMED};
 use crate::history::{Event, EventKind, Process, Time};
@@ -62,26 +62,17 @@ impl Transactions {
         for anomaly in self.lines.locate(&mut finding.anomalies, rank) {
             anomaly.message += &file.source.introduce(anomaly);
         }
-        let mut judged = Judged {
+        let judged = Judged {
             events: file.source.events(),
             finding,
             explanation: None,
         };
-        if file.source.is_still {
-            verdict_text::remove_times(&mut judged);
-        }
         (judged, is_certain)
     }
 
     /// The same by the places of events in the file; by their times first, if that is true.
-    fn numbered(
-        &mut self,
-        file: &mut FileState,
-        has_times: bool,
-        budget: &Budget,
-    ) -> (Judged, bool) {
+    fn numbered(&mut self, file: &FileState, has_times: bool, budget: &Budget) -> (Judged, bool) {
         self.log.order_by_places(has_times);
-        file.source.is_still = true;
         self.judged(file, budget)
     }
 }
@@ -139,6 +130,7 @@ impl EventSink for Transactions {
         }
         // Whatever records a whole test says which process invoked what.
         self.log.initial_contents.is_excerpt = file.names == [UNNAMED];
+        self.log.has_clock = !file.source.is_still;
         self.log.finish();
         match (file.order, file.clients.set_back()) {
             (EventOrder::Times, None) => self.judged(file, budget).0,

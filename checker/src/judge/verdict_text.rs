@@ -1,5 +1,5 @@
-//! What is told of a file, in the file's own terms: clients by their names, and no times that it
-//! does not have.
+//! What is told of a file, in the file's own terms: clients by their names, and values as it has
+//! them.
 
 use super::Judged;
 use super::values::Values;
@@ -76,28 +76,5 @@ fn fitted(name: &str, width: usize) -> String {
     match name.chars().count() {
         count if count <= width => format!("{name:<width$}"),
         _ => name.chars().take(width - 1).chain(['…']).collect(),
-    }
-}
-
-/// Without ` (0.012000 s)` and ` (12 ns)`, which are no times of a file without a clock.
-pub(super) fn remove_times(judged: &mut Judged) {
-    let is_time = |words: &str| {
-        let number = words.strip_suffix(" s").or(words.strip_suffix(" ns"));
-        let is_part = |byte: u8| byte.is_ascii_digit() || byte == b'.';
-        number.is_some_and(|number| !number.is_empty() && number.bytes().all(is_part))
-    };
-    for text in texts(judged) {
-        let mut parts = text.split(" (");
-        let mut told = parts.next().unwrap_or_default().to_owned();
-        for part in parts {
-            match part.split_once(')').filter(|(words, _)| is_time(words)) {
-                Some((_, after)) => told.push_str(after),
-                None => {
-                    told.push_str(" (");
-                    told.push_str(part);
-                }
-            }
-        }
-        *text = told;
     }
 }

@@ -3,6 +3,7 @@
 use super::log::{ObservedValue, OutcomeKind, TransactionLog};
 use super::reason::Reasons;
 use super::{Elements, Kind, Step};
+use crate::history::Time;
 
 /// So many elements of a list are written out; of a longer one its end.
 const ELEMENTS_MAX: usize = 8;
@@ -70,6 +71,14 @@ pub(super) fn in_brackets(elements: &Elements) -> String {
 /// A register's value, or that it has none.
 pub(super) fn or_nil(value: Option<i64>) -> String {
     value.map_or_else(|| "nil".to_owned(), |value| value.to_string())
+}
+
+/// ` (0.012000 s)`; nothing where the times of the log are those of no clock.
+pub(super) fn when(log: &TransactionLog, time: Time) -> String {
+    match log.has_clock {
+        true => format!(" ({time})"),
+        false => String::new(),
+    }
 }
 
 /// What a read saw of the object of that number.

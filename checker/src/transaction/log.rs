@@ -30,6 +30,8 @@ pub(crate) struct TransactionLog {
     steps: Vec<u8>,
     /// Whatever was there at first has a value that nobody writes.
     is_apart: bool,
+    /// False where its times say only an order, and are not told.
+    pub(crate) has_clock: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -97,6 +99,7 @@ impl TransactionLog {
             entries: Vec::new(),
             steps: Vec::new(),
             is_apart: false,
+            has_clock: true,
         }
     }
 
@@ -166,6 +169,7 @@ impl TransactionLog {
         log.initial_contents = self.initial_contents.clone();
         log.entries.clone_from(&self.entries);
         log.is_apart = true;
+        log.has_clock = self.has_clock;
         for index in self.indices() {
             let at = log.pack(&other(index, self.steps(index)));
             log.entries[index as usize].steps = at << 2 | self.outcome(index) as u64;
@@ -189,6 +193,7 @@ impl TransactionLog {
     /// What was logged first was first: where `has_times`, of equal times only. From then on times
     /// are numbers that say this order, and no times.
     pub(crate) fn order_by_places(&mut self, has_times: bool) {
+        self.has_clock = false;
         let moment = |time: Time, place: u64| (if has_times { time.0 } else { 0 }, place);
         let moments = |entry: &LoggedTransaction| {
             let [begun, over] = entry.places();

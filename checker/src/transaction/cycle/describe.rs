@@ -1,6 +1,6 @@
 //! The name of the anomaly that a cycle is, and its description in words.
 
-use super::super::describe::{NamedEdge, TRANSACTIONS_MAX};
+use super::super::describe::{NamedEdge, TRANSACTIONS_MAX, when};
 use super::super::object::ObjectHistories;
 use super::super::reason::Reasons;
 use super::super::{Kind, list, register};
@@ -73,9 +73,9 @@ fn explain_edge(objects: &ObjectHistories<'_>, edge: NamedEdge<'_>) -> String {
     }
     if edge.why == Reasons::TIME {
         let completed = log.returned(from);
-        let completed = completed.map_or(String::new(), |at| format!(" ({at})"));
-        let invoked = log.invoked(to);
-        return format!("{t} had completed{completed} before {u} was invoked ({invoked})");
+        let completed = completed.map_or(String::new(), |at| when(log, at));
+        let invoked = when(log, log.invoked(to));
+        return format!("{t} had completed{completed} before {u} was invoked{invoked}");
     }
     let touched = log.logged_steps(to).into_iter();
     let mut touched = touched.filter_map(|step| objects.numbered(step.object));

@@ -22,7 +22,7 @@
 //! Whoever stands in the chain that leads to it, or from it, would come before itself: then the
 //! chain is left or entered before, and of those on the other side the nearest few are told.
 
-use super::super::describe::NamedEdge;
+use super::super::describe::{NamedEdge, when};
 use super::super::edge_visitor::EdgeVisitor;
 use super::super::log::TransactionLog;
 use super::super::object::ObjectHistory;
@@ -146,10 +146,11 @@ pub(super) fn explain_edge(object: &ObjectHistory<'_>, edge: NamedEdge<'_>) -> O
         let (seen, other) = (object.read_of(from)?.value()?, value(to)?);
         let written = log.returned(object.writer(object.write_of(seen)?))?;
         let invoked = log.invoked(to);
+        let asked = when(log, invoked);
         return (written < invoked).then(|| {
             format!(
-                "{t} read {name} as {seen}, which was written by {written}, before {u} asked \
-                 ({invoked}) to write {other}"
+                "{t} read {name} as {seen}, which was written by {written}, before {u} \
+                 asked{asked} to write {other}"
             )
         });
     }
@@ -160,9 +161,10 @@ pub(super) fn explain_edge(object: &ObjectHistory<'_>, edge: NamedEdge<'_>) -> O
         let is_theirs = object.writer(object.write_of(seen)?) == to && read.reader != to;
         (is_theirs && over < log.invoked(read.reader)).then_some((read.reader, seen))
     })?;
-    let (who, asked) = (log.process(reader), log.invoked(reader));
+    let who = log.process(reader);
+    let [over, asked] = [over, log.invoked(reader)].map(|time| when(log, time));
     Some(format!(
-        "{t} had written {lost} to {name} ({over}) before {who} asked ({asked}) and read the \
-         {kept} of {u}"
+        "{t} had written {lost} to {name}{over} before {who} asked{asked} and read the {kept} \
+         of {u}"
     ))
 }
