@@ -103,8 +103,8 @@ impl CheckSink {
 impl EventSink for CheckSink {
     fn see(&mut self, file: &mut FileState, line: usize, event: &Event) -> Result<(), Unjudgeable> {
         match event.kind {
-            EventKind::Invoke => file.clients.invoke(line, event, 0)?,
-            _ => _ = file.clients.complete(line, event)?,
+            EventKind::Invoke => file.clients.invoke(line, event)?,
+            _ => file.clients.complete(line, event)?,
         }
         let at = file.source.read(line, event);
         self.lines.note(at);

@@ -64,13 +64,8 @@ impl LineOrder {
 }
 
 impl ClientStates {
-    /// Somebody asks for the operation that the caller knows by that index.
-    pub(super) fn invoke(
-        &mut self,
-        line: usize,
-        event: &Event,
-        index: usize,
-    ) -> Result<(), Unjudgeable> {
+    /// Somebody asks for an operation.
+    pub(super) fn invoke(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
         let (process, at) = (event.process, event.time);
         let before = match self.processes.idle_since(process) {
             Some(since) => Some(since),
@@ -78,33 +73,27 @@ impl ClientStates {
         };
         self.is_coarse |= before == Some(at);
         let at_least = before.map_or(at, |since| since.max(at));
-        let state = self.processes.invoke(process, at_least, index);
+        let state = self.processes.invoke(process, at_least, 0);
         state.map_err(|source| Unjudgeable::Malformed { line, source })?;
         self.follow((line, process, at), at_least, false);
         Ok(())
     }
 
-    /// Somebody hears what became of its operation, whose index this gives.
-    pub(super) fn complete(&mut self, line: usize, event: &Event) -> Result<usize, Unjudgeable> {
+    /// Somebody hears what became of its operation.
+    pub(super) fn complete(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
         let (process, at, is_info) = (event.process, event.time, event.kind == EventKind::Info);
-        let (index, at_least) = match self.processes.complete(process, at, is_info) {
+        let (state, at_least) = match self.processes.complete(process, at, is_info) {
             Err(MalformedHistory::Backwards(_, _, since)) => {
                 (self.processes.complete(process, since, is_info), since)
             }
-            index => (index, at),
+            state => (state, at),
         };
-        let index = index.map_err(|source| Unjudgeable::Malformed { line, source })?;
+        state.map_err(|source| Unjudgeable::Malformed { line, source })?;
         if is_info {
             self.retired.insert(process, at_least);
         }
         self.follow((line, process, at), at_least, true);
-        Ok(index)
-    }
-
-    /// Nobody hears any more what became of its operation, whose index this gives.
-    pub(super) fn leave(&mut self, process: Process) -> usize {
-        let index = self.processes.complete(process, Time(u64::MAX), true);
-        index.expect("it waits for an answer")
+        Ok(())
     }
 
     fn follow(&mut self, (line, process, at): (usize, Process, Time), least: Time, is_end: bool) {

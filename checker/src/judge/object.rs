@@ -65,7 +65,7 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
                 );
                 return Err(refused(what).into());
             }
-            file.clients.invoke(line, event, 0)?;
+            file.clients.invoke(line, event)?;
             let at = file.source.read(line, event);
             *self.open.slot(process) = Some(Pending {
                 function: function_hash(event),

@@ -19,8 +19,8 @@ pub(super) struct Transactions {
     kind: Kind,
     level: Level,
     log: TransactionLog,
-    /// By process, what is asked and not answered yet: since when, and what.
-    open: BTreeMap<Process, (Time, Vec<Step>)>,
+    /// By process, what is asked and not answered yet: its rank in the log, when, and what.
+    open: BTreeMap<Process, (usize, Time, Vec<Step>)>,
     lines: InvocationLines,
     /// The latest event so far, and whether each was later than that before it.
     latest: Time,
@@ -50,7 +50,7 @@ impl Transactions {
 
     fn is_bare_answer(&self, event: &Event) -> bool {
         let asked = self.open.get(&event.process);
-        asked.is_some_and(|(_, asked)| transaction::is_bare_answer(asked, &event.value))
+        asked.is_some_and(|(.., asked)| transaction::is_bare_answer(asked, &event.value))
     }
 
     /// The verdict, and whether it is wrong whatever the order between clients was.
@@ -84,9 +84,9 @@ impl EventSink for Transactions {
         self.latest = time;
         if event.kind == EventKind::Invoke {
             let steps = self.steps(line, event)?;
-            file.clients.invoke(line, event, self.log.len())?;
-            self.log.invoke(process, time);
-            self.open.insert(process, (time, steps));
+            file.clients.invoke(line, event)?;
+            let rank = self.log.invoke(process, time);
+            self.open.insert(process, (rank, time, steps));
             let at = file.source.read(line, event);
             self.lines.note(at);
             return Ok(());
@@ -95,13 +95,13 @@ impl EventSink for Transactions {
             EventKind::Ok if !self.is_bare_answer(event) => Some(self.steps(line, event)?),
             _ => None,
         };
-        if let (Some(answered), Some((_, asked))) = (&answer, self.open.get(&process))
+        if let (Some(answered), Some((.., asked))) = (&answer, self.open.get(&process))
             && let Some(what) = transaction::differs(asked, answered)
         {
             return Err(event_error(line, event, &what).into());
         }
-        let rank = file.clients.complete(line, event)?;
-        let asked = self.open.remove(&process).unwrap_or_default().1;
+        file.clients.complete(line, event)?;
+        let (rank, _, asked) = self.open.remove(&process).expect("it was waiting");
         let outcome = match event.kind {
             EventKind::Ok => OutcomeKind::Ok,
             EventKind::Info => OutcomeKind::Info,
@@ -124,8 +124,7 @@ impl EventSink for Transactions {
     }
 
     fn finish(mut self: Box<Self>, file: &mut FileState, budget: &Budget) -> Judged {
-        for (process, (since, steps)) in std::mem::take(&mut self.open) {
-            let rank = file.clients.leave(process);
+        for (rank, since, steps) in std::mem::take(&mut self.open).into_values() {
             self.log.complete(rank, since, OutcomeKind::Info, &steps);
         }
         // Whatever records a whole test says which process invoked what.

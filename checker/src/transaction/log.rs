@@ -245,8 +245,7 @@ impl TransactionLog {
         self.is_apart
     }
 
-    /// How many there are: the rank of the next.
-    pub(crate) fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.entries.len()
     }
 
