@@ -1,7 +1,5 @@
 //! Two objects that the crate does not have, one of each kind: `cargo run --example custom_model`
 
-use std::process::ExitCode;
-
 use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{History, HistoryBuilder, MalformedHistory, Outcome, Process, Time};
 use ordeal_checker::linearizability::{Linearizability, check};
@@ -79,26 +77,18 @@ fn counted(sums: [i64; 2]) -> Result<Linearizability, MalformedHistory> {
     Ok(check(&AnyOf(AtLeastOnce), &history, &Budget::default()))
 }
 
-fn main() -> ExitCode {
+fn main() -> Result<(), MalformedHistory> {
     let verdicts = [
-        drawn([("a", 0), ("b", 0), ("a", 1)]),
-        drawn([("a", 0), ("b", 0), ("a", 0)]),
-        counted([2, 2]),
-        counted([2, 1]),
+        drawn([("a", 0), ("b", 0), ("a", 1)])?,
+        drawn([("a", 0), ("b", 0), ("a", 0)])?,
+        counted([2, 2])?,
+        counted([2, 1])?,
     ];
     for verdict in verdicts {
-        match verdict {
-            Ok(verdict) => {
-                println!("{}", verdict.finding().summary);
-                println!("{}", verdict.explain().unwrap_or_default());
-            }
-            Err(error) => {
-                eprintln!("{error}");
-                return ExitCode::FAILURE;
-            }
-        }
+        println!("{}", verdict.finding().summary);
+        println!("{}", verdict.explain().unwrap_or_default());
     }
-    ExitCode::SUCCESS
+    Ok(())
 }
 
 #[cfg(test)]

@@ -1,8 +1,6 @@
 //! Transactions that append to lists and read them, judged by their dependencies:
 //! `cargo run --example transactions`
 
-use std::process::ExitCode;
-
 use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{HistoryBuilder, MalformedHistory, Outcome, Process, Time};
 use ordeal_checker::transaction::{Elements, Kind, Name, Serializability, Step, check};
@@ -44,22 +42,15 @@ fn judge(seen_in_x: &[i64], seen_in_y: &[i64]) -> Result<Serializability, Malfor
     ))
 }
 
-fn main() -> ExitCode {
+fn main() -> Result<(), MalformedHistory> {
     for (x, y) in [(&[1][..], &[1][..]), (&[], &[]), (&[1], &[])] {
-        match judge(x, y) {
-            Ok(verdict) => {
-                println!("x {x:?}, y {y:?}: {}", verdict.finding().summary);
-                for violation in &verdict.violations {
-                    println!("{}: {}", violation.kind, violation.message);
-                }
-            }
-            Err(error) => {
-                eprintln!("{error}");
-                return ExitCode::FAILURE;
-            }
+        let verdict = judge(x, y)?;
+        println!("x {x:?}, y {y:?}: {}", verdict.finding().summary);
+        for violation in &verdict.violations {
+            println!("{}: {}", violation.kind, violation.message);
         }
     }
-    ExitCode::SUCCESS
+    Ok(())
 }
 
 #[cfg(test)]

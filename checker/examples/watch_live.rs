@@ -126,29 +126,21 @@ fn watch(register: &Register) -> Result<(Linearizability, bool), MonitorError> {
     Ok((monitor.finish().1, stopped_early))
 }
 
-fn main() -> ExitCode {
+fn main() -> Result<ExitCode, MonitorError> {
     for is_fresh in [true, false] {
-        match watch(&Register::new(is_fresh)) {
-            Ok((verdict, stopped_early)) => {
-                let finding = verdict.finding();
-                let when = if stopped_early {
-                    "told at once"
-                } else {
-                    "at the end"
-                };
-                println!("{} ({when}): {}", finding.validity, finding.summary);
-                println!("{}", verdict.explain().unwrap_or_default());
-                if (verdict.validity() == Validity::Valid) != is_fresh {
-                    return ExitCode::FAILURE;
-                }
-            }
-            Err(error) => {
-                eprintln!("{error}");
-                return ExitCode::FAILURE;
-            }
+        let (verdict, stopped_early) = watch(&Register::new(is_fresh))?;
+        let finding = verdict.finding();
+        let when = match stopped_early {
+            true => "told at once",
+            false => "at the end",
+        };
+        println!("{} ({when}): {}", finding.validity, finding.summary);
+        println!("{}", verdict.explain().unwrap_or_default());
+        if (verdict.validity() == Validity::Valid) != is_fresh {
+            return Ok(ExitCode::FAILURE);
         }
     }
-    ExitCode::SUCCESS
+    Ok(ExitCode::SUCCESS)
 }
 
 #[test]
