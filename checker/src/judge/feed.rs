@@ -17,8 +17,8 @@ use crate::history::{Event, EventKind, MalformedHistory, Time};
 pub(super) const LOOK_AHEAD: usize = 10_000;
 
 /// Where only answers are there.
-const UNASKED: &str = "no event says when a transaction began: those of different clients have no \
-                       order in time";
+const NO_INVOCATIONS: &str = "no event says when a transaction began: those of different clients \
+                              have no order in time";
 
 /// An event, the line that it ends on, and what it says of its place.
 #[derive(Clone)]
@@ -33,7 +33,7 @@ pub(super) struct EventFeed {
     judge: Judge,
     /// There are answers alone, as in Elle's examples: whole transactions, of which nobody says
     /// when they began.
-    is_unasked: bool,
+    has_no_invocations: bool,
     clock: FileClock,
     /// Events of one moment that their clients can only have seen after others of that moment, and
     /// what is wrong with each where those do not come.
@@ -50,10 +50,10 @@ fn is_early(error: &Unjudgeable) -> bool {
 }
 
 impl EventFeed {
-    pub(super) fn new(judge: Judge, is_unasked: bool) -> Self {
+    pub(super) fn new(judge: Judge, has_no_invocations: bool) -> Self {
         EventFeed {
             judge,
-            is_unasked,
+            has_no_invocations,
             clock: FileClock::default(),
             early: Vec::new(),
         }
@@ -69,7 +69,7 @@ impl EventFeed {
             return Err(FormatError::new(stamped.line, what).into());
         }
         self.clock.see(stamped.line, &stamped.event, stamped.stamp);
-        if self.is_unasked {
+        if self.has_no_invocations {
             return self.answer_alone(stamped);
         }
         let (process, time) = (stamped.event.process, stamped.event.time);
@@ -78,7 +78,7 @@ impl EventFeed {
             .first()
             .is_some_and(|(early, _)| early.event.time != time)
         {
-            self.turn()?;
+            self.end_moment()?;
         }
         self.judge_in_turn(self.early.len(), stamped)?;
         // What of the same client had to wait for that.
@@ -105,7 +105,7 @@ impl EventFeed {
     }
 
     /// A moment is over: nothing of it may have to wait any more.
-    fn turn(&mut self) -> Result<(), Unjudgeable> {
+    fn end_moment(&mut self) -> Result<(), Unjudgeable> {
         match std::mem::take(&mut self.early).into_iter().next() {
             Some((_, refusal)) => Err(refusal),
             None => Ok(()),
@@ -128,15 +128,15 @@ impl EventFeed {
         budget: &Budget,
         names: &[String],
     ) -> Result<(Judged, Vec<String>), Unjudgeable> {
-        self.turn()?;
+        self.end_moment()?;
         let file = &mut self.judge.file;
         let note = self.clock.note(file.clients.set_back());
         let mut notes = Vec::from_iter(note.map(|note| verdict_text::named(&note, names)));
         file.names = names.to_vec();
         (file.order, file.source.is_still) = (self.clock.order(), self.clock.is_still());
-        if self.is_unasked {
+        if self.has_no_invocations {
             (file.order, file.source.is_still) = (EventOrder::Times, true);
-            notes = vec![UNASKED.to_owned()];
+            notes = vec![NO_INVOCATIONS.to_owned()];
         }
         let unused_keys = self.judge.sink.unused_keys(&file.initial);
         if !unused_keys.is_empty() {

@@ -78,9 +78,10 @@ fn judge_lines(
         path: path.to_owned(),
         source,
     })?;
-    let is_unasked = model.has_steps() && ahead.all().all(|event| event.kind != EventKind::Invoke);
+    let has_no_invocations =
+        model.has_steps() && ahead.all().all(|event| event.kind != EventKind::Invoke);
     let keys = ObjectKeys::new(has_keys);
-    let mut feed = EventFeed::new(Judge { keys, ..judge }, is_unasked);
+    let mut feed = EventFeed::new(Judge { keys, ..judge }, has_no_invocations);
     let hint = question.model.is_none().then_some(model);
     let doubt = hint.and_then(|model| ahead.doubt(model));
     let unjudged = |error| match error {

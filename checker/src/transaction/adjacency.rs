@@ -65,13 +65,13 @@ impl Adjacency {
                 .expect("there are fewer than 2^32 edges");
             *start = count;
         }
-        if !effort.hold(rows.size() + size_of::<u32>() * count as usize) || !effort.look() {
+        if !effort.hold(rows.size() + size_of::<u32>() * count as usize) || !effort.check_clock() {
             return None;
         }
         rows.to = vec![0; count as usize];
         writer.is_counted = true;
         edges(&mut writer);
-        effort.look().then_some(writer.rows)
+        effort.check_clock().then_some(writer.rows)
     }
 
     pub(super) fn row(&self, node: u32) -> &[u32] {

@@ -55,7 +55,7 @@ impl Effort {
     pub(super) fn tick(&self) -> bool {
         self.ticks.set(self.ticks.get() + 1);
         if self.ticks.get().is_multiple_of(TICKS) {
-            self.look();
+            self.check_clock();
         }
         !self.is_spent()
     }
@@ -81,8 +81,8 @@ impl Effort {
         self.bytes.set(self.bytes.get() - bytes as u64);
     }
 
-    /// Looks at the clock.
-    pub(super) fn look(&self) -> bool {
+    /// False where the time is up, or the budget was spent before.
+    pub(super) fn check_clock(&self) -> bool {
         let wall = self.budget.wall_max;
         if wall.is_some_and(|wall| self.started.elapsed() >= wall) {
             self.spend("time");

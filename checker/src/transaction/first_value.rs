@@ -212,7 +212,7 @@ impl StepsApart<'_, '_> {
                     Step::Append(name, self.written(object, index, value, own))
                 }
                 Step::Read(name, Some(seen)) => {
-                    seen.iter().for_each(|value| self.look(object, value));
+                    seen.iter().for_each(|value| self.check_free(object, value));
                     let seen = match object.log.kind() {
                         Kind::ListAppend => object.list_apart(&seen),
                         Kind::RwRegister => {
@@ -229,7 +229,8 @@ impl StepsApart<'_, '_> {
         apart.collect()
     }
 
-    fn look(&self, object: &ObjectHistory<'_>, value: i64) {
+    /// Takes note where a value of the history is one of those that tell writes apart.
+    fn check_free(&self, object: &ObjectHistory<'_>, value: i64) {
         let is_free = value < own_value(object.writes.len());
         self.are_free.set(self.are_free.get() && is_free);
     }
@@ -242,7 +243,7 @@ impl StepsApart<'_, '_> {
         value: i64,
         own: &mut Vec<usize>,
     ) -> i64 {
-        self.look(object, value);
+        self.check_free(object, value);
         let write = object.writes_of(index).nth(own.len());
         let write = write.expect("all were gathered") as usize;
         own.push(write);

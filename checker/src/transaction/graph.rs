@@ -76,7 +76,7 @@ impl Graph {
                 all.push((from, to, why));
             }
         });
-        if !effort.hold(NODE_BYTES * indices.len()) || !effort.look() {
+        if !effort.hold(NODE_BYTES * indices.len()) || !effort.check_clock() {
             return None;
         }
         all.par_sort_unstable_by_key(|(from, to, _)| (*from, *to));

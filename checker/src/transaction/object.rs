@@ -121,7 +121,7 @@ impl<'h> ObjectHistories<'h> {
             foreign: None,
         };
         effort.hold(log.len());
-        effort.look();
+        effort.check_clock();
         for index in log.indices() {
             if !effort.tick() {
                 return objects;

@@ -43,7 +43,7 @@ pub(super) fn peel(
             break;
         }
     }
-    effort.look().then_some((left, edges))
+    effort.check_clock().then_some((left, edges))
 }
 
 /// Takes out whom nobody leads to who is left.

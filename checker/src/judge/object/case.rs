@@ -22,7 +22,7 @@ use crate::model::describe_op;
 use crate::verdict::{Anomaly, Finding, Validity};
 
 /// What may be spent on each thing that might explain a violation.
-pub(super) const SUPPOSED: Budget = Budget {
+pub(super) const HYPOTHESIS_BUDGET: Budget = Budget {
     states_max: 20_000,
     bytes_max: 32 << 20,
     wall_max: None,
@@ -32,7 +32,7 @@ pub(super) const LONG: usize = 50_000;
 /// A longer value for a command line is not told.
 const TOLD_MAX: usize = 200;
 
-/// One key of an object, at its turn.
+/// The object under one key, while it is judged.
 struct KeyCase<'o, M: FileModel> {
     object: &'o ObjectRecord<'o, M>,
     key: &'o str,
@@ -47,11 +47,11 @@ impl<M: FileModel> KeyCase<'_, M> {
     }
 
     /// How many operations came before all that were recorded.
-    fn before(&self) -> usize {
+    fn setup_len(&self) -> usize {
         setup::<M>(&self.object.file.initial, self.key).len()
     }
 
-    fn turn(&self, loose: Option<OrderBy>) -> KeyHistory<M::Op, M::Ret> {
+    fn history(&self, loose: Option<OrderBy>) -> KeyHistory<M::Op, M::Ret> {
         let initial = &self.object.file.initial;
         KeyHistory {
             key: (self.object.file.words)(self.key),
@@ -60,9 +60,9 @@ impl<M: FileModel> KeyCase<'_, M> {
         }
     }
 
-    fn tell(&self, verdict: &KeyVerdict, is_only: bool) -> KeyReport {
+    fn report(&self, verdict: &KeyVerdict, is_only: bool) -> KeyReport {
         let source = &self.object.file.source;
-        let before = self.before();
+        let before = self.setup_len();
         let spans = OnceCell::new();
         let spans = || spans.get_or_init(|| self.packed.spans(self.by, before));
         let span = |telling: &Telling| {
@@ -94,10 +94,12 @@ impl<M: FileModel> KeyCase<'_, M> {
         };
         let needed: Ops<M> = all.iter().filter(is_in).cloned().collect();
         let history = if all.len() <= LONG { &all[..] } else { &[] };
-        let timing = (self.by, delay(self.before()));
+        let timing = (self.by, delay(self.setup_len()));
         let (failed, model) = (&self.object.failed, &self.object.model);
         let (file, key) = (self.object.file, self.key);
-        for (one, span) in failed.witnesses(model, key, &needed, history, timing, &SUPPOSED) {
+        for (one, span) in
+            failed.witnesses(model, key, &needed, history, timing, &HYPOTHESIS_BUDGET)
+        {
             let (process, span) = (one.process(), file.source.span(&span));
             let what = file.values.restored_text(describe_op(model, one.op()));
             told.add(&format!(
@@ -108,7 +110,7 @@ impl<M: FileModel> KeyCase<'_, M> {
     }
 
     /// What the object may have held at first, so that nothing is wrong.
-    fn first(&self, operations: &[Operation<M::Op, M::Ret>]) -> Option<Value> {
+    fn first_value(&self, operations: &[Operation<M::Op, M::Ret>]) -> Option<Value> {
         let tried = if operations.len() > LONG {
             1
         } else {
@@ -116,7 +118,7 @@ impl<M: FileModel> KeyCase<'_, M> {
         };
         let seen = M::candidates(operations);
         // As much as an order takes that is easily found.
-        let mut budget = SUPPOSED;
+        let mut budget = HYPOTHESIS_BUDGET;
         budget.states_max = budget.states_max.min(1_000 + 2 * operations.len() as u64);
         seen.into_iter().take(tried).find(|value| {
             let operations =
@@ -147,17 +149,17 @@ pub(super) fn judge<M: FileModel>(
         &object.model,
         keys.len(),
         budget,
-        |at| case(at).turn(loose),
+        |at| case(at).history(loose),
         |at, mut verdict| {
             let case = case(at);
             verdict.reword(&|words| object.file.values.restored_text(words));
-            let mut told = case.tell(&verdict, keys.len() == 1);
+            let mut told = case.report(&verdict, keys.len() == 1);
             let Decision::Invalid(contradiction) = &verdict.decision else {
                 return told;
             };
             let operations = case.operations(&object.file.initial, by);
             if object.file.initial.is_unsaid()
-                && let Some(first) = case.first(&operations)
+                && let Some(first) = case.first_value(&operations)
             {
                 let mut firsts = firsts.lock().expect("nobody panics with it in hand");
                 firsts.insert(case.key.to_owned(), object.restored(first));

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use super::case::{LONG, SUPPOSED, by_first_values};
+use super::case::{HYPOTHESIS_BUDGET, LONG, by_first_values};
 use super::packed::OrderBy;
 use super::record::{KeyOperations, ObjectRecord, setup};
 use crate::budget::Budget;
@@ -78,16 +78,16 @@ pub(super) fn relaxed<M: FileModel>(
         }
         Decision::Invalid { prefix } => {
             let key = key.and_then(|key| (object.file.words)(key));
-            tell(object, finding, key, &some, &prefix);
+            report_stuck(object, finding, key, &some, &prefix);
             let firsts = firsts.map(str::to_owned);
-            finding.summary += &firsts.or_else(|| first(object)).unwrap_or_default();
+            finding.summary += &firsts.or_else(|| first_value(object)).unwrap_or_default();
         }
     }
     judged
 }
 
 /// Which first value of a single object would put it in order, in words.
-fn first<M: FileModel>(object: &ObjectRecord<'_, M>) -> Option<String> {
+fn first_value<M: FileModel>(object: &ObjectRecord<'_, M>) -> Option<String> {
     let keys @ [(key, packed)] = &object.keys[..] else {
         return None;
     };
@@ -98,7 +98,7 @@ fn first<M: FileModel>(object: &ObjectRecord<'_, M>) -> Option<String> {
     let mut seen = M::candidates(&operations).into_iter();
     let value = seen.find(|value| {
         let initial = object.file.initial.with(value.clone());
-        let (decision, _) = search(object, keys, &initial, &SUPPOSED);
+        let (decision, _) = search(object, keys, &initial, &HYPOTHESIS_BUDGET);
         matches!(decision, Decision::Valid { .. })
     })?;
     let firsts = BTreeMap::from([(key.clone(), object.restored(value))]);
@@ -138,7 +138,7 @@ fn search<M: FileModel>(
 }
 
 /// Says what no order explains: where the longest one ends for each process.
-fn tell<M: Model>(
+fn report_stuck<M: Model>(
     object: &ObjectRecord<'_, M>,
     finding: &mut Finding,
     key: Option<String>,

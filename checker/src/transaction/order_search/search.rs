@@ -75,7 +75,7 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
         let before = Adjacency::gather(count, Direction::Incoming, effort, forced)?;
         let accesses = VersionAccesses::of(objects, points.are_two());
         let room = accesses.size() + count * 24 + objects.all.len() * 28;
-        if !effort.hold(room) || !effort.look() {
+        if !effort.hold(room) || !effort.check_clock() {
             return None;
         }
         let mut search = OrderSearch {
