@@ -569,3 +569,18 @@ fn a_long_file_without_times_is_put_in_the_order_of_its_index_or_refused() {
     let late = late.to_string();
     assert!(late.contains("sort the file by :index"), "{late}");
 }
+
+#[test]
+fn a_missed_write_of_a_register_is_told_without_times_that_the_file_does_not_have() {
+    let text = edn(&[
+        "0 invoke txn [[:w :x 1]]",
+        "0 ok txn [[:w :x 1]]",
+        "1 invoke txn [[:w :x 2]]",
+        "1 ok txn [[:w :x 2]]",
+        "2 invoke txn [[:r :x nil]]",
+        "2 ok txn [[:r :x 1]]",
+    ]);
+    let said = said(&judged(&text));
+    let words = "T1 read x as 1, which was written before T2 asked to write 2";
+    assert!(said.contains(words) && !has_time(&said), "{said}");
+}

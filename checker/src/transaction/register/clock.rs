@@ -147,10 +147,14 @@ pub(super) fn explain_edge(object: &ObjectHistory<'_>, edge: NamedEdge<'_>) -> O
         let written = log.returned(object.writer(object.write_of(seen)?))?;
         let invoked = log.invoked(to);
         let asked = when(log, invoked);
+        let by = match log.has_clock {
+            true => format!(" by {written},"),
+            false => String::new(),
+        };
         return (written < invoked).then(|| {
             format!(
-                "{t} read {name} as {seen}, which was written by {written}, before {u} \
-                 asked{asked} to write {other}"
+                "{t} read {name} as {seen}, which was written{by} before {u} asked{asked} to \
+                 write {other}"
             )
         });
     }
