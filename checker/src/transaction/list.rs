@@ -22,6 +22,7 @@
 mod anomalies;
 mod explain_edge;
 
+use super::Elements;
 use super::edge_visitor::EdgeVisitor;
 use super::effort::Effort;
 use super::log::OutcomeKind;
@@ -131,4 +132,39 @@ pub(super) fn unseen(object: &ObjectHistory<'_>, happened: &[bool]) -> Vec<u32> 
     let log = object.log;
     indices.retain(|index| happened[*index as usize] && log.outcome(*index) != OutcomeKind::Fail);
     indices
+}
+
+/// What only a list has.
+impl ObjectHistory<'_> {
+    /// True of a list whose reads tell what it held at first: an excerpt never appends to it.
+    pub(super) fn is_preloaded(&self) -> bool {
+        self.log.initial_contents.is_excerpt && self.declared.is_none() && self.writes.is_empty()
+    }
+
+    /// What that read saw of a list.
+    fn seen(&self, read: &ExternalRead) -> Elements {
+        self.versions().elements(read.version())
+    }
+
+    /// Where each write is in the order, or [`NONE`].
+    fn positions(&self) -> Vec<u32> {
+        let mut positions = vec![NONE; self.writes.len()];
+        for (at, write) in (0..).zip(&self.order) {
+            if *write != NONE {
+                positions[*write as usize] = at;
+            }
+        }
+        positions
+    }
+
+    /// The first read of a list that shows the element at that position of its order.
+    fn read_at(&self, at: usize) -> Option<&ExternalRead> {
+        let mut reads = self.ordered_reads();
+        reads.find(|read| (read.length + read.own) as usize > at)
+    }
+
+    /// The reads of a list that are a beginning of its longest.
+    fn ordered_reads(&self) -> impl Iterator<Item = &ExternalRead> {
+        self.reads.iter().filter(|read| read.length != NONE)
+    }
 }

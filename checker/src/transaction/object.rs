@@ -316,19 +316,9 @@ impl<'h> ObjectHistory<'h> {
         });
     }
 
-    /// True of a list whose reads tell what it held at first: an excerpt never appends to it.
-    pub(super) fn is_preloaded(&self) -> bool {
-        self.log.initial_contents.is_excerpt && self.declared.is_none() && self.writes.is_empty()
-    }
-
     /// All that was seen of a list.
     pub(super) fn versions(&self) -> &'h Versions {
         self.log.versions(self.number)
-    }
-
-    /// What that read saw of a list.
-    pub(super) fn seen(&self, read: &ExternalRead) -> Elements {
-        self.versions().elements(read.version())
     }
 
     /// Sorts the writes by their values, and looks for values that were written twice.
@@ -373,17 +363,6 @@ impl<'h> ObjectHistory<'h> {
         next.is_none_or(|next| next.writer != self.writer(write))
     }
 
-    /// Where each write is in the order, or [`NONE`].
-    pub(super) fn positions(&self) -> Vec<u32> {
-        let mut positions = vec![NONE; self.writes.len()];
-        for (at, write) in (0..).zip(&self.order) {
-            if *write != NONE {
-                positions[*write as usize] = at;
-            }
-        }
-        positions
-    }
-
     /// True where that transaction writes to this object.
     pub(super) fn is_written_by(&self, index: u32) -> bool {
         let mut indices = self.writes_of(index);
@@ -396,17 +375,6 @@ impl<'h> ObjectHistory<'h> {
         let count = u32::try_from(self.writes.len()).expect("there are fewer than 2^32 writes");
         let start = u32::try_from(start).expect("below their count");
         (start..count).take_while(move |at| self.writer(*at) == index)
-    }
-
-    /// The first read of a list that shows the element at that position of its order.
-    pub(super) fn read_at(&self, at: usize) -> Option<&ExternalRead> {
-        let mut reads = self.ordered_reads();
-        reads.find(|read| (read.length + read.own) as usize > at)
-    }
-
-    /// The reads of a list that are a beginning of its longest.
-    pub(super) fn ordered_reads(&self) -> impl Iterator<Item = &ExternalRead> {
-        self.reads.iter().filter(|read| read.length != NONE)
     }
 
     /// What that transaction saw of others here.
