@@ -141,7 +141,6 @@ use std::collections::BTreeMap;
 use crate::budget::Budget;
 use crate::history::History;
 use crate::verdict::Validity;
-use describe::TransactionText;
 use effort::Effort;
 use first_value::Assumption;
 use graph::Graph;
@@ -174,12 +173,8 @@ pub fn check(
     history: &History<Vec<Step>, Vec<Step>>,
     budget: &Budget,
 ) -> Serializability {
-    judge(
-        &TransactionLog::of(kind, history),
-        budget,
-        &[Level::StrictSerializable],
-    )
-    .into_serializability()
+    let log = TransactionLog::of(kind, history);
+    judge(&log, budget, &[Level::StrictSerializable]).verdict
 }
 
 /// The same at every isolation level.
@@ -253,7 +248,11 @@ fn judge_once<'h>(
     verdict.states = effort.states();
     verdict.violations = violations.reported;
     verdict.counts = violations.counts;
-    let isolation = Isolation::new(verdict, bounds, violations.ruled_out);
+    let isolation = Isolation {
+        verdict,
+        bounds,
+        ruled_out: violations.ruled_out,
+    };
     (isolation, objects)
 }
 
@@ -269,7 +268,7 @@ fn undecided(
     }
     let what = objects.log.kind().objects();
     if let Some(index) = objects.foreign {
-        let who = TransactionText(objects.log).who(index);
+        let who = objects.log.process(index);
         reasons.push(format!(
             "a transaction of {who} has a step that is none of {what}"
         ));
@@ -330,7 +329,7 @@ impl Serializability {
                 Kind::ListAppend => list::compare_reads,
                 Kind::RwRegister => register::compare_reads,
             };
-            let held = compare_reads(object, log, happened, effort, violations);
+            let held = compare_reads(object, happened, effort, violations);
             self.unwritten += usize::from(held);
         }
         let compared = format!("reads of all {total} {what} were compared, cycles are left open");

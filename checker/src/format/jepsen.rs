@@ -3,12 +3,12 @@
 mod fields;
 
 use super::client::ClientNumbers;
-use super::refusal::{wrong_kind, wrong_time};
+use super::refusal::{KIND, TIME};
 use super::steps::is_steps;
 use super::{FormatError, Line};
 use crate::history::{Event, Process, Time};
+use fields::Parsed;
 pub(super) use fields::{Field, Fields, is_no_time};
-use fields::{KindField, TimeField};
 
 /// Where operation maps come from, one after the other.
 pub(super) trait Maps {
@@ -38,7 +38,9 @@ pub(super) struct Reader {
     is_mixed: bool,
     /// The latest time so far.
     latest: u64,
-    stamp: Stamp,
+    pub(super) stamp: Stamp,
+    /// Lines of JSON that began like ours have turned out to be Jepsen's.
+    pub(super) is_jepsens: bool,
 }
 
 impl Reader {
@@ -54,10 +56,6 @@ impl Reader {
         self.clients.alias(event.process.0, event.kind)
     }
 
-    pub(super) fn stamp(&self) -> Stamp {
-        self.stamp
-    }
-
     /// The names of the clients that have one.
     pub(super) fn names(&self) -> &[String] {
         self.clients.names()
@@ -69,16 +67,15 @@ impl Reader {
         fields.observe();
         let who = fields.who();
         let kind = match fields.kind {
-            KindField::Known(kind) => kind,
+            Some(Ok(kind)) => kind,
             _ if who.is_nemesis() => return Ok(None),
-            KindField::Missing => return Err(wrong_kind(None)),
-            KindField::Unknown(found) => return Err(wrong_kind(Some(&found))),
+            wrong => return Err(KIND.refuses(wrong.and_then(Result::err).as_ref())),
         };
         let Some(process) = self.clients.process(who, kind, is_steps(&fields.value))? else {
             return Ok(None);
         };
         let index = self.index;
-        let time = self.time(&fields.time, fields.index)?;
+        let time = self.time(fields.time, fields.index)?;
         self.index += 1;
         Ok(Some(Event {
             index,
@@ -97,52 +94,36 @@ impl Reader {
     }
 
     /// When it was; without a time, its place.
-    fn time(&mut self, when: &TimeField, index: Option<u64>) -> Result<Time, String> {
-        let is_timed = match when {
-            TimeField::At(time) => {
-                self.latest = self.latest.max(*time);
-                true
-            }
-            TimeField::Missing => false,
-            TimeField::Malformed(found) => return Err(wrong_time(found)),
-        };
+    fn time(&mut self, when: Parsed<u64>, index: Option<u64>) -> Result<Time, String> {
+        let when = when.transpose();
+        let when = when.map_err(|found| TIME.refuses(Some(&found)))?;
+        let is_timed = when.is_some();
+        self.latest = self.latest.max(when.unwrap_or(0));
         self.stamp = Stamp { index, is_timed };
         self.is_mixed |= *self.is_timed.get_or_insert(is_timed) != is_timed;
         if self.is_mixed && index.is_none() {
             return Err("some events have a :time, and some have none, nor an :index".into());
         }
         Ok(match when {
-            TimeField::At(time) => Time(*time),
+            Some(time) => Time(time),
             _ if self.is_mixed => Time(self.latest),
             _ => Time(self.index),
         })
     }
 }
 
-/// The events of a file, and what else it says of them.
-pub(super) trait EventStream: Iterator<Item = Line> {
-    /// What was read so far; nothing where the file is ours.
-    fn reader(&self) -> Option<&Reader>;
-
-    /// What the last event said of its place.
-    fn stamp(&self) -> Stamp {
-        self.reader().map(Reader::stamp).unwrap_or_default()
-    }
+/// The events of a file of one format.
+pub(super) trait EventStream {
+    /// The next one; `reader` has what was read before it.
+    fn next(&mut self, reader: &mut Reader) -> Option<Line>;
 
     /// Where nothing tells whether the last line is whole, it is taken for that from now on.
     fn take_unended(&mut self) {}
 }
 
-impl<I: Maps> EventStream for MapEvents<I> {
-    fn reader(&self) -> Option<&Reader> {
-        Some(&self.reader)
-    }
-}
-
 /// Turns maps into events.
 pub(super) struct MapEvents<I> {
     maps: I,
-    reader: Reader,
     failed: bool,
 }
 
@@ -150,25 +131,22 @@ impl<I> MapEvents<I> {
     pub(super) fn new(maps: I) -> Self {
         MapEvents {
             maps,
-            reader: Reader::default(),
             failed: false,
         }
     }
 }
 
-impl<I: Maps> Iterator for MapEvents<I> {
-    type Item = Line;
-
-    fn next(&mut self) -> Option<Line> {
+impl<I: Maps> EventStream for MapEvents<I> {
+    fn next(&mut self, reader: &mut Reader) -> Option<Line> {
         while !self.failed {
-            let line = match self.maps.next(&mut self.reader.fields) {
+            let line = match self.maps.next(&mut reader.fields) {
                 Ok(line) => line?,
                 Err(error) => {
                     self.failed = true;
                     return Some(Err(error));
                 }
             };
-            match self.reader.event() {
+            match reader.event() {
                 Ok(Some(event)) => return Some(Ok((line, event))),
                 Ok(None) => {}
                 Err(what) => return Some(Err(FormatError::new(line, what))),

@@ -17,8 +17,8 @@ use crate::history::{Event, EventKind, MalformedHistory, Time};
 pub(super) const LOOK_AHEAD: usize = 10_000;
 
 /// Where only answers are there.
-const UNASKED: &str = "no event says when a transaction began: those of different clients have no \
-                       order in time";
+const NO_INVOCATIONS: &str = "no event says when a transaction began: those of different clients \
+                              have no order in time";
 
 /// An event, the line that it ends on, and what it says of its place.
 #[derive(Clone)]
@@ -33,11 +33,8 @@ pub(super) struct EventFeed {
     judge: Judge,
     /// There are answers alone, as in Elle's examples: whole transactions, of which nobody says
     /// when they began.
-    is_unasked: bool,
+    has_no_invocations: bool,
     clock: FileClock,
-    place: u64,
-    /// That of the last event, where each so far had a larger one than that before it.
-    last_index: Option<u64>,
     /// Events of one moment that their clients can only have seen after others of that moment, and
     /// what is wrong with each where those do not come.
     early: Vec<(StampedEvent, Unjudgeable)>,
@@ -53,22 +50,26 @@ fn is_early(error: &Unjudgeable) -> bool {
 }
 
 impl EventFeed {
-    pub(super) fn new(judge: Judge, is_unasked: bool) -> Self {
+    pub(super) fn new(judge: Judge, has_no_invocations: bool) -> Self {
         EventFeed {
             judge,
-            is_unasked,
+            has_no_invocations,
             clock: FileClock::default(),
-            place: 0,
-            last_index: None,
             early: Vec::new(),
         }
     }
 
     pub(super) fn see(&mut self, stamped: &StampedEvent) -> Result<(), Unjudgeable> {
-        self.follow(stamped)?;
+        // Events without a time come in the order of their indices; who finds too late that they do
+        // not cannot put them in order any more.
+        let Stamp { index, is_timed } = stamped.stamp;
+        if !is_timed && self.clock.events() >= LOOK_AHEAD && self.clock.goes_back(index) {
+            let what = "has no time, and a lower :index than the event before it: sort the file \
+                        by :index";
+            return Err(FormatError::new(stamped.line, what).into());
+        }
         self.clock.see(stamped.line, &stamped.event, stamped.stamp);
-        self.place += 1;
-        if self.is_unasked {
+        if self.has_no_invocations {
             return self.answer_alone(stamped);
         }
         let (process, time) = (stamped.event.process, stamped.event.time);
@@ -77,7 +78,7 @@ impl EventFeed {
             .first()
             .is_some_and(|(early, _)| early.event.time != time)
         {
-            self.turn()?;
+            self.end_moment()?;
         }
         self.judge_in_turn(self.early.len(), stamped)?;
         // What of the same client had to wait for that.
@@ -104,7 +105,7 @@ impl EventFeed {
     }
 
     /// A moment is over: nothing of it may have to wait any more.
-    fn turn(&mut self) -> Result<(), Unjudgeable> {
+    fn end_moment(&mut self) -> Result<(), Unjudgeable> {
         match std::mem::take(&mut self.early).into_iter().next() {
             Some((_, refusal)) => Err(refusal),
             None => Ok(()),
@@ -121,48 +122,29 @@ impl EventFeed {
         self.judge.see(stamped.line, &event)
     }
 
-    /// Events without a time come in the order of their indices; who finds too late that they do
-    /// not cannot put them in order any more.
-    fn follow(&mut self, stamped: &StampedEvent) -> Result<(), FormatError> {
-        let Stamp { index, is_timed } = stamped.stamp;
-        let is_first = self.place == 0;
-        let is_back = index.is_some() && index < self.last_index;
-        if !is_timed && self.place >= LOOK_AHEAD as u64 && is_back {
-            let what = "has no time, and a lower :index than the event before it: sort the file \
-                        by :index";
-            return Err(FormatError::new(stamped.line, what));
-        }
-        let goes_on = is_first || self.last_index.is_some() && index > self.last_index;
-        self.last_index = index.filter(|_| goes_on);
-        Ok(())
-    }
-
     /// The verdict, and what else has to be known.
     pub(super) fn finish(
         mut self,
         budget: &Budget,
         names: &[String],
     ) -> Result<(Judged, Vec<String>), Unjudgeable> {
-        self.turn()?;
-        let notes = self.clock.notes(self.judge.sink.set_back()).into_iter();
-        let notes = notes.map(|note| verdict_text::named(&note, names));
-        let mut notes: Vec<String> = notes.collect();
-        if self.is_unasked {
-            self.judge.sink.order_by(EventOrder::Times, true);
-            notes = vec![UNASKED.to_owned()];
-        } else {
-            let is_still = self.clock.is_still();
-            self.judge.sink.order_by(self.clock.order(), is_still);
+        self.end_moment()?;
+        let file = &mut self.judge.file;
+        let note = self.clock.note(file.clients.set_back());
+        let mut notes = Vec::from_iter(note.map(|note| verdict_text::named(&note, names)));
+        file.names = names.to_vec();
+        (file.order, file.source.is_still) = (self.clock.order(), self.clock.is_still());
+        if self.has_no_invocations {
+            (file.order, file.source.is_still) = (EventOrder::Times, true);
+            notes = vec![NO_INVOCATIONS.to_owned()];
         }
-        let unused_keys = self.judge.sink.unused_keys();
+        let unused_keys = self.judge.sink.unused_keys(&file.initial);
         if !unused_keys.is_empty() {
             let names = unused_keys.join(", ");
             notes.push(format!("--initial names what no operation is on: {names}"));
         }
-        let names = self.judge.sink.name_clients(names);
         let mut judged = self.judge.finish(budget);
-        judged.events = usize::try_from(self.place).expect("they were read one by one");
-        verdict_text::name_clients(&mut judged, &names);
+        judged.events = self.clock.events();
         Ok((judged, notes))
     }
 }

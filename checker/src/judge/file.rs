@@ -8,7 +8,7 @@ use std::path::Path;
 use super::feed::{EventFeed, LOOK_AHEAD, StampedEvent};
 use super::guess::{alike, guess, no_guess};
 use super::keys::{KeyDetection, ObjectKeys, under_key};
-use super::model_name::ModelName;
+use super::model_name::{Method, ModelName, Payload};
 use super::question::{FileVerdict, NotJudged, Question};
 use super::{Judge, JudgeError, Subject, Unjudgeable};
 use crate::format::{Format, FormatError, Reading};
@@ -66,21 +66,22 @@ fn judge_lines(
         return Err(nothing(path, lines).into());
     }
     let is_moot = model.is_none() && ahead.is_unread();
-    let model = match model {
-        Some(model) => model,
-        // As which of the two makes no difference.
-        None if is_moot => ModelName::Set,
-        None => return Err(ahead.unknown_model(path).into()),
-    };
+    // As which of the two makes no difference.
+    let model = model.or(is_moot.then_some(ModelName::Set));
+    let model = model.ok_or_else(|| ahead.unknown_model(path))?;
     let has_keys = ahead.has_keys(model, &mut lines).map_err(unread)?;
     ahead.arrange(&mut lines).map_err(unread)?;
     if model == ModelName::TotalQueue {
         ahead.arrange_by_time(&mut lines).map_err(unread)?;
     }
-    let judge = begin(path, model, question)?;
-    let is_unasked = model.has_steps() && ahead.all().all(|event| event.kind != EventKind::Invoke);
+    let judge = Judge::asked(model, question).map_err(|source| NotJudged::Unsupported {
+        path: path.to_owned(),
+        source,
+    })?;
+    let has_no_invocations =
+        model.has_steps() && ahead.all().all(|event| event.kind != EventKind::Invoke);
     let keys = ObjectKeys::new(has_keys);
-    let mut feed = EventFeed::new(Judge { keys, ..judge }, is_unasked);
+    let mut feed = EventFeed::new(Judge { keys, ..judge }, has_no_invocations);
     let hint = question.model.is_none().then_some(model);
     let doubt = hint.and_then(|model| ahead.doubt(model));
     let unjudged = |error| match error {
@@ -126,13 +127,6 @@ fn open(path: &Path, format: Option<Format>) -> Result<Reading, JudgeError> {
     let input = BufReader::with_capacity(1 << 16, File::open(path).map_err(io)?);
     let reading = Reading::open(input, format).map_err(io)?;
     reading.ok_or_else(|| JudgeError::UnknownFormat(path.to_owned()))
-}
-
-fn begin(path: &Path, model: ModelName, question: &Question) -> Result<Judge, NotJudged> {
-    Judge::asked(model, question).map_err(|source| NotJudged::Unsupported {
-        path: path.to_owned(),
-        source,
-    })
 }
 
 /// Why a file without events has none.
@@ -211,7 +205,8 @@ impl LookAhead {
     ) -> Result<Option<ModelName>, FormatError> {
         let model = match question.model {
             Some(model) => Some(model),
-            None => self.guess(lines)?,
+            // What is read in the end may tell, as of a set or a counter.
+            None => self.read_until(lines, |ahead| guess(ahead.all()))?,
         };
         Ok(match question.only_subjects {
             true => model.and_then(Subject::of).map(ModelName::from),
@@ -219,13 +214,16 @@ impl LookAhead {
         })
     }
 
-    /// What these are of. What is read in the end may tell, as of a set or a counter.
-    fn guess(&mut self, lines: &mut Reading) -> Result<Option<ModelName>, FormatError> {
+    /// Reads on, twice as far each time, until these events tell that, or no more are looked at.
+    fn read_until<T>(
+        &mut self,
+        lines: &mut Reading,
+        tell: fn(&Self) -> Option<T>,
+    ) -> Result<Option<T>, FormatError> {
         loop {
-            let model = guess(self.all());
-            let count = self.events.len();
-            if model.is_some() || self.is_all || count >= LOOK_AHEAD_MAX {
-                return Ok(model);
+            let (told, count) = (tell(self), self.events.len());
+            if told.is_some() || self.is_all || count >= LOOK_AHEAD_MAX {
+                return Ok(told);
             }
             self.read(lines, 2 * count)?;
         }
@@ -244,23 +242,19 @@ impl LookAhead {
         let names: BTreeSet<&str> = self.all().map(|event| event.f.as_str()).collect();
         JudgeError::UnknownModel {
             path: path.to_owned(),
-            operations: names.into_iter().collect::<Vec<_>>().join(", "),
-            why: no_guess(self.all()),
+            why: no_guess(&names),
+            operations: Vec::from_iter(names).join(", "),
         }
     }
 
     /// True where `[a b]` is a key and its value, and not a value: see [`KeyDetection`].
     fn has_keys(&mut self, model: ModelName, lines: &mut Reading) -> Result<bool, FormatError> {
-        if model.has_steps() || model.is_object() && !model.has_values() {
+        let is_typed = model.method() == Method::Search && model.payload() == Payload::Typed;
+        if model.has_steps() || is_typed {
             return Ok(true);
         }
-        loop {
-            let (keys, count) = (KeyDetection::of(self.all()), self.events.len());
-            if keys.are_there().is_some() || self.is_all || count >= LOOK_AHEAD_MAX {
-                return Ok(keys.are_likely());
-            }
-            self.read(lines, 2 * count)?;
-        }
+        let told = self.read_until(lines, |ahead| KeyDetection::of(ahead.all()).are_there())?;
+        Ok(told.unwrap_or(true))
     }
 
     /// What the names of operations leave open, where a violation may come from that.

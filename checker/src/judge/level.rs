@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::model_name::ModelName;
+use super::model_name::{Method, ModelName};
 use crate::transaction;
 
 /// What must hold of a history, where that is not the strictest that there is.
@@ -15,16 +15,6 @@ pub enum Level {
     Linearizable,
     /// Of objects: one order in which each client did one thing after another.
     Sequential,
-}
-
-/// That a model is not judged at that level.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{model} is not judged at the level {level}: {fits}", fits = fits(*model))]
-pub struct NoSuchLevel {
-    /// What the history is of.
-    pub model: ModelName,
-    /// What was asked for.
-    pub level: Level,
 }
 
 impl Level {
@@ -43,17 +33,13 @@ impl Level {
         all
     };
 
-    fn is_of_objects(self) -> bool {
-        matches!(self, Level::Linearizable | Level::Sequential)
-    }
-
     /// True where histories of that model are judged at it.
     pub fn fits(self, model: ModelName) -> bool {
         let strict = Level::Isolation(transaction::Level::StrictSerializable);
-        match model {
-            ModelName::ListAppend | ModelName::RwRegister => matches!(self, Level::Isolation(_)),
-            ModelName::Registers => self == strict || self.is_of_objects(),
-            _ => model.is_object() && self.is_of_objects(),
+        match (model.method(), self) {
+            (Method::Dependencies, Level::Isolation(_)) => true,
+            (Method::Search, Level::Linearizable | Level::Sequential) => true,
+            _ => model == ModelName::Registers && self == strict,
         }
     }
 }
@@ -66,7 +52,7 @@ impl fmt::Display for Level {
 }
 
 /// The names of the levels at which it is judged.
-fn fits(model: ModelName) -> String {
+pub(super) fn levels_of(model: ModelName) -> String {
     let names = Level::ALL.iter().filter(|(_, level)| level.fits(model));
     let names: Vec<&str> = names.map(|(name, _)| *name).collect();
     match names.is_empty() {

@@ -10,11 +10,11 @@ pub(super) struct SourceFile {
     events: u64,
     last_line: u64,
     /// True where the file tells the time, and not only the order.
-    has_clock: bool,
+    has_times: bool,
     /// True where no two events share a line.
     has_lines: bool,
     /// What it says of times is no clock.
-    is_still: bool,
+    pub(super) is_still: bool,
 }
 
 /// Where an operation was read, and when it was. What was before all others stands nowhere.
@@ -22,8 +22,6 @@ pub(super) struct SourceFile {
 pub(super) struct SourceSpan {
     pub(super) begin: SourcePosition,
     pub(super) end: Option<SourcePosition>,
-    pub(super) invoked: Time,
-    pub(super) completed: Option<Time>,
 }
 
 impl SourceSpan {
@@ -33,7 +31,7 @@ impl SourceSpan {
     }
 }
 
-/// Where an event was read.
+/// Where an event was read, and when it was.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct SourcePosition {
     /// The line that it ends on, counted from one.
@@ -42,13 +40,14 @@ pub(super) struct SourcePosition {
     pub(super) event: u64,
     /// What it says of itself.
     pub(super) index: u64,
+    pub(super) time: Time,
 }
 
 impl SourceFile {
     /// Takes note of an event of the file, which ends on that line.
     pub(super) fn read(&mut self, line: usize, event: &Event) -> SourcePosition {
         let line = line as u64;
-        self.has_clock |= event.time.0 != event.index && !self.is_still;
+        self.has_times |= event.time.0 != event.index;
         self.has_lines = line != self.last_line && (self.has_lines || self.events == 0);
         self.last_line = line;
         self.events += 1;
@@ -56,12 +55,12 @@ impl SourceFile {
             line,
             event: self.events,
             index: event.index,
+            time: event.time,
         }
     }
 
-    /// The times of its events tell nothing.
-    pub(super) fn stand_still(&mut self) {
-        (self.is_still, self.has_clock) = (true, false);
+    fn has_clock(&self) -> bool {
+        self.has_times && !self.is_still
     }
 
     pub(super) fn events(&self) -> usize {
@@ -95,11 +94,11 @@ impl SourceFile {
 
     /// `12.340000 s`, when something returned; without a clock `line 9`, where it did.
     pub(super) fn moment(&self, span: &SourceSpan) -> String {
-        match (span.end, span.completed) {
-            (Some(end), _) if !self.has_clock && self.has_lines => format!("line {}", end.line),
-            (Some(end), _) if !self.has_clock => format!("event {}", end.event),
-            (_, Some(time)) => time.to_string(),
-            (_, None) => "the end".to_owned(),
+        match span.end {
+            Some(end) if self.has_clock() => end.time.to_string(),
+            Some(end) if self.has_lines => format!("line {}", end.line),
+            Some(end) => format!("event {}", end.event),
+            None => "the end".to_owned(),
         }
     }
 
@@ -110,18 +109,14 @@ impl SourceFile {
         }
         let number = |at: SourcePosition| if self.has_lines { at.line } else { at.event };
         let noun = if self.has_lines { "line" } else { "event" };
-        let begin = number(span.begin);
-        let end = span.end.map(number);
-        let where_it_is = match end {
-            Some(end) => format!("{noun}s {begin} to {end}"),
-            None => format!("{noun} {begin}"),
-        };
-        let (invoked, clock) = (span.invoked, self.has_clock);
-        match span.completed {
-            Some(returned) if clock => format!("{where_it_is}, {invoked} to {returned}"),
-            Some(_) => where_it_is,
-            None if clock => format!("{where_it_is}, from {invoked}, never returned"),
-            None => format!("{where_it_is}, never returned"),
+        let (begin, invoked) = (number(span.begin), span.begin.time);
+        match span.end.map(|end| (number(end), end.time)) {
+            Some((end, returned)) if self.has_clock() => {
+                format!("{noun}s {begin} to {end}, {invoked} to {returned}")
+            }
+            Some((end, _)) => format!("{noun}s {begin} to {end}"),
+            None if self.has_clock() => format!("{noun} {begin}, from {invoked}, never returned"),
+            None => format!("{noun} {begin}, never returned"),
         }
     }
 }

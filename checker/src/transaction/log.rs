@@ -30,6 +30,8 @@ pub(crate) struct TransactionLog {
     steps: Vec<u8>,
     /// Whatever was there at first has a value that nobody writes.
     is_apart: bool,
+    /// False where its times say only an order, and are not told.
+    pub(crate) has_clock: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -97,6 +99,7 @@ impl TransactionLog {
             entries: Vec::new(),
             steps: Vec::new(),
             is_apart: false,
+            has_clock: true,
         }
     }
 
@@ -120,7 +123,7 @@ impl TransactionLog {
     /// A transaction is invoked: the rank to complete it by. Until then its outcome is unknown, and
     /// so are its steps.
     pub(crate) fn invoke(&mut self, process: Process, invoked: Time) -> usize {
-        let rank = self.count();
+        let rank = self.indices().end;
         self.entries.push(LoggedTransaction {
             process,
             invoked,
@@ -129,16 +132,7 @@ impl TransactionLog {
             rank,
             over: rank + 1,
         });
-        self.next_rank() - 1
-    }
-
-    /// That of the next transaction.
-    pub(crate) fn next_rank(&self) -> usize {
-        self.entries.len()
-    }
-
-    fn count(&self) -> u32 {
-        u32::try_from(self.entries.len()).expect("transactions are numbered by u32")
+        rank as usize
     }
 
     /// Its outcome, with the steps of its completion; of its invocation where that has none.
@@ -150,7 +144,7 @@ impl TransactionLog {
         steps: &[Step],
     ) {
         let at = self.pack(steps);
-        let over = self.count();
+        let over = self.indices().end;
         let entry = &mut self.entries[rank];
         (entry.completed, entry.over) = (completed, over);
         entry.steps = at << 2 | outcome as u64;
@@ -175,6 +169,7 @@ impl TransactionLog {
         log.initial_contents = self.initial_contents.clone();
         log.entries.clone_from(&self.entries);
         log.is_apart = true;
+        log.has_clock = self.has_clock;
         for index in self.indices() {
             let at = log.pack(&other(index, self.steps(index)));
             log.entries[index as usize].steps = at << 2 | self.outcome(index) as u64;
@@ -198,6 +193,7 @@ impl TransactionLog {
     /// What was logged first was first: where `has_times`, of equal times only. From then on times
     /// are numbers that say this order, and no times.
     pub(crate) fn order_by_places(&mut self, has_times: bool) {
+        self.has_clock = false;
         let moment = |time: Time, place: u64| (if has_times { time.0 } else { 0 }, place);
         let moments = |entry: &LoggedTransaction| {
             let [begun, over] = entry.places();
@@ -323,10 +319,6 @@ impl TransactionLog {
 
     pub(super) fn versions(&self, object: u32) -> &Versions {
         &self.versions[object as usize]
-    }
-
-    pub(super) fn object_count(&self) -> usize {
-        self.names.len()
     }
 
     fn elements(&self, object: u32, seen: ObservedValue) -> Elements {

@@ -21,13 +21,15 @@ mod register;
 
 use std::collections::BTreeMap;
 
+use petgraph::Direction;
+
 use super::Kind;
-use super::adjacency::{Adjacency, EdgeSource};
-use super::describe::TransactionText;
+use super::adjacency::{Adjacency, RowWriter};
+use super::describe;
 use super::effort::{BudgetSpent, Effort};
 use super::level::Level;
 use super::log::{LoggedStep, MicroOp, ObservedValue, OutcomeKind, TransactionLog};
-use super::object::ObjectHistories;
+use super::object::{ObjectHistories, ObjectHistory};
 use super::peel::take_out;
 
 /// What rules a level out: the kind of anomaly, its transactions, and a message.
@@ -51,6 +53,33 @@ pub(super) fn find_violation(
         Err(violation) => Ok(Some(violation)),
         Ok(()) => check.find_cycle(effort),
     }
+}
+
+/// A read that cannot be: at odds with what its transaction did itself (`internal`), or else one
+/// that fits into no order of versions.
+fn odd_read(
+    kind: &'static str,
+    object: &ObjectHistory<'_>,
+    reader: u32,
+    seen: ObservedValue,
+) -> LevelViolation {
+    let why = match kind {
+        "internal" => "is not what it did itself",
+        _ => "goes with nothing else",
+    };
+    let seen = describe::seen(object.log, object.number, seen);
+    let message = format!("T1 read {} as {seen}, which {why}", object.name);
+    (kind, vec![reader], message)
+}
+
+/// A read of that write, whose transaction failed (G1a) or else wrote more there (G1b).
+fn dirty_read(object: &ObjectHistory<'_>, write: u32, reader: u32) -> LevelViolation {
+    let (kind, why) = match object.has_failed(write) {
+        true => ("G1a", "T1 failed"),
+        false => ("G1b", "T1 wrote more there itself"),
+    };
+    let message = format!("T2 read the {} of T1, and {why}", object.value(write));
+    (kind, vec![object.writer(write), reader], message)
 }
 
 /// Which transactions come before which at one of these levels.
@@ -124,63 +153,22 @@ impl<'h> WeakLevelCheck<'h> {
         Ok(())
     }
 
-    /// A transaction read something at odds with what it did itself.
-    fn internal(&self, index: u32, object: u32, seen: ObservedValue) -> LevelViolation {
-        let words = TransactionText(self.log);
-        let name = self.log.name(object);
-        let seen = words.seen(object, seen);
-        let message = format!("T1 read {name} as {seen}, which is not what it did itself");
-        ("internal", vec![index], message)
-    }
-
-    /// A transaction read what fits into no order of versions.
-    fn unordered(
-        &self,
-        kind: &'static str,
-        index: u32,
-        object: u32,
-        seen: ObservedValue,
-    ) -> LevelViolation {
-        let words = TransactionText(self.log);
-        let name = self.log.name(object);
-        let seen = words.seen(object, seen);
-        let message = format!("T1 read {name} as {seen}, which goes with nothing else");
-        (kind, vec![index], message)
-    }
-
-    /// A transaction read what a failed one wrote (G1a), or what its writer then overwrote (G1b).
-    fn dirty_read(
-        &self,
-        kind: &'static str,
-        writer: u32,
-        reader: u32,
-        value: i64,
-    ) -> LevelViolation {
-        let indices = vec![writer, reader];
-        let why = match kind {
-            "G1a" => "T1 failed",
-            _ => "T1 wrote more there itself",
-        };
-        (
-            kind,
-            indices,
-            format!("T2 read the {value} of T1, and {why}"),
-        )
-    }
-
     /// A cycle of transactions, each of which comes before the next, if there is one.
     fn find_cycle(self, effort: &Effort) -> Result<Option<LevelViolation>, BudgetSpent> {
         let nodes = self.log.len();
-        let rows =
-            Adjacency::gather(nodes, &EdgeList(&self.edges, true), effort).ok_or(BudgetSpent)?;
+        let edges = |rows: &mut RowWriter| {
+            for (from, to) in &self.edges {
+                rows.add(*from, *to);
+            }
+        };
+        let gather = |direction| Adjacency::gather(nodes, direction, effort, edges);
         let mut left = vec![true; nodes];
-        take_out(&rows, &mut left);
+        take_out(&gather(Direction::Outgoing).ok_or(BudgetSpent)?, &mut left);
         if !left.contains(&true) {
             return Ok(None);
         }
         // Before each of those who are left there is another one.
-        let before =
-            Adjacency::gather(nodes, &EdgeList(&self.edges, false), effort).ok_or(BudgetSpent)?;
+        let before = gather(Direction::Incoming).ok_or(BudgetSpent)?;
         let is_left = |index: &u32| left[*index as usize];
         let mut path: Vec<u32> = self.log.indices().find(is_left).into_iter().collect();
         let mut met: BTreeMap<u32, usize> = BTreeMap::new();
@@ -202,19 +190,5 @@ impl<'h> WeakLevelCheck<'h> {
         };
         let message = format!("Each of them {why}, and the first what the last had");
         (kind, indices, message)
-    }
-}
-
-/// Edges; reversed where the second field is false.
-struct EdgeList<'e>(&'e [(u32, u32)], bool);
-
-impl EdgeSource for EdgeList<'_> {
-    fn for_each_edge(&self, visit: &mut impl FnMut(u32, u32)) {
-        for (from, to) in self.0 {
-            match self.1 {
-                true => visit(*from, *to),
-                false => visit(*to, *from),
-            }
-        }
     }
 }

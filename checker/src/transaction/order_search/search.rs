@@ -4,13 +4,15 @@ mod choice;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::adjacency::Adjacency;
-use super::super::effort::Effort;
+use petgraph::Direction;
+
+use super::super::adjacency::{Adjacency, RowWriter};
+use super::super::edges::visit_edges;
+use super::super::effort::{BudgetSpent, Effort};
 use super::super::level::Level;
-use super::super::object::ObjectHistories;
-use super::OrderAnswer;
-use super::access::{NOBODY, VersionAccess, VersionAccesses};
-use super::points::{Points, RequiredEdges};
+use super::super::object::{NONE, ObjectHistories};
+use super::access::{VersionAccess, VersionAccesses};
+use super::points::Points;
 use crate::history::Time;
 use choice::WaitChoice;
 
@@ -25,8 +27,6 @@ pub(super) struct OrderSearch<'a, 'h> {
     after: Adjacency,
     before: Adjacency,
     accesses: VersionAccesses,
-    /// Where the accesses of each transaction begin.
-    starts: Vec<u32>,
     /// Edges beyond those that are forced, in the order in which they came.
     edges: Vec<Edge>,
     after_too: BTreeMap<u32, Vec<u32>>,
@@ -63,19 +63,19 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
         effort: &'a Effort,
     ) -> Option<Self> {
         let points = Points::of(level, objects);
-        let forced = |is_forward| RequiredEdges {
-            objects,
-            points,
-            level,
-            effort,
-            is_forward,
+        // What must come before what, whatever else is chosen.
+        let forced = |rows: &mut RowWriter| {
+            let mut connect = |from, to, why| points.connect(from, to, why, rows);
+            visit_edges(objects, level.reasons(), effort, &mut connect);
+            points.connect_ends(rows);
         };
-        let count = forced(true).count();
-        let after = Adjacency::gather(count, &forced(true), effort)?;
-        let before = Adjacency::gather(count, &forced(false), effort)?;
+        let nodes = visit_edges(objects, level.reasons(), effort, &mut |_, _, _| {});
+        let count = nodes * points.width as usize;
+        let after = Adjacency::gather(count, Direction::Outgoing, effort, forced)?;
+        let before = Adjacency::gather(count, Direction::Incoming, effort, forced)?;
         let accesses = VersionAccesses::of(objects, points.are_two());
         let room = accesses.size() + count * 24 + objects.all.len() * 28;
-        if !effort.hold(room) || !effort.look() {
+        if !effort.hold(room) || !effort.check_clock() {
             return None;
         }
         let mut search = OrderSearch {
@@ -85,7 +85,6 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
             leading: after.leading(),
             after,
             before,
-            starts: accesses.starts(objects.log.indices().end),
             unread: accesses.readings(),
             accesses,
             edges: Vec::new(),
@@ -94,16 +93,16 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
             choices: Vec::new(),
             involved: BTreeSet::new(),
             order: Vec::with_capacity(count),
-            positions: vec![NOBODY; count],
+            positions: vec![NONE; count],
             versions: vec![Vec::new(); objects.all.len()],
-            writing: vec![NOBODY; objects.all.len()],
+            writing: vec![NONE; objects.all.len()],
             ready: BTreeSet::new(),
             waiting: BTreeMap::new(),
             turns: Vec::new(),
             visited_in: vec![0; count],
             traversals: 0,
         };
-        search.turns = search.turns();
+        search.turns = search.turns(nodes);
         let begin = (0..)
             .zip(&search.leading)
             .filter(|(_, leading)| **leading == 0);
@@ -112,28 +111,24 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
         Some(search)
     }
 
-    /// Until all are in order, or there is none.
-    pub(super) fn run(mut self) -> OrderAnswer {
+    /// Until all are in order, or there is no order: then the transactions that have none.
+    pub(super) fn run(mut self) -> Result<Option<Vec<u32>>, BudgetSpent> {
         loop {
             while let Some((_, point)) = self.ready.pop_first() {
                 if !self.effort.tick() {
-                    return OrderAnswer::Undecided;
+                    return Err(BudgetSpent);
                 }
                 self.try_next(point);
             }
             if self.order.len() == self.positions.len() {
-                return OrderAnswer::Exists;
+                return Ok(None);
             }
-            if let Err(cycle) = self.learn()
-                && !self.choose_again()
-            {
-                return match !self.effort.visit() {
-                    true => OrderAnswer::Undecided,
-                    false => OrderAnswer::Impossible(self.transactions(&cycle)),
-                };
-            }
+            let cycle = self.learn().err().filter(|_| !self.choose_again());
             if !self.effort.visit() {
-                return OrderAnswer::Undecided;
+                return Err(BudgetSpent);
+            }
+            if let Some(cycle) = cycle {
+                return Ok(Some(self.transactions(&cycle)));
             }
         }
     }
@@ -148,12 +143,11 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
     }
 
     /// When each transaction was over, or was read; whoever only reads comes as soon as it can.
-    fn turns(&self) -> Vec<Time> {
+    fn turns(&self, nodes: usize) -> Vec<Time> {
         let log = self.objects.log;
-        let nodes = self.positions.len() / if self.points.are_two() { 2 } else { 1 };
         let mut turns = vec![Time(0); nodes];
         for index in log.indices() {
-            if self.accesses_of(index).any(|access| access.is_write) {
+            if self.accesses.by(index).iter().any(|access| access.is_write) {
                 let never = Time(u64::MAX);
                 turns[index as usize] = log.returned(index).unwrap_or(never);
             }
@@ -167,18 +161,6 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
         turns
     }
 
-    /// What that transaction reads and writes.
-    fn accesses_of(&self, node: u32) -> impl Iterator<Item = VersionAccess> + use<'_, 'a, 'h> {
-        let bounds = |at: usize| self.starts.get(at).map_or(0, |start| *start as usize);
-        let node = node as usize;
-        let all = if node + 1 < self.starts.len() {
-            bounds(node)..bounds(node + 1)
-        } else {
-            0..0
-        };
-        all.map(|at| self.accesses.get(at))
-    }
-
     /// Takes note that all is there that must come before.
     fn offer(&mut self, point: u32) {
         let turn = self.turns[self.points.node(point) as usize];
@@ -186,7 +168,7 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
     }
 
     fn is_next(&self, point: u32) -> bool {
-        self.positions[point as usize] == NOBODY && self.leading[point as usize] == 0
+        self.positions[point as usize] == NONE && self.leading[point as usize] == 0
     }
 
     fn try_next(&mut self, point: u32) {
@@ -201,19 +183,19 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
 
     /// An object that somebody has still to read, or to write, before that point can come.
     fn obstacle(&self, point: u32) -> Option<u32> {
-        let node = self.points.node(point);
+        let accesses = self.accesses.by(self.points.node(point));
         let is_read = |version: u32| {
-            let mut own = self.accesses_of(node).filter(|access| !access.is_write);
+            let mut own = accesses.iter().filter(|access| !access.is_write);
             let own =
                 u32::from(self.points.is_begin(point) && own.any(|own| own.version == version));
             self.unread[version as usize] > own
         };
-        let mut written = self.accesses_of(node).filter(|access| access.is_write);
+        let mut written = accesses.iter().filter(|access| access.is_write);
         let obstacle = written.find(|access| {
             let object = access.object as usize;
             let is_written = self.points.are_two() && self.points.is_begin(point);
             let last = self.versions[object].last().copied();
-            is_written && self.writing[object] != NOBODY
+            is_written && self.writing[object] != NONE
                 || self.points.is_end(point) && last.is_some_and(is_read)
         });
         obstacle.map(|access| access.object)
@@ -236,7 +218,7 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
     /// The last point is in no order any more.
     fn take_back(&mut self) -> u32 {
         let point = self.order.pop().expect("there is one to take back");
-        self.positions[point as usize] = NOBODY;
+        self.positions[point as usize] = NONE;
         for next in self.following(point) {
             self.leading[next as usize] += 1;
         }
@@ -249,7 +231,7 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
     fn apply(&mut self, point: u32, is_done: bool) {
         let node = self.points.node(point);
         let (is_begin, is_end) = (self.points.is_begin(point), self.points.is_end(point));
-        let accesses: smallvec::SmallVec<[VersionAccess; 8]> = self.accesses_of(node).collect();
+        let accesses: smallvec::SmallVec<[VersionAccess; 8]> = self.accesses.by(node).into();
         for access in accesses {
             let (object, version) = (access.object as usize, access.version);
             match (access.is_write, is_done) {
@@ -257,14 +239,14 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
                 (false, false) if is_begin => self.unread[version as usize] += 1,
                 (true, true) if is_end => {
                     self.versions[object].push(version);
-                    self.writing[object] = NOBODY;
+                    self.writing[object] = NONE;
                 }
                 (true, false) if is_end => {
                     self.versions[object].pop();
-                    self.writing[object] = if is_begin { NOBODY } else { node };
+                    self.writing[object] = if is_begin { NONE } else { node };
                 }
                 (true, true) => self.writing[object] = node,
-                (true, false) => self.writing[object] = NOBODY,
+                (true, false) => self.writing[object] = NONE,
                 (false, _) => {}
             }
             // Of many readers only the last keep somebody waiting.

@@ -3,13 +3,14 @@
 //! A client that takes a timeout for a failure records a write that did not happen, and a later
 //! read of its value. Who looks for the cause wants to know of that write.
 
-use super::packed::{FileModel, Invocation, OrderBy, PackedOperations};
-use super::source::{SourcePosition, SourceSpan};
+use super::packed::{Invocation, OrderBy, PackedOperations};
 use crate::budget::Budget;
-use crate::history::{Operation, OperationId, Process, Time};
+use crate::history::{Operation, OperationId};
 use crate::indirect::{IndirectMap, SortIndirectly};
+use crate::judge::models::FileModel;
+use crate::judge::source::{SourcePosition, SourceSpan};
 use crate::linearizability::order_of;
-use crate::model::{Model, describe_op};
+use crate::model::Model;
 
 /// More are not kept.
 const KEPT_MAX: usize = 100_000;
@@ -29,12 +30,8 @@ struct KeyFailures<M: Model> {
     spans: Vec<SourceSpan>,
 }
 
-/// One that would explain it: who, what, and where that stands.
-pub(super) struct FailureWitness {
-    pub(super) process: Process,
-    pub(super) what: String,
-    pub(super) span: SourceSpan,
-}
+/// One that would explain it, and where it stands.
+type FailureWitness<M> = (Operation<<M as Model>::Op, <M as Model>::Ret>, SourceSpan);
 
 impl<M: Model> Default for FailedOperations<M> {
     fn default() -> Self {
@@ -49,21 +46,18 @@ impl<M: FileModel> FailedOperations<M> {
     /// Takes note of one that failed then and there.
     pub(super) fn note(
         &mut self,
-        key: &str,
+        key: String,
         invocation: &Invocation<M::Op>,
-        end: (Time, SourcePosition),
+        end: SourcePosition,
     ) {
         if self.count == KEPT_MAX {
             return;
         }
         self.count += 1;
-        let key = self
-            .keys
-            .slot(key.to_owned())
-            .get_or_insert_with(|| KeyFailures {
-                operations: PackedOperations::default(),
-                spans: Vec::new(),
-            });
+        let key = self.keys.slot(key).get_or_insert_with(|| KeyFailures {
+            operations: PackedOperations::default(),
+            spans: Vec::new(),
+        });
         key.operations.push(invocation, None);
         key.spans.push(invocation.span(end));
     }
@@ -79,7 +73,7 @@ impl<M: FileModel> FailedOperations<M> {
         history: &[Operation<M::Op, M::Ret>],
         (by, delay): (OrderBy, u64),
         budget: &Budget,
-    ) -> Vec<FailureWitness> {
+    ) -> Vec<FailureWitness<M>> {
         let Some(failed) = self.keys.get(key) else {
             return Vec::new();
         };
@@ -112,7 +106,7 @@ impl<M: FileModel> KeyFailures<M> {
         model: &M,
         contradiction: &[Operation<M::Op, M::Ret>],
         budget: &Budget,
-    ) -> Vec<FailureWitness> {
+    ) -> Vec<FailureWitness<M>> {
         if failures.is_empty() {
             return Vec::new();
         }
@@ -128,11 +122,7 @@ impl<M: FileModel> KeyFailures<M> {
         let witnesses = order.into_iter().filter_map(|id| {
             let began = all[id.0].1?;
             let span = *self.spans.iter().find(|span| span.begin.event == began)?;
-            Some(FailureWitness {
-                process: operations[id.0].process(),
-                what: describe_op(model, operations[id.0].op()),
-                span,
-            })
+            Some((operations[id.0].clone(), span))
         });
         witnesses.take(TOLD_MAX).collect()
     }

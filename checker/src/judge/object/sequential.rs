@@ -9,15 +9,16 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use super::Judged;
-use super::case::{LONG, SUPPOSED, by_first_values};
-use super::initial::Initial;
-use super::object_record::{KeyOperations, ObjectRecord};
-use super::packed::{FileModel, OrderBy};
-use super::source::SourceSpan;
+use super::case::{HYPOTHESIS_BUDGET, LONG, by_first_values};
+use super::packed::OrderBy;
+use super::record::{KeyOperations, ObjectRecord, setup};
 use crate::budget::Budget;
 use crate::history::{Operation, OperationId, Process};
 use crate::indirect::SortIndirectly;
+use crate::judge::Judged;
+use crate::judge::initial::Initial;
+use crate::judge::models::FileModel;
+use crate::judge::source::SourceSpan;
 use crate::model::Model;
 use crate::sequential::{Decision, ObjectOperation, decide};
 use crate::verdict::{Anomaly, Finding, Validity, counted};
@@ -27,21 +28,17 @@ const SHARES: u64 = 16;
 /// So many processes are told to be stuck.
 const TOLD_MAX: usize = 8;
 
-/// An operation, and the number of its key.
-type OnKey<M> = (u32, Operation<<M as Model>::Op, <M as Model>::Ret>);
-
-/// Operations on some keys, in the order of the file.
-struct MergedOperations<M: Model> {
-    operations: Vec<OnKey<M>>,
-    spans: Vec<SourceSpan>,
-    begin: Vec<M::State>,
-}
+/// An operation, the number of its key, and where it stands.
+type OnKey<M> = (
+    Operation<<M as Model>::Op, <M as Model>::Ret>,
+    u32,
+    SourceSpan,
+);
 
 /// The verdict, where `judged` is that on linearizability, and `firsts` says which first values
 /// would make that right.
 pub(super) fn relaxed<M: FileModel>(
-    object: &ObjectRecord<M>,
-    keys: &[KeyOperations<M>],
+    object: &ObjectRecord<'_, M>,
     mut judged: Judged,
     firsts: Option<&str>,
     budget: &Budget,
@@ -61,12 +58,10 @@ pub(super) fn relaxed<M: FileModel>(
     }
     judged.explanation = None;
     finding.anomalies.clear();
+    let keys = &object.keys[..];
     let mut share = *budget;
     share.states_max /= SHARES;
-    let search = |keys, budget| {
-        let some = gather(object, keys, &object.initial);
-        (look(object, &some, budget), some)
-    };
+    let search = |keys, budget| search(object, keys, &object.file.initial, budget);
     let alone = keys.iter().filter(|_| keys.len() > 1);
     let mut alone = alone.map(|key| (Some(&key.0), search(std::slice::from_ref(key), &share)));
     let wrong = alone.find(|(_, (decision, _))| matches!(decision, Decision::Invalid { .. }));
@@ -82,42 +77,45 @@ pub(super) fn relaxed<M: FileModel>(
             finding.summary = format!("{count} operations are undecided: the budget is spent");
         }
         Decision::Invalid { prefix } => {
-            let key = key.and_then(|key| (object.words)(key));
-            tell(object, finding, key, &some, &prefix);
+            let key = key.and_then(|key| (object.file.words)(key));
+            report_stuck(object, finding, key, &some, &prefix);
             let firsts = firsts.map(str::to_owned);
-            finding.summary += &firsts.or_else(|| first(object, keys)).unwrap_or_default();
+            finding.summary += &firsts.or_else(|| first_value(object)).unwrap_or_default();
         }
     }
     judged
 }
 
 /// Which first value of a single object would put it in order, in words.
-fn first<M: FileModel>(object: &ObjectRecord<M>, keys: &[KeyOperations<M>]) -> Option<String> {
-    let [(key, packed)] = keys else {
+fn first_value<M: FileModel>(object: &ObjectRecord<'_, M>) -> Option<String> {
+    let keys @ [(key, packed)] = &object.keys[..] else {
         return None;
     };
     let operations = packed.operations(OrderBy::Position, Vec::new());
-    if !object.initial.is_unsaid() || operations.len() > LONG {
+    if !object.file.initial.is_unsaid() || operations.len() > LONG {
         return None;
     }
-    let mut seen = (object.initial_rules.candidates)(&operations).into_iter();
+    let mut seen = M::candidates(&operations).into_iter();
     let value = seen.find(|value| {
-        let some = gather(object, keys, &object.initial.with(value.clone()));
-        matches!(look(object, &some, &SUPPOSED), Decision::Valid { .. })
+        let initial = object.file.initial.with(value.clone());
+        let (decision, _) = search(object, keys, &initial, &HYPOTHESIS_BUDGET);
+        matches!(decision, Decision::Valid { .. })
     })?;
     let firsts = BTreeMap::from([(key.clone(), object.restored(value))]);
-    Some(by_first_values(firsts, 1, 1, object))
+    Some(by_first_values(firsts, 1, object))
 }
 
-/// Those on these keys, where that is what objects hold at first.
-fn gather<M: FileModel>(
-    object: &ObjectRecord<M>,
+/// Looks for an order of the operations on these keys, where that is what objects hold at first.
+/// Gives them, too, in the order of the file.
+fn search<M: FileModel>(
+    object: &ObjectRecord<'_, M>,
     keys: &[KeyOperations<M>],
     initial: &Initial,
-) -> MergedOperations<M> {
+    budget: &Budget,
+) -> (Decision, Vec<OnKey<M>>) {
     let (mut all, mut begin) = (Vec::new(), Vec::with_capacity(keys.len()));
     for (number, (key, packed)) in (0..).zip(keys) {
-        let before = object.before(initial, key).unwrap_or_default();
+        let before = setup::<M>(initial, key);
         let first = before.iter().fold(object.model.init(), |state, (op, ret)| {
             let next = object.model.step(&state, op, Some(ret));
             next.unwrap_or(state)
@@ -126,60 +124,41 @@ fn gather<M: FileModel>(
         let operations = packed.operations(OrderBy::Position, Vec::new());
         let operations = object.by_client(operations).into_iter();
         let spans = packed.spans(OrderBy::Position, 0);
-        all.extend(operations.zip(spans).map(|(one, span)| (span, number, one)));
+        all.extend(operations.zip(spans).map(|(one, span)| (one, number, span)));
     }
-    all.sort_indirectly(|(span, ..)| span.begin.event);
-    let mut some = MergedOperations {
-        operations: Vec::with_capacity(all.len()),
-        spans: Vec::with_capacity(all.len()),
-        begin,
-    };
-    for (rank, (span, number, mut operation)) in all.into_iter().enumerate() {
+    all.sort_indirectly(|(.., span)| span.begin.event);
+    for (rank, (operation, ..)) in all.iter_mut().enumerate() {
         operation.renumber(OperationId(rank));
-        some.operations.push((number, operation));
-        some.spans.push(span);
     }
-    some
-}
-
-fn look<M: Model>(
-    object: &ObjectRecord<M>,
-    some: &MergedOperations<M>,
-    budget: &Budget,
-) -> Decision {
-    let operations = some
-        .operations
+    let operations = all
         .iter()
-        .map(|(number, operation)| ObjectOperation {
-            object: *number,
-            operation,
-        });
+        .map(|&(ref operation, object, _)| ObjectOperation { object, operation });
     let operations: Vec<_> = operations.collect();
-    decide(&object.model, &operations, some.begin.clone(), budget)
+    (decide(&object.model, &operations, begin, budget), all)
 }
 
 /// Says what no order explains: where the longest one ends for each process.
-fn tell<M: Model>(
-    object: &ObjectRecord<M>,
+fn report_stuck<M: Model>(
+    object: &ObjectRecord<'_, M>,
     finding: &mut Finding,
     key: Option<String>,
-    some: &MergedOperations<M>,
+    some: &[OnKey<M>],
     prefix: &[OperationId],
 ) {
-    let mut is_done = vec![false; some.operations.len()];
+    let mut is_done = vec![false; some.len()];
     prefix.iter().for_each(|id| is_done[id.0] = true);
     let mut stuck: BTreeMap<Process, usize> = BTreeMap::new();
-    for (at, (_, operation)) in some.operations.iter().enumerate() {
+    for (at, (operation, ..)) in some.iter().enumerate() {
         if operation.outcome().ok().is_some() && !is_done[at] {
             stuck.entry(operation.process()).or_insert(at);
         }
     }
     let told = stuck.values().take(TOLD_MAX).map(|at| {
-        let operation = &some.operations[*at].1;
+        let (operation, _, span) = &some[*at];
         let what = object
             .model
             .describe(operation.op(), operation.outcome().ok());
-        let span = object.source.span(&some.spans[*at]);
+        let span = object.file.source.span(span);
         format!("{}'s {what} ({span})", operation.process())
     });
     let told: Vec<String> = told.collect();
@@ -193,9 +172,9 @@ fn tell<M: Model>(
     finding.validity = Validity::Invalid;
     finding.summary = format!(
         "{what} is not sequentially consistent ({} operations)",
-        some.operations.len()
+        some.len()
     );
-    let spans = || stuck.values().map(|at| some.spans[*at].begin);
+    let spans = || stuck.values().map(|at| some[*at].2.begin);
     finding.anomalies = vec![Anomaly {
         kind: "nonsequential".to_owned(),
         key,
