@@ -8,7 +8,7 @@ use std::{
 };
 
 use ordeal_nemesis::{
-    Ailment, Damage, Edge, Keep, Shaping, Skew,
+    Ailment, Damage, Edge, Fault, FaultClass, Keep, Shaping, Skew,
     clock::{ClockError, Clocks, Reading},
     disk::{AilmentId, DiskError, Disks},
     lever::{Admin, Order, OrderError, Standing},
@@ -22,6 +22,12 @@ use crate::admin::{FakeAdmin, Mood};
 
 /// A call that breaks nothing: a machine without power is waited for.
 const SLOW_RENEWAL: &str = "a slow renewal";
+
+/// The kill of n1 runs into its deadline: the process may go yet.
+const LATE_KILL: &str = "a late kill";
+
+/// No request meets a failing disk, and it cannot be healed.
+const IDLE_DISK: &str = "an idle disk that stays ill";
 
 /// Does what the one inside does, but for one kind of call on n1.
 struct FailingLever<L> {
@@ -83,6 +89,14 @@ impl Lifecycle for FailingLever<FakeProcesses> {
 
     fn kill(&self, node: Node) -> Result<Killed, ProcessError> {
         self.process("kill", node)?;
+        if self.call == LATE_KILL && node == Node(1) {
+            return Err(ProcessError::Deadline {
+                verb: "end",
+                node,
+                pid: 1,
+                deadline: Duration::from_millis(1),
+            });
+        }
         self.inner.kill(node)
     }
 
@@ -227,11 +241,12 @@ impl Disks for FailingLever<FakeDisks> {
     }
 
     fn met(&self, _: AilmentId) -> Result<u64, DiskError> {
-        Ok(1)
+        Ok(u64::from(self.call != IDLE_DISK))
     }
 
     fn heal(&self, id: AilmentId) -> Result<u64, DiskError> {
         self.disk("well")?;
+        self.disk(IDLE_DISK)?;
         self.inner.ill.lock().unwrap().remove(&id).unwrap();
         Ok(1)
     }
@@ -435,4 +450,46 @@ fn a_machine_is_without_power_from_the_moment_it_is_cut_off() {
     assert!(records[0].effect.is_installed(), "{records:?}");
     let (from_ns, to_ns) = records[0].window_ns.unwrap();
     assert!(to_ns - from_ns >= 60_000_000, "{records:?}");
+}
+
+#[test]
+fn every_class_of_faults_has_its_levers_broken() {
+    let class = |(fault, ..): (&str, _, _)| fault.parse::<Fault>().unwrap().class();
+    assert_eq!(BTreeSet::from(CALLS.map(class)), FaultClass::ALL.into());
+}
+
+#[test]
+fn what_no_node_met_is_not_announced_as_installed_when_its_heal_fails() {
+    for (fault, call) in [
+        ("slow-cpu n1: 20%", "hasten"),
+        ("disk n1: slow-fsync 5ms", IDLE_DISK),
+    ] {
+        let trial = Trial {
+            processes: Arc::new(FakeProcesses {
+                stops_and_goes: false,
+                ..FakeProcesses::default()
+            }),
+            ..Trial::default()
+        };
+        let records = run(&trial, call, fault);
+        assert!(why(&records[0]).contains("the lever broke"), "{records:?}");
+        let steps = [
+            FaultPhase::Injecting,
+            FaultPhase::Healing,
+            FaultPhase::Indeterminate,
+        ];
+        assert_eq!(steps_of(&trial, 1), steps, "{fault}");
+    }
+}
+
+#[test]
+fn damage_whose_kill_came_late_is_not_healed() {
+    let records = run(&Trial::default(), LATE_KILL, "damage n1 n3: wipe");
+    let said = why(&records[0]);
+    assert!(
+        said.contains("n1 (pid 1) did not end within 1 ms"),
+        "{said}"
+    );
+    assert!(said.contains("n3 pid 3 gone"), "{said}");
+    assert!(!records[0].healed, "{records:?}");
 }
