@@ -21,7 +21,9 @@ pub use self::{
     record::{FaultEvent, FaultPhase, FaultRecord},
 };
 pub(crate) use self::{
-    outcome::{Abort, Failures, FaultResult, at_least_one, each, each_in_parallel},
+    outcome::{
+        Abort, Failures, FaultResult, at_least_one, at_least_one_ended, each, each_in_parallel,
+    },
     reservation::{NodeReservations, ReservationGuard, ReservedNode},
     serving::{LATE_EXIT, STARTS_MAX},
 };
@@ -312,10 +314,7 @@ impl<'a> Injection<'a> {
             true => Effect::Skipped(abort.why),
             false => Effect::Indeterminate(abort.why),
         };
-        FaultRecord {
-            healed: abort.healed,
-            ..self.finish(effect, true)
-        }
+        self.finish(effect, abort.healed)
     }
 
     /// The end of a fault that was tried: emits its last event.

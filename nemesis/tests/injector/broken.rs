@@ -493,3 +493,22 @@ fn damage_whose_kill_came_late_is_not_healed() {
     assert!(said.contains("n3 pid 3 gone"), "{said}");
     assert!(!records[0].healed, "{records:?}");
 }
+
+#[test]
+fn a_fault_whose_only_kill_came_late_is_not_healed_and_says_so() {
+    for fault in [
+        "kill n1",
+        "crash-loop n1: 3",
+        "kill-starting n1: 1ms",
+        "power-loss n1",
+        "damage n1: wipe",
+    ] {
+        let trial = Trial::default();
+        let records = run(&trial, LATE_KILL, fault);
+        assert!(!records[0].healed, "{records:?}");
+        let events = trial.events.lock().unwrap();
+        let last = events.iter().rfind(|event| event.fault == 1).unwrap();
+        let said = "n1 (pid 1) did not end within 1 ms; it may not be undone";
+        assert!(last.message.contains(said), "{last:?}");
+    }
+}

@@ -9,7 +9,7 @@ use super::DamageFault;
 use crate::{
     disk::Disks,
     fault::Damage,
-    fault::injection::{Failures, FaultResult, Injection, at_least_one, each},
+    fault::injection::{Failures, FaultResult, Injection, at_least_one_ended, each},
     node::Node,
     process::{Lifecycle, State},
     proof::{Damaged, DamagedNode, Killed, Proof},
@@ -30,8 +30,7 @@ impl Injection<'_> {
         let what = format!("{damage} on the disk of {}", spaced(nodes));
         self.injecting_at(nodes, &what);
         let had_leader = self.injector.observer.leader().is_some();
-        let (killed, errors) = at_least_one(each(nodes, |node| processes.kill(node)))?;
-        let mut failures = Failures::of_kills(&errors);
+        let (killed, mut failures) = at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
         let mut done = self.damage_each(disks, killed, damage, &mut failures);
         self.mark_in_force();
         if had_leader {

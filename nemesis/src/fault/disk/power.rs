@@ -16,7 +16,7 @@ use crate::{
     disk::Disks,
     fault::{
         Keep,
-        injection::{Abort, Failures, FaultResult, Injection, each},
+        injection::{Failures, FaultResult, Injection, at_least_one_ended, each},
         partition::injection::unhealed,
     },
     grudge::Grudge,
@@ -44,13 +44,11 @@ impl Injection<'_> {
         // From here on: it takes a second and more until nothing of the machine is left where its
         // namespace cannot be a fresh one.
         let cut_ns = (self.injector.clock)();
-        let (killed, errors) = each(nodes, |node| processes.kill(node));
-        if killed.is_empty() {
-            let mut abort = Abort::nothing_done(&errors);
-            abort.healed = network.heal(cut).err().is_none_or(|e| unhealed(&e).1);
-            return Err(abort);
-        }
-        let mut failures = Failures::of_kills(&errors);
+        let killed = at_least_one_ended(each(nodes, |node| processes.kill(node)));
+        let (killed, mut failures) = killed.map_err(|mut abort| {
+            abort.healed &= network.heal(cut).err().is_none_or(|e| unhealed(&e).1);
+            abort
+        })?;
         let mut lost = self.lose_power(disks, network, killed, keep, &mut failures);
         self.mark_in_force_since(cut_ns);
         // Whoever was not killed, kept what it was to lose or could still be heard lost no power.

@@ -58,11 +58,25 @@ impl Abort {
 type NodeResults<T> = (Vec<T>, Vec<ProcessError>);
 
 /// Ends the fault unless it hit somebody.
-pub(crate) fn at_least_one<T>((done, errors): NodeResults<T>) -> Result<NodeResults<T>, Abort> {
+pub(crate) fn at_least_one<T>((done, errors): NodeResults<T>) -> Result<(Vec<T>, Failures), Abort> {
     match done.is_empty() {
         true => Err(Abort::nothing_done(&errors)),
-        false => Ok((done, errors)),
+        false => Ok((done, Failures::of(&errors))),
     }
+}
+
+/// The same where processes were to end: see [`is_late`].
+pub(crate) fn at_least_one_ended<T>(results: NodeResults<T>) -> Result<(Vec<T>, Failures), Abort> {
+    let healed = !results.1.iter().any(is_late);
+    let (ended, mut failures) = at_least_one(results).map_err(|abort| Abort { healed, ..abort })?;
+    failures.note_healed(healed);
+    Ok((ended, failures))
+}
+
+/// A process that did not go in time may go yet, and nobody would start it again: the fault is not
+/// healed.
+fn is_late(error: &ProcessError) -> bool {
+    matches!(error, ProcessError::Deadline { .. })
 }
 
 /// Does one thing to each node; what came of it, and what went wrong.
@@ -108,16 +122,6 @@ impl Failures {
         }
     }
 
-    /// The same of processes that were to end: one that did not go in time may go yet, and nobody
-    /// would start it again.
-    pub(crate) fn of_kills(errors: &[ProcessError]) -> Self {
-        let is_late = |error: &ProcessError| matches!(error, ProcessError::Deadline { .. });
-        Self {
-            is_unhealed: errors.iter().any(is_late),
-            ..Self::of(errors)
-        }
-    }
-
     pub(crate) fn push(&mut self, why: impl fmt::Display) {
         self.messages.push(why.to_string());
     }
@@ -126,6 +130,12 @@ impl Failures {
     pub(crate) fn push_unhealed(&mut self, why: impl fmt::Display) {
         self.push(why);
         self.is_unhealed = true;
+    }
+
+    /// One of a process that was to end: see [`is_late`].
+    pub(crate) fn push_of_kill(&mut self, error: &ProcessError) {
+        self.push(error);
+        self.note_healed(!is_late(error));
     }
 
     /// Takes down whether one part of the fault is healed.

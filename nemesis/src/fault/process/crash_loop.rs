@@ -1,16 +1,20 @@
 //! `crash-loop`: proven by the processes reaped, and by the one that serves in the end.
 
-use std::{collections::BTreeSet, time::Instant};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Instant,
+};
 
 use super::{notation, small, some, whom};
 use crate::{
     fault::generator::{DurationRule, Generator, StrengthStream},
-    fault::injection::{Failures, FaultResult, Injection, at_least_one, each, each_in_parallel},
+    fault::injection::{FaultResult, Injection, at_least_one_ended, each},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe, cannot},
-    process::{Lifecycle, State},
+    process::{Lifecycle, ProcessError, State},
     proof::{CrashLooped, Proof},
+    sync::in_parallel,
     text::spaced,
 };
 
@@ -43,21 +47,23 @@ impl Injection<'_> {
         let processes = self.processes("that can be ended")?;
         let what = format!("kill {} as often as it comes up", spaced(nodes));
         self.injecting_at(nodes, &what);
-        let (killed, errors) = at_least_one(each(nodes, |node| processes.kill(node)))?;
+        let (killed, mut failures) = at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
         self.mark_in_force();
-        let hit: BTreeSet<Node> = killed.iter().map(|one| one.node).collect();
-        let (again, _) = each_in_parallel(&hit, |node| {
-            Ok(self.kill_again(processes, node, fault.kills))
+        let first: BTreeMap<Node, u32> = killed.iter().map(|one| (one.node, one.pid)).collect();
+        let loops = in_parallel(&first.keys().copied().collect(), |node| {
+            let mut pids = vec![first[&node]];
+            let error = self
+                .kill_again(processes, node, fault.kills, &mut pids)
+                .err();
+            (pids, error)
         });
         let mut looped: Vec<CrashLooped> = Vec::new();
-        let mut failures = Failures::of_kills(&errors);
-        for (first, (mut pids, why)) in killed.into_iter().zip(again) {
-            pids.insert(0, first.pid);
-            if let Some(why) = why {
-                failures.push(why);
+        for (node, (pids, error)) in loops {
+            if let Some(error) = error {
+                failures.push_of_kill(&error);
             }
             looped.push(CrashLooped {
-                node: first.node,
+                node,
                 pids,
                 successor: None,
             });
@@ -74,34 +80,28 @@ impl Injection<'_> {
         Ok(failures.proven_if(is_loop, Proof::CrashLooped { nodes: looped }, otherwise))
     }
 
-    /// Starts a node and kills it once it serves, until it was killed often enough (it was once) or
-    /// it is time to heal. Returns whom it killed, and what went wrong.
+    /// Starts a node and kills it once it serves, until `pids` holds so many killed processes or it
+    /// is time to heal.
     fn kill_again(
         &self,
         processes: &dyn Lifecycle,
         node: Node,
         kills: u16,
-    ) -> (Vec<u32>, Option<String>) {
-        let mut pids = Vec::new();
-        while pids.len() + 1 < usize::from(kills) && !self.is_over() {
+        pids: &mut Vec<u32>,
+    ) -> Result<(), ProcessError> {
+        while pids.len() < usize::from(kills) && !self.is_over() {
             let since = Instant::now();
-            let pid = match processes.start(node) {
-                Ok(pid) => pid,
-                Err(error) => return (pids, Some(error.to_string())),
-            };
+            let pid = processes.start(node)?;
             while !self.injector.observer.serves_since(node, pid, since) {
                 let runs = matches!(processes.state(node), State::Running { .. });
                 if self.is_over() || !runs {
-                    return (pids, None);
+                    return Ok(());
                 }
                 self.wait_to_poll();
             }
-            match processes.kill(node) {
-                Ok(killed) => pids.push(killed.pid),
-                Err(error) => return (pids, Some(error.to_string())),
-            }
+            pids.push(processes.kill(node)?.pid);
         }
-        (pids, None)
+        Ok(())
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{anybody, some};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{Failures, FaultResult, Injection, at_least_one, each},
+    fault::injection::{FaultResult, Injection, at_least_one_ended, each},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe},
@@ -25,13 +25,13 @@ impl Injection<'_> {
         let processes = self.processes("that can be killed")?;
         let what = format!("kill {}", spaced(nodes));
         self.injecting_at(nodes, &what);
-        let (mut killed, errors) = at_least_one(each(nodes, |node| processes.kill(node)))?;
+        let (mut killed, mut failures) =
+            at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
         self.mark_in_force();
         self.installed(&Proof::Killed {
             processes: killed.clone(),
         });
         self.await_healing();
-        let mut failures = Failures::of_kills(&errors);
         self.bring_up(processes, &mut killed, &mut failures);
         Ok(failures.proven(Proof::Killed { processes: killed }))
     }

@@ -11,7 +11,7 @@ use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 use super::{notation, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
-    fault::injection::{Failures, FaultResult, Injection, at_least_one, each, each_in_parallel},
+    fault::injection::{FaultResult, Injection, at_least_one_ended, each, each_in_parallel},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe, cannot},
@@ -55,12 +55,13 @@ impl Injection<'_> {
         let processes = self.processes("that can be ended")?;
         let what = format!("kill {}, and once more while it starts", spaced(nodes));
         self.injecting_at(nodes, &what);
-        let (mut killed, mut errors) = at_least_one(each(nodes, |node| processes.kill(node)))?;
+        let (mut killed, mut failures) =
+            at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
         self.mark_in_force();
         let hit: BTreeSet<Node> = killed.iter().map(|one| one.node).collect();
         let (mut done, more) =
             each_in_parallel(&hit, |node| self.kill_one_starting(processes, node, fault));
-        errors.extend(more);
+        more.iter().for_each(|error| failures.push_of_kill(error));
         let met = done.iter().any(|one| !one.was_up);
         if met {
             self.installed(&Proof::StartKilled {
@@ -68,7 +69,6 @@ impl Injection<'_> {
             });
         }
         self.await_healing();
-        let mut failures = Failures::of_kills(&errors);
         self.bring_up(processes, &mut killed, &mut failures);
         for one in &mut done {
             let first = killed.iter().find(|first| first.node == one.node);

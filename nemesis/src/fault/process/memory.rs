@@ -5,9 +5,7 @@ use std::collections::BTreeSet;
 use super::{notation, small, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
-    fault::injection::{
-        Failures, FaultResult, Injection, LATE_EXIT, STARTS_MAX, at_least_one, each,
-    },
+    fault::injection::{FaultResult, Injection, LATE_EXIT, STARTS_MAX, at_least_one, each},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe, cannot},
@@ -50,7 +48,7 @@ impl Injection<'_> {
         let processes = self.processes("whose memory can be limited")?;
         let what = format!("no more than {} MiB more for {}", room >> 20, spaced(nodes));
         self.injecting_at(nodes, &what);
-        let (mut limited, errors) =
+        let (mut limited, mut failures) =
             at_least_one(each(nodes, |node| processes.limit_memory(node, room)))?;
         self.mark_in_force();
         for one in &limited {
@@ -71,7 +69,6 @@ impl Injection<'_> {
             self.wait_to_poll();
         }
         self.healing();
-        let mut failures = Failures::of(&errors);
         for one in &mut limited {
             if let Some(error) = self.allow(processes, one) {
                 failures.push_unhealed(error);

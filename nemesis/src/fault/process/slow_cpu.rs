@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{notation, small, some, whom};
 use crate::{
     fault::generator::{Generator, StrengthStream},
-    fault::injection::{Failures, FaultResult, Injection, at_least_one, each},
+    fault::injection::{FaultResult, Injection, at_least_one, each},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe},
@@ -41,7 +41,7 @@ impl Injection<'_> {
         let processes = self.processes("that can be slowed down")?;
         let what = format!("let {} run {percent} % of the time", spaced(nodes));
         self.injecting_at(nodes, &what);
-        let (slowed, errors) = at_least_one(each(nodes, |node| {
+        let (slowed, mut failures) = at_least_one(each(nodes, |node| {
             processes.slow(node, percent).map(|_| node)
         }))?;
         self.mark_in_force();
@@ -57,7 +57,6 @@ impl Injection<'_> {
         self.await_healing();
         let slowed: BTreeSet<Node> = slowed.into_iter().collect();
         let (processes, stuck) = each(&slowed, |node| processes.hasten(node));
-        let mut failures = Failures::of(&errors);
         for error in stuck {
             failures.push_unhealed(error);
         }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use super::{anybody, some, whom};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{Failures, FaultResult, Injection, at_least_one, each_in_parallel},
+    fault::injection::{FaultResult, Injection, at_least_one_ended, each_in_parallel},
     fault::{Fault, FaultClass, Targets},
     node::Node,
     probe::{N1, Probe},
@@ -31,7 +31,7 @@ impl Injection<'_> {
         let processes = self.processes("that can be ended")?;
         let what = format!("stop {}", spaced(nodes));
         self.injecting_at(nodes, &what);
-        let (mut stopped, errors) = at_least_one(each_in_parallel(nodes, |node| {
+        let (mut stopped, mut failures) = at_least_one_ended(each_in_parallel(nodes, |node| {
             processes.terminate(node, ORDER_WITHIN)
         }))?;
         self.mark_in_force();
@@ -44,7 +44,6 @@ impl Injection<'_> {
         if !at_once {
             self.await_healing();
         }
-        let mut failures = Failures::of_kills(&errors);
         self.bring_up(processes, &mut stopped, &mut failures);
         if at_once {
             // Who is back may have led: what that does to clients shows now.
