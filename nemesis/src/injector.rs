@@ -106,8 +106,7 @@ impl Injector<'_> {
     }
 
     fn panicked(&self, planned: &PlannedFault) -> FaultRecord {
-        let mut abort = Abort::failed("its thread panicked".to_owned());
-        abort.healed = false;
+        let abort = Abort::unhealed("its thread panicked".to_owned());
         Injection::new(self, planned, Instant::now()).abort(abort)
     }
 }

@@ -308,7 +308,7 @@ impl<'a> Injection<'a> {
         }
     }
 
-    /// The end of a fault that did not get in force.
+    /// The end of a fault that was given up.
     pub(crate) fn abort(self, abort: Abort) -> FaultRecord {
         let effect = match abort.is_skipped {
             true => Effect::Skipped(abort.why),

@@ -138,7 +138,10 @@ impl Injection<'_> {
             drop(admin.order(leader, &Order::Change(first)));
         }
         self.await_healing();
-        let (dropped, is_healed) = heal(network, cut, &grudge);
+        let (dropped, is_healed) = match heal(network, cut, &grudge) {
+            Ok((dropped, is_healed)) => (Ok(dropped), is_healed),
+            Err(abort) => (Err(abort.why), abort.healed),
+        };
         Ok(IsolatedOrder {
             leader,
             order,

@@ -16,11 +16,11 @@ use crate::{
     disk::Disks,
     fault::{
         Keep,
-        injection::{Failures, FaultResult, Injection, at_least_one_ended, each},
-        partition::injection::unhealed,
+        injection::{Abort, Failures, FaultResult, Injection, at_least_one_ended, each},
+        partition::injection::failed_heal,
     },
     grudge::Grudge,
-    network::{CutId, Network},
+    network::Network,
     node::Node,
     proof::{Killed, PowerLost, Proof},
     text::spaced,
@@ -34,19 +34,16 @@ impl Injection<'_> {
         let disks = self.disks()?;
         let what = format!("take the power from {}", spaced(nodes));
         self.injecting_at(nodes, &what);
-        let cut = match network.cut(&isolation(nodes, self.node_count())) {
-            Ok(cut) => cut,
-            Err(error) => {
-                let heal = |id| network.heal(CutId(id)).map(drop);
-                return self.half(&format!("cutting failed: {error}"), &error, heal);
-            }
-        };
+        let cut = self.install_cut(network, &isolation(nodes, self.node_count()))?;
         // From here on: it takes a second and more until nothing of the machine is left where its
         // namespace cannot be a fresh one.
         let cut_ns = (self.injector.clock)();
         let killed = at_least_one_ended(each(nodes, |node| processes.kill(node)));
         let (killed, mut failures) = killed.map_err(|mut abort| {
-            abort.healed &= network.heal(cut).err().is_none_or(|e| unhealed(&e).1);
+            abort.healed &= network
+                .heal(cut)
+                .err()
+                .is_none_or(|e| failed_heal(&e).healed);
             abort
         })?;
         let mut lost = self.lose_power(disks, network, killed, keep, &mut failures);
@@ -59,9 +56,9 @@ impl Injection<'_> {
         }
         self.await_healing();
         if let Err(error) = network.heal(cut) {
-            let (why, is_healed) = unhealed(&error);
+            let Abort { why, healed, .. } = failed_heal(&error);
             failures.push(format!("the cut: {why}"));
-            failures.note_healed(is_healed);
+            failures.note_healed(healed);
         }
         self.bring_up(processes, &mut lost, &mut failures);
         Ok(failures.proven(Proof::PowerLost { nodes: lost }))

@@ -12,7 +12,7 @@ use crate::{
 /// What a fault came to, and whether nothing of it is left.
 pub(crate) type FaultResult = Result<(Effect, bool), Abort>;
 
-/// Why a fault ends before it is in force.
+/// Why a fault ends without a proof: it was not tried, or a lever failed.
 pub(crate) struct Abort {
     pub(crate) why: String,
     /// It was not tried; otherwise that cannot be said.
@@ -35,6 +35,14 @@ impl Abort {
             why,
             is_skipped: false,
             healed: true,
+        }
+    }
+
+    /// A failure of which something may be left.
+    pub(crate) fn unhealed(why: String) -> Self {
+        Self {
+            healed: false,
+            ..Self::failed(why)
         }
     }
 

@@ -7,7 +7,7 @@ use crate::{
     fault::{
         PacketEffect,
         injection::{Abort, FaultResult, Injection},
-        partition::injection::{nodes, senders, unhealed},
+        partition::injection::{failed_heal, nodes, senders},
     },
     network::{Network, PacketSeed, ShapingId},
     node::{Edge, Node},
@@ -33,23 +33,13 @@ impl Injection<'_> {
             &what,
         );
 
-        let id = match network.shape(edges, shaping, self.packet_seed()) {
-            Ok(id) => id,
-            Err(error) => {
-                let heal = |id| network.unshape(ShapingId(id)).map(drop);
-                return self.half(&format!("shaping failed: {error}"), &error, heal);
-            }
-        };
+        let heal = |id| network.unshape(ShapingId(id)).map(drop);
+        let id = network.shape(edges, shaping, self.packet_seed());
+        let id = id.map_err(|error| self.failed_install("shaping", &error, heal))?;
         self.mark_in_force();
         self.await_effects(network, id, edges);
         self.await_healing();
-        let shaped = match network.unshape(id) {
-            Ok(shaped) => shaped,
-            Err(error) => {
-                let (why, healed) = unhealed(&error);
-                return Ok((Effect::Indeterminate(why), healed));
-            }
-        };
+        let shaped = network.unshape(id).map_err(|error| failed_heal(&error))?;
         let healed = !network.shapings().contains(&id);
         if let Some(why) = unproven(&shaped) {
             return Ok((Effect::NoEffect(why), healed));

@@ -22,34 +22,25 @@ pub(crate) fn heal(
     network: &dyn Network,
     cut: CutId,
     grudge: &Grudge,
-) -> (Result<Dropped, String>, bool) {
+) -> Result<(Dropped, bool), Abort> {
     let healing = Instant::now();
-    let mut dropped = match network.heal(cut) {
-        Ok(dropped) => dropped,
-        Err(error) => {
-            let (why, is_healed) = unhealed(&error);
-            return (Err(why), is_healed);
-        }
-    };
-    let is_healed = !network.cuts().contains(&cut);
+    let mut dropped = network.heal(cut).map_err(|error| failed_heal(&error))?;
+    let healed = !network.cuts().contains(&cut);
     if dropped.total() > 0 && !network.bounds_tcp_backoff() {
-        let last = match last_attempt(network, grudge.edges()) {
-            Ok(last) => last,
-            Err(error) => {
-                let why = format!("how long TCP's back-off lasts is unknown: {error}");
-                return (Err(why), is_healed);
-            }
-        };
+        let last = last_attempt(network, grudge.edges()).map_err(|error| Abort {
+            healed,
+            ..Abort::failed(format!("how long TCP's back-off lasts is unknown: {error}"))
+        })?;
         dropped.resumed_after_ms = last.map(|last| millis(last.saturating_duration_since(healing)));
     }
-    (Ok(dropped), is_healed)
+    Ok((dropped, healed))
 }
 
-/// Why a heal has no proof to tell, and whether nothing of the fault is left all the same.
-pub(crate) fn unhealed(error: &NetworkError) -> (String, bool) {
+/// A heal that has no counts to tell. Where somebody else removed the rules, nothing is left.
+pub(crate) fn failed_heal(error: &NetworkError) -> Abort {
     match error {
-        NetworkError::Disturbed { .. } => (error.to_string(), true),
-        _ => (format!("healing failed: {error}"), false),
+        NetworkError::Disturbed { .. } => Abort::failed(error.to_string()),
+        _ => Abort::unhealed(format!("healing failed: {error}")),
     }
 }
 
@@ -66,21 +57,11 @@ impl Injection<'_> {
             false => self.role_holders.clone(),
         };
         self.injecting(whom, grudge.edges().collect(), &format!("cut {grudge}"));
-        let cut = match network.cut(grudge) {
-            Ok(cut) => cut,
-            Err(error) => {
-                let heal = |id| network.heal(CutId(id)).map(drop);
-                return self.half(&format!("cutting failed: {error}"), &error, heal);
-            }
-        };
+        let cut = self.install_cut(network, grudge)?;
         self.mark_in_force();
         self.await_first_drop(network, cut, grudge);
         self.await_healing();
-        let (dropped, healed) = heal(network, cut, grudge);
-        let dropped = match dropped {
-            Ok(dropped) => dropped,
-            Err(why) => return Ok((Effect::Indeterminate(why), healed)),
-        };
+        let (dropped, healed) = heal(network, cut, grudge)?;
         if dropped.total() == 0 {
             let why = "no packet met the cut while it was there".to_owned();
             return Ok((Effect::NoEffect(why), healed));
@@ -90,27 +71,36 @@ impl Injection<'_> {
         Ok((Effect::Installed(proof), healed))
     }
 
+    pub(crate) fn install_cut(
+        &mut self,
+        network: &dyn Network,
+        grudge: &Grudge,
+    ) -> Result<CutId, Abort> {
+        let heal = |id| network.heal(CutId(id)).map(drop);
+        let cut = network.cut(grudge);
+        cut.map_err(|error| self.failed_install("cutting", &error, heal))
+    }
+
     /// The end of a fault that a network refused: where a part of it is in force nevertheless, that
     /// is healed when its time is over, as all of it would have been.
-    pub(crate) fn half(
+    pub(crate) fn failed_install(
         &mut self,
-        why: &str,
+        what: &str,
         error: &NetworkError,
         heal: impl FnOnce(u64) -> Result<(), NetworkError>,
-    ) -> FaultResult {
+    ) -> Abort {
+        let why = format!("{what} failed: {error}");
         let NetworkError::Half { id, .. } = error else {
-            return Err(Abort::failed(why.to_owned()));
+            return Abort::failed(why);
         };
         self.mark_in_force();
         self.await_healing();
-        let (why, healed) = match heal(*id) {
-            Ok(()) => (format!("{why}; it was healed later"), true),
-            Err(error) => {
-                let (later, is_healed) = unhealed(&error);
-                (format!("{why}; {later}"), is_healed)
-            }
+        let later = match heal(*id) {
+            Ok(()) => Abort::failed("it was healed later".to_owned()),
+            Err(error) => failed_heal(&error),
         };
-        Ok((Effect::Indeterminate(why), healed))
+        let why = format!("{why}; {}", later.why);
+        Abort { why, ..later }
     }
 
     /// Announces the proof as soon as there is one.
