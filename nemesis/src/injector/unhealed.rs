@@ -1,12 +1,11 @@
 //! What is still in force when all faults are over, since healing it failed: tried once more.
 
-use std::{collections::BTreeSet, time::Instant};
+use std::time::Instant;
 
 use super::{FaultEvent, FaultPhase, FaultRecord, Injector};
 use crate::{
     fault::{FaultClass, injection::Injection},
     network::Network,
-    node::Node,
     proof::{Effect, Proof},
 };
 
@@ -59,13 +58,12 @@ impl Injector<'_> {
         let (Some(admin), Some(one)) = (self.levers.admin.as_deref(), left.first()) else {
             return;
         };
-        let first: BTreeSet<Node> = Node::first(self.nodes).collect();
         let planned = one.planned.clone();
         let injection = Injection::new(self, &planned, Instant::now());
-        if left.iter().all(|record| record.healed) && !injection.has_other_voters(admin, &first) {
+        if left.iter().all(|record| record.healed) && !injection.has_other_voters(admin) {
             return;
         }
-        let back = injection.bring_members_back(admin, &first);
+        let back = injection.bring_members_back(admin);
         for record in &mut left {
             record.healed = back.is_ok();
             let message = match &back {

@@ -36,12 +36,9 @@ impl Injection<'_> {
     fn transfer(&mut self, to: Follower, asked: Addressee) -> FaultResult {
         let admin = self.admin()?;
         if asked == Addressee::Isolated {
-            let members: BTreeSet<Node> = Node::first(self.injector.nodes).collect();
-            let seed = self.seed_of(Node(0));
+            let (members, seed) = (self.first_members(), self.seed_of(Node(0)));
             let order = |leader| choose_other(to, leader, &members, seed).map(Order::Transfer);
-            let isolated = self.order_isolated_leader(admin, order)?;
-            let healed = isolated.is_healed;
-            return Ok((isolated.effect(None, None), healed));
+            return self.order_isolated_leader(admin, order);
         }
         let (leader, standing) = self.await_leader(admin)?;
         let seed = self.seed_of(leader);
@@ -162,12 +159,6 @@ impl Injection<'_> {
             }
             self.wait_to_poll_after(POLL_INTERVAL);
         }
-    }
-
-    /// Whether somebody leads, with other voters than these.
-    pub(crate) fn has_other_voters(&self, admin: &dyn Admin, voters: &BTreeSet<Node>) -> bool {
-        self.leader_standing(admin)
-            .is_ok_and(|(_, standing)| standing.voters != *voters)
     }
 
     /// Whoever leads, and says so itself.

@@ -13,19 +13,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::MemberFault;
-use super::strategy::ChangeStrategy;
+use super::{Addressee, MemberFault, strategy::ChangeStrategy};
 use crate::{
-    fault::injection::{Abort, FaultResult, Injection},
     fault::{
-        Addressee,
+        injection::{Abort, FaultResult, Injection},
         partition::injection::{heal, nodes},
     },
     grudge::Grudge,
-    lever::{Admin, Order, OrderError, Standing},
+    lever::{Admin, Order, Standing},
     network::NetworkError,
     node::Node,
-    proof::{Dropped, Effect, Members, Proof},
+    proof::{Effect, Members, Proof},
     text::spaced,
 };
 
@@ -44,40 +42,38 @@ impl Injection<'_> {
     pub(crate) fn reconfigure(&mut self, old: &BTreeSet<Node>, fault: &MemberFault) -> FaultResult {
         let (new, asked) = (&fault.joining(), fault.asked);
         let admin = self.admin()?;
-        let first: BTreeSet<Node> = Node::first(self.injector.nodes).collect();
+        let first = self.first_members();
         let wanted = &(&first - old) | new;
         if wanted == first {
             return Err(Abort::skipped("it would change nothing"));
         }
         if asked == Addressee::Isolated {
-            return self.reconfigure_isolated(admin, &first, &wanted);
+            return self.order_isolated_leader(admin, |leader| {
+                // Whoever is asked stays: a cluster without it could not hear of the order.
+                let voters = &wanted | &BTreeSet::from([leader]);
+                (voters != first).then_some(Order::Change(voters))
+            });
         }
         let what = format!("members {} become {}", spaced(&first), spaced(&wanted));
         self.injecting((old | new).iter().copied().collect(), Vec::new(), &what);
         let before = self.members(admin)?;
+        let proof = |during, after| Proof::Members {
+            before: before.clone(),
+            during,
+            after,
+        };
         self.mark_in_force();
         let change = self.change_to(admin, &wanted, &|| self.is_over_and_led());
         if let Ok(during) = &change {
-            self.installed(&Proof::Members {
-                before: before.clone(),
-                during: during.clone(),
-                after: None,
-            });
+            self.installed(&proof(during.clone(), None));
         }
         self.await_healing();
-        let back = self.bring_members_back(admin, &first);
+        let back = self.bring_members_back(admin);
         let healed = back.is_ok();
         let effect = match (change, back) {
-            (Ok(during), back) => {
-                let proof = Proof::Members {
-                    before,
-                    during,
-                    after: back.as_ref().ok().cloned(),
-                };
-                match back {
-                    Ok(_) => Effect::Installed(proof),
-                    Err(why) => Effect::Indeterminate(format!("{proof}; {why}")),
-                }
+            (Ok(during), Ok(after)) => Effect::Installed(proof(during, Some(after))),
+            (Ok(during), Err(why)) => {
+                Effect::Indeterminate(format!("{}; {why}", proof(during, None)))
             }
             (Err(change), Ok(_)) if !change.may_have_begun => Effect::NoEffect(change.why),
             (Err(change), Ok(_)) => Effect::Indeterminate(change.why),
@@ -86,80 +82,74 @@ impl Injection<'_> {
         Ok((effect, healed))
     }
 
-    /// Cuts the leader off and asks it then.
-    fn reconfigure_isolated(
-        &mut self,
-        admin: &dyn Admin,
-        first: &BTreeSet<Node>,
-        wanted: &BTreeSet<Node>,
-    ) -> FaultResult {
-        let order = |leader: Node| {
-            // Whoever is asked stays: a cluster without it could not hear of the order.
-            let mut voters = wanted.clone();
-            voters.insert(leader);
-            (voters != *first).then_some(Order::Change(voters))
-        };
-        let isolated = self.order_isolated_leader(admin, order)?;
-        let after = self.bring_members_back(admin, first);
-        let healed = isolated.is_healed && after.is_ok();
-        let trouble = after.as_ref().err().cloned();
-        let effect = isolated.effect(after.ok(), trouble);
-        Ok((effect, healed))
-    }
-
-    /// Cuts the leader off from all other nodes, gives it an order, holds, and heals the cut.
+    /// Cuts the leader off from all other nodes, gives it an order, holds, and heals the cut; after
+    /// a change of the members it brings back the first ones. Proven where the leader took the
+    /// order while packets met the cut.
     pub(super) fn order_isolated_leader(
         &mut self,
         admin: &dyn Admin,
         order: impl FnOnce(Node) -> Option<Order>,
-    ) -> Result<IsolatedOrder, Abort> {
+    ) -> FaultResult {
         let network = self.network("that can be cut")?;
         let leader = *self.find_leaders().first().ok_or_else(Abort::no_leader)?;
         let Some(order) = order(leader) else {
             let why = format!("{leader} leads, and of it the order would ask nothing");
             return Err(Abort::skipped(why));
         };
-        let count = self.node_count();
-        let grudge = Grudge::isolate(leader, count);
+        let grudge = Grudge::isolate(leader, self.node_count());
         let what = format!("cut {leader} off, and tell it to {order}");
         self.injecting(nodes(grudge.edges()), grudge.edges().collect(), &what);
-        let failed = |error: NetworkError| Abort {
-            is_skipped: false,
-            why: format!("cutting failed: {error}"),
+        let cut = network.cut(&grudge).map_err(|error| Abort {
             healed: !matches!(error, NetworkError::Half { .. }),
-        };
-        let cut = network.cut(&grudge).map_err(failed)?;
+            ..Abort::failed(format!("cutting failed: {error}"))
+        })?;
         self.mark_in_force();
         let reply = admin.order(leader, &order);
-        if matches!((&order, &reply), (Order::Change(_), Ok(()))) {
+        let is_change = matches!(order, Order::Change(_));
+        if is_change && reply.is_ok() {
             // Who sees a change hang takes it back. Whether that is refused, as it should be,
             // proves nothing about the fault, and the heal asks for the same.
-            let first = Node::first(self.injector.nodes).collect();
-            drop(admin.order(leader, &Order::Change(first)));
+            drop(admin.order(leader, &Order::Change(self.first_members())));
         }
         self.await_healing();
-        let (dropped, is_healed) = match heal(network, cut, &grudge) {
-            Ok((dropped, is_healed)) => (Ok(dropped), is_healed),
-            Err(abort) => (Err(abort.why), abort.healed),
+        let dropped = heal(network, cut, &grudge);
+        let after = is_change.then(|| self.bring_members_back(admin));
+        let after = after.transpose();
+        let (dropped, healed) = dropped.map_err(|abort| Abort {
+            healed: abort.healed && after.is_ok(),
+            ..abort
+        })?;
+        let after = after.map_err(Abort::unhealed)?;
+        let effect = match reply {
+            Ok(()) if dropped.total() > 0 => Effect::Installed(Proof::AskedAlone {
+                node: leader,
+                order: order.to_string(),
+                dropped,
+                after,
+            }),
+            Ok(()) => Effect::NoEffect("no packet met the cut while it was there".to_owned()),
+            Err(error) if error.is_refusal() => Effect::NoEffect(error.to_string()),
+            Err(error) => Effect::Indeterminate(error.to_string()),
         };
-        Ok(IsolatedOrder {
-            leader,
-            order,
-            reply,
-            dropped,
-            is_healed,
-        })
+        Ok((effect, healed))
+    }
+
+    /// The members with which the cluster began.
+    pub(super) fn first_members(&self) -> BTreeSet<Node> {
+        Node::first(self.injector.nodes).collect()
+    }
+
+    /// Whether somebody leads, with other voters than the first ones.
+    pub(crate) fn has_other_voters(&self, admin: &dyn Admin) -> bool {
+        self.leader_standing(admin)
+            .is_ok_and(|(_, standing)| standing.voters != self.first_members())
     }
 
     /// The first members again, whoever leads now; waits longer than a fault lasts, since others
     /// may be in the way.
-    pub(crate) fn bring_members_back(
-        &self,
-        admin: &dyn Admin,
-        first: &BTreeSet<Node>,
-    ) -> Result<Members, String> {
+    pub(crate) fn bring_members_back(&self, admin: &dyn Admin) -> Result<Members, String> {
         let until = Instant::now() + self.injector.patience.members;
-        self.change_to(admin, first, &|| Instant::now() >= until)
+        self.change_to(admin, &self.first_members(), &|| Instant::now() >= until)
             .map_err(|change| format!("the first members are not back: {}", change.why))
     }
 
@@ -237,36 +227,6 @@ impl Injection<'_> {
                 Err(Some(Abort::skipped(why)))
             }
             Err(error) => Err(Some(Abort::failed(error.to_string()))),
-        }
-    }
-}
-
-/// What came of asking a leader that nobody heard.
-pub(super) struct IsolatedOrder {
-    leader: Node,
-    order: Order,
-    reply: Result<(), OrderError>,
-    dropped: Result<Dropped, String>,
-    pub(super) is_healed: bool,
-}
-
-impl IsolatedOrder {
-    /// Proven where it took the order while packets met the cut.
-    pub(crate) fn effect(self, after: Option<Members>, trouble: Option<String>) -> Effect {
-        let dropped = match (self.dropped, trouble) {
-            (Ok(dropped), None) => dropped,
-            (Err(why), _) | (_, Some(why)) => return Effect::Indeterminate(why),
-        };
-        match self.reply {
-            Ok(()) if dropped.total() > 0 => Effect::Installed(Proof::AskedAlone {
-                node: self.leader,
-                order: self.order.to_string(),
-                dropped,
-                after,
-            }),
-            Ok(()) => Effect::NoEffect("no packet met the cut while it was there".to_owned()),
-            Err(error) if error.is_refusal() => Effect::NoEffect(error.to_string()),
-            Err(error) => Effect::Indeterminate(error.to_string()),
         }
     }
 }
