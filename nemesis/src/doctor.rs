@@ -26,6 +26,7 @@ use crate::{
     probe::{Probe, ProbeRig, in_time},
     sandbox::Sandbox,
     schedule::Schedule,
+    text::joined,
 };
 
 /// What was found out about one class of faults.
@@ -59,10 +60,9 @@ impl Row {
 
     /// What it is about: the class, or the effects.
     pub fn subject(&self) -> String {
-        let effects: Vec<&str> = self.effects.iter().map(|effect| effect.name()).collect();
-        match effects.as_slice() {
+        match self.effects.as_slice() {
             [] => self.fault.to_string(),
-            effects => effects.join(", "),
+            effects => joined(effects, ", "),
         }
     }
 

@@ -23,7 +23,7 @@ pub use self::{
     partition::Dropped,
     process::{CrashLooped, Killed, Paused, Slowed, StartKilled, Starved, Stopped, Successor},
 };
-use crate::node::Node;
+use crate::{node::Node, text::joined};
 
 /// How a fault ended. Only [`Effect::Installed`] counts towards coverage.
 #[must_use = "a fault without proof must not be counted as done"]
@@ -250,9 +250,5 @@ impl fmt::Display for Proof {
 }
 
 fn each<T: fmt::Display>(f: &mut fmt::Formatter<'_>, all: &[T]) -> fmt::Result {
-    for (index, one) in all.iter().enumerate() {
-        let comma = if index == 0 { "" } else { ", " };
-        write!(f, "{comma}{one}")?;
-    }
-    Ok(())
+    f.write_str(&joined(all, ", "))
 }

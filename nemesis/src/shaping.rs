@@ -16,7 +16,7 @@ use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::text::{fixed_point, named_enum, stored_as_text, unsigned};
+use crate::text::{fixed_point, joined, named_enum, stored_as_text, unsigned};
 
 named_enum! {
     /// A kind of thing that can be done to packets, in the order in which they are written.
@@ -116,7 +116,10 @@ impl Shaping {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ShapingTextError {
     /// The first word of a term is unknown.
-    #[error("`{0}` is nothing that is done to packets: use {list}", list = names())]
+    #[error(
+        "`{0}` is nothing that is done to packets: use {list}",
+        list = joined(PacketEffect::ALL, ", ")
+    )]
     Effect(String),
     /// The value of a term cannot be read, or is out of its bounds.
     #[error("write it as `{0}`")]
@@ -129,21 +132,14 @@ pub enum ShapingTextError {
     Twice(PacketEffect),
 }
 
-fn names() -> String {
-    PacketEffect::ALL.map(PacketEffect::name).join(", ")
-}
-
 impl fmt::Display for Shaping {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let terms: Vec<String> = self
-            .effects()
-            .map(|effect| match (effect, self.delay, self.rate) {
-                (PacketEffect::Delay, Some(delay), _) => format!("{effect} {delay}"),
-                (PacketEffect::Rate, _, Some(rate)) => format!("{effect} {rate}"),
-                _ => format!("{effect} {}", Share(self.share(effect))),
-            })
-            .collect();
-        f.write_str(&terms.join(", "))
+        let term = |effect| match (effect, self.delay, self.rate) {
+            (PacketEffect::Delay, Some(delay), _) => format!("{effect} {delay}"),
+            (PacketEffect::Rate, _, Some(rate)) => format!("{effect} {rate}"),
+            _ => format!("{effect} {}", Share(self.share(effect))),
+        };
+        f.write_str(&joined(self.effects().map(term), ", "))
     }
 }
 

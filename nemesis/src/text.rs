@@ -3,10 +3,15 @@
 
 use std::{fmt, str::FromStr};
 
+/// What each of these displays, with `between` between any two.
+pub(crate) fn joined(items: impl IntoIterator<Item: fmt::Display>, between: &str) -> String {
+    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    items.join(between)
+}
+
 /// These names with a space between any two.
-pub(crate) fn spaced<'a, T: fmt::Display + 'a>(names: impl IntoIterator<Item = &'a T>) -> String {
-    let names: Vec<String> = names.into_iter().map(T::to_string).collect();
-    names.join(" ")
+pub(crate) fn spaced(names: impl IntoIterator<Item: fmt::Display>) -> String {
+    joined(names, " ")
 }
 
 /// A number of digits alone: `parse` would take `+5` too, which is not printed as it was read.

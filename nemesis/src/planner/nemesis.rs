@@ -17,7 +17,7 @@ use crate::{
         partition::generators as partition,
         process::{crash_loop, kill, kill_starting, memory, pause, slow_cpu, stop},
     },
-    text::stored_as_text,
+    text::{joined, stored_as_text},
 };
 
 /// The first of the choices that draws a generator; those after it do so too.
@@ -221,12 +221,8 @@ fn survivable() -> Vec<Generator> {
 
 /// A name that is no nemesis.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is no nemesis: use one of {list}", list = names())]
+#[error("`{0}` is no nemesis: use one of {list}", list = joined(Nemesis::ALL, ", "))]
 pub struct NemesisNameError(String);
-
-fn names() -> String {
-    Nemesis::ALL.map(Nemesis::name).join(", ")
-}
 
 impl Nemesis {
     /// Whether it is a choice of many kinds of faults, and the same without some of them.

@@ -25,7 +25,10 @@ use super::{
     observation::{NodeObservation, Observation},
     template::{Template, TemplateError},
 };
-use crate::{node::Node, text::stored_as_text};
+use crate::{
+    node::Node,
+    text::{spaced, stored_as_text},
+};
 
 /// Something that holds at a moment, or does not.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -214,8 +217,7 @@ fn converged(now: &Observation) -> (bool, String) {
         return (false, "not every node answers".to_owned());
     };
     let same = all.iter().all(|one| Some(one) == all.first());
-    let words: Vec<String> = all.iter().map(ToString::to_string).collect();
-    (same, format!("applied {}", words.join(" ")))
+    (same, format!("applied {}", spaced(&all)))
 }
 
 impl FromStr for Condition {

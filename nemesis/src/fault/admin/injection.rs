@@ -10,12 +10,12 @@ use rand::{SeedableRng, rngs::ChaCha8Rng, seq::IteratorRandom};
 use crate::{
     fault::{
         Addressee, AdminFault, Follower,
-        injection::{Abort, FaultResult, Injection},
+        injection::{Abort, FaultResult, Injection, each},
     },
     lever::{Admin, Order, OrderError, Standing},
     node::Node,
     proof::{Effect, LogKept, Proof},
-    text::spaced,
+    text::{joined, spaced},
 };
 
 /// Between two looks at who leads: each is a request to every node.
@@ -181,20 +181,11 @@ impl Injection<'_> {
     /// Gives each node these orders, and sees what it keeps of its log then.
     fn cut_logs(&mut self, nodes: &BTreeSet<Node>, orders: &[Order]) -> FaultResult {
         let admin = self.admin()?;
-        let messages: Vec<String> = orders.iter().map(ToString::to_string).collect();
-        let what = format!("{} on {}", messages.join(" and "), spaced(nodes));
+        let what = format!("{} on {}", joined(orders, " and "), spaced(nodes));
         self.injecting_at(nodes, &what);
         self.mark_in_force();
-        let (mut kept, mut trouble) = (Vec::new(), Vec::new());
-        for node in nodes {
-            match cut_log(admin, *node, orders) {
-                Ok(log) => kept.push(log),
-                Err(error) => trouble.push(error),
-            }
-        }
-
-        let effect = log_effect(kept, &trouble);
-        self.hold(effect)
+        let (kept, errors) = each(nodes, |node| cut_log(admin, node, orders));
+        self.hold(log_effect(kept, &errors))
     }
 }
 
@@ -249,18 +240,16 @@ fn cut_log(admin: &dyn Admin, node: Node, orders: &[Order]) -> Result<LogKept, O
     })
 }
 
-fn log_effect(kept: Vec<LogKept>, trouble: &[OrderError]) -> Effect {
-    let messages: Vec<String> = trouble.iter().map(ToString::to_string).collect();
+fn log_effect(kept: Vec<LogKept>, errors: &[OrderError]) -> Effect {
+    let why = joined(errors, "; ");
     let moved = |log: &LogKept| log.first.0 != log.first.1 || log.snapshot.0 != log.snapshot.1;
     let has_moved = kept.iter().any(moved);
     let proof = Proof::Logs { nodes: kept };
-    match (has_moved, trouble.is_empty()) {
+    match (has_moved, errors.is_empty()) {
         (true, true) => Effect::Installed(proof),
-        (true, false) => Effect::Indeterminate(format!("{proof}; {}", messages.join("; "))),
+        (true, false) => Effect::Indeterminate(format!("{proof}; {why}")),
         (false, true) => Effect::NoEffect("no log keeps less than before".to_owned()),
-        (false, false) if trouble.iter().all(OrderError::is_refusal) => {
-            Effect::NoEffect(messages.join("; "))
-        }
-        (false, false) => Effect::Indeterminate(messages.join("; ")),
+        (false, false) if errors.iter().all(OrderError::is_refusal) => Effect::NoEffect(why),
+        (false, false) => Effect::Indeterminate(why),
     }
 }

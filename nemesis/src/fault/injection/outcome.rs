@@ -63,7 +63,7 @@ impl Abort {
 }
 
 /// What was done to some nodes, and what went wrong at the others.
-type NodeResults<T> = (Vec<T>, Vec<ProcessError>);
+type NodeResults<T, E = ProcessError> = (Vec<T>, Vec<E>);
 
 /// Ends the fault unless it hit somebody.
 pub(crate) fn at_least_one<T>((done, errors): NodeResults<T>) -> Result<(Vec<T>, Failures), Abort> {
@@ -88,10 +88,10 @@ fn is_late(error: &ProcessError) -> bool {
 }
 
 /// Does one thing to each node; what came of it, and what went wrong.
-pub(crate) fn each<T>(
+pub(crate) fn each<T, E>(
     nodes: &BTreeSet<Node>,
-    pull: impl FnMut(Node) -> Result<T, ProcessError>,
-) -> NodeResults<T> {
+    pull: impl FnMut(Node) -> Result<T, E>,
+) -> NodeResults<T, E> {
     split(nodes.iter().copied().map(pull))
 }
 
@@ -103,7 +103,7 @@ pub(crate) fn each_in_parallel<T: Send>(
     split(in_parallel(nodes, pull).into_values())
 }
 
-fn split<T>(results: impl Iterator<Item = Result<T, ProcessError>>) -> NodeResults<T> {
+fn split<T, E>(results: impl Iterator<Item = Result<T, E>>) -> NodeResults<T, E> {
     let (mut done, mut errors) = (Vec::new(), Vec::new());
     for result in results {
         match result {
@@ -123,7 +123,7 @@ pub(crate) struct Failures {
 }
 
 impl Failures {
-    pub(crate) fn of(errors: &[ProcessError]) -> Self {
+    pub(crate) fn of(errors: &[impl fmt::Display]) -> Self {
         Self {
             messages: errors.iter().map(ToString::to_string).collect(),
             is_unhealed: false,

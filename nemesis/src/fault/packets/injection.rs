@@ -12,6 +12,7 @@ use crate::{
     network::{Network, PacketSeed, ShapingId},
     node::{Edge, Node},
     proof::{Effect, Proof, Shaped},
+    text::joined,
 };
 
 /// How long connections are reset: each end has something to say within it, or to acknowledge.
@@ -93,16 +94,7 @@ impl Injection<'_> {
 
 /// Why these counts prove nothing, if so: a fault that was to do two things has to do both.
 fn unproven(shaped: &Shaped) -> Option<String> {
-    let missing: Vec<&str> = shaped
-        .missing()
-        .into_iter()
-        .map(PacketEffect::name)
-        .collect();
-    if missing.is_empty() {
-        return None;
-    }
-    Some(format!(
-        "no packet met with {} while it was there ({shaped})",
-        missing.join(", nor with ")
-    ))
+    let missing = joined(shaped.missing(), ", nor with ");
+    (!missing.is_empty())
+        .then(|| format!("no packet met with {missing} while it was there ({shaped})"))
 }

@@ -14,6 +14,7 @@ use crate::{
     fault::{PacketEffect, partition::probe::SWITCH},
     network::{CLIENT_ADDRESS, Network, PacketSeed, address},
     probe::{N1, Probe, ProbeBudget, ProbeError, ProbeResult, ProbeSockets, cannot},
+    text::joined,
 };
 
 /// Each effect; for fewer see [`attempt`].
@@ -49,8 +50,7 @@ fn probe(effect: PacketEffect) -> (&'static str, Attempt) {
 /// How these are tried.
 pub(crate) fn probes<'a>(effects: impl IntoIterator<Item = &'a PacketEffect>) -> String {
     let probes = effects.into_iter().map(|effect| probe(*effect).0);
-    let probes: Vec<&str> = probes.collect();
-    format!("{}; heal", probes.join("; "))
+    format!("{}; heal", joined(probes, "; "))
 }
 
 /// Tries these one after the other; each is healed, and what is sent then passes as before.
