@@ -3,18 +3,18 @@
 //! A node that ends itself because of its disk does what it should: it is started again when the
 //! disk is well.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::DiskFault;
 use crate::{
     disk::{AilmentId, Disks},
     fault::{
         Ailment,
-        injection::{Abort, Failures, FaultResult, Injection},
+        injection::{Abort, Failures, FaultResult, Injection, each},
     },
     lever::Order,
     node::Node,
-    process::State,
+    process::{Death, State},
     proof::{DiskMet, Proof},
     text::spaced,
 };
@@ -29,37 +29,32 @@ impl Injection<'_> {
         let disks = self.disks()?;
         let what = format!("{ailment} on the disk of {}", spaced(nodes));
         self.injecting_at(nodes, &what);
-        let mut installed = Vec::new();
-        let mut failures = Failures::default();
-        for node in nodes {
-            match disks.install(*node, ailment) {
-                Ok(id) => installed.push((*node, id)),
-                Err(error) => failures.push(error),
-            }
-        }
+        let (mut installed, errors) = each(nodes, |node| {
+            let unmet = DiskMet {
+                node,
+                requests: 0,
+                successor: None,
+            };
+            disks.install(node, ailment).map(|id| (id, unmet))
+        });
+        let mut failures = Failures::of(&errors);
         if installed.is_empty() {
             return Err(Abort::failed(format!("installing failed: {failures}")));
         }
         self.mark_in_force();
-        let mut before = BTreeMap::new();
-        let restarted = self.watch_requests(disks, &installed, ailment, &mut before);
+        let restarted = self.watch_requests(disks, &mut installed, ailment);
         self.healing();
         let mut met = Vec::new();
-        for (node, id) in &installed {
-            match disks.heal(*id) {
+        for (id, mut one) in installed {
+            match disks.heal(id) {
                 Ok(requests) => {
-                    self.count(*node, requests, &mut before);
-                    met.push(DiskMet {
-                        node: *node,
-                        requests,
-                        successor: None,
-                    });
+                    self.count(&mut one, requests);
+                    met.push(one);
                 }
                 Err(error) => failures.push(format!("healing failed: {error}")),
             }
+            failures.note_healed(!disks.ailments().contains(&id));
         }
-        let left = disks.ailments();
-        failures.note_healed(!installed.iter().any(|(_, id)| left.contains(id)));
         if ailment.is_noticed() {
             self.start_what_ended(&mut met, &restarted, &mut failures);
         }
@@ -76,28 +71,22 @@ impl Injection<'_> {
     fn watch_requests(
         &mut self,
         disks: &dyn Disks,
-        installed: &[(Node, AilmentId)],
+        installed: &mut [(AilmentId, DiskMet)],
         ailment: Ailment,
-        before: &mut BTreeMap<Node, u64>,
     ) -> BTreeSet<Node> {
         let mut restarted = BTreeSet::new();
-        let nodes: BTreeSet<Node> = installed.iter().map(|(node, _)| *node).collect();
+        let nodes: BTreeSet<Node> = installed.iter().map(|(_, one)| one.node).collect();
         while !(if self.is_installed {
             self.is_over()
         } else {
             self.is_over_unmet(&nodes)
         }) {
-            let met = installed.iter().map(|(node, id)| DiskMet {
-                node: *node,
-                requests: disks.met(*id).unwrap_or(0),
-                successor: None,
-            });
-            let met: Vec<DiskMet> = met.collect();
-            for one in &met {
-                self.count(one.node, one.requests, before);
+            for (id, one) in installed.iter_mut() {
+                self.count(one, disks.met(*id).unwrap_or(0));
             }
-            if met.iter().any(|one| one.requests > 0) {
-                self.installed(&Proof::DiskMet { nodes: met });
+            if installed.iter().any(|(_, one)| one.requests > 0) {
+                let nodes = installed.iter().map(|(_, one)| one.clone()).collect();
+                self.installed(&Proof::DiskMet { nodes });
             }
             if !self.is_installed
                 && let Some(round) = self.next_trigger()
@@ -109,13 +98,16 @@ impl Injection<'_> {
         restarted
     }
 
-    /// Whoever runs, or did last, met it where more requests did than before.
-    fn count(&mut self, node: Node, requests: u64, before: &mut BTreeMap<Node, u64>) {
-        let counted = before.insert(node, requests).unwrap_or(0);
+    /// Takes down how many requests have met it by now. Where they are more than before, the
+    /// process that runs, or did last, has met it.
+    fn count(&mut self, one: &mut DiskMet, requests: u64) {
+        let before = std::mem::replace(&mut one.requests, requests);
         if let Some(processes) = self.injector.levers.processes.as_deref()
-            && requests > counted
+            && requests > before
+            && let State::Running { pid } | State::Paused { pid } | State::Died(Death { pid, .. }) =
+                processes.state(one.node)
         {
-            self.has_met_in(node, &processes.state(node));
+            self.has_met(one.node, pid);
         }
     }
 
@@ -131,10 +123,10 @@ impl Injection<'_> {
             return;
         };
         for one in met {
-            if one.requests == 0 && !restarted.contains(&one.node) {
+            let restarted = restarted.contains(&one.node);
+            if one.requests == 0 && !restarted {
                 continue;
             }
-            let restarted = restarted.contains(&one.node);
             match self.settle(processes, one.node, restarted) {
                 Ok(successor) => one.successor = successor,
                 Err(why) => {

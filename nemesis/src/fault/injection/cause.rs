@@ -11,7 +11,7 @@ use super::{FaultRecord, Injection};
 use crate::{
     fault::{Ailment, Fault},
     node::Node,
-    process::{Death, State},
+    process::Death,
 };
 
 impl FaultRecord {
@@ -64,15 +64,6 @@ impl Injection<'_> {
     pub(crate) fn has_met(&mut self, node: Node, pid: u32) {
         if !self.met_by.contains(&(node, pid)) {
             self.met_by.push((node, pid));
-        }
-    }
-
-    /// The same of whoever runs now, or did last.
-    pub(crate) fn has_met_in(&mut self, node: Node, state: &State) {
-        match state {
-            State::Running { pid } | State::Paused { pid } => self.has_met(node, *pid),
-            State::Died(death) => self.has_met(node, death.pid),
-            State::Absent | State::Ended { .. } => {}
         }
     }
 
