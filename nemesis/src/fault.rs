@@ -52,7 +52,11 @@ use self::{
     parameters::FaultParameters,
 };
 pub use crate::shaping::{self, PacketEffect, Shaping};
-use crate::{node::Node, probe::Probe, text::stored_as_text};
+use crate::{
+    node::Node,
+    probe::Probe,
+    text::{named_enum, stored_as_text},
+};
 
 /// Declares the faults, by class: the class with its name and its probe, and for each of its faults
 /// the variant, the type that has its parameters, the first words of its text, and the method of
@@ -71,24 +75,20 @@ macro_rules! faults {
             $($(#[doc = $effect] $variant($parameters),)+)*
         }
 
-        /// The classes that coverage asks for: what a plan promises is that each of them really
-        /// happened.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-        pub enum FaultClass {
-            $(#[doc = $about] #[serde(rename = $name)] $class,)*
+        named_enum! {
+            /// The classes that coverage asks for: what a plan promises is that each of them really
+            /// happened.
+            #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+            #[derive(Serialize, Deserialize)]
+            pub enum FaultClass {
+                $(#[doc = $about] #[serde(rename = $name)] $class = $name,)*
+            }
         }
 
         impl FaultClass {
-            /// Every class, in order.
-            pub const ALL: [FaultClass; [$($name),*].len()] = [$(Self::$class,)*];
-
             /// How it is tried; `None` for what the target must offer, and not the machine.
             pub(crate) fn probe(self) -> Option<Probe> {
                 match self { $(Self::$class => $probe,)* }
-            }
-
-            fn name(self) -> &'static str {
-                match self { $(Self::$class => $name,)* }
             }
         }
 
@@ -212,13 +212,7 @@ impl FaultClass {
 
     /// Whether it is the target that must offer it, and not the machine.
     pub fn is_offered_by_target(self) -> bool {
-        matches!(self, Self::Membership | Self::Admin)
-    }
-}
-
-impl fmt::Display for FaultClass {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
+        self.probe().is_none()
     }
 }
 

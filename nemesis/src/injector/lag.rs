@@ -51,13 +51,9 @@ impl Lag {
     }
 }
 
-/// Whether `next` waits until `earlier` is over.
+/// Whether `next` waits until `earlier` is over: an order, or a change of the members.
 pub(super) fn follows(next: &PlannedFault, earlier: &PlannedFault) -> bool {
-    let is_order = matches!(
-        earlier.fault.class(),
-        FaultClass::Admin | FaultClass::Membership
-    );
-    is_order && earlier.heal_ms() <= next.at_ms
+    earlier.fault.class().is_offered_by_target() && earlier.heal_ms() <= next.at_ms
 }
 
 #[cfg(test)]

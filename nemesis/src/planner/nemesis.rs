@@ -2,7 +2,7 @@
 //!
 //! `cargo fmt` does not look into the table.
 
-use std::{fmt, str::FromStr};
+use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,7 @@ use crate::{
         partition::generators as partition,
         process::{crash_loop, kill, kill_starting, memory, pause, slow_cpu, stop},
     },
-    text::{joined, stored_as_text},
+    text::{joined, named_enum, stored_as_text},
 };
 
 /// The first of the choices that draws a generator; those after it do so too.
@@ -43,22 +43,17 @@ macro_rules! nemeses {
         const GENERATORS: &[(Nemesis, Pool, Generator)] =
             &[$($($((Nemesis::$variant, Pool::$pool, $generator),)+)*)*];
 
-        /// A named way to break the cluster, as `--nemesis` takes it and `ordeal list` shows it.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-        #[serde(into = "String", try_from = "String")]
-        pub enum Nemesis {
-            $(#[doc = $description] $variant,)*
+        named_enum! {
+            /// A named way to break the cluster, as `--nemesis` and `ordeal list` have it.
+            #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+            #[derive(Serialize, Deserialize)]
+            #[serde(into = "String", try_from = "String")]
+            pub enum Nemesis {
+                $(#[doc = $description] $variant = $name,)*
+            }
         }
 
         impl Nemesis {
-            /// Every nemesis, in the order in which they are listed.
-            pub const ALL: [Nemesis; [$($name),*].len()] = [$(Self::$variant,)*];
-
-            /// Its name on the command line.
-            pub fn name(self) -> &'static str {
-                match self { $(Self::$variant => $name,)* }
-            }
-
             /// What it does, in one line.
             pub fn description(self) -> &'static str {
                 match self { $(Self::$variant => $description,)* }
@@ -228,12 +223,6 @@ impl Nemesis {
     /// Whether it is a choice of many kinds of faults, and the same without some of them.
     pub fn is_a_choice(self) -> bool {
         matches!(self, Self::Mixed | Self::Swarm | Self::FlipFlop)
-    }
-}
-
-impl fmt::Display for Nemesis {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
     }
 }
 
