@@ -6,7 +6,7 @@ mod strength;
 
 pub(crate) use self::{
     draw::{ClusterView, Draw},
-    strength::{Strength, StrengthPoint, StrengthStream},
+    strength::{Strength, StrengthStream},
 };
 use crate::{
     fault::{Fault, FaultClass},

@@ -13,7 +13,7 @@ use crate::{
         clock::generators as clock,
         disk::generators as disk,
         generator::Generator,
-        packets::generators as packets,
+        packets::generators::{self as packets, effect},
         partition::generators as partition,
         process::{crash_loop, kill, kill_starting, memory, pause, slow_cpu, stop},
     },
@@ -117,17 +117,17 @@ nemeses! {
         "everybody who says that they lead, each cut off alone";
     Packet "packet" = of_class(FaultClass::Packet, Pool::Swarm),
         "what follows, but corrupt-deliver, in turn: slow, lossy, broken, reset, refused";
-    Delay "delay" Swarm[packets::DELAY], "packets arrive later, more or less";
-    Loss "loss" Swarm[packets::LOSS], "packets are lost";
-    Duplicate "duplicate" Swarm[packets::DUPLICATE], "packets arrive twice";
-    Reorder "reorder" Swarm[packets::REORDER], "packets overtake each other";
-    Corrupt "corrupt" Swarm[packets::CORRUPT], "packets arrive broken, and their checksum finds it";
+    Delay "delay" Swarm[effect!(Delay)], "packets arrive later, more or less";
+    Loss "loss" Swarm[effect!(Loss)], "packets are lost";
+    Duplicate "duplicate" Swarm[effect!(Duplicate)], "packets arrive twice";
+    Reorder "reorder" Swarm[effect!(Reorder)], "packets overtake each other";
+    Corrupt "corrupt" Swarm[effect!(Corrupt)], "packets arrive broken, and their checksum finds it";
     // TCP promises that payloads are not altered, so few clusters look for it.
-    CorruptDeliver "corrupt-deliver" Named[packets::CORRUPT_DELIVER],
+    CorruptDeliver "corrupt-deliver" Named[effect!(CorruptDeliver)],
         "payloads change on the way, unnoticed: beyond what TCP promises";
-    Reset "reset" Swarm[packets::RESET], "TCP connections are reset at both ends";
-    Refuse "refuse" Swarm[packets::REFUSE], "new TCP connections are refused, open ones go on";
-    Rate "rate" Swarm[packets::RATE], "packets wait for a slow line";
+    Reset "reset" Swarm[effect!(Reset)], "TCP connections are reset at both ends";
+    Refuse "refuse" Swarm[effect!(Refuse)], "new TCP connections are refused, open ones go on";
+    Rate "rate" Swarm[effect!(Rate)], "packets wait for a slow line";
     Flaky "flaky" Swarm[packets::FLAKY],
         "several effects on packets at once: delay, loss, duplicates, a slow line";
 

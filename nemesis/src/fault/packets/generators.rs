@@ -3,41 +3,37 @@
 
 use crate::fault::{
     Fault, FaultClass, PacketEffect, Packets, Scope,
-    generator::{BlastRadius, Draw, Generator, StrengthPoint, StrengthStream},
+    generator::{BlastRadius, Draw, Generator, StrengthStream},
 };
 
-pub(crate) const DELAY: Generator = packets(|draw| {
-    one(draw, PacketEffect::Delay, |point| {
-        let (delay, jitter) = (point.of(&[10, 50, 250]), point.of(&[5, 10, 100]));
-        format!("{delay}ms ±{jitter}ms")
-    })
-});
-pub(crate) const LOSS: Generator = packets(|draw| one(draw, PacketEffect::Loss, usual));
-pub(crate) const DUPLICATE: Generator = packets(|draw| one(draw, PacketEffect::Duplicate, usual));
-pub(crate) const REORDER: Generator = packets(|draw| one(draw, PacketEffect::Reorder, usual));
-pub(crate) const CORRUPT: Generator = packets(|draw| one(draw, PacketEffect::Corrupt, usual));
-pub(crate) const CORRUPT_DELIVER: Generator =
-    packets(|draw| one(draw, PacketEffect::CorruptDeliver, usual));
+/// The generator of one [`PacketEffect`], by the name of its variant. It is no function, since what
+/// a generator draws with captures nothing.
+macro_rules! effect {
+    ($variant:ident) => {{
+        use $crate::fault::{PacketEffect, packets::generators};
+        generators::packets(|draw| generators::one(draw, PacketEffect::$variant))
+    }};
+}
 
-/// Few clusters get anything done where every fifth packet ends a connection.
-pub(crate) const RESET: Generator = packets(|draw| {
-    one(draw, PacketEffect::Reset, |point| {
-        percent(point.of(&[5_000, 10_000, 50_000]))
-    })
-});
+pub(crate) use effect;
 
-/// Only who dials notices, and few do at any time.
-pub(crate) const REFUSE: Generator = packets(|draw| {
-    one(draw, PacketEffect::Refuse, |point| {
-        percent(point.of(&[200_000, 500_000, 1_000_000]))
-    })
-});
-
-pub(crate) const RATE: Generator = packets(|draw| {
-    one(draw, PacketEffect::Rate, |point| {
-        format!("{}kbit", point.of(&[4_000, 1_000, 256]))
-    })
-});
+/// One effect, with its value for how hard it hits.
+pub(crate) fn one(draw: &mut Draw<'_>, effect: PacketEffect) -> Fault {
+    let point = draw.point(StrengthStream(10 + effect as u64), 3);
+    let value = match effect {
+        PacketEffect::Delay => {
+            let (delay, jitter) = (point.of(&[10, 50, 250]), point.of(&[5, 10, 100]));
+            format!("{delay}ms ±{jitter}ms")
+        }
+        // Few clusters get anything done where every fifth packet ends a connection.
+        PacketEffect::Reset => percent(point.of(&[5_000, 10_000, 50_000])),
+        // Only who dials notices, and few do at any time.
+        PacketEffect::Refuse => percent(point.of(&[200_000, 500_000, 1_000_000])),
+        PacketEffect::Rate => format!("{}kbit", point.of(&[4_000, 1_000, 256])),
+        _ => percent(point.of(&[50_000, 200_000, 500_000])),
+    };
+    around(draw, &format!("{effect} {value}"))
+}
 
 /// Bad networks as people meet them: a worn-out cable, a line that is full, a long way. A swarm's
 /// lie in between.
@@ -60,23 +56,8 @@ pub(crate) const FLAKY: Generator = packets(|draw| {
     around(draw, &shaping)
 });
 
-const fn packets(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
+pub(crate) const fn packets(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
     Generator::new(FaultClass::Packet, BlastRadius::Nobody, draw).at_least(2)
-}
-
-/// One effect, with its value for how hard it hits.
-fn one(
-    draw: &mut Draw<'_>,
-    effect: PacketEffect,
-    value: impl FnOnce(StrengthPoint) -> String,
-) -> Fault {
-    let point = draw.point(StrengthStream(10 + effect as u64), 3);
-    around(draw, &format!("{effect} {}", value(point)))
-}
-
-/// The share of packets that most effects concern.
-fn usual(point: StrengthPoint) -> String {
-    percent(point.of(&[50_000, 200_000, 500_000]))
 }
 
 /// A share of a million, to a tenth of a percent.
