@@ -29,7 +29,7 @@ use std::{collections::BTreeSet, fmt};
 #[doc(no_inline)]
 pub use self::{Addressee as Asked, Follower as Whom};
 use super::{
-    notation::{NotationError, nodes},
+    notation::{NotationError, disjoint, name_set, one_node},
     parameters::{FaultParameters, InvalidFault},
     target::{Targets, targets},
 };
@@ -184,13 +184,12 @@ impl fmt::Display for Follower {
 
 impl FaultParameters for MemberFault {
     fn read(word: &str, rest: &str) -> Result<Self, NotationError> {
-        let parse = match word {
-            "grow" => grow,
-            "shrink" => shrink,
-            _ => replace,
-        };
         let (what, asked) = asked(rest, SHRINK)?;
-        let change = parse(what)?;
+        let change = match word {
+            "grow" => MemberChange::Grow(name_set(what, "grow n6` or `grow n6 n7")?),
+            "shrink" => MemberChange::Shrink(leavers(what, SHRINK)?),
+            _ => replace(what)?,
+        };
         Ok(Self { change, asked })
     }
 
@@ -219,16 +218,7 @@ impl FaultParameters for MemberFault {
     }
 }
 
-fn grow(text: &str) -> Result<MemberChange, NotationError> {
-    let new = nodes(text, "grow n6` or `grow n6 n7")?;
-    Ok(MemberChange::Grow(new.into_iter().collect()))
-}
-
 const SHRINK: &str = "shrink n2` or `shrink leader` or `shrink n2: isolated";
-
-fn shrink(text: &str) -> Result<MemberChange, NotationError> {
-    leavers(text, SHRINK).map(MemberChange::Shrink)
-}
 
 /// Somebody has to stay.
 fn leavers(text: &str, form: &'static str) -> Result<Targets, NotationError> {
@@ -242,11 +232,9 @@ fn replace(text: &str) -> Result<MemberChange, NotationError> {
     const FORM: &str = "replace n2 -> n6` or `replace leader -> n6";
     let (old, new) = text.split_once("->").ok_or(NotationError::Form(FORM))?;
     let old = leavers(old.trim(), FORM)?;
-    let new: BTreeSet<Node> = nodes(new, FORM)?.into_iter().collect();
-    if let Targets::Nodes(old) = &old
-        && let Some(node) = old.intersection(&new).next()
-    {
-        return Err(NotationError::Twice(node.to_string()));
+    let new = name_set(new, FORM)?;
+    if let Targets::Nodes(old) = &old {
+        disjoint(old, &new)?;
     }
     Ok(MemberChange::Replace { old, new })
 }
@@ -268,10 +256,10 @@ impl FaultParameters for AdminFault {
         match word {
             "transfer" => {
                 let (to, asked) = asked(rest, TRANSFER)?;
-                let to = whom(to, TRANSFER)?;
+                let to = follower(to, TRANSFER)?;
                 Ok(Self::Transfer { to, asked })
             }
-            "campaign" => whom(rest, CAMPAIGN).map(Self::Campaign),
+            "campaign" => follower(rest, CAMPAIGN).map(Self::Campaign),
             "step-down" if rest.is_empty() => Ok(Self::StepDown),
             "step-down" => Err(NotationError::Form("step-down")),
             "snapshot" => targets(rest, "snapshot n1` or `snapshot leader` or `snapshot all")
@@ -305,23 +293,17 @@ impl FaultParameters for AdminFault {
     }
 
     fn validate(&self, count: u16) -> Result<(), InvalidFault> {
-        InvalidFault::unless(match self {
-            Self::Transfer { .. } | Self::Campaign(_) => count > 1,
-            Self::StepDown => count > 0,
-            Self::Snapshot(targets) | Self::Compact(targets) => {
-                let nodes = targets.possible(count);
-                !nodes.is_empty() && !nodes.contains(&Node(0))
-            }
-        })
+        match self {
+            Self::Transfer { .. } | Self::Campaign(_) => InvalidFault::unless(count > 1),
+            Self::StepDown => InvalidFault::unless(count > 0),
+            Self::Snapshot(targets) | Self::Compact(targets) => targets.validate(count),
+        }
     }
 }
 
-fn whom(text: &str, form: &'static str) -> Result<Follower, NotationError> {
-    if text == "any" {
-        return Ok(Follower::Any);
-    }
-    match nodes(text, form)?.as_slice() {
-        [node] => Ok(Follower::Node(*node)),
-        _ => Err(NotationError::Form(form)),
+fn follower(text: &str, form: &'static str) -> Result<Follower, NotationError> {
+    match text {
+        "any" => Ok(Follower::Any),
+        _ => one_node(text, form).map(Follower::Node),
     }
 }

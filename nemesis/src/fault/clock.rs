@@ -13,7 +13,7 @@ pub(crate) mod probe;
 use std::fmt;
 
 use super::{
-    notation::NotationError,
+    notation::{NotationError, number},
     parameters::FaultParameters,
     target::{Targets, targets},
 };
@@ -85,16 +85,10 @@ fn skew(text: &str) -> Option<Skew> {
         ["rate", rate] => Skew::Rate {
             millionths: millionths(rate)?,
         },
-        ["strobe", offset, "every", period] => {
-            let period_ms: i64 = period.strip_suffix("ms")?.parse().ok()?;
-            if !(1..=PERIOD_MS_MAX).contains(&period_ms) {
-                return None;
-            }
-            Skew::Strobe {
-                ns: offset_ns(offset)?,
-                period_ns: period_ms * MS,
-            }
-        }
+        ["strobe", offset, "every", period] => Skew::Strobe {
+            ns: offset_ns(offset)?,
+            period_ns: number(period, "ms", 1..=PERIOD_MS_MAX)? * MS,
+        },
         [offset] => Skew::Offset {
             ns: offset_ns(offset)?,
         },
@@ -104,19 +98,12 @@ fn skew(text: &str) -> Option<Skew> {
 
 /// `+288s`, `-11ms`: with a sign, and not nothing.
 fn offset_ns(text: &str) -> Option<i64> {
-    if !text.starts_with(['+', '-']) {
-        return None;
-    }
-    let ms = match text.strip_suffix("ms") {
-        Some(ms) => ms.parse::<i64>().ok()?,
-        None => text
-            .strip_suffix('s')?
-            .parse::<i64>()
-            .ok()?
-            .checked_mul(1000)?,
+    let read = |(unit, unit_ms): (&str, i64)| {
+        let most = OFFSET_MS_MAX / unit_ms;
+        Some(number(text, unit, -most..=most)? * unit_ms * MS)
     };
-    let is_within = ms != 0 && (-OFFSET_MS_MAX..=OFFSET_MS_MAX).contains(&ms);
-    is_within.then_some(ms * MS)
+    let ns = [("ms", 1), ("s", 1000)].into_iter().find_map(read)?;
+    (ns != 0 && text.starts_with(['+', '-'])).then_some(ns)
 }
 
 /// `1.05`, `2`: at most six digits behind the point, and other than 1.

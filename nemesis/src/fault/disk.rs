@@ -29,7 +29,7 @@ pub(crate) mod probe;
 use std::{fmt, time::Duration};
 
 use super::{
-    notation::NotationError,
+    notation::{NotationError, number},
     parameters::FaultParameters,
     target::{Targets, targets},
 };
@@ -115,12 +115,7 @@ const FULL: &str = "disk n1: full` or `disk n1: full after 64kb` (1kb to 4294967
 impl FaultParameters for DiskFault {
     fn read(_: &str, text: &str) -> Result<Self, NotationError> {
         let (who, how) = text.split_once(':').ok_or(NotationError::Form(DISK))?;
-        let form = match how.split_whitespace().next() {
-            Some("slow-fsync") => SLOW,
-            Some("full") => FULL,
-            _ => DISK,
-        };
-        let ailment = ailment(how.trim()).ok_or(NotationError::Form(form))?;
+        let ailment = ailment(how).map_err(NotationError::Form)?;
         let targets = targets(who.trim(), DISK)?;
         Ok(Self { targets, ailment })
     }
@@ -137,34 +132,25 @@ impl FaultParameters for DiskFault {
 /// A process that waits for an fsync cannot be killed before it ends: no longer than this.
 const SLOW_MS_MAX: u64 = 2000;
 
-fn ailment(text: &str) -> Option<Ailment> {
-    Some(match text.split_once(' ') {
-        None => match text {
-            "read-error" => Ailment::ReadError,
-            "write-error" => Ailment::WriteError,
-            "fsync-error" => Ailment::FsyncError,
-            "full" => Ailment::Full,
-            "lying-fsync" => Ailment::LyingFsync,
-            "lying-write" => Ailment::LyingWrite,
-            "read-flip" => Ailment::ReadFlip,
-            _ => return None,
-        },
-        Some(("slow-fsync", late)) => {
-            let late: u64 = late.trim().strip_suffix("ms")?.parse().ok()?;
-            if !(1..=SLOW_MS_MAX).contains(&late) {
-                return None;
-            }
-            Ailment::SlowFsync(Duration::from_millis(late))
+/// The error is the form in which to write what this was meant to be.
+fn ailment(text: &str) -> Result<Ailment, &'static str> {
+    let words: Vec<&str> = text.split_whitespace().collect();
+    Ok(match words.as_slice() {
+        ["read-error"] => Ailment::ReadError,
+        ["write-error"] => Ailment::WriteError,
+        ["fsync-error"] => Ailment::FsyncError,
+        ["lying-fsync"] => Ailment::LyingFsync,
+        ["lying-write"] => Ailment::LyingWrite,
+        ["read-flip"] => Ailment::ReadFlip,
+        ["slow-fsync", late] => {
+            let ms = number(late, "ms", 1..=SLOW_MS_MAX).ok_or(SLOW)?;
+            Ailment::SlowFsync(Duration::from_millis(ms))
         }
-        Some(("full", after)) => {
-            let kb = after.trim().strip_prefix("after ")?;
-            let kb: u32 = kb.trim().strip_suffix("kb")?.parse().ok()?;
-            if kb == 0 {
-                return None;
-            }
-            Ailment::FullAfter(kb)
-        }
-        Some(_) => return None,
+        ["slow-fsync", ..] => return Err(SLOW),
+        ["full"] => Ailment::Full,
+        ["full", "after", kb] => Ailment::FullAfter(number(kb, "kb", 1..=u32::MAX).ok_or(FULL)?),
+        ["full", ..] => return Err(FULL),
+        _ => return Err(DISK),
     })
 }
 
@@ -174,20 +160,17 @@ const BIT_FLIP: &str = "damage n1: bit-flip 3` (1 to 65535 bits) or `damage lead
 
 impl FaultParameters for DamageFault {
     fn read(_: &str, text: &str) -> Result<Self, NotationError> {
-        let (who, damage) = text.split_once(':').ok_or(NotationError::Form(DAMAGE))?;
-        let damage = match damage.trim().split_once(' ') {
-            None => match damage.trim() {
-                "bit-flip" => return Err(NotationError::Form(BIT_FLIP)),
-                "truncate" => Damage::Truncate,
-                "restore" => Damage::Restore,
-                "wipe" => Damage::Wipe,
-                _ => return Err(NotationError::Form(DAMAGE)),
-            },
-            Some(("bit-flip", bits)) => match bits.trim().parse() {
-                Ok(bits @ 1..) => Damage::BitFlip(bits),
-                _ => return Err(NotationError::Form(BIT_FLIP)),
-            },
-            Some(_) => return Err(NotationError::Form(DAMAGE)),
+        let (who, how) = text.split_once(':').ok_or(NotationError::Form(DAMAGE))?;
+        let words: Vec<&str> = how.split_whitespace().collect();
+        let damage = match words.as_slice() {
+            ["truncate"] => Damage::Truncate,
+            ["restore"] => Damage::Restore,
+            ["wipe"] => Damage::Wipe,
+            ["bit-flip", bits @ ..] => {
+                let bits = number(&bits.join(" "), "", 1..=u16::MAX);
+                Damage::BitFlip(bits.ok_or(NotationError::Form(BIT_FLIP))?)
+            }
+            _ => return Err(NotationError::Form(DAMAGE)),
         };
         let targets = targets(who.trim(), DAMAGE)?;
         Ok(Self { targets, damage })

@@ -1,6 +1,6 @@
-//! What the texts of all faults have in common: names of nodes, and what can be wrong.
+//! What the texts of all faults have in common: names of nodes, numbers, and what can be wrong.
 
-use std::{collections::BTreeSet, str::FromStr};
+use std::{collections::BTreeSet, ops::RangeInclusive, str::FromStr};
 
 use crate::{
     node::{Endpoint, NameError, Node},
@@ -31,15 +31,14 @@ fn listed(words: &[&str]) -> String {
     }
 }
 
-/// At least one node, none twice.
-pub(super) fn nodes(text: &str, form: &'static str) -> Result<Vec<Node>, NotationError> {
-    distinct(text, form)
-}
+/// A node or an endpoint.
+pub(super) trait Name: FromStr<Err = NameError> + Ord + ToString {}
 
-fn distinct<T>(text: &str, form: &'static str) -> Result<Vec<T>, NotationError>
-where
-    T: FromStr<Err = NameError> + PartialEq + ToString,
-{
+impl Name for Node {}
+impl Name for Endpoint {}
+
+/// At least one name, none twice, in the order in which they stand.
+pub(super) fn names<T: Name>(text: &str, form: &'static str) -> Result<Vec<T>, NotationError> {
     let mut list = Vec::new();
     for word in text.split_whitespace() {
         let name: T = word.parse()?;
@@ -55,7 +54,51 @@ where
     }
 }
 
-/// At least one endpoint, none twice.
-pub(super) fn ends(text: &str, form: &'static str) -> Result<BTreeSet<Endpoint>, NotationError> {
-    distinct(text, form).map(BTreeSet::from_iter)
+/// The same where the order does not matter.
+pub(super) fn name_set<T: Name>(
+    text: &str,
+    form: &'static str,
+) -> Result<BTreeSet<T>, NotationError> {
+    names(text, form).map(BTreeSet::from_iter)
+}
+
+/// Exactly one node.
+pub(super) fn one_node(text: &str, form: &'static str) -> Result<Node, NotationError> {
+    match names(text, form)?.as_slice() {
+        [node] => Ok(*node),
+        _ => Err(NotationError::Form(form)),
+    }
+}
+
+/// The names on either side of `between`; none stands on both.
+pub(super) fn sides<T: Name>(
+    text: &str,
+    between: &str,
+    form: &'static str,
+) -> Result<[BTreeSet<T>; 2], NotationError> {
+    let (left, right) = text.split_once(between).ok_or(NotationError::Form(form))?;
+    let (left, right) = (name_set(left, form)?, name_set(right, form)?);
+    disjoint(&left, &right)?;
+    Ok([left, right])
+}
+
+/// Refuses a name that is in both.
+pub(super) fn disjoint<T: Name>(
+    one: &BTreeSet<T>,
+    other: &BTreeSet<T>,
+) -> Result<(), NotationError> {
+    match one.intersection(other).next() {
+        Some(name) => Err(NotationError::Twice(name.to_string())),
+        None => Ok(()),
+    }
+}
+
+/// A number within `range` that is followed by `unit`: `20ms`.
+pub(super) fn number<T: FromStr + PartialOrd>(
+    text: &str,
+    unit: &str,
+    range: RangeInclusive<T>,
+) -> Option<T> {
+    let number = text.strip_suffix(unit)?.parse().ok()?;
+    range.contains(&number).then_some(number)
 }

@@ -12,7 +12,7 @@ pub(crate) mod probe;
 use std::{collections::BTreeSet, fmt, time::Duration};
 
 use super::{
-    notation::{NotationError, ends},
+    notation::{NotationError, name_set},
     parameters::{FaultParameters, InvalidFault, validate_edges},
     target::{Targets, targets},
 };
@@ -110,8 +110,8 @@ impl FaultParameters for Packets {
         let (scope, shaping) = text.split_once(':').ok_or(NotationError::Form(FORM))?;
         let scope = match scope.split_once("->") {
             Some((from, to)) => Scope::Between {
-                from: ends(from, FORM)?,
-                to: ends(to, FORM)?,
+                from: name_set(from, FORM)?,
+                to: name_set(to, FORM)?,
             },
             None if scope.split_whitespace().any(|word| word == "clients") => {
                 return Err(NotationError::Form(CLIENTS));

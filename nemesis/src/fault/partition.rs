@@ -18,7 +18,7 @@ pub(crate) mod probe;
 use std::{collections::BTreeSet, fmt};
 
 use super::{
-    notation::{NotationError, ends, nodes},
+    notation::{NotationError, disjoint, name_set, names, one_node, sides},
     parameters::{FaultParameters, InvalidFault, validate_edges},
     target::Targets,
 };
@@ -132,28 +132,21 @@ impl fmt::Display for Shape {
 
 impl FaultParameters for Shape {
     fn read(word: &str, rest: &str) -> Result<Self, NotationError> {
-        const ISOLATE: &str = "isolate n1` or `isolate leader";
         Ok(match (word, rest) {
             ("halves", _) => {
-                let (left, right) = sides(rest, "|", "halves n1 n2 | n3")?;
+                let [left, right] = sides(rest, "|", "halves n1 n2 | n3")?;
                 Self::Halves { left, right }
             }
             ("isolate", "leader") => Self::IsolateLeader,
             ("isolate", "leaders") => Self::IsolateLeaders,
-            ("isolate", _) => match nodes(rest, ISOLATE)?.as_slice() {
-                [node] => Self::Isolate(*node),
-                _ => return Err(NotationError::Form(ISOLATE)),
-            },
+            ("isolate", _) => Self::Isolate(one_node(rest, "isolate n1` or `isolate leader")?),
             ("bridge", _) => bridge(rest)?,
-            ("ring", _) => Self::MajoritiesRing(nodes(rest, "ring n1 n2 n3 n4")?),
+            ("ring", _) => Self::MajoritiesRing(names(rest, "ring n1 n2 n3 n4")?),
             ("one-way", _) => {
-                let (from, to) = sides(rest, "->", "one-way n1 -> n2 n3")?;
+                let [from, to] = sides(rest, "->", "one-way n1 -> n2 n3")?;
                 Self::OneWay { from, to }
             }
-            ("clients", _) => {
-                let nodes = nodes(rest, "clients n1 n2")?;
-                Self::ClientCut(nodes.into_iter().collect())
-            }
+            ("clients", _) => Self::ClientCut(name_set(rest, "clients n1 n2")?),
             _ => Self::Edges(edges(rest)?),
         })
     }
@@ -175,10 +168,7 @@ impl FaultParameters for Shape {
             Self::MajoritiesRing(order) => order.iter().copied().collect(),
             Self::OneWay { from, to } => from | to,
             Self::ClientCut(nodes) => nodes.clone(),
-            Self::Edges(grudge) => {
-                let ends = grudge.edges().flat_map(|edge| [edge.from, edge.to]);
-                ends.filter_map(Endpoint::node).collect()
-            }
+            Self::Edges(grudge) => injection::nodes(grudge.edges()).into_iter().collect(),
         }
     }
 
@@ -198,14 +188,9 @@ const BRIDGE: &str = "bridge n1 n2 | n3 | n4 n5";
 
 fn bridge(text: &str) -> Result<Shape, NotationError> {
     let (left, rest) = text.split_once('|').ok_or(NotationError::Form(BRIDGE))?;
-    let (middle, right) = sides(rest, "|", BRIDGE)?;
-    let left: Side = nodes(left, BRIDGE)?.into_iter().collect();
-    if let Some(node) = left
-        .iter()
-        .find(|node| middle.contains(node) || right.contains(node))
-    {
-        return Err(NotationError::Twice(node.to_string()));
-    }
+    let [middle, right] = sides(rest, "|", BRIDGE)?;
+    let left = name_set(left, BRIDGE)?;
+    disjoint(&left, &(&middle | &right))?;
     Ok(Shape::Bridge {
         left,
         middle,
@@ -218,30 +203,14 @@ fn edges(text: &str) -> Result<Grudge, NotationError> {
     const FORM: &str = "cut n1 -> n2 n3, n4 | clients";
     let mut grudge = Grudge::default();
     for term in text.split(',') {
-        let (both, (from, to)) = match (term.split_once("->"), term.split_once('|')) {
-            (Some(sides), None) => (false, sides),
-            (None, Some(sides)) => (true, sides),
-            _ => return Err(NotationError::Form(FORM)),
-        };
-        let (from, to) = (ends(from, FORM)?, ends(to, FORM)?);
-        if let Some(end) = from.intersection(&to).next() {
-            return Err(NotationError::Twice(end.to_string()));
+        let both = term.contains('|');
+        if both == term.contains("->") {
+            return Err(NotationError::Form(FORM));
         }
+        let [from, to] = sides::<Endpoint>(term, if both { "|" } else { "->" }, FORM)?;
         let there = product(&from, &to);
         let back = product(&from, &to).map(Edge::reversed).filter(|_| both);
         grudge = grudge.union(there.chain(back).collect());
     }
     Ok(grudge)
-}
-
-type Side = BTreeSet<Node>;
-
-fn sides(text: &str, between: &str, form: &'static str) -> Result<(Side, Side), NotationError> {
-    let (left, right) = text.split_once(between).ok_or(NotationError::Form(form))?;
-    let left: Side = nodes(left, form)?.into_iter().collect();
-    let right: Side = nodes(right, form)?.into_iter().collect();
-    if let Some(node) = left.intersection(&right).next() {
-        return Err(NotationError::Twice(node.to_string()));
-    }
-    Ok((left, right))
 }

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt};
 
 use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
 
-use super::notation::{NotationError, nodes};
+use super::notation::{NotationError, name_set};
 use crate::{node::Node, text::spaced};
 
 /// The nodes a fault of nodes hits.
@@ -105,7 +105,7 @@ impl fmt::Display for Targets {
 pub(super) fn targets(text: &str, form: &'static str) -> Result<Targets, NotationError> {
     match WORDS.into_iter().find(|(word, _)| *word == text) {
         Some((_, targets)) => Ok(targets),
-        None => Ok(Targets::Nodes(nodes(text, form)?.into_iter().collect())),
+        None => name_set(text, form).map(Targets::Nodes),
     }
 }
 
