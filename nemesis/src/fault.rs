@@ -237,6 +237,20 @@ impl Fault {
         matches!(self, Self::Packets(packets) if packets.is_distance())
     }
 
+    /// Every node that it may be aimed at in a cluster of `count`: the leader may be anybody.
+    pub(crate) fn possible_targets(&self, count: u16) -> BTreeSet<Node> {
+        let targets = self.targets();
+        targets.map_or_else(BTreeSet::new, |targets| targets.possible(count))
+    }
+
+    /// How disks fail, if it is a fault of that kind.
+    pub(crate) fn ailment(&self) -> Option<Ailment> {
+        match self {
+            Self::Disk(fault) => Some(fault.ailment),
+            _ => None,
+        }
+    }
+
     /// The nodes that its text names.
     pub(crate) fn named(&self) -> BTreeSet<Node> {
         self.parameters().named()

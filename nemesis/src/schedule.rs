@@ -126,11 +126,7 @@ impl Schedule {
 
     /// What ails disks.
     pub fn ailments(&self) -> BTreeSet<Ailment> {
-        let ailments = self.each().filter_map(|fault| match fault {
-            Fault::Disk(fault) => Some(fault.ailment),
-            _ => None,
-        });
-        ailments.collect()
+        self.each().filter_map(Fault::ailment).collect()
     }
 
     /// The effects on packets that occur.
@@ -204,63 +200,51 @@ impl Schedule {
 
     fn validate_overlaps(&self, count: u16) -> Result<(), ScheduleError> {
         // The faults are in order by now, so one that has healed before this begins is done with.
-        let mut in_force: Vec<(&PlannedFault, BTreeSet<Node>)> = Vec::new();
+        let mut in_force: Vec<&PlannedFault> = Vec::new();
         for second in &self.faults {
-            in_force.retain(|(first, _)| first.heal_ms() > second.at_ms);
-            let hit = hits(&second.fault, count);
-            for (first, earlier) in &in_force {
-                if let Some(node) = earlier.intersection(&hit).next() {
-                    let (first, second, node) = (first.id, second.id, *node);
-                    return Err(ScheduleError::SameProcess {
-                        first,
-                        second,
-                        node,
-                    });
-                }
-                if let Some(node) = shared_clock(&first.fault, &second.fault, count) {
-                    let (first, second) = (first.id, second.id);
-                    return Err(ScheduleError::SameClock {
-                        first,
-                        second,
-                        node,
-                    });
-                }
-                if let (Fault::Member(_), Fault::Member(_)) = (&first.fault, &second.fault) {
-                    let (first, second) = (first.id, second.id);
-                    return Err(ScheduleError::SameMembers { first, second });
-                }
+            in_force.retain(|first| first.heal_ms() > second.at_ms);
+            if let Some(error) = in_force
+                .iter()
+                .find_map(|first| clash(first, second, count))
+            {
+                return Err(error);
             }
-            in_force.push((second, hit));
+            in_force.push(second);
         }
         Ok(())
     }
 }
 
-/// A node whose clock both may set.
-fn shared_clock(first: &Fault, second: &Fault, count: u16) -> Option<Node> {
-    let (Fault::Clock(first), Fault::Clock(second)) = (first, second) else {
-        return None;
-    };
-    let [first, second] = [first, second].map(|fault| fault.targets.possible(count));
-    first.intersection(&second).next().copied()
-}
-
-/// Every node whose process the fault may hit: the leader may be anybody.
-pub(crate) fn hits(fault: &Fault, count: u16) -> BTreeSet<Node> {
-    match fault.targets() {
-        Some(targets) if fault.hits_processes() => targets.possible(count),
-        _ => BTreeSet::new(),
-    }
+/// Why these two cannot be in force at the same time, if so.
+fn clash(one: &PlannedFault, other: &PlannedFault, count: u16) -> Option<ScheduleError> {
+    let (first, second) = (one.id, other.id);
+    let (one, other) = (&one.fault, &other.fault);
+    let shared = || (&one.possible_targets(count) & &other.possible_targets(count)).pop_first();
+    Some(match (one, other) {
+        (Fault::Member(_), Fault::Member(_)) => ScheduleError::SameMembers { first, second },
+        (Fault::Clock(_), Fault::Clock(_)) => ScheduleError::SameClock {
+            first,
+            second,
+            node: shared()?,
+        },
+        _ if one.hits_processes() && other.hits_processes() => ScheduleError::SameProcess {
+            first,
+            second,
+            node: shared()?,
+        },
+        _ => return None,
+    })
 }
 
 /// Every node that the cluster may have to do without: its process hit, or no member any more.
 pub(crate) fn missing(fault: &Fault, count: u16) -> BTreeSet<Node> {
-    match fault {
-        Fault::Member(member) => match (member.asked, member.leaving()) {
-            (Addressee::Leader, Some(leaving)) => leaving.possible(count),
-            _ => BTreeSet::new(),
-        },
-        fault => hits(fault, count),
+    let is_missing = match fault {
+        Fault::Member(member) => member.asked == Addressee::Leader,
+        fault => fault.hits_processes(),
+    };
+    match is_missing {
+        true => fault.possible_targets(count),
+        false => BTreeSet::new(),
     }
 }
 
@@ -287,10 +271,7 @@ pub(crate) fn validate_targets(id: u32, fault: &Fault, count: u16) -> Result<(),
 /// One fault a line: when, for how long, what.
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for planned in &self.faults {
-            planned.fmt(f)?;
-            writeln!(f)?;
-        }
-        Ok(())
+        let mut faults = self.faults.iter();
+        faults.try_for_each(|planned| writeln!(f, "{planned}"))
     }
 }

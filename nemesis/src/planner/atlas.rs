@@ -64,7 +64,7 @@ pub const CATCH_UP_MS: u64 = 4000;
 
 /// How many disks may be destroyed in a cluster of `count`: a minority.
 pub fn expendable_most(count: u16) -> usize {
-    usize::from(count.saturating_sub(1) / 2)
+    Targets::Minority.most(count)
 }
 
 /// Whose they are, drawn once for a run.
@@ -78,19 +78,13 @@ pub(super) fn expendable(spec: &PlanSpec) -> BTreeSet<Node> {
     nodes.into_iter().take(most).collect()
 }
 
-/// The nodes that a fault may be about: a leader may be anybody.
-fn possible(fault: &Fault, count: u16) -> BTreeSet<Node> {
-    let targets = fault.targets();
-    targets.map_or_else(BTreeSet::new, |targets| targets.possible(count))
-}
-
 /// Every node whose disk the schedule may destroy: a leader may be anybody.
 pub fn destroyed(schedule: &Schedule, count: u16) -> BTreeSet<Node> {
     let (mut destroyed, mut dark, mut lied_to) =
         (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     let mut unwritten = BTreeSet::new();
     for planned in &schedule.faults {
-        let nodes = possible(&planned.fault, count);
+        let nodes = planned.fault.possible_targets(count);
         match &planned.fault {
             Fault::Damage(_) => destroyed.extend(nodes),
             Fault::PowerLoss(_) => {
@@ -123,27 +117,21 @@ pub(super) fn is_beside(fault: &Fault) -> bool {
 /// Two faults that are too close: the first makes nodes forget, while the second may keep others
 /// from having what those forgot.
 pub fn too_close(schedule: &Schedule, count: u16) -> Option<(&PlannedFault, &PlannedFault)> {
-    let lies = schedule.faults.iter().filter(|planned| {
-        let Fault::Disk(fault) = &planned.fault else {
-            return false;
-        };
-        fault.ailment.is_lie()
-    });
-    let lies: Vec<_> = lies
-        .map(|lie| (lie.at_ms, possible(&lie.fault, count)))
-        .collect();
+    let faults = &schedule.faults;
     let forgets = |planned: &PlannedFault| match &planned.fault {
         Fault::Damage(_) => true,
         Fault::Disk(fault) => fault.ailment == Ailment::ReadFlip,
         Fault::PowerLoss(_) => {
-            let dark = possible(&planned.fault, count);
-            let mut lies = lies.iter();
-            lies.any(|(at_ms, nodes)| *at_ms <= planned.heal_ms() && !nodes.is_disjoint(&dark))
+            let dark = planned.fault.possible_targets(count);
+            faults.iter().any(|lie| {
+                lie.fault.ailment().is_some_and(Ailment::is_lie)
+                    && lie.at_ms <= planned.heal_ms()
+                    && !lie.fault.possible_targets(count).is_disjoint(&dark)
+            })
         }
         _ => false,
     };
     let away_until = |planned: &PlannedFault| planned.heal_ms().saturating_add(CATCH_UP_MS);
-    let faults = &schedule.faults;
     faults.iter().filter(|one| forgets(one)).find_map(|one| {
         let close = faults.iter().find(|other| {
             let overlap = other.at_ms < away_until(one) && one.at_ms < away_until(other);
@@ -190,7 +178,7 @@ fn taken_most(ill: &Fault, other: &Fault, count: u16) -> usize {
     let Fault::PowerLoss(loss) = other else {
         return 0;
     };
-    let both = &possible(ill, count) & &possible(other, count);
+    let both = &ill.possible_targets(count) & &other.possible_targets(count);
     loss.targets.most(count).min(both.len())
 }
 

@@ -28,10 +28,8 @@ impl FaultRecord {
 /// disk: see [`crate::planner::atlas`]. A cluster that has lost what it acknowledged may have lost
 /// it so.
 pub fn trusted_caches(records: &[FaultRecord]) -> Option<String> {
-    let is_ill = |record: &&FaultRecord| match &record.planned.fault {
-        Fault::Disk(fault) => fault.ailment == Ailment::FsyncError,
-        _ => false,
-    };
+    let is_ill =
+        |record: &&FaultRecord| record.planned.fault.ailment() == Some(Ailment::FsyncError);
     let is_dark = |record: &&FaultRecord| matches!(record.planned.fault, Fault::PowerLoss(_));
     let begun = |record: &FaultRecord| record.window_ns.map(|(from, _)| from);
     let mut losses: Vec<String> = Vec::new();
