@@ -25,7 +25,6 @@
 mod condition;
 mod duration;
 mod observation;
-mod overlap;
 mod play;
 mod script;
 mod step;
@@ -35,10 +34,9 @@ mod timeline;
 pub use self::condition::{Condition, ConditionError};
 pub use self::observation::{FaultState, NodeObservation, Observation};
 pub use self::play::{Act, End, Play, StepEvent, StepStatus, Turn};
-pub use self::script::{Script, ScriptError};
+pub use self::script::{Close, Script, ScriptError};
 pub use self::step::{Heal, Step, StepDraft, StepError, Workload};
 pub use self::template::{Template, TemplateError};
-pub use self::timeline::Close;
 /// As the first release calls them.
 #[doc(no_inline)]
 pub use self::{NodeObservation as Seen, Observation as Sight, StepStatus as StepWhat};

@@ -12,11 +12,14 @@ use super::{
     condition::Condition,
     step::{Heal, Step},
     template::{Bindings, Template, Unbound},
+    timeline::Timeline,
 };
 use crate::{
     fault::{Ailment, Fault},
     node::Node,
-    schedule::{PlannedFault, Schedule, validate_targets},
+    planner::atlas,
+    schedule::{Schedule, validate_targets},
+    text::joined,
 };
 
 /// Steps in their order.
@@ -39,6 +42,9 @@ pub struct ScriptError {
     pub why: String,
 }
 
+/// Two steps, counted from 1, and their faults.
+pub type Close = [(usize, String); 2];
+
 /// What is known of the names while the steps are gone through.
 #[derive(Default)]
 struct BoundNames {
@@ -53,15 +59,15 @@ impl Script {
     /// # Errors
     /// The first step that cannot.
     pub fn check(&self, count: u16) -> Result<Schedule, ScriptError> {
-        let possible = self.possible(count)?;
-        match self.overlap(&possible, count) {
-            Some(error) => Err(error),
-            None => Ok(possible),
+        let mut possible = self.timeline(count)?.schedule();
+        for planned in &mut possible.faults {
+            (planned.at_ms, planned.for_ms) = (u64::from(planned.id), 1);
         }
+        Ok(possible)
     }
 
-    /// The faults that it may inject, each possible by itself.
-    fn possible(&self, count: u16) -> Result<Schedule, ScriptError> {
+    /// Goes through the steps: each is possible by itself, and with what may be in force then.
+    fn timeline(&self, count: u16) -> Result<Timeline<'_>, ScriptError> {
         if self.steps.is_empty() {
             let why = "a scenario has at least one step".to_owned();
             return Err(ScriptError {
@@ -70,58 +76,74 @@ impl Script {
                 why,
             });
         }
-        let mut names = BoundNames::default();
-        let mut faults = Vec::new();
-        for (index, step) in self.steps.iter().enumerate() {
-            let error = |(key, why)| ScriptError {
-                step: index + 1,
-                key,
-                why,
+        let (mut names, mut timeline) = (BoundNames::default(), Timeline::default());
+        for (number, step) in (1..).zip(&self.steps) {
+            let at = |key| {
+                move |why| ScriptError {
+                    step: number,
+                    key,
+                    why,
+                }
             };
-            let fault = names.follow(step, count).map_err(error)?;
-            faults.extend(fault);
+            match step {
+                Step::Let { name, nodes } => names.bind(name, nodes, count).map_err(at("is"))?,
+                Step::Inject {
+                    fault: text, name, ..
+                } => {
+                    let fault = names.fault(text, count).map_err(at("inject"))?;
+                    names.name_fault(name.as_deref()).map_err(at("as"))?;
+                    let added = timeline.inject(number, step, text, fault, count);
+                    added.map_err(at("inject"))?;
+                }
+                Step::Admin(text) => {
+                    let fault = names.order(text, count).map_err(at("admin"))?;
+                    let added = timeline.inject(number, step, text, fault, count);
+                    added.map_err(at("admin"))?;
+                }
+                Step::Heal(Heal::Named(name)) => names.was_injected(name).map_err(at("heal"))?,
+                Step::Wait { until, .. } => names.asked(until, count).map_err(at("wait"))?,
+                Step::Expect { that, .. } => names.asked(that, count).map_err(at("expect"))?,
+                Step::Heal(Heal::All) | Step::Workload(_) => {}
+            }
+            timeline.pass(step);
         }
-        let planned = (1..).zip(faults).map(|(id, fault)| PlannedFault {
-            id,
-            at_ms: u64::from(id),
-            for_ms: 1,
-            fault,
-        });
-        Ok(Schedule {
-            faults: planned.collect(),
-        })
+        Ok(timeline)
+    }
+
+    /// Two steps that are too close, as [`atlas::too_close`] has it: the first makes nodes forget,
+    /// while the second may keep others from having what those forgot.
+    pub fn too_close(&self, count: u16) -> Option<Close> {
+        let timeline = self.timeline(count).ok()?;
+        let schedule = timeline.schedule();
+        let (one, other) = atlas::too_close(&schedule, count)?;
+        Some([one, other].map(|planned| {
+            let scripted = &timeline.faults[planned.id as usize - 1];
+            (scripted.number, scripted.fault.to_string())
+        }))
     }
 
     /// How many disks each step may destroy at most, where it may destroy any, with its number: who
     /// is meant by a name is not known, so each fault counts on its own.
     pub fn destroys(&self, count: u16) -> Vec<(usize, usize)> {
-        let possible = self.check(count).unwrap_or_default();
-        let nodes = |fault: &Fault| {
-            let targets = fault.targets();
-            targets.map_or(0, |targets| targets.most(count))
+        let faults = self.timeline(count).unwrap_or_default().faults;
+        let nodes = |fault: &Fault| fault.targets().map_or(0, |targets| targets.most(count));
+        let dark_from = |index: usize| -> usize {
+            let later = faults[index..].iter().map(|one| &one.fault);
+            let losses = later.filter(|fault| matches!(fault, Fault::PowerLoss(_)));
+            losses.map(nodes).sum()
         };
-        let faults = || possible.faults.iter().map(|planned| &planned.fault);
-        let dark = |fault: &Fault| match fault {
-            Fault::PowerLoss(_) => nodes(fault),
-            _ => 0,
-        };
-        let is_dark = faults().any(|fault| dark(fault) > 0);
-        let destroyed = faults().enumerate().map(|(index, whole)| match whole {
-            Fault::Damage(_) => nodes(whole),
-            Fault::Disk(fault) if fault.ailment == Ailment::ReadFlip => nodes(whole),
-            Fault::Disk(fault) if fault.ailment.is_lie() && is_dark => nodes(whole),
-            // Only a power loss that comes later takes what such an fsync was to write.
-            Fault::Disk(fault) if fault.ailment == Ailment::FsyncError => {
-                let later: usize = faults().skip(index + 1).map(dark).sum();
-                nodes(whole).min(later)
-            }
-            _ => 0,
+        let destroyed = faults.iter().enumerate().map(|(index, one)| {
+            let all = nodes(&one.fault);
+            let disks = match (&one.fault, one.fault.ailment()) {
+                (Fault::Damage(_), _) | (_, Some(Ailment::ReadFlip)) => all,
+                (_, Some(ailment)) if ailment.is_lie() && dark_from(0) > 0 => all,
+                // Only a power loss that comes later takes what such an fsync was to write.
+                (_, Some(Ailment::FsyncError)) => all.min(dark_from(index)),
+                _ => 0,
+            };
+            (one.number, disks)
         });
-        // Each of these has one fault, and no other step has any.
-        let injects = |step: &Step| matches!(step, Step::Inject { .. } | Step::Admin(_));
-        let steps = (1..).zip(&self.steps).filter(|(_, step)| injects(step));
-        let each = steps.map(|(number, _)| number).zip(destroyed);
-        each.filter(|(_, disks)| *disks > 0).collect()
+        destroyed.filter(|(_, disks)| *disks > 0).collect()
     }
 
     /// How long its waits and expectations may take, all together.
@@ -142,51 +164,38 @@ impl Script {
 }
 
 impl BoundNames {
-    /// Goes through one step; the fault that it may inject.
-    fn follow(&mut self, step: &Step, count: u16) -> Result<Option<Fault>, (&'static str, String)> {
-        match step {
-            Step::Let { name, nodes } => {
-                self.known(nodes, count).map_err(|why| ("is", why))?;
-                let meant = self.stand_ins(nodes, count).map_err(|why| ("is", why))?;
-                self.nodes.insert(name.clone(), meant);
-            }
-            Step::Inject { fault, name, .. } => {
-                let fault = self.fault(fault, count).map_err(|why| ("inject", why))?;
-                if let Some(name) = name
-                    && !self.faults.insert(name.clone())
-                {
-                    let why = format!("there is another fault of the name `{name}`");
-                    return Err(("as", why));
-                }
-                return Ok(Some(fault));
-            }
-            Step::Admin(order) => {
-                return self
-                    .order(order, count)
-                    .map(Some)
-                    .map_err(|why| ("admin", why));
-            }
-            Step::Heal(Heal::Named(name)) if !self.faults.contains(name) => {
-                let known: Vec<&str> = self.faults.iter().map(String::as_str).collect();
-                let known = if known.is_empty() {
-                    "none".to_owned()
-                } else {
-                    known.join(", ")
-                };
-                let why = format!("no fault was injected as `{name}` before; there are: {known}");
-                return Err(("heal", why));
-            }
-            Step::Wait {
-                until: condition, ..
-            } => {
-                self.asked(condition, count).map_err(|why| ("wait", why))?;
-            }
-            Step::Expect { that, .. } => {
-                self.asked(that, count).map_err(|why| ("expect", why))?;
-            }
-            Step::Heal(_) | Step::Workload(_) => {}
+    /// Binds `name` to stand-ins for the nodes that the text means.
+    fn bind(&mut self, name: &str, template: &Template, count: u16) -> Result<(), String> {
+        self.known(template, count)?;
+        let mut bindings = Bindings {
+            count,
+            leader: Some(Node(1)),
+            bound: &self.nodes,
+            rng: &mut ChaCha8Rng::seed_from_u64(0),
+        };
+        let nodes = template.nodes(&mut bindings).map_err(nobody)?;
+        self.nodes.insert(name.to_owned(), nodes);
+        Ok(())
+    }
+
+    fn name_fault(&mut self, name: Option<&str>) -> Result<(), String> {
+        match name.filter(|name| !self.faults.insert((*name).to_owned())) {
+            Some(name) => Err(format!("there is another fault of the name `{name}`")),
+            None => Ok(()),
         }
-        Ok(None)
+    }
+
+    fn was_injected(&self, name: &str) -> Result<(), String> {
+        if self.faults.contains(name) {
+            return Ok(());
+        }
+        let known = match self.faults.is_empty() {
+            true => "none".to_owned(),
+            false => joined(&self.faults, ", "),
+        };
+        Err(format!(
+            "no fault was injected as `{name}` before; there are: {known}"
+        ))
     }
 
     fn asked(&self, condition: &Condition, count: u16) -> Result<(), String> {
@@ -270,17 +279,6 @@ impl BoundNames {
             (name.clone(), nodes)
         });
         bound.collect()
-    }
-
-    fn stand_ins(&self, template: &Template, count: u16) -> Result<Vec<Node>, String> {
-        let mut rng = ChaCha8Rng::seed_from_u64(0);
-        let mut bindings = Bindings {
-            count,
-            leader: Some(Node(1)),
-            bound: &self.nodes,
-            rng: &mut rng,
-        };
-        template.nodes(&mut bindings).map_err(nobody)
     }
 }
 
