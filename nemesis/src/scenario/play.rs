@@ -14,7 +14,7 @@ use super::{
     observation::{FaultState, Observation},
     script::Script,
     step::{Heal, Step, Workload},
-    template::{Bindings, Template},
+    template::{Bindings, Unbound},
 };
 use crate::{fault::Fault, node::Node, text::spaced};
 
@@ -129,36 +129,27 @@ impl<'a> Play<'a> {
         let mut turn = Turn::default();
         let script = self.script;
         while let Some(step) = script.steps.get(self.step_index) {
-            let number = self.step_index + 1;
-            let tell = |turn: &mut Turn, what, message: String| {
-                turn.told.push(StepEvent {
-                    time_ns,
-                    step: number,
-                    what,
-                    text: step.to_string(),
-                    message,
-                });
-            };
-            if self.run.is_none() {
-                tell(&mut turn, StepStatus::Begun, String::new());
-            }
-            let mut run = self.run.take().unwrap_or_else(|| StepRun {
-                baseline: observed.clone(),
-                ..StepRun::default()
+            let mut run = self.run.take().unwrap_or_else(|| {
+                self.tell(&mut turn, time_ns, StepStatus::Begun, String::new());
+                StepRun {
+                    baseline: observed.clone(),
+                    ..StepRun::default()
+                }
             });
             let progress = self.go_on(step, &mut run, observed, &mut turn.acts);
-            match progress {
-                StepProgress::Pending => {
-                    self.run = Some(run);
-                    return turn;
-                }
-                StepProgress::Met(message) => tell(&mut turn, StepStatus::Met, message),
-                StepProgress::Failed(message) => tell(&mut turn, StepStatus::Failed, message),
-                StepProgress::Missed(message) => {
-                    tell(&mut turn, StepStatus::Missed, message);
-                    turn.end = Some(End::Missed(number));
-                    return turn;
-                }
+            let (status, message) =
+                match progress.unwrap_or_else(|why| unknown(why, &run, observed)) {
+                    StepProgress::Pending => {
+                        self.run = Some(run);
+                        return turn;
+                    }
+                    StepProgress::Met(message) => (StepStatus::Met, message),
+                    StepProgress::Failed(message) => (StepStatus::Failed, message),
+                    StepProgress::Missed(message) => (StepStatus::Missed, message),
+                };
+            self.tell(&mut turn, time_ns, status, message);
+            if turn.end.is_some() {
+                return turn;
             }
             self.step_index += 1;
             // What an act has changed is seen at the next look only.
@@ -173,51 +164,54 @@ impl<'a> Play<'a> {
 
     /// Ends a script whose time is up.
     pub fn give_up(&self, time_ns: u64, why: &str) -> Turn {
-        let (index, step) = match self.script.steps.get(self.step_index) {
-            Some(step) => (self.step_index, step.to_string()),
-            None => {
-                return Turn {
-                    end: Some(End::Done),
-                    ..Turn::default()
-                };
-            }
-        };
-        let event = StepEvent {
+        let mut turn = Turn::default();
+        match self.step_index < self.script.steps.len() {
+            true => self.tell(&mut turn, time_ns, StepStatus::Missed, why.to_owned()),
+            false => turn.end = Some(End::Done),
+        }
+        turn
+    }
+
+    /// Tells what happened to the step whose turn it is; one that was missed ends the script.
+    fn tell(&self, turn: &mut Turn, time_ns: u64, what: StepStatus, message: String) {
+        let step = self.step_index + 1;
+        turn.told.push(StepEvent {
             time_ns,
-            step: index + 1,
-            what: StepStatus::Missed,
-            text: step,
-            message: why.to_owned(),
-        };
-        Turn {
-            acts: Vec::new(),
-            told: vec![event],
-            end: Some(End::Missed(index + 1)),
+            step,
+            what,
+            text: self.script.steps[self.step_index].to_string(),
+            message,
+        });
+        if what == StepStatus::Missed {
+            turn.end = Some(End::Missed(step));
         }
     }
 
+    /// Takes the step as far as it goes now; the error is a name in it that means nobody.
     fn go_on(
         &mut self,
         step: &Step,
         run: &mut StepRun,
         observed: &Observation,
         acts: &mut Vec<Act>,
-    ) -> StepProgress {
-        match step {
-            Step::Let { name, nodes } => match nodes.nodes(&mut self.bindings(observed)) {
-                Ok(nodes) => {
-                    let words = format!("${name} is {}", spaced(&nodes));
-                    self.bound.insert(name.clone(), nodes);
-                    StepProgress::Met(words)
-                }
-                Err(unbound) => unknown(unbound, run, observed),
-            },
+    ) -> Result<StepProgress, Unbound> {
+        Ok(match step {
+            Step::Let { name, nodes } => {
+                let nodes = nodes.nodes(&mut self.bindings(observed))?;
+                let words = format!("${name} is {}", spaced(&nodes));
+                self.bound.insert(name.clone(), nodes);
+                StepProgress::Met(words)
+            }
             Step::Inject { .. } if run.acted => in_force(run, observed),
             Step::Inject { fault, name, lasts } => {
-                self.inject(fault, name.as_deref(), *lasts, run, observed, acts)
+                let text = fault.fill(&mut self.bindings(observed))?;
+                self.inject(&text, name.as_deref(), *lasts, run, acts)
             }
             Step::Admin(_) if run.acted => done(run, observed),
-            Step::Admin(order) => self.inject(order, None, None, run, observed, acts),
+            Step::Admin(order) => {
+                let text = order.fill(&mut self.bindings(observed))?;
+                self.inject(&text, None, None, run, acts)
+            }
             Step::Heal(_) if run.acted => healed(run, observed),
             Step::Heal(what) => {
                 run.acted = true;
@@ -230,40 +224,30 @@ impl<'a> Play<'a> {
                 StepProgress::Met(String::new())
             }
             Step::Workload(Workload::Hold) => hold(run, observed, acts),
-            Step::Wait { until, within } => match self.find_nodes(until, run, observed) {
-                Err(progress) => progress,
-                Ok(()) => run.wait(until, millis(*within), observed),
-            },
+            Step::Wait { until, within } => {
+                self.find_nodes(until, run, observed)?;
+                run.wait(until, millis(*within), observed)
+            }
             Step::Expect {
                 that,
                 within,
                 lasts,
             } => {
-                let (within, lasts) = (within.map(millis), lasts.map(millis));
-                match self.find_nodes(that, run, observed) {
-                    Err(progress) => progress,
-                    Ok(()) => {
-                        let (within, lasts) = (within.unwrap_or(0), lasts.unwrap_or(0));
-                        run.expect(that, within, lasts, observed).blaming(observed)
-                    }
-                }
+                self.find_nodes(that, run, observed)?;
+                let (within, lasts) = (within.map_or(0, millis), lasts.map_or(0, millis));
+                run.expect(that, within, lasts, observed).blaming(observed)
             }
-        }
+        })
     }
 
     fn inject(
         &mut self,
-        template: &Template,
+        text: &str,
         name: Option<&str>,
         lasts: Option<Duration>,
         run: &mut StepRun,
-        observed: &Observation,
         acts: &mut Vec<Act>,
     ) -> StepProgress {
-        let text = match template.fill(&mut self.bindings(observed)) {
-            Ok(text) => text,
-            Err(unbound) => return unknown(unbound, run, observed),
-        };
         let fault: Fault = match text.parse() {
             Ok(fault) => fault,
             Err(error) => return StepProgress::Missed(format!("{error}")),
@@ -308,12 +292,11 @@ impl<'a> Play<'a> {
         condition: &Condition,
         run: &mut StepRun,
         observed: &Observation,
-    ) -> Result<(), StepProgress> {
+    ) -> Result<(), Unbound> {
         if let Some(template) = condition.nodes()
             && run.nodes.is_empty()
         {
-            let found = template.nodes(&mut self.bindings(observed));
-            run.nodes = found.map_err(|unbound| unknown(unbound, run, observed))?;
+            run.nodes = template.nodes(&mut self.bindings(observed))?;
         }
         Ok(())
     }

@@ -130,12 +130,7 @@ pub(super) fn in_force(run: &StepRun, observed: &Observation) -> StepProgress {
     let id = run.faults[0];
     match observed.faults.get(&id) {
         Some(FaultState::Installed) => StepProgress::Met(format!("fault {id} is in force")),
-        Some(FaultState::Over {
-            proven: true,
-            words,
-            ..
-        }) => StepProgress::Met(words.clone()),
-        Some(FaultState::Over { words, .. }) => StepProgress::Missed(words.clone()),
+        Some(FaultState::Over { proven, words, .. }) => over(*proven, words),
         Some(FaultState::Begun) if run.waited(observed) >= PROOF_WITHIN_MS => {
             StepProgress::Met(format!("fault {id} is not proven yet"))
         }
@@ -151,16 +146,19 @@ pub(super) fn done(run: &StepRun, observed: &Observation) -> StepProgress {
     let id = run.faults[0];
     match observed.faults.get(&id) {
         Some(FaultState::Installed) => StepProgress::Met(format!("order {id} is taken")),
-        Some(FaultState::Over {
-            proven: true,
-            words,
-            ..
-        }) => StepProgress::Met(words.clone()),
-        Some(FaultState::Over { words, .. }) => StepProgress::Missed(words.clone()),
+        Some(FaultState::Over { proven, words, .. }) => over(*proven, words),
         _ if run.waited(observed) >= HEAL_WITHIN_MS => {
             StepProgress::Missed(format!("order {id} was not taken"))
         }
         _ => StepProgress::Pending,
+    }
+}
+
+/// A step whose fault is over already was met if that was proven.
+fn over(proven: bool, words: &str) -> StepProgress {
+    match proven {
+        true => StepProgress::Met(words.to_owned()),
+        false => StepProgress::Missed(words.to_owned()),
     }
 }
 
