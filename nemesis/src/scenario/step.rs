@@ -15,7 +15,7 @@ const WITHIN: Duration = Duration::from_secs(10);
 
 /// One step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(into = "Raw", try_from = "Raw")]
+#[serde(into = "StepDraft", try_from = "StepDraft")]
 pub enum Step {
     /// From now on `$name` means these nodes.
     Let {
@@ -137,24 +137,9 @@ pub enum StepError {
 
 /// A step as it stands in a file, which may not be one: for whoever reads a file of many, and is to
 /// say which of them is wrong.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(transparent)]
-pub struct StepDraft(Raw);
-
-impl StepDraft {
-    /// The step.
-    ///
-    /// # Errors
-    /// What is wrong with it.
-    pub fn step(self) -> Result<Step, StepError> {
-        self.0.try_into()
-    }
-}
-
-/// As it stands in a file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Raw {
+pub struct StepDraft {
     #[serde(rename = "let", skip_serializing_if = "Option::is_none")]
     bind: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -179,7 +164,15 @@ pub(super) struct Raw {
     lasts: Option<String>,
 }
 
-impl Raw {
+impl StepDraft {
+    /// The step.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn step(self) -> Result<Step, StepError> {
+        self.try_into()
+    }
+
     fn kind(&self) -> Result<&'static str, StepError> {
         let kinds = [
             ("let", self.bind.is_some()),
@@ -190,19 +183,13 @@ impl Raw {
             ("expect", self.expect.is_some()),
             ("workload", self.workload.is_some()),
         ];
-        let given: Vec<&str> = kinds
-            .iter()
-            .filter(|(_, is)| *is)
-            .map(|(name, _)| *name)
-            .collect();
-        match given.as_slice() {
-            [] => Err(StepError::Kind("this has none".to_owned())),
-            [one] => Ok(*one),
-            several => Err(StepError::Kind(format!(
-                "this has {}",
-                several.join(" and ")
-            ))),
-        }
+        let given = kinds.into_iter().filter_map(|(key, is)| is.then_some(key));
+        let has = match given.collect::<Vec<_>>().as_slice() {
+            [one] => return Ok(one),
+            [] => "none".to_owned(),
+            several => several.join(" and "),
+        };
+        Err(StepError::Kind(format!("this has {has}")))
     }
 
     /// No key is given that this kind of step has no use for.
@@ -222,39 +209,37 @@ impl Raw {
     }
 }
 
-impl TryFrom<Raw> for Step {
+impl TryFrom<StepDraft> for Step {
     type Error = StepError;
 
-    fn try_from(raw: Raw) -> Result<Self, StepError> {
-        let kind = raw.kind()?;
-        raw.refuse_others(kind)?;
-        let within = time("within", raw.within)?;
-        let lasts = time("for", raw.lasts)?;
-        if let Some(name) = raw.bind {
-            return bind(name, raw.is);
+    fn try_from(draft: StepDraft) -> Result<Self, StepError> {
+        let kind = draft.kind()?;
+        draft.refuse_others(kind)?;
+        let within = time("within", draft.within)?;
+        let lasts = time("for", draft.lasts)?;
+        if let Some(name) = draft.bind {
+            return bind(name, draft.is);
         }
-        if let Some(fault) = raw.inject {
-            let name = raw.name.map(|name| named("as", name)).transpose()?;
+        if let Some(fault) = draft.inject {
+            let name = draft.name.map(|name| named("as", name)).transpose()?;
             return Ok(Self::Inject { fault, name, lasts });
         }
-        if let Some(order) = raw.admin {
+        if let Some(order) = draft.admin {
             return Ok(Self::Admin(order));
         }
-        if let Some(what) = raw.heal {
+        if let Some(what) = draft.heal {
             return Ok(Self::Heal(match what.as_str() {
                 "all" => Heal::All,
                 _ => Heal::Named(named("heal", what)?),
             }));
         }
-        if let Some(until) = raw.wait {
+        if let Some(until) = draft.wait {
             return wait(until, within);
         }
-        if let Some(that) = raw.expect {
+        if let Some(that) = draft.expect {
             return expect(that, within, lasts);
         }
-        let workload = raw
-            .workload
-            .ok_or_else(|| StepError::Kind("this has none".to_owned()))?;
+        let workload = draft.workload.expect("it is of one kind");
         Ok(Self::Workload(workload))
     }
 }
@@ -331,74 +316,64 @@ fn named(key: &'static str, name: String) -> Result<String, StepError> {
     Err(StepError::Name { key, name, why })
 }
 
-impl From<Step> for Raw {
+impl From<Step> for StepDraft {
     fn from(step: Step) -> Self {
         let print = |time: Option<Duration>| time.map(duration::print);
-        let mut raw = Raw::default();
+        let mut draft = StepDraft::default();
         match step {
-            Step::Let { name, nodes } => (raw.bind, raw.is) = (Some(name), Some(nodes)),
+            Step::Let { name, nodes } => (draft.bind, draft.is) = (Some(name), Some(nodes)),
             Step::Inject { fault, name, lasts } => {
-                (raw.inject, raw.name, raw.lasts) = (Some(fault), name, print(lasts));
+                (draft.inject, draft.name, draft.lasts) = (Some(fault), name, print(lasts));
             }
-            Step::Admin(order) => raw.admin = Some(order),
-            Step::Heal(Heal::All) => raw.heal = Some("all".to_owned()),
-            Step::Heal(Heal::Named(name)) => raw.heal = Some(name),
+            Step::Admin(order) => draft.admin = Some(order),
+            Step::Heal(Heal::All) => draft.heal = Some("all".to_owned()),
+            Step::Heal(Heal::Named(name)) => draft.heal = Some(name),
             Step::Wait { until, within } => {
                 let is_time = matches!(until, Condition::Passed(_));
-                raw.within = (!is_time).then(|| duration::print(within));
-                raw.wait = Some(until);
+                draft.within = (!is_time).then(|| duration::print(within));
+                draft.wait = Some(until);
             }
             Step::Expect {
                 that,
                 within,
                 lasts,
             } => {
-                (raw.within, raw.lasts) = (print(within), print(lasts));
-                raw.expect = Some(that);
+                (draft.within, draft.lasts) = (print(within), print(lasts));
+                draft.expect = Some(that);
             }
-            Step::Workload(workload) => raw.workload = Some(workload),
+            Step::Workload(workload) => draft.workload = Some(workload),
         }
-        raw
+        draft
     }
 }
 
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let within = |time: &Duration| format!(" within {}", duration::print(*time));
-        let lasts = |time: &Duration| format!(" for {}", duration::print(*time));
+        let clause = |word: &str, time: Option<Duration>| {
+            time.map_or(String::new(), |time| {
+                format!(" {word} {}", duration::print(time))
+            })
+        };
         match self {
             Self::Let { name, nodes } => write!(f, "let ${name} be {nodes}"),
-            Self::Inject {
-                fault,
-                name,
-                lasts: time,
-            } => {
-                write!(f, "inject {fault}")?;
-                f.write_str(&time.as_ref().map(lasts).unwrap_or_default())?;
-                match name {
-                    Some(name) => write!(f, " as {name}"),
-                    None => Ok(()),
-                }
+            Self::Inject { fault, name, lasts } => {
+                write!(f, "inject {fault}{}", clause("for", *lasts))?;
+                name.iter().try_for_each(|name| write!(f, " as {name}"))
             }
             Self::Admin(order) => write!(f, "order {order}"),
             Self::Heal(Heal::All) => f.write_str("heal all"),
             Self::Heal(Heal::Named(name)) => write!(f, "heal {name}"),
-            Self::Wait {
-                until: until @ Condition::Passed(_),
-                ..
-            } => write!(f, "wait {until}"),
-            Self::Wait {
-                until,
-                within: time,
-            } => write!(f, "wait until {until}{}", within(time)),
+            Self::Wait { until, within } => match until {
+                Condition::Passed(_) => write!(f, "wait {until}"),
+                _ => write!(f, "wait until {until} within {}", duration::print(*within)),
+            },
             Self::Expect {
                 that,
-                within: until,
-                lasts: time,
+                within,
+                lasts,
             } => {
-                let until = until.as_ref().map(within).unwrap_or_default();
-                let time = time.as_ref().map(lasts).unwrap_or_default();
-                write!(f, "expect {that}{until}{time}")
+                let (within, lasts) = (clause("within", *within), clause("for", *lasts));
+                write!(f, "expect {that}{within}{lasts}")
             }
             Self::Workload(Workload::Hold) => f.write_str("hold the workload"),
             Self::Workload(Workload::Resume) => f.write_str("resume the workload"),
