@@ -5,6 +5,7 @@
 
 use std::{fmt, str::FromStr};
 
+use rand::{Rng, seq::SliceRandom};
 use serde::{Deserialize, Serialize};
 
 use crate::text::stored_as_text;
@@ -21,6 +22,13 @@ impl Node {
     /// The nodes `n1 … nCOUNT`, in order.
     pub fn first(count: u16) -> impl Iterator<Item = Node> + Clone {
         (1..=count).map(Node)
+    }
+
+    /// The same in a drawn order.
+    pub(crate) fn shuffled(count: u16, rng: &mut impl Rng) -> Vec<Node> {
+        let mut nodes: Vec<Node> = Self::first(count).collect();
+        nodes.shuffle(rng);
+        nodes
     }
 }
 

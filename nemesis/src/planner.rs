@@ -43,7 +43,7 @@ mod spec;
 
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
-use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
+use rand::{RngExt, rngs::ChaCha8Rng, seq::SliceRandom};
 
 pub use self::{
     compositions::{plan_with_compositions, with_bit_rot},
@@ -57,7 +57,7 @@ use self::{
     nemesis::at_leader,
     pace::{Pace, REST_MS, REST_OF_MEMBERS_MS, rest_ms},
     queue::{first_of_its_class, one_of_each_class_first},
-    spec::{CALM_MS, check_range},
+    spec::{CALM_MS, Stream, check_range},
 };
 use crate::{
     fault::{
@@ -157,7 +157,7 @@ struct ScheduleBuilder<'a> {
 
 impl<'a> ScheduleBuilder<'a> {
     fn new(spec: &'a PlanSpec, mut generators: Vec<Generator>) -> Self {
-        let mut rng = ChaCha8Rng::seed_from_u64(spec.seed);
+        let mut rng = spec.rng(Stream::Faults);
         if spec.nemesis == Nemesis::Swarm {
             generators.shuffle(&mut rng);
             generators.truncate(rng.random_range(1..=generators.len()));

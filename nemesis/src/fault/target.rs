@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
+use rand::{SeedableRng, rngs::ChaCha8Rng};
 
 use super::notation::{NotationError, name_set};
 use crate::{node::Node, text::spaced};
@@ -83,8 +83,7 @@ impl Targets {
             },
             Self::All => all().collect(),
             Self::One | Self::Minority | Self::Majority => {
-                let mut nodes: Vec<Node> = all().collect();
-                nodes.shuffle(&mut ChaCha8Rng::seed_from_u64(seed));
+                let nodes = Node::shuffled(count, &mut ChaCha8Rng::seed_from_u64(seed));
                 nodes.into_iter().take(self.most(count)).collect()
             }
         }

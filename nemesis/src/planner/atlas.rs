@@ -50,9 +50,7 @@
 
 use std::collections::BTreeSet;
 
-use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
-
-use super::PlanSpec;
+use super::spec::{PlanSpec, Stream};
 use crate::{
     fault::{AdminFault, Ailment, Fault, Shape, Targets},
     node::Node,
@@ -69,11 +67,7 @@ pub fn expendable_most(count: u16) -> usize {
 
 /// Whose they are, drawn once for a run.
 pub(super) fn expendable(spec: &PlanSpec) -> BTreeSet<Node> {
-    // Dice of its own, so that a schedule without damage does not depend on it.
-    let mut rng = ChaCha8Rng::seed_from_u64(spec.seed);
-    rng.set_stream(1);
-    let mut nodes: Vec<Node> = Node::first(spec.nodes).collect();
-    nodes.shuffle(&mut rng);
+    let nodes = Node::shuffled(spec.nodes, &mut spec.rng(Stream::Expendable));
     let most = expendable_most(spec.nodes);
     nodes.into_iter().take(most).collect()
 }

@@ -15,14 +15,14 @@ mod table;
 
 use std::collections::BTreeMap;
 
-use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
+use rand::{rngs::ChaCha8Rng, seq::SliceRandom};
 
 use self::table::{COMPOSITIONS, Composition};
 use super::{
     Nemesis, PlanError, PlanSpec, atlas,
     orders::{numbered, planned},
     plan,
-    spec::CALM_MS,
+    spec::{CALM_MS, Stream},
 };
 use crate::{
     fault::{Fault, FaultClass},
@@ -120,9 +120,7 @@ pub fn with_bit_rot(schedule: Schedule, spec: &PlanSpec) -> Schedule {
 
 /// One after the other, as many as there is time for.
 fn composed(spec: &PlanSpec, part_ms: u64) -> Vec<PlannedFault> {
-    // Dice of its own, so that the other faults do not depend on it.
-    let mut rng = ChaCha8Rng::seed_from_u64(spec.seed);
-    rng.set_stream(4);
+    let mut rng = spec.rng(Stream::Compositions);
     let (mut at_ms, mut faults) = (FIRST_MS, Vec::new());
     for composition in in_turn(spec, &mut rng) {
         if at_ms + composition.takes_ms > part_ms {
@@ -151,8 +149,7 @@ fn steps(
     spec: &PlanSpec,
     rng: &mut ChaCha8Rng,
 ) -> Vec<(u64, u64, Fault)> {
-    let mut nodes: Vec<Node> = Node::first(spec.nodes).collect();
-    nodes.shuffle(rng);
+    let nodes = Node::shuffled(spec.nodes, rng);
     let ill = atlas::expendable(spec).into_iter().next();
     let names = ["$a", "$b", "$c", "$d", "$e"].into_iter().zip(nodes);
     let mut names: BTreeMap<&str, Node> = names.chain(ill.map(|ill| ("$ill", ill))).collect();
@@ -176,6 +173,8 @@ fn steps(
 
 #[cfg(test)]
 mod tests {
+    use rand::SeedableRng;
+
     use super::*;
 
     #[test]

@@ -14,12 +14,12 @@
 
 use std::ops::RangeInclusive;
 
-use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng, seq::IndexedRandom};
+use rand::{RngExt, rngs::ChaCha8Rng, seq::IndexedRandom};
 
 use super::{
     orders::{hinders_leaving, numbered, planned},
     pace::REST_OF_MEMBERS_MS,
-    spec::{CALM_MS, PlanSpec},
+    spec::{CALM_MS, PlanSpec, Stream},
 };
 use crate::{
     fault::{Fault, FaultClass, Shape, Targets},
@@ -53,9 +53,7 @@ const STEP_MS: u64 = 250;
 /// The schedule with all that; one node alone has nobody to stand apart from.
 #[must_use]
 pub fn with_everyday_trouble(schedule: Schedule, spec: &PlanSpec) -> Schedule {
-    // Dice of its own, so that the faults do not depend on it.
-    let mut rng = ChaCha8Rng::seed_from_u64(spec.seed);
-    rng.set_stream(3);
+    let mut rng = spec.rng(Stream::Everyday);
     let mut faults = schedule.faults;
     let end_ms = spec.time_ms.saturating_sub(CALM_MS);
     let distance = DISTANCES.choose(&mut rng).copied().flatten();

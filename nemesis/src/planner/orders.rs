@@ -8,11 +8,11 @@
 //! Two that want to lead at once are rare by chance: timeouts are drawn so that one is first. With
 //! orders they meet in every run, in the calm between faults, where each of them can be proven.
 
-use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
+use rand::{RngExt, rngs::ChaCha8Rng};
 
 use super::{
     pace::rest_ms,
-    spec::{CALM_MS, PlanSpec},
+    spec::{CALM_MS, PlanSpec, Stream},
 };
 use crate::{
     fault::{
@@ -36,9 +36,7 @@ const APART_MS: std::ops::Range<u64> = 1500..4000;
 /// The schedule with an administrator's orders in its calm times. Elections need two nodes.
 #[must_use]
 pub fn with_orders(schedule: Schedule, spec: &PlanSpec) -> Schedule {
-    // Dice of its own, so that the faults do not depend on it.
-    let mut rng = ChaCha8Rng::seed_from_u64(spec.seed);
-    rng.set_stream(2);
+    let mut rng = spec.rng(Stream::Orders);
     let mut faults = schedule.faults;
     let mut orders: Vec<PlannedFault> = Vec::new();
     let mut at_ms = rng.random_range(APART_MS);
@@ -81,7 +79,8 @@ pub(super) fn numbered(mut faults: Vec<PlannedFault>) -> Schedule {
 
 /// Whether a fault keeps an order at that time from being taken, or from being proven.
 fn is_in_the_way(fault: &PlannedFault, at_ms: u64) -> bool {
-    is_there(fault, at_ms, FOR_MS) && !is_harmless(fault)
+    let is_near = fault.at_ms < at_ms + FOR_MS + REST_MS && at_ms < fault.heal_ms() + REST_MS;
+    is_near && !is_harmless(fault)
 }
 
 fn is_harmless(fault: &PlannedFault) -> bool {
@@ -100,11 +99,6 @@ pub(super) fn hinders_leaving(fault: &PlannedFault, at_ms: u64) -> bool {
     let begins_before = at_ms + AWAY_MS + 2 * REST_MS;
     let is_near = fault.at_ms < begins_before && at_ms < fault.heal_ms() + rest_ms;
     is_grave && is_near
-}
-
-/// Whether a fault is there, or was just now, within so long from that time on.
-fn is_there(fault: &PlannedFault, at_ms: u64, for_ms: u64) -> bool {
-    fault.at_ms < at_ms + for_ms + REST_MS && at_ms < fault.heal_ms() + REST_MS
 }
 
 /// One member leaves, and joins again.
@@ -129,8 +123,7 @@ fn order(nodes: u16, rng: &mut ChaCha8Rng) -> Vec<AdminFault> {
             asked: Addressee::Leader,
         }],
         _ => {
-            let mut all: Vec<Node> = Node::first(nodes).collect();
-            all.shuffle(rng);
+            let all = Node::shuffled(nodes, rng);
             let rivals = all.into_iter().take(2).map(Follower::Node);
             rivals.map(AdminFault::Campaign).collect()
         }

@@ -47,33 +47,28 @@ impl Pace {
                 [0; 2].map(|_: u8| rng.random_range(*range.start()..=most.min(*range.end())));
             ends[0].min(ends[1])..=ends[0].max(ends[1])
         };
-        let (interval_ms, duration_ms) = (&spec.interval_ms, &spec.duration_ms);
+        let (mut interval_ms, mut duration_ms) =
+            (spec.interval_ms.clone(), spec.duration_ms.clone());
+        let mut first_ms = *interval_ms.start();
         // At least one fault has to fit into the time, whatever is drawn.
         let room = spec.time_ms - CALM_MS;
         match spec.nemesis {
             Nemesis::Swarm => {
-                let interval_ms = within(interval_ms, room - duration_ms.start());
-                let duration_ms = within(duration_ms, room - interval_ms.start());
-                Self {
-                    first_ms: *interval_ms.start(),
-                    interval_ms,
-                    duration_ms,
-                }
+                interval_ms = within(&interval_ms, room - duration_ms.start());
+                first_ms = *interval_ms.start();
+                duration_ms = within(&duration_ms, room - first_ms);
             }
             Nemesis::FlipFlop => {
-                let drawn = within(duration_ms, room - interval_ms.start());
-                let length_ms = *drawn.end();
-                Self {
-                    first_ms: *interval_ms.start(),
-                    interval_ms: length_ms.saturating_mul(2)..=length_ms.saturating_mul(2),
-                    duration_ms: length_ms..=length_ms,
-                }
+                let length_ms = *within(&duration_ms, room - first_ms).end();
+                interval_ms = length_ms.saturating_mul(2)..=length_ms.saturating_mul(2);
+                duration_ms = length_ms..=length_ms;
             }
-            _ => Self {
-                first_ms: *interval_ms.start(),
-                interval_ms: interval_ms.clone(),
-                duration_ms: duration_ms.clone(),
-            },
+            _ => {}
+        }
+        Self {
+            first_ms,
+            interval_ms,
+            duration_ms,
         }
     }
 }

@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
+use rand::{SeedableRng, rngs::ChaCha8Rng};
+
 use super::nemesis::Nemesis;
 use crate::fault::FaultClass;
 
@@ -80,7 +82,24 @@ impl PlanSpec {
 /// Between the last heal and the end of the main phase: clients see the cluster whole again.
 pub(super) const CALM_MS: u64 = 500;
 
+/// The parts of a schedule that are drawn from a random stream of their own, so that the others do
+/// not depend on them. The plan of a seed depends on these numbers.
+#[derive(Clone, Copy)]
+pub(super) enum Stream {
+    Faults = 0,
+    Expendable = 1,
+    Orders = 2,
+    Everyday = 3,
+    Compositions = 4,
+}
+
 impl PlanSpec {
+    pub(super) fn rng(&self, stream: Stream) -> ChaCha8Rng {
+        let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
+        rng.set_stream(stream as u64);
+        rng
+    }
+
     /// The shortest main phase into which one fault fits for sure: the longest time until the
     /// first, the shortest fault, and calm.
     pub(super) fn least_ms(&self) -> u64 {

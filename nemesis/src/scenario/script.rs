@@ -269,10 +269,7 @@ impl BoundNames {
 
     /// What `let` has bound, with other nodes in as many places.
     fn shuffled(&self, count: u16, rng: &mut ChaCha8Rng) -> BTreeMap<String, Vec<Node>> {
-        use rand::seq::SliceRandom;
-        let mut order: Vec<Node> = Node::first(count).collect();
-        order.shuffle(rng);
-        let mut next = order.iter().cycle().copied();
+        let mut next = Node::shuffled(count, rng).into_iter().cycle();
         let bound = self.nodes.iter().map(|(name, nodes)| {
             let mut nodes: Vec<Node> = next.by_ref().take(nodes.len()).collect();
             nodes.sort();

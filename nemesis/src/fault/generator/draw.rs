@@ -68,16 +68,9 @@ impl Draw<'_> {
         nodes[self.rng.random_range(0..nodes.len())]
     }
 
-    /// All nodes, in any order.
-    pub(crate) fn shuffled(&mut self) -> Vec<Node> {
-        let mut nodes: Vec<Node> = Node::first(self.view.count).collect();
-        nodes.shuffle(self.rng);
-        nodes
-    }
-
     /// Two random sides, the first of `size` nodes.
     pub(crate) fn split(&mut self, size: usize) -> (BTreeSet<Node>, BTreeSet<Node>) {
-        let nodes = self.shuffled();
+        let nodes = Node::shuffled(self.view.count, self.rng);
         let (left, right) = nodes.split_at(size);
         (
             left.iter().copied().collect(),

@@ -33,8 +33,11 @@ pub(crate) const ISOLATE_LEADER: Generator = Generator {
 pub(crate) const ISOLATE_LEADERS: Generator =
     cut(|_| Fault::Partition(Shape::IsolateLeaders)).at_least(2);
 
-pub(crate) const RING: Generator =
-    cut(|draw| Fault::Partition(Shape::MajoritiesRing(draw.shuffled()))).at_least(4);
+pub(crate) const RING: Generator = cut(|draw| {
+    let order = Node::shuffled(draw.view.count, draw.rng);
+    Fault::Partition(Shape::MajoritiesRing(order))
+})
+.at_least(4);
 
 pub(crate) const ONE_WAY: Generator = cut(|draw| {
     // Everybody is on one side or the other: so the leader is, and there is traffic.
