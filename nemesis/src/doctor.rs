@@ -96,14 +96,12 @@ fn examine_effects(
     let examined = probes.into_iter().map(|(class, probe)| {
         let is_of_packets = class == FaultClass::Packet;
         let result = match &network {
-            Ok(switch) if is_of_packets => {
-                in_time(|budget| packets::attempt(switch, effects.iter().copied(), budget))
-            }
             Ok(switch) => in_time(|budget| {
                 (probe.attempt)(&ProbeRig {
                     sandbox: inside,
                     switch,
                     budget,
+                    effects,
                 })
             }),
             Err(why) => Err(why.clone()),
@@ -127,15 +125,10 @@ fn examine_effects(
 /// Tries every class with every backend there is.
 pub fn examine_all(inside: &Sandbox) -> Vec<Row> {
     let mut rows = examine(inside, &FaultClass::ALL.into());
-    let of_disks = rows.iter().position(|row| row.fault == FaultClass::Disk);
-    rows.insert(
-        of_disks.map_or(0, |at| at + 1),
-        seccomp::examine_seccomp(inside),
-    );
-    let of_cuts = rows
-        .iter()
-        .position(|row| row.fault == FaultClass::Partition);
-    rows.insert(of_cuts.map_or(0, |at| at + 1), backoff::examine(inside));
+    for row in [seccomp::examine_seccomp(inside), backoff::examine(inside)] {
+        let of_class = rows.iter().position(|other| other.fault == row.fault);
+        rows.insert(of_class.map_or(0, |at| at + 1), row);
+    }
     let effects = PacketEffect::ALL.into();
     rows.extend(iptables::examine(inside, &FaultClass::ALL.into(), &effects));
     rows

@@ -3,7 +3,7 @@
 mod budget;
 mod sockets;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use self::{
     budget::{ProbeBudget, ProbeError, in_time},
@@ -14,6 +14,7 @@ use crate::{
     node::Node,
     process::{Lifecycle, NodeCommand, ProcessError, Processes},
     sandbox::Sandbox,
+    shaping::PacketEffect,
 };
 
 /// Whom it is tried on.
@@ -36,6 +37,8 @@ pub(crate) struct ProbeRig<'a> {
     pub(crate) sandbox: &'a Sandbox,
     pub(crate) switch: &'a Switch,
     pub(crate) budget: &'a ProbeBudget,
+    /// Which effects on packets are to be tried.
+    pub(crate) effects: &'a BTreeSet<PacketEffect>,
 }
 
 impl ProbeRig<'_> {

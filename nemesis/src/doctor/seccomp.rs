@@ -74,8 +74,7 @@ fn of_class(inside: &Sandbox, class: FaultClass, takes_fuse: bool) -> Row {
     }
     Row {
         fault: class,
-        result: Err(WANTS.to_owned()),
-        ..row(Ok(String::new()))
+        ..row(Err(WANTS.to_owned()))
     }
 }
 

@@ -12,20 +12,25 @@ use crate::{
 pub(crate) struct ProbeSockets<'a> {
     clients: UdpSocket,
     n1: UdpSocket,
+    pub(crate) network: &'a dyn Network,
     pub(crate) budget: &'a ProbeBudget,
 }
 
 impl<'a> ProbeSockets<'a> {
-    pub(crate) fn open(switch: &dyn Network, budget: &'a ProbeBudget) -> Result<Self, ProbeError> {
+    pub(crate) fn open(
+        network: &'a dyn Network,
+        budget: &'a ProbeBudget,
+    ) -> Result<Self, ProbeError> {
         let open = || {
             let clients = UdpSocket::bind((CLIENT_ADDRESS, 0))?;
             let bind = || UdpSocket::bind((address(N1), 0));
-            let n1 = switch.namespace(N1).run(bind)??;
+            let n1 = network.namespace(N1).run(bind)??;
             n1.set_read_timeout(Some(budget.wait))?;
             clients.connect(n1.local_addr()?)?;
             Ok(Self {
                 clients,
                 n1,
+                network,
                 budget,
             })
         };

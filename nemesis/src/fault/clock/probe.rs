@@ -39,16 +39,15 @@ fn an_hour_ahead(rig: &ProbeRig<'_>) -> ProbeResult {
         ns: HOUR_S * 1_000_000_000,
     };
     for (skew, ahead_s) in [(Some(hour), HOUR_S), (None, 0)] {
-        let cannot = |error: &dyn std::error::Error| ProbeError::Failed(error.to_string());
-        clocks.set(N1, skew).map_err(|error| cannot(&error))?;
+        let set = clocks.set(N1, skew);
+        set.map_err(|error| ProbeError::Failed(error.to_string()))?;
         let before_s = now_s();
         processes.start(N1)?;
         // It ends by itself, which of a node would be a finding.
         let has_ended = || matches!(processes.state(N1), State::Died(_));
         rig.budget.until("`date` did not end", has_ended)?;
         let mut said = String::new();
-        let read = log.read_to_string(&mut said);
-        read.map_err(|error| cannot(&error))?;
+        log.read_to_string(&mut said)?;
         let told = said.trim().parse::<i64>();
         let told = told.map_err(|_| ProbeError::Failed(format!("`date +%s` printed `{said}`")))?;
         if !(before_s..=now_s()).contains(&(told - ahead_s)) {

@@ -17,14 +17,14 @@ use crate::{
     text::joined,
 };
 
-/// Each effect; for fewer see [`attempt`].
+/// Its description is that of the effects that are tried: [`probes`].
 pub(crate) const PACKETS: Probe = Probe {
     mechanism: SWITCH,
     description: "each effect",
-    attempt: |rig| attempt(rig.switch, PacketEffect::ALL, rig.budget),
+    attempt: |rig| attempt(rig.switch, rig.effects.iter().copied(), rig.budget),
 };
 
-type Attempt = fn(&dyn Network, &ProbeSockets<'_>) -> ProbeResult;
+type Attempt = fn(&ProbeSockets<'_>) -> ProbeResult;
 
 /// How each is tried, in a few words, and the attempt.
 fn probe(effect: PacketEffect) -> (&'static str, Attempt) {
@@ -64,7 +64,7 @@ pub(crate) fn attempt(
         let sockets = ProbeSockets::open(network, budget)?;
         sockets.expect(b"before", 1)?;
         let (_, attempt) = probe(effect);
-        let tried = attempt(network, &sockets);
+        let tried = attempt(&sockets);
         seen.push(tried.map_err(|why| why.of(&effect.to_string()))?);
         sockets
             .expect(b"after", 1)
@@ -75,7 +75,6 @@ pub(crate) fn attempt(
 
 /// Installs a shaping, tries something under it, and removes it whatever came of that.
 fn under<T>(
-    network: &dyn Network,
     sockets: &ProbeSockets,
     shaping: &str,
     work: impl FnOnce() -> Result<T, ProbeError>,
@@ -83,9 +82,9 @@ fn under<T>(
     let edges = BTreeSet::from([sockets.edge()]);
     let shaping = shaping.parse().expect("well formed");
     let seed = PacketSeed { seed: 0, fault: 0 };
-    let id = network.shape(&edges, &shaping, seed)?;
+    let id = sockets.network.shape(&edges, &shaping, seed)?;
     let worked = work();
-    let shaped = network.unshape(id)?;
+    let shaped = sockets.network.unshape(id)?;
     let done = worked?;
     match shaped.missing().first() {
         None => Ok(done),
@@ -93,8 +92,8 @@ fn under<T>(
     }
 }
 
-fn delay(network: &dyn Network, sockets: &ProbeSockets) -> ProbeResult {
-    let took = under(network, sockets, "delay 20ms", || {
+fn delay(sockets: &ProbeSockets) -> ProbeResult {
+    let took = under(sockets, "delay 20ms", || {
         let began = Instant::now();
         sockets.expect(b"delayed", 1)?;
         Ok(began.elapsed())
@@ -105,21 +104,17 @@ fn delay(network: &dyn Network, sockets: &ProbeSockets) -> ProbeResult {
     Ok(format!("{:.1} ms late", took.as_secs_f64() * 1000.0))
 }
 
-fn loss(network: &dyn Network, sockets: &ProbeSockets) -> ProbeResult {
-    under(network, sockets, "loss 100%", || {
+fn loss(sockets: &ProbeSockets) -> ProbeResult {
+    under(sockets, "loss 100%", || {
         sockets.send(b"lost")?;
-        met(network, sockets, PacketEffect::Loss, 1)
+        met(sockets, PacketEffect::Loss, 1)
     })?;
     Ok("lost".to_owned())
 }
 
 /// Waits until so many packets have met with the only shaping: they may be on their way yet.
-fn met(
-    network: &dyn Network,
-    sockets: &ProbeSockets,
-    effect: PacketEffect,
-    packets: u64,
-) -> Result<(), ProbeError> {
+fn met(sockets: &ProbeSockets, effect: PacketEffect, packets: u64) -> Result<(), ProbeError> {
+    let network = sockets.network;
     let counted = || {
         let shaped = network.shapings().into_iter().map(|id| network.shaped(id));
         let counts = shaped
@@ -131,16 +126,14 @@ fn met(
     sockets.budget.until(&unless, || counted() >= packets)
 }
 
-fn duplicate(network: &dyn Network, sockets: &ProbeSockets) -> ProbeResult {
-    under(network, sockets, "duplicate 100%", || {
-        sockets.expect(b"double", 2)
-    })?;
+fn duplicate(sockets: &ProbeSockets) -> ProbeResult {
+    under(sockets, "duplicate 100%", || sockets.expect(b"double", 2))?;
     Ok("two of one".to_owned())
 }
 
-fn reorder(network: &dyn Network, sockets: &ProbeSockets) -> ProbeResult {
+fn reorder(sockets: &ProbeSockets) -> ProbeResult {
     let numbers = 0..20_u8;
-    let order = under(network, sockets, "reorder 50%", || {
+    let order = under(sockets, "reorder 50%", || {
         numbers
             .clone()
             .try_for_each(|number| sockets.send(&[number]))?;
@@ -154,11 +147,11 @@ fn reorder(network: &dyn Network, sockets: &ProbeSockets) -> ProbeResult {
     }
 }
 
-fn corrupt(network: &dyn Network, sockets: &ProbeSockets) -> ProbeResult {
+fn corrupt(sockets: &ProbeSockets) -> ProbeResult {
     const SENT: usize = 8;
-    under(network, sockets, "corrupt 100%", || {
+    under(sockets, "corrupt 100%", || {
         (0..SENT).try_for_each(|_| sockets.send(b"broken"))?;
-        met(network, sockets, PacketEffect::Corrupt, SENT as u64)
+        met(sockets, PacketEffect::Corrupt, SENT as u64)
     })?;
     sockets.send(b"fence")?;
     let mut arrived = 0;
@@ -172,9 +165,9 @@ fn corrupt(network: &dyn Network, sockets: &ProbeSockets) -> ProbeResult {
     }
 }
 
-fn corrupt_deliver(network: &dyn Network, sockets: &ProbeSockets) -> ProbeResult {
+fn corrupt_deliver(sockets: &ProbeSockets) -> ProbeResult {
     let sent = b"altered";
-    let got = under(network, sockets, "corrupt-deliver 100%", || {
+    let got = under(sockets, "corrupt-deliver 100%", || {
         sockets.send(sent)?;
         sockets.receive()
     })?;
@@ -204,15 +197,15 @@ fn dial(to: SocketAddr, budget: &ProbeBudget) -> io::Result<TcpStream> {
     TcpStream::connect_timeout(&to, budget.wait)
 }
 
-fn reset(network: &dyn Network, sockets: &ProbeSockets) -> ProbeResult {
-    let (_listener, to) = listen(network)?;
+fn reset(sockets: &ProbeSockets) -> ProbeResult {
+    let (_listener, to) = listen(sockets.network)?;
     let from = format!("no connection from {CLIENT_ADDRESS} came about");
     let stream = dial(to, sockets.budget);
     let mut stream = stream.map_err(|error| sockets.budget.over(&from, &error))?;
     let set = stream.set_read_timeout(Some(sockets.budget.wait));
     set.map_err(|error| ProbeError::Failed(format!("no deadline: {error}")))?;
     let unless = "a connection was to be reset, and was not";
-    under(network, sockets, "reset 100%", || {
+    under(sockets, "reset 100%", || {
         let _ = stream.write_all(b"reset");
         match stream.read(&mut [0]) {
             Err(error) if error.kind() == ErrorKind::ConnectionReset => Ok(()),
@@ -223,15 +216,13 @@ fn reset(network: &dyn Network, sockets: &ProbeSockets) -> ProbeResult {
     Ok("reset".to_owned())
 }
 
-fn refuse(network: &dyn Network, sockets: &ProbeSockets) -> ProbeResult {
-    let (_listener, to) = listen(network)?;
+fn refuse(sockets: &ProbeSockets) -> ProbeResult {
+    let (_listener, to) = listen(sockets.network)?;
     let unless = "a connection was to be refused, and was not";
-    under(network, sockets, "refuse 100%", || {
-        match dial(to, sockets.budget) {
-            Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(()),
-            Err(error) => Err(sockets.budget.over(unless, &error)),
-            Ok(_) => cannot(unless.to_owned()),
-        }
+    under(sockets, "refuse 100%", || match dial(to, sockets.budget) {
+        Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(()),
+        Err(error) => Err(sockets.budget.over(unless, &error)),
+        Ok(_) => cannot(unless.to_owned()),
     })?;
     let after = format!("no connection from {CLIENT_ADDRESS} came about after it");
     let dialed = dial(to, sockets.budget);
@@ -246,7 +237,7 @@ const PACED: u32 = 25;
 const PACED_LEAST: Duration = Duration::from_millis(168);
 /// Half the rate would take 400 ms.
 const PACED_MOST: Duration = Duration::from_millis(300);
-fn rate(network: &dyn Network, sockets: &ProbeSockets) -> ProbeResult {
+fn rate(sockets: &ProbeSockets) -> ProbeResult {
     // 1000 bytes with their headers of 28.
     let datagram = [0; 972];
     let pace = || {
@@ -258,7 +249,7 @@ fn rate(network: &dyn Network, sockets: &ProbeSockets) -> ProbeResult {
     let mut shortest = Duration::MAX;
     // A busy machine makes it longer, never shorter: the shortest is what the line does.
     for _ in 0..sockets.budget.times {
-        shortest = shortest.min(under(network, sockets, "rate 1mbit", pace)?);
+        shortest = shortest.min(under(sockets, "rate 1mbit", pace)?);
         if shortest <= PACED_MOST {
             break;
         }
