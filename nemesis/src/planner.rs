@@ -23,12 +23,12 @@
 //! - a fault on `leader` or `all` stands alone among process faults, since it may hit anybody;
 //! - a node that was taken out of the cluster counts as down, and the members change one fault at
 //!   a time: each heals by bringing back the first ones;
-//! - one fault at a time has clocks in hand;
+//! - one fault at a time sets clocks;
 //! - at most a minority of the disks is ever damaged, over the whole run, and each while nothing
 //!   keeps any other node from having what that one forgets; where machines lose power, fsyncs fail
 //!   on the same minority only: see [`atlas`];
 //! - what needs somebody who runs, as an fsync that is late or a clock that is wrong, is drawn for
-//!   nodes that no fault has in hand, or for whoever leads then;
+//!   nodes that no fault hits, or for whoever leads then;
 //! - no fault is planned that would change nothing in a cluster of this size;
 //! - everything heals before the end of the main phase.
 
@@ -84,7 +84,7 @@ pub fn plan(spec: &PlanSpec) -> Result<Schedule, PlanError> {
     } = *spec;
     let all = nemesis.generators();
     let mut generators = all.clone();
-    generators.retain(|one| (one.least..=one.most).contains(&nodes));
+    generators.retain(|one| (one.nodes_min..=one.nodes_max).contains(&nodes));
     if nemesis.is_a_choice() {
         generators.retain(|one| !spec.without.contains(&one.class));
     }
@@ -93,8 +93,8 @@ pub fn plan(spec: &PlanSpec) -> Result<Schedule, PlanError> {
         generators.retain(|one| one.blast_radius != BlastRadius::Unsyncable);
     }
     if nodes == 0 || nodes > NODES_MAX || (generators.is_empty() && !all.is_empty()) {
-        let least = all.iter().map(|one| one.least).min().unwrap_or(1);
-        let most = all.iter().map(|one| one.most).max();
+        let least = all.iter().map(|one| one.nodes_min).min().unwrap_or(1);
+        let most = all.iter().map(|one| one.nodes_max).max();
         return Err(PlanError::Nodes {
             nemesis,
             least,
@@ -148,7 +148,7 @@ struct ScheduleBuilder<'a> {
     /// Until when some clock is wrong.
     clocks_until_ms: u64,
     /// Until when some node may not have what the others have.
-    uneven_until_ms: u64,
+    lagging_until_ms: u64,
     /// Until when some node has forgotten what it had.
     forgetting_until_ms: u64,
     /// Whether the leader has just been isolated, and the next fault is to hit its successor.
@@ -199,7 +199,7 @@ impl<'a> ScheduleBuilder<'a> {
             busy: Vec::new(),
             members_until_ms: 0,
             clocks_until_ms: 0,
-            uneven_until_ms: 0,
+            lagging_until_ms: 0,
             forgetting_until_ms: 0,
             is_succession: false,
         }
@@ -218,7 +218,7 @@ impl<'a> ScheduleBuilder<'a> {
                 let until_ms = busy.chain([
                     self.members_until_ms,
                     self.clocks_until_ms,
-                    self.uneven_until_ms,
+                    self.lagging_until_ms,
                     self.forgetting_until_ms,
                 ]);
                 let until_ms = until_ms.filter(|until_ms| *until_ms > at_ms).min();
@@ -241,7 +241,7 @@ impl<'a> ScheduleBuilder<'a> {
     /// when it is empty, with partitions alone while process faults still wait in it.
     fn next(&mut self, at_ms: u64) -> Option<Generator> {
         let view = self.view(at_ms);
-        if self.next_possible(&view).is_none() && !self.waits_to_be_level(&view) {
+        if self.next_possible(&view).is_none() && !self.awaits_catch_up(&view) {
             let mut fresh = self.generators.clone();
             fresh.retain(|one| self.queue.is_empty() || !one.hits_processes());
             let is_clock = |one: &Generator| one.class == FaultClass::Clock;
@@ -268,11 +268,11 @@ impl<'a> ScheduleBuilder<'a> {
     /// ever.
     fn next_possible(&self, view: &ClusterView) -> Option<usize> {
         let first_process = self.first_process();
-        let waits_to_be_level = self.waits_to_be_level(view);
+        let awaits_catch_up = self.awaits_catch_up(view);
         self.queue.iter().enumerate().position(|(index, one)| {
             one.is_possible(view)
                 && (!one.hits_processes() || Some(index) == first_process)
-                && (one.is_beside || !waits_to_be_level)
+                && (one.suits_damage || !awaits_catch_up)
         })
     }
 
@@ -281,10 +281,10 @@ impl<'a> ScheduleBuilder<'a> {
     }
 
     /// Whether it is the turn of damage once every node has what the others have: nothing may
-    /// overtake it that keeps them uneven.
-    fn waits_to_be_level(&self, view: &ClusterView) -> bool {
+    /// overtake it that keeps a node behind.
+    fn awaits_catch_up(&self, view: &ClusterView) -> bool {
         let first = self.first_process().map(|index| self.queue[index].class);
-        first == Some(FaultClass::Damage) && !view.is_level
+        first == Some(FaultClass::Damage) && !view.all_caught_up
     }
 
     /// Whether the successor of a leader that is isolated now can be hit, too. Who asks for a pace
@@ -327,12 +327,12 @@ impl<'a> ScheduleBuilder<'a> {
             // Heals take a moment, and nobody else is to set that clock meanwhile.
             self.clocks_until_ms = over_ms.saturating_add(REST_MS);
         }
-        let level_ms = over_ms.saturating_add(atlas::CATCH_UP_MS);
-        if !atlas::is_beside(&fault) {
-            self.uneven_until_ms = self.uneven_until_ms.max(level_ms);
+        let caught_up_ms = over_ms.saturating_add(atlas::CATCH_UP_MS);
+        if !atlas::suits_damage(&fault) {
+            self.lagging_until_ms = self.lagging_until_ms.max(caught_up_ms);
         }
         if matches!(fault, Fault::Damage(_)) {
-            self.forgetting_until_ms = level_ms;
+            self.forgetting_until_ms = caught_up_ms;
         }
         let hit = missing(&fault, self.spec.nodes);
         if !hit.is_empty() {
@@ -369,7 +369,7 @@ impl<'a> ScheduleBuilder<'a> {
             unsyncable: self.unsyncable.clone(),
             members_are_first: self.members_until_ms <= at_ms,
             clocks_are_right: self.clocks_until_ms <= at_ms,
-            is_level: self.uneven_until_ms <= at_ms,
+            all_caught_up: self.lagging_until_ms <= at_ms,
             is_forgetting: self.forgetting_until_ms > at_ms,
         }
     }

@@ -18,13 +18,13 @@ use crate::{
 pub(crate) struct Generator {
     pub(crate) class: FaultClass,
     /// The smallest cluster in which it changes something.
-    pub(crate) least: u16,
+    pub(crate) nodes_min: u16,
     /// The largest cluster in which there is room for it.
-    pub(crate) most: u16,
+    pub(crate) nodes_max: u16,
     pub(crate) blast_radius: BlastRadius,
     pub(crate) duration: DurationRule,
-    /// Whether it leaves alone who has which copy, and who leads.
-    pub(crate) is_beside: bool,
+    /// Whether it may come close to damage: it leaves alone who has which copy, and who leads.
+    pub(crate) suits_damage: bool,
     /// Draws the parameters.
     pub(crate) draw: fn(&mut Draw<'_>) -> Fault,
 }
@@ -34,7 +34,7 @@ pub(crate) struct Generator {
 pub(crate) enum BlastRadius {
     /// Nobody's.
     Nobody,
-    /// Those of some nodes that no other fault has in hand.
+    /// Those of some nodes that no other fault hits.
     Some,
     /// The same, of nodes whose disks may be damaged.
     Expendable,
@@ -65,18 +65,18 @@ impl Generator {
     ) -> Self {
         Self {
             class,
-            least: 1,
-            most: NODES_MAX,
+            nodes_min: 1,
+            nodes_max: NODES_MAX,
             blast_radius,
             duration: DurationRule::AsDrawn,
-            is_beside: false,
+            suits_damage: false,
             draw,
         }
     }
 
     /// The same in clusters of so many nodes or more.
-    pub(crate) const fn at_least(self, least: u16) -> Self {
-        Self { least, ..self }
+    pub(crate) const fn at_least(self, nodes_min: u16) -> Self {
+        Self { nodes_min, ..self }
     }
 
     /// Whether machines lose what was not fsynced.
@@ -92,10 +92,10 @@ impl Generator {
     /// Whether one may come now.
     pub(crate) fn is_possible(&self, view: &ClusterView) -> bool {
         let is_its_time = match self.class {
-            _ if view.is_forgetting && !self.is_beside => false,
+            _ if view.is_forgetting && !self.suits_damage => false,
             FaultClass::Clock => view.clocks_are_right,
             FaultClass::Membership => view.members_are_first,
-            FaultClass::Damage => view.is_level,
+            FaultClass::Damage => view.all_caught_up,
             _ => true,
         };
         let has_one = |among: &[Node]| view.budget > 0 && !among.is_empty();

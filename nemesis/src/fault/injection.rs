@@ -5,7 +5,6 @@ mod outcome;
 mod record;
 mod reservation;
 mod serving;
-
 mod trigger;
 
 use std::{
@@ -88,6 +87,7 @@ pub struct Injector<'a> {
     pub patience: Timeouts,
 }
 
+/// One planned fault under way. Each family of faults adds its methods in its own folder.
 pub(crate) struct Injection<'a> {
     pub(crate) injector: &'a Injector<'a>,
     pub(crate) planned: &'a PlannedFault,
@@ -207,8 +207,8 @@ impl<'a> Injection<'a> {
         Instant::now() >= self.heal_at || self.injector.stop.is_requested()
     }
 
-    /// Whether it is time to heal what nobody has met. While all whom it concerns are in the hands
-    /// of other faults nobody could: it lasts as long as planned from when one of them is back.
+    /// Whether it is time to heal a fault that nobody has met yet. While other faults keep all the
+    /// nodes down that it concerns, nobody could: its time then counts from when one is back.
     pub(crate) fn is_over_unmet(&mut self, concerned: &BTreeSet<Node>) -> bool {
         let patience = Duration::from_millis(self.planned.for_ms) + self.injector.patience.serving;
         let is_away = || {
@@ -222,8 +222,10 @@ impl<'a> Injection<'a> {
         }
         self.is_over()
     }
-    /// The same for what only a leader can do: one that was lost meanwhile has a successor by now.
-    pub(crate) fn is_over_and_led(&self) -> bool {
+
+    /// Whether it is time to give up on what only a leader can do: later than the heal, by as long
+    /// as it takes to elect one.
+    pub(crate) fn is_overdue(&self) -> bool {
         let by_then = self.heal_at + self.injector.patience.leader;
         Instant::now() >= by_then || self.injector.stop.is_requested()
     }
@@ -263,7 +265,7 @@ impl<'a> Injection<'a> {
         }
     }
 
-    /// These words, with whom it was about where they do not say, and what it took.
+    /// The message with the role holders before it, and the triggers so far behind it.
     fn with_triggers(&self, message: &str) -> String {
         let mut all = String::new();
         if !self.role_holders.is_empty() {

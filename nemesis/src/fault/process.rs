@@ -112,7 +112,7 @@ const fn anybody(class: FaultClass, draw: fn(&mut Draw<'_>) -> Fault) -> Generat
 }
 
 /// Some of those that are free; where all are, the leader half of the time.
-fn whom(draw: &mut Draw<'_>) -> Targets {
+fn some_or_leader(draw: &mut Draw<'_>) -> Targets {
     if draw.view.nobody_is_hit && draw.rng.random_bool(0.5) {
         Targets::Leader
     } else {

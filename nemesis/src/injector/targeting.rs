@@ -47,7 +47,7 @@ impl<'a> Injection<'a> {
                     return Ok((targets, guard));
                 }
                 Ok((Err(reserved), _)) => reserved,
-                // Whoever is away may be whom it takes to find somebody.
+                // There may be no leader only because another fault keeps nodes down.
                 Err(why) => match self
                     .reservations
                     .and_then(|reservations| reservations.any_reserved(self.planned))

@@ -74,7 +74,7 @@ pub(super) fn expendable(spec: &PlanSpec) -> BTreeSet<Node> {
 
 /// Every node whose disk the schedule may destroy: a leader may be anybody.
 pub fn destroyed(schedule: &Schedule, count: u16) -> BTreeSet<Node> {
-    let (mut destroyed, mut dark, mut lied_to) =
+    let (mut destroyed, mut powered_off, mut lied_to) =
         (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     let mut unwritten = BTreeSet::new();
     for planned in &schedule.faults {
@@ -84,7 +84,7 @@ pub fn destroyed(schedule: &Schedule, count: u16) -> BTreeSet<Node> {
             Fault::PowerLoss(_) => {
                 // What an fsync writes that fails only afterwards was never acknowledged.
                 destroyed.extend(nodes.intersection(&unwritten));
-                dark.extend(nodes);
+                powered_off.extend(nodes);
             }
             Fault::Disk(fault) if fault.ailment.is_lie() => lied_to.extend(nodes),
             Fault::Disk(fault) if fault.ailment == Ailment::FsyncError => unwritten.extend(nodes),
@@ -93,12 +93,12 @@ pub fn destroyed(schedule: &Schedule, count: u16) -> BTreeSet<Node> {
             _ => {}
         }
     }
-    destroyed.extend(dark.intersection(&lied_to));
+    destroyed.extend(powered_off.intersection(&lied_to));
     destroyed
 }
 
 /// Whether a fault leaves alone who has which copy, and who leads: it may come with damage.
-pub(super) fn is_beside(fault: &Fault) -> bool {
+pub(super) fn suits_damage(fault: &Fault) -> bool {
     match fault {
         Fault::Partition(Shape::ClientCut(_)) => true,
         Fault::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_)) => true,
@@ -116,11 +116,11 @@ pub fn too_close(schedule: &Schedule, count: u16) -> Option<(&PlannedFault, &Pla
         Fault::Damage(_) => true,
         Fault::Disk(fault) => fault.ailment == Ailment::ReadFlip,
         Fault::PowerLoss(_) => {
-            let dark = planned.fault.possible_targets(count);
+            let powered_off = planned.fault.possible_targets(count);
             faults.iter().any(|lie| {
                 lie.fault.ailment().is_some_and(Ailment::is_lie)
                     && lie.at_ms <= planned.heal_ms()
-                    && !lie.fault.possible_targets(count).is_disjoint(&dark)
+                    && !lie.fault.possible_targets(count).is_disjoint(&powered_off)
             })
         }
         _ => false,
@@ -129,7 +129,7 @@ pub fn too_close(schedule: &Schedule, count: u16) -> Option<(&PlannedFault, &Pla
     faults.iter().filter(|one| forgets(one)).find_map(|one| {
         let close = faults.iter().find(|other| {
             let overlap = other.at_ms < away_until(one) && one.at_ms < away_until(other);
-            other.id != one.id && overlap && !is_beside(&other.fault)
+            other.id != one.id && overlap && !suits_damage(&other.fault)
         });
         close.map(|other| (one, other))
     })
@@ -139,8 +139,8 @@ pub fn too_close(schedule: &Schedule, count: u16) -> Option<(&PlannedFault, &Pla
 /// only when the time has come, each fault may find others.
 pub fn destroyed_most(schedule: &Schedule, count: u16) -> usize {
     let (mut named, mut unnamed) = (Schedule::default(), 0);
-    // Some of those whose fsyncs fail, and how many of them lose power afterwards.
-    let (mut ill, mut dark) = (BTreeSet::new(), 0);
+    // The named nodes whose fsyncs fail, and how many of them lose power afterwards.
+    let (mut failing, mut powered_off) = (BTreeSet::new(), 0);
     for (index, planned) in schedule.faults.iter().enumerate() {
         let fault = &planned.fault;
         match (fault, fault.targets()) {
@@ -148,12 +148,12 @@ pub fn destroyed_most(schedule: &Schedule, count: u16) -> usize {
             (Fault::Damage(_), Some(targets)) => unnamed += targets.most(count),
             (Fault::Disk(disk), Some(targets)) if disk.ailment == Ailment::FsyncError => {
                 let later = schedule.faults[index..].iter();
-                let taken = later.map(|later| taken_most(fault, &later.fault, count));
+                let taken = later.map(|later| powered_off_most(fault, &later.fault, count));
                 let taken = targets.most(count).min(taken.sum());
                 match targets {
                     Targets::Nodes(nodes) => {
-                        ill.extend(nodes);
-                        dark += taken;
+                        failing.extend(nodes);
+                        powered_off += taken;
                     }
                     _ => unnamed += taken,
                 }
@@ -163,16 +163,16 @@ pub fn destroyed_most(schedule: &Schedule, count: u16) -> usize {
     }
 
     let named = destroyed(&named, count);
-    let unwritten = dark.min(ill.difference(&named).count());
+    let unwritten = powered_off.min(failing.difference(&named).count());
     usize::from(count).min(named.len() + unwritten + unnamed)
 }
 
-/// How many of the nodes whose fsyncs the one fault has fail lose power by the other at most.
-fn taken_most(ill: &Fault, other: &Fault, count: u16) -> usize {
+/// Of the nodes whose fsyncs fail by the first fault, how many lose power by the other at most.
+fn powered_off_most(failing: &Fault, other: &Fault, count: u16) -> usize {
     let Fault::PowerLoss(loss) = other else {
         return 0;
     };
-    let both = &ill.possible_targets(count) & &other.possible_targets(count);
+    let both = &failing.possible_targets(count) & &other.possible_targets(count);
     loss.targets.most(count).min(both.len())
 }
 
@@ -222,17 +222,20 @@ mod tests {
 
     #[test]
     fn a_failed_fsync_destroys_with_a_power_loss_that_comes_later() {
-        let ill = "disk n1 n2: fsync-error";
-        assert_eq!(destroyed_by(&[ill]), "");
-        assert_eq!(destroyed_by(&["power-loss all", ill]), "");
-        assert_eq!(destroyed_by(&[ill, "power-loss n2 n3"]), "n2");
-        assert_eq!(destroyed_by(&[ill, "power-loss leader"]), "n1 n2");
+        let failing = "disk n1 n2: fsync-error";
+        assert_eq!(destroyed_by(&[failing]), "");
+        assert_eq!(destroyed_by(&["power-loss all", failing]), "");
+        assert_eq!(destroyed_by(&[failing, "power-loss n2 n3"]), "n2");
+        assert_eq!(destroyed_by(&[failing, "power-loss leader"]), "n1 n2");
         let most = |faults: &[&str]| destroyed_most(&schedule(faults), 5);
-        assert_eq!(most(&[ill, "power-loss leader"]), 1);
-        assert_eq!(most(&[ill, "power-loss leader", "power-loss leader"]), 2);
-        assert_eq!(most(&[ill, "power-loss n3"]), 0);
-        assert_eq!(most(&[ill, "power-loss all", "damage n1 n2: wipe"]), 2);
-        assert_eq!(most(&[ill, "power-loss n1", "damage n3: wipe"]), 2);
+        assert_eq!(most(&[failing, "power-loss leader"]), 1);
+        assert_eq!(
+            most(&[failing, "power-loss leader", "power-loss leader"]),
+            2
+        );
+        assert_eq!(most(&[failing, "power-loss n3"]), 0);
+        assert_eq!(most(&[failing, "power-loss all", "damage n1 n2: wipe"]), 2);
+        assert_eq!(most(&[failing, "power-loss n1", "damage n3: wipe"]), 2);
         assert_eq!(most(&["disk leader: fsync-error", "power-loss n1 n2"]), 1);
         assert_eq!(most(&["disk all: fsync-error", "power-loss one"]), 1);
         assert_eq!(most(&["disk all: fsync-error", "power-loss all"]), 5);
@@ -298,10 +301,14 @@ mod tests {
 
     #[test]
     fn a_lie_is_forgotten_when_the_power_goes() {
-        let (lie, dark) = ("disk n1: lying-fsync", "power-loss n1");
-        assert_eq!(close(&[(0, 20_000, lie), (9000, 1000, dark)]), None);
+        let (lie, powered_off) = ("disk n1: lying-fsync", "power-loss n1");
+        assert_eq!(close(&[(0, 20_000, lie), (9000, 1000, powered_off)]), None);
         assert_eq!(
-            close(&[(0, 20_000, lie), (8000, 900, "kill n2"), (9000, 1000, dark)]),
+            close(&[
+                (0, 20_000, lie),
+                (8000, 900, "kill n2"),
+                (9000, 1000, powered_off)
+            ]),
             Some((3, 2))
         );
         let other = "power-loss n3";

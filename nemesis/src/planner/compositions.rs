@@ -78,7 +78,7 @@ fn in_turn(spec: &PlanSpec, rng: &mut ChaCha8Rng) -> Vec<&'static Composition> {
     let mut turns = vec![Vec::<&Composition>::new(); usize::from(TURNS)];
     let mut survived: Vec<_> = COMPOSITIONS
         .iter()
-        .filter(|one| spec.nodes >= one.least)
+        .filter(|one| spec.nodes >= one.nodes_min)
         .collect();
     // The longest first, so that the turns come out even.
     survived.sort_by_key(|one| one.takes_ms);
@@ -107,8 +107,9 @@ pub fn with_bit_rot(schedule: Schedule, spec: &PlanSpec) -> Schedule {
     }
     let at_ms = spec.time_ms - CALM_MS - DAMAGE_MS;
     let mut faults = schedule.faults;
-    faults
-        .retain(|one| atlas::is_beside(&one.fault) || one.heal_ms() + atlas::CATCH_UP_MS <= at_ms);
+    faults.retain(|one| {
+        atlas::suits_damage(&one.fault) || one.heal_ms() + atlas::CATCH_UP_MS <= at_ms
+    });
     let damage = format!("damage {}: bit-flip 3", spaced(&nodes)).parse();
     faults.push(planned(
         at_ms,

@@ -127,7 +127,7 @@ impl Script {
     pub fn destroys(&self, count: u16) -> Vec<(usize, usize)> {
         let faults = self.timeline(count).unwrap_or_default().faults;
         let nodes = |fault: &Fault| fault.targets().map_or(0, |targets| targets.most(count));
-        let dark_from = |index: usize| -> usize {
+        let power_losses_from = |index: usize| -> usize {
             let later = faults[index..].iter().map(|one| &one.fault);
             let losses = later.filter(|fault| matches!(fault, Fault::PowerLoss(_)));
             losses.map(nodes).sum()
@@ -136,9 +136,9 @@ impl Script {
             let all = nodes(&one.fault);
             let disks = match (&one.fault, one.fault.ailment()) {
                 (Fault::Damage(_), _) | (_, Some(Ailment::ReadFlip)) => all,
-                (_, Some(ailment)) if ailment.is_lie() && dark_from(0) > 0 => all,
+                (_, Some(ailment)) if ailment.is_lie() && power_losses_from(0) > 0 => all,
                 // Only a power loss that comes later takes what such an fsync was to write.
-                (_, Some(Ailment::FsyncError)) => all.min(dark_from(index)),
+                (_, Some(Ailment::FsyncError)) => all.min(power_losses_from(index)),
                 _ => 0,
             };
             (one.number, disks)

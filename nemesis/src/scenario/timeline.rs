@@ -210,10 +210,10 @@ mod tests {
     #[test]
     fn a_lie_and_a_power_loss_make_nodes_forget_together() {
         let lie = "inject = \"disk n1: lying-fsync\"";
-        let dark = "inject = \"power-loss n1\"\nfor = \"1s\"";
-        assert_eq!(close(&[lie, dark]), None);
-        assert_eq!(close(&[lie, KILL, dark]), Some((3, 2)));
-        assert_eq!(close(&[KILL, dark]), None);
+        let loss = "inject = \"power-loss n1\"\nfor = \"1s\"";
+        assert_eq!(close(&[lie, loss]), None);
+        assert_eq!(close(&[lie, KILL, loss]), Some((3, 2)));
+        assert_eq!(close(&[KILL, loss]), None);
     }
 
     fn refused(steps: &[&str]) -> Option<(usize, String)> {

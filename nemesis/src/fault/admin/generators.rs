@@ -13,7 +13,7 @@ use crate::{
 };
 
 pub(crate) const GROW: Generator = Generator {
-    most: NODES_MAX - 1,
+    nodes_max: NODES_MAX - 1,
     ..members(BlastRadius::Nobody, |draw| {
         let spares = spares(draw);
         let new = spares.len().min(draw.rng.random_range(1..=SPARES));
@@ -48,7 +48,7 @@ pub(crate) const SHRINK_ISOLATED: Generator = members(BlastRadius::Nobody, |draw
 .at_least(2);
 
 pub(crate) const REPLACE: Generator = Generator {
-    most: NODES_MAX - 1,
+    nodes_max: NODES_MAX - 1,
     ..members(BlastRadius::Some, |draw| {
         let old = Targets::one(draw.one_of(&draw.view.nodes));
         replace(draw, old)
@@ -56,7 +56,7 @@ pub(crate) const REPLACE: Generator = Generator {
 };
 
 pub(crate) const REPLACE_LEADER: Generator = Generator {
-    most: NODES_MAX - 1,
+    nodes_max: NODES_MAX - 1,
     ..members(BlastRadius::Anybody, |draw| replace(draw, Targets::Leader))
 };
 
@@ -67,11 +67,11 @@ pub(crate) const CAMPAIGN: Generator =
     order(|_| Fault::Admin(AdminFault::Campaign(Follower::Any))).at_least(2);
 pub(crate) const STEP_DOWN: Generator = order(|_| Fault::Admin(AdminFault::StepDown));
 pub(crate) const SNAPSHOT: Generator = Generator {
-    is_beside: true,
+    suits_damage: true,
     ..order(|draw| Fault::Admin(AdminFault::Snapshot(running(draw))))
 };
 pub(crate) const COMPACT: Generator = Generator {
-    is_beside: true,
+    suits_damage: true,
     ..order(|draw| Fault::Admin(AdminFault::Compact(running(draw))))
 };
 

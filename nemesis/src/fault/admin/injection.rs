@@ -92,7 +92,7 @@ impl Injection<'_> {
     ) -> FaultResult {
         let mut reply = admin.order(asked, order);
         // Whoever has just been started reads back its log first.
-        while reply.as_ref().is_err_and(OrderError::is_refusal) && !self.is_over_and_led() {
+        while reply.as_ref().is_err_and(OrderError::is_refusal) && !self.is_overdue() {
             self.wait_to_poll_after(POLL_INTERVAL);
             // Others may have held an election meanwhile, which proves nothing.
             if let Ok((leader, standing)) = self.leader_standing(admin) {
@@ -114,7 +114,7 @@ impl Injection<'_> {
             && *order == Order::Campaign
             && node != asked
             && !has_begun
-            && !self.is_over_and_led()
+            && !self.is_overdue()
         {
             match admin.order(asked, order) {
                 // It leads by now, or cannot be reached any more.
@@ -154,7 +154,7 @@ impl Injection<'_> {
                 let standing = admin.standing(*node).ok()?;
                 (standing.leads && standing.term > term).then_some((*node, standing.term))
             });
-            if leads.is_some() || self.is_over_and_led() {
+            if leads.is_some() || self.is_overdue() {
                 return leads;
             }
             self.wait_to_poll_after(POLL_INTERVAL);
@@ -171,7 +171,7 @@ impl Injection<'_> {
                 Ok(found) => return Ok(found),
                 Err(why) => why.unwrap_or_else(Abort::no_leader),
             };
-            if self.is_over_and_led() {
+            if self.is_overdue() {
                 return Err(why);
             }
             self.wait_to_poll_after(POLL_INTERVAL);

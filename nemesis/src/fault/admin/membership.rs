@@ -63,7 +63,7 @@ impl Injection<'_> {
             after,
         };
         self.mark_in_force();
-        let change = self.change_to(admin, &wanted, &|| self.is_over_and_led());
+        let change = self.change_to(admin, &wanted, &|| self.is_overdue());
         if let Ok(during) = &change {
             self.installed(&proof(during.clone(), None));
         }
@@ -166,7 +166,7 @@ impl Injection<'_> {
                 }
                 Err(said) => why = said.unwrap_or(why),
             }
-            if self.is_over_and_led() {
+            if self.is_overdue() {
                 return Err(why);
             }
             std::thread::sleep(POLL_INTERVAL);

@@ -30,11 +30,11 @@ fn an_hour_ahead(rig: &ProbeRig<'_>) -> ProbeResult {
     let mut command = command("date", &["+%s"]);
     command.log = format!("/proc/self/fd/{}", log.as_raw_fd()).into();
     let commands = BTreeMap::from([(N1, command)]);
-    let fittings = SpawnOptions {
+    let options = SpawnOptions {
         prepare: None,
         clocks: Some(Arc::clone(&clocks)),
     };
-    let processes = Processes::fitted(rig.switch, commands, |_| {}, &fittings);
+    let processes = Processes::fitted(rig.switch, commands, |_| {}, &options);
     let hour = Skew::Offset {
         ns: HOUR_S * 1_000_000_000,
     };

@@ -34,7 +34,7 @@ impl Injection<'_> {
         let mut done = self.damage_each(disks, killed, damage, &mut failures);
         self.mark_in_force();
         if had_leader {
-            self.stay_away(nodes);
+            self.await_catch_up(nodes);
         }
         for one in &done {
             match processes.start(one.killed.node) {
@@ -63,7 +63,7 @@ impl Injection<'_> {
 
     /// Who has forgotten what it had comes back when the others have a leader, and had the time to
     /// get from it what they lacked: see [`crate::planner::atlas`]. Not later than the fault heals.
-    fn stay_away(&self, nodes: &BTreeSet<Node>) {
+    fn await_catch_up(&self, nodes: &BTreeSet<Node>) {
         let gone = Instant::now();
         let leads = || {
             let leader = self.injector.observer.leader();

@@ -46,7 +46,7 @@ pub(crate) const SLOW_FSYNC: Generator = failing(BlastRadius::Nobody, |draw| {
 /// On every disk: what a power loss then takes was acknowledged.
 pub(crate) const LYING_FSYNC: Generator = Generator {
     duration: DurationRule::Throughout,
-    is_beside: true,
+    suits_damage: true,
     ..failing(BlastRadius::Nobody, |_| {
         disk(Targets::All, Ailment::LyingFsync)
     })

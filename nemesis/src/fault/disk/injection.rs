@@ -67,7 +67,7 @@ impl Injection<'_> {
     }
 
     /// Looks on until it is time to heal: announces the proof as soon as there is one, and takes
-    /// down which processes met it. Returns whom it took to start again for that.
+    /// down which processes met it. Returns the nodes that a trigger has restarted.
     fn watch_requests(
         &mut self,
         disks: &dyn Disks,

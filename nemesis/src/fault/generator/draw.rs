@@ -1,4 +1,4 @@
-//! What a generator draws with: the cluster as it is then, and the dice. First of all, nodes.
+//! What a generator draws with: the cluster as it is then, and the random generator.
 
 use std::collections::BTreeSet;
 
@@ -108,7 +108,7 @@ pub(crate) struct ClusterView {
     /// Whether no fault has a clock.
     pub(crate) clocks_are_right: bool,
     /// Whether every node can have had what the others have for a while.
-    pub(crate) is_level: bool,
+    pub(crate) all_caught_up: bool,
     /// Whether some node has forgotten what it had, and must not be left with others who never did.
     pub(crate) is_forgetting: bool,
 }

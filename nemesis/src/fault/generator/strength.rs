@@ -53,8 +53,8 @@ impl Strength {
     }
 }
 
-/// From where to where a run draws the places of one kind. Dice of its own, so that it does not
-/// depend on what else is drawn.
+/// The range from which a run draws the strengths of one kind of fault. It has a random stream of
+/// its own, so that it does not depend on what else is drawn.
 fn part(seed: u64, stream: StrengthStream, strengths: usize) -> RangeInclusive<u64> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     rng.set_stream(STREAMS_TAKEN + stream.0);

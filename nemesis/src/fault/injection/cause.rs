@@ -28,20 +28,20 @@ impl FaultRecord {
 /// disk: see [`crate::planner::atlas`]. A cluster that has lost what it acknowledged may have lost
 /// it so.
 pub fn trusted_caches(records: &[FaultRecord]) -> Option<String> {
-    let is_ill =
+    let is_fsync_error =
         |record: &&FaultRecord| record.planned.fault.ailment() == Some(Ailment::FsyncError);
-    let is_dark = |record: &&FaultRecord| matches!(record.planned.fault, Fault::PowerLoss(_));
+    let is_power_loss = |record: &&FaultRecord| matches!(record.planned.fault, Fault::PowerLoss(_));
     let begun = |record: &FaultRecord| record.window_ns.map(|(from, _)| from);
     let mut losses: Vec<String> = Vec::new();
-    for ill in records.iter().filter(is_ill) {
-        let nodes: BTreeSet<Node> = ill.met_by.iter().map(|(node, _)| *node).collect();
+    for failure in records.iter().filter(is_fsync_error) {
+        let nodes: BTreeSet<Node> = failure.met_by.iter().map(|(node, _)| *node).collect();
         for node in nodes {
             let mut later = records
                 .iter()
-                .filter(is_dark)
-                .filter(|dark| begun(dark) > begun(ill));
-            if let Some(dark) = later.find(|dark| dark.nodes.contains(&node)) {
-                let (first, second) = (ill.planned.id, dark.planned.id);
+                .filter(is_power_loss)
+                .filter(|loss| begun(loss) > begun(failure));
+            if let Some(loss) = later.find(|loss| loss.nodes.contains(&node)) {
+                let (first, second) = (failure.planned.id, loss.planned.id);
                 losses.push(format!(
                     "{node} lost power (fault {second}) after its fsyncs had failed (fault {first})"
                 ));
@@ -104,23 +104,23 @@ mod tests {
 
     #[test]
     fn a_power_loss_after_a_failed_fsync_is_told_with_both_faults() {
-        let mut ill = record("disk n1 n2: fsync-error", &[(Node(2), 7)]);
-        let mut dark = record("power-loss leader", &[]);
-        (dark.planned.id, dark.nodes, dark.window_ns) = (2, vec![Node(2)], Some((5, 6)));
-        let losses = trusted_caches(&[ill.clone(), dark.clone()]).unwrap();
+        let mut failure = record("disk n1 n2: fsync-error", &[(Node(2), 7)]);
+        let mut loss = record("power-loss leader", &[]);
+        (loss.planned.id, loss.nodes, loss.window_ns) = (2, vec![Node(2)], Some((5, 6)));
+        let losses = trusted_caches(&[failure.clone(), loss.clone()]).unwrap();
         assert!(
             losses.starts_with("n2 lost power (fault 2) after its fsyncs had failed (fault 1): "),
             "{losses}"
         );
-        assert_eq!(trusted_caches(&[ill.clone()]), None);
-        dark.nodes = vec![Node(1)];
+        assert_eq!(trusted_caches(&[failure.clone()]), None);
+        loss.nodes = vec![Node(1)];
         assert_eq!(
-            trusted_caches(&[ill.clone(), dark.clone()]),
+            trusted_caches(&[failure.clone(), loss.clone()]),
             None,
             "it met none"
         );
-        (dark.nodes, ill.window_ns) = (vec![Node(2)], Some((7, 8)));
-        assert_eq!(trusted_caches(&[ill, dark]), None, "it came before");
+        (loss.nodes, failure.window_ns) = (vec![Node(2)], Some((7, 8)));
+        assert_eq!(trusted_caches(&[failure, loss]), None, "it came before");
     }
 
     fn death(status: &str, message: &str) -> Death {
@@ -146,18 +146,24 @@ mod tests {
             "memory allocation of 64 bytes failed",
         );
         let killed = death("signal: 9 (SIGKILL)", "serving");
-        for ill in [
+        for failure in [
             "disk n1: read-error",
             "disk n1: full after 64kb",
             "damage n1: wipe",
         ] {
-            assert!(record(ill, &met).explains(&eio), "{ill}");
-            assert!(record(ill, &met).explains(&abort), "{ill}");
-            assert!(!record(ill, &met).explains(&crash), "{ill}");
-            assert!(!record(ill, &met).explains(&killed), "{ill}");
-            assert!(!record(ill, &[]).explains(&eio), "no request met it: {ill}");
+            assert!(record(failure, &met).explains(&eio), "{failure}");
+            assert!(record(failure, &met).explains(&abort), "{failure}");
+            assert!(!record(failure, &met).explains(&crash), "{failure}");
+            assert!(!record(failure, &met).explains(&killed), "{failure}");
+            assert!(
+                !record(failure, &[]).explains(&eio),
+                "no request met it: {failure}"
+            );
             let other = [(Node(1), 8), (Node(2), 7)];
-            assert!(!record(ill, &other).explains(&eio), "another met it: {ill}");
+            assert!(
+                !record(failure, &other).explains(&eio),
+                "another met it: {failure}"
+            );
         }
         assert!(record("memory n1: 0mb", &met).explains(&abort));
         assert!(!record("memory n1: 0mb", &met).explains(&eio));

@@ -70,7 +70,7 @@ pub(crate) const BRIDGE: Generator = cut(|draw| {
 .at_least(3);
 
 pub(crate) const CLIENTS: Generator = Generator {
-    is_beside: true,
+    suits_damage: true,
     ..cut(|draw| {
         // Some nodes stay reachable, where there are several.
         let most = usize::from(draw.view.count.saturating_sub(1).max(1));

@@ -5,7 +5,7 @@ use std::{
     time::Instant,
 };
 
-use super::{notation, small, some, whom};
+use super::{notation, small, some, some_or_leader};
 use crate::{
     fault::generator::{DurationRule, Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, at_least_one_ended, each},
@@ -36,7 +36,7 @@ pub(crate) const SOME: Generator = Generator {
     duration: DurationRule::UntilUpAgain,
     ..some(FaultClass::CrashLoop, |draw| {
         Fault::CrashLoop(CrashLoop {
-            targets: whom(draw),
+            targets: some_or_leader(draw),
             kills: small(draw.strength(StrengthStream(1), &[3, 5, 10])).into(),
         })
     })

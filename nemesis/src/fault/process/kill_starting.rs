@@ -8,7 +8,7 @@ use std::{
 
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 
-use super::{notation, some, whom};
+use super::{notation, some, some_or_leader};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, at_least_one_ended, each, each_in_parallel},
@@ -41,7 +41,7 @@ notation! {
 
 pub(crate) const SOME: Generator = some(FaultClass::StartKill, |draw| {
     Fault::StartKill(StartKill {
-        targets: whom(draw),
+        targets: some_or_leader(draw),
         within: Duration::from_millis(draw.strength(StrengthStream(2), &[2, 10, 50])),
     })
 });

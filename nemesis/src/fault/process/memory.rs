@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{notation, small, some, whom};
+use super::{notation, small, some, some_or_leader};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, LATE_EXIT, STARTS_MAX, at_least_one, each},
@@ -33,7 +33,7 @@ notation! {
 
 pub(crate) const SOME: Generator = some(FaultClass::Memory, |draw| {
     Fault::Memory(MemoryLimit {
-        targets: whom(draw),
+        targets: some_or_leader(draw),
         room_mb: small(draw.strength(StrengthStream(4), &[0, 0, 1])).into(),
     })
 });

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{notation, small, some, whom};
+use super::{notation, small, some, some_or_leader};
 use crate::{
     fault::generator::{Generator, StrengthStream},
     fault::injection::{FaultResult, Injection, at_least_one, each},
@@ -30,7 +30,7 @@ notation! {
 
 pub(crate) const SOME: Generator = some(FaultClass::SlowCpu, |draw| {
     Fault::SlowCpu(SlowCpu {
-        targets: whom(draw),
+        targets: some_or_leader(draw),
         percent: small(draw.strength(StrengthStream(3), &[5, 20, 50])),
     })
 });

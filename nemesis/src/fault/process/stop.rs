@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use super::{anybody, some, whom};
+use super::{anybody, some, some_or_leader};
 use crate::{
     fault::generator::Generator,
     fault::injection::{FaultResult, Injection, at_least_one_ended, each_in_parallel},
@@ -17,9 +17,11 @@ use crate::{
 /// How long a node that was told to end may take for it.
 const ORDER_WITHIN: Duration = Duration::from_secs(5);
 
-pub(crate) const SOME: Generator = some(FaultClass::Stop, |draw| Fault::Stop(whom(draw)));
+pub(crate) const SOME: Generator = some(FaultClass::Stop, |draw| Fault::Stop(some_or_leader(draw)));
 
-pub(crate) const RESTART: Generator = some(FaultClass::Stop, |draw| Fault::Restart(whom(draw)));
+pub(crate) const RESTART: Generator = some(FaultClass::Stop, |draw| {
+    Fault::Restart(some_or_leader(draw))
+});
 
 pub(crate) const RESTART_ALL: Generator =
     anybody(FaultClass::Stop, |_| Fault::Restart(Targets::All));

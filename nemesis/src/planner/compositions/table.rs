@@ -3,7 +3,7 @@
 /// Faults at times of their own.
 pub(super) struct Composition {
     /// The smallest cluster that goes on meanwhile.
-    pub(super) least: u16,
+    pub(super) nodes_min: u16,
     /// Until everybody is back, and the next one may begin.
     pub(super) takes_ms: u64,
     pub(super) steps: &'static [TimedFault],
@@ -18,7 +18,7 @@ type TimedFault = (u64, u64, &'static str);
 pub(super) const COMPOSITIONS: &[Composition] = &[
     // What an fsync could not write is in the page cache, and there only.
     Composition {
-        least: 3,
+        nodes_min: 3,
         takes_ms: 3000,
         steps: &[
             (0, 300, "disk $ill: fsync-error"),
@@ -28,21 +28,21 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // The first leader wakes while its successor is cut off.
     Composition {
-        least: 5,
+        nodes_min: 5,
         takes_ms: 3000,
         steps: &[(0, 1500, "pause leader"), (1200, 1200, "isolate leader")],
         variant: &[],
     },
     // Votes of its first election arrive in its second one.
     Composition {
-        least: 3,
+        nodes_min: 3,
         takes_ms: 1500,
         steps: &[(0, 1000, "campaign $a"), (12, 1000, "campaign $a")],
         variant: &[],
     },
     // Two want to lead, and the members change.
     Composition {
-        least: 4,
+        nodes_min: 4,
         takes_ms: 2700,
         steps: &[
             (0, 1000, "campaign $a"),
@@ -53,14 +53,14 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // As with every new version.
     Composition {
-        least: 3,
+        nodes_min: 3,
         takes_ms: 2000,
         steps: &[(0, 1500, "restart leader")],
         variant: &[],
     },
     // The second leader hardly begins, and the first comes back with what only it has.
     Composition {
-        least: 5,
+        nodes_min: 5,
         takes_ms: 3000,
         steps: &[(0, 720, "isolate leader"), (670, 900, "isolate leader")],
         // Or the leader is cut off, and then the only follower that has all of its log.
@@ -73,7 +73,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // A machine that moves: it stands still, and its addresses follow later.
     Composition {
-        least: 3,
+        nodes_min: 3,
         takes_ms: 3000,
         steps: &[(0, 1200, "pause leader"), (100, 1900, "isolate leader")],
         // Or whoever is elected next is killed at once, before it can commit anything.
@@ -85,7 +85,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // Who hands over to a country far away is cut off while its heir is being elected.
     Composition {
-        least: 3,
+        nodes_min: 3,
         takes_ms: 3000,
         steps: &[
             (0, 1800, "packets all: delay 50ms"),
@@ -102,7 +102,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // A change that nobody else hears of has to outlast a crash, and then to be forgotten.
     Composition {
-        least: 5,
+        nodes_min: 5,
         takes_ms: 3400,
         steps: &[
             (0, 400, "transfer $c"),
@@ -113,7 +113,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // A slow line runs between the old members and most of the new ones, and the leader leaves.
     Composition {
-        least: 5,
+        nodes_min: 5,
         takes_ms: 4500,
         steps: &[
             (0, 400, "transfer $a"),
@@ -131,7 +131,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // A majority loses power while it writes snapshots over older ones.
     Composition {
-        least: 5,
+        nodes_min: 5,
         takes_ms: 3200,
         steps: &[
             (0, 100, "snapshot all"),
@@ -146,7 +146,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // Two lose power in the middle of large writes, again when they are back, and then two others.
     Composition {
-        least: 5,
+        nodes_min: 5,
         takes_ms: 4400,
         steps: &[
             (0, 700, "disk $a $b: slow-fsync 200ms"),
@@ -163,7 +163,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // A node crashes while its disk is far behind what it knows.
     Composition {
-        least: 3,
+        nodes_min: 3,
         takes_ms: 1800,
         steps: &[(0, 700, "disk $a: slow-fsync 200ms"), (500, 200, "kill $a")],
         variant: &[],
@@ -171,7 +171,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     // A node misses the removal of the leader and the log that has it, crashes twice while it
     // catches up on a slow disk, and is to lead with what it has then.
     Composition {
-        least: 5,
+        nodes_min: 5,
         takes_ms: 4500,
         steps: &[
             (0, 300, "transfer $b"),
@@ -195,7 +195,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // Nothing is left but the disks, right after an election and with short logs.
     Composition {
-        least: 3,
+        nodes_min: 3,
         takes_ms: 2500,
         steps: &[
             (0, 100, "compact all"),
@@ -206,7 +206,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // A vote cannot be stored, and then a snapshot finds no room.
     Composition {
-        least: 5,
+        nodes_min: 5,
         takes_ms: 2000,
         steps: &[
             (0, 400, "disk $a: write-error"),
@@ -217,7 +217,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // The heir never hears that it is one.
     Composition {
-        least: 3,
+        nodes_min: 3,
         takes_ms: 1800,
         steps: &[(0, 1000, "transfer any: isolated")],
         variant: &[],
@@ -225,7 +225,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     // The leader is lost in the middle of a change of the members, which slow disks draw out. Those
     // who leave are far away, and one of them has just started again, as the next one is elected.
     Composition {
-        least: 5,
+        nodes_min: 5,
         takes_ms: 3500,
         steps: &[
             (0, 300, "transfer $a"),
@@ -240,7 +240,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // A node comes back over a bad line when the log is gone, and loses the leader that feeds it.
     Composition {
-        least: 5,
+        nodes_min: 5,
         takes_ms: 2800,
         steps: &[
             (0, 1000, "isolate $a"),
@@ -252,7 +252,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // Connections break again and again, each with what is under way in it.
     Composition {
-        least: 3,
+        nodes_min: 3,
         takes_ms: 1600,
         steps: &[(0, 1200, "packets all: delay 10ms, reset 2%")],
         variant: &[],
@@ -260,7 +260,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     // Two campaign who do not hear the leader. One who does starts again meanwhile, and the leader
     // is to hand over to where it cannot be heard.
     Composition {
-        least: 5,
+        nodes_min: 5,
         takes_ms: 2800,
         steps: &[
             (0, 300, "transfer $a"),
@@ -272,7 +272,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // A node that has never had a log is to take the place of a member, and the leader is lost.
     Composition {
-        least: 5,
+        nodes_min: 5,
         takes_ms: 3400,
         steps: &[
             (0, 100, "compact all"),
@@ -286,7 +286,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     // hardly begins, and it campaigns with the longest log, whose end only it has, among nodes that
     // have dropped theirs.
     Composition {
-        least: 5,
+        nodes_min: 5,
         takes_ms: 3000,
         steps: &[
             (0, 300, "transfer $a"),
@@ -302,7 +302,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
     },
     // Followers have what the leader's own disk has not. It is back before anybody misses it.
     Composition {
-        least: 3,
+        nodes_min: 3,
         takes_ms: 2200,
         steps: &[
             (0, 700, "disk leader: slow-fsync 500ms"),
