@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
+use rand::{SeedableRng, rngs::ChaCha8Rng};
 
-use super::notation::{NotationError, nodes};
+use super::notation::{NotationError, name_set};
 use crate::{node::Node, text::spaced};
 
 /// The nodes a fault of nodes hits.
@@ -83,8 +83,7 @@ impl Targets {
             },
             Self::All => all().collect(),
             Self::One | Self::Minority | Self::Majority => {
-                let mut nodes: Vec<Node> = all().collect();
-                nodes.shuffle(&mut ChaCha8Rng::seed_from_u64(seed));
+                let nodes = Node::shuffled(count, &mut ChaCha8Rng::seed_from_u64(seed));
                 nodes.into_iter().take(self.most(count)).collect()
             }
         }
@@ -105,7 +104,7 @@ impl fmt::Display for Targets {
 pub(super) fn targets(text: &str, form: &'static str) -> Result<Targets, NotationError> {
     match WORDS.into_iter().find(|(word, _)| *word == text) {
         Some((_, targets)) => Ok(targets),
-        None => Ok(Targets::Nodes(nodes(text, form)?.into_iter().collect())),
+        None => name_set(text, form).map(Targets::Nodes),
     }
 }
 

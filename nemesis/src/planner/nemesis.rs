@@ -2,7 +2,7 @@
 //!
 //! `cargo fmt` does not look into the table.
 
-use std::{fmt, str::FromStr};
+use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
@@ -13,11 +13,11 @@ use crate::{
         clock::generators as clock,
         disk::generators as disk,
         generator::Generator,
-        packets::generators as packets,
+        packets::generators::{self as packets, effect},
         partition::generators as partition,
         process::{crash_loop, kill, kill_starting, memory, pause, slow_cpu, stop},
     },
-    text::stored_as_text,
+    text::{joined, named_enum, stored_as_text},
 };
 
 /// The first of the choices that draws a generator; those after it do so too.
@@ -43,22 +43,17 @@ macro_rules! nemeses {
         const GENERATORS: &[(Nemesis, Pool, Generator)] =
             &[$($($((Nemesis::$variant, Pool::$pool, $generator),)+)*)*];
 
-        /// A named way to break the cluster, as `--nemesis` takes it and `ordeal list` shows it.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-        #[serde(into = "String", try_from = "String")]
-        pub enum Nemesis {
-            $(#[doc = $description] $variant,)*
+        named_enum! {
+            /// A named way to break the cluster, as `--nemesis` and `ordeal list` have it.
+            #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+            #[derive(Serialize, Deserialize)]
+            #[serde(into = "String", try_from = "String")]
+            pub enum Nemesis {
+                $(#[doc = $description] $variant = $name,)*
+            }
         }
 
         impl Nemesis {
-            /// Every nemesis, in the order in which they are listed.
-            pub const ALL: [Nemesis; [$($name),*].len()] = [$(Self::$variant,)*];
-
-            /// Its name on the command line.
-            pub fn name(self) -> &'static str {
-                match self { $(Self::$variant => $name,)* }
-            }
-
             /// What it does, in one line.
             pub fn description(self) -> &'static str {
                 match self { $(Self::$variant => $description,)* }
@@ -122,17 +117,17 @@ nemeses! {
         "everybody who says that they lead, each cut off alone";
     Packet "packet" = of_class(FaultClass::Packet, Pool::Swarm),
         "what follows, but corrupt-deliver, in turn: slow, lossy, broken, reset, refused";
-    Delay "delay" Swarm[packets::DELAY], "packets arrive later, more or less";
-    Loss "loss" Swarm[packets::LOSS], "packets are lost";
-    Duplicate "duplicate" Swarm[packets::DUPLICATE], "packets arrive twice";
-    Reorder "reorder" Swarm[packets::REORDER], "packets overtake each other";
-    Corrupt "corrupt" Swarm[packets::CORRUPT], "packets arrive broken, and their checksum finds it";
+    Delay "delay" Swarm[effect!(Delay)], "packets arrive later, more or less";
+    Loss "loss" Swarm[effect!(Loss)], "packets are lost";
+    Duplicate "duplicate" Swarm[effect!(Duplicate)], "packets arrive twice";
+    Reorder "reorder" Swarm[effect!(Reorder)], "packets overtake each other";
+    Corrupt "corrupt" Swarm[effect!(Corrupt)], "packets arrive broken, and their checksum finds it";
     // TCP promises that payloads are not altered, so few clusters look for it.
-    CorruptDeliver "corrupt-deliver" Named[packets::CORRUPT_DELIVER],
+    CorruptDeliver "corrupt-deliver" Named[effect!(CorruptDeliver)],
         "payloads change on the way, unnoticed: beyond what TCP promises";
-    Reset "reset" Swarm[packets::RESET], "TCP connections are reset at both ends";
-    Refuse "refuse" Swarm[packets::REFUSE], "new TCP connections are refused, open ones go on";
-    Rate "rate" Swarm[packets::RATE], "packets wait for a slow line";
+    Reset "reset" Swarm[effect!(Reset)], "TCP connections are reset at both ends";
+    Refuse "refuse" Swarm[effect!(Refuse)], "new TCP connections are refused, open ones go on";
+    Rate "rate" Swarm[effect!(Rate)], "packets wait for a slow line";
     Flaky "flaky" Swarm[packets::FLAKY],
         "several effects on packets at once: delay, loss, duplicates, a slow line";
 
@@ -221,23 +216,13 @@ fn survivable() -> Vec<Generator> {
 
 /// A name that is no nemesis.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is no nemesis: use one of {list}", list = names())]
+#[error("`{0}` is no nemesis: use one of {list}", list = joined(Nemesis::ALL, ", "))]
 pub struct NemesisNameError(String);
-
-fn names() -> String {
-    Nemesis::ALL.map(Nemesis::name).join(", ")
-}
 
 impl Nemesis {
     /// Whether it is a choice of many kinds of faults, and the same without some of them.
     pub fn is_a_choice(self) -> bool {
         matches!(self, Self::Mixed | Self::Swarm | Self::FlipFlop)
-    }
-}
-
-impl fmt::Display for Nemesis {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
     }
 }
 

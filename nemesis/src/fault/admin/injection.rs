@@ -10,12 +10,12 @@ use rand::{SeedableRng, rngs::ChaCha8Rng, seq::IteratorRandom};
 use crate::{
     fault::{
         Addressee, AdminFault, Follower,
-        injection::{Abort, FaultResult, Injection},
+        injection::{Abort, FaultResult, Injection, each},
     },
     lever::{Admin, Order, OrderError, Standing},
     node::Node,
     proof::{Effect, LogKept, Proof},
-    text::spaced,
+    text::{joined, spaced},
 };
 
 /// Between two looks at who leads: each is a request to every node.
@@ -36,12 +36,9 @@ impl Injection<'_> {
     fn transfer(&mut self, to: Follower, asked: Addressee) -> FaultResult {
         let admin = self.admin()?;
         if asked == Addressee::Isolated {
-            let members: BTreeSet<Node> = Node::first(self.injector.nodes).collect();
-            let seed = self.seed_of(Node(0));
+            let (members, seed) = (self.first_members(), self.seed_of(Node(0)));
             let order = |leader| choose_other(to, leader, &members, seed).map(Order::Transfer);
-            let isolated = self.order_isolated_leader(admin, order)?;
-            let healed = isolated.is_healed;
-            return Ok((isolated.effect(None, None), healed));
+            return self.order_isolated_leader(admin, order);
         }
         let (leader, standing) = self.await_leader(admin)?;
         let seed = self.seed_of(leader);
@@ -95,7 +92,7 @@ impl Injection<'_> {
     ) -> FaultResult {
         let mut reply = admin.order(asked, order);
         // Whoever has just been started reads back its log first.
-        while reply.as_ref().is_err_and(OrderError::is_refusal) && !self.is_over_and_led() {
+        while reply.as_ref().is_err_and(OrderError::is_refusal) && !self.is_overdue() {
             self.wait_to_poll_after(POLL_INTERVAL);
             // Others may have held an election meanwhile, which proves nothing.
             if let Ok((leader, standing)) = self.leader_standing(admin) {
@@ -117,7 +114,7 @@ impl Injection<'_> {
             && *order == Order::Campaign
             && node != asked
             && !has_begun
-            && !self.is_over_and_led()
+            && !self.is_overdue()
         {
             match admin.order(asked, order) {
                 // It leads by now, or cannot be reached any more.
@@ -157,17 +154,11 @@ impl Injection<'_> {
                 let standing = admin.standing(*node).ok()?;
                 (standing.leads && standing.term > term).then_some((*node, standing.term))
             });
-            if leads.is_some() || self.is_over_and_led() {
+            if leads.is_some() || self.is_overdue() {
                 return leads;
             }
             self.wait_to_poll_after(POLL_INTERVAL);
         }
-    }
-
-    /// Whether somebody leads, with other voters than these.
-    pub(crate) fn has_other_voters(&self, admin: &dyn Admin, voters: &BTreeSet<Node>) -> bool {
-        self.leader_standing(admin)
-            .is_ok_and(|(_, standing)| standing.voters != *voters)
     }
 
     /// Whoever leads, and says so itself.
@@ -180,7 +171,7 @@ impl Injection<'_> {
                 Ok(found) => return Ok(found),
                 Err(why) => why.unwrap_or_else(Abort::no_leader),
             };
-            if self.is_over_and_led() {
+            if self.is_overdue() {
                 return Err(why);
             }
             self.wait_to_poll_after(POLL_INTERVAL);
@@ -190,20 +181,11 @@ impl Injection<'_> {
     /// Gives each node these orders, and sees what it keeps of its log then.
     fn cut_logs(&mut self, nodes: &BTreeSet<Node>, orders: &[Order]) -> FaultResult {
         let admin = self.admin()?;
-        let messages: Vec<String> = orders.iter().map(ToString::to_string).collect();
-        let what = format!("{} on {}", messages.join(" and "), spaced(nodes));
+        let what = format!("{} on {}", joined(orders, " and "), spaced(nodes));
         self.injecting_at(nodes, &what);
         self.mark_in_force();
-        let (mut kept, mut trouble) = (Vec::new(), Vec::new());
-        for node in nodes {
-            match cut_log(admin, *node, orders) {
-                Ok(log) => kept.push(log),
-                Err(error) => trouble.push(error),
-            }
-        }
-
-        let effect = log_effect(kept, &trouble);
-        self.hold(effect)
+        let (kept, errors) = each(nodes, |node| cut_log(admin, node, orders));
+        self.hold(log_effect(kept, &errors))
     }
 }
 
@@ -258,18 +240,16 @@ fn cut_log(admin: &dyn Admin, node: Node, orders: &[Order]) -> Result<LogKept, O
     })
 }
 
-fn log_effect(kept: Vec<LogKept>, trouble: &[OrderError]) -> Effect {
-    let messages: Vec<String> = trouble.iter().map(ToString::to_string).collect();
+fn log_effect(kept: Vec<LogKept>, errors: &[OrderError]) -> Effect {
+    let why = joined(errors, "; ");
     let moved = |log: &LogKept| log.first.0 != log.first.1 || log.snapshot.0 != log.snapshot.1;
     let has_moved = kept.iter().any(moved);
     let proof = Proof::Logs { nodes: kept };
-    match (has_moved, trouble.is_empty()) {
+    match (has_moved, errors.is_empty()) {
         (true, true) => Effect::Installed(proof),
-        (true, false) => Effect::Indeterminate(format!("{proof}; {}", messages.join("; "))),
+        (true, false) => Effect::Indeterminate(format!("{proof}; {why}")),
         (false, true) => Effect::NoEffect("no log keeps less than before".to_owned()),
-        (false, false) if trouble.iter().all(OrderError::is_refusal) => {
-            Effect::NoEffect(messages.join("; "))
-        }
-        (false, false) => Effect::Indeterminate(messages.join("; ")),
+        (false, false) if errors.iter().all(OrderError::is_refusal) => Effect::NoEffect(why),
+        (false, false) => Effect::Indeterminate(why),
     }
 }

@@ -30,25 +30,24 @@ fn an_hour_ahead(rig: &ProbeRig<'_>) -> ProbeResult {
     let mut command = command("date", &["+%s"]);
     command.log = format!("/proc/self/fd/{}", log.as_raw_fd()).into();
     let commands = BTreeMap::from([(N1, command)]);
-    let fittings = SpawnOptions {
+    let options = SpawnOptions {
         prepare: None,
         clocks: Some(Arc::clone(&clocks)),
     };
-    let processes = Processes::fitted(rig.switch, commands, |_| {}, &fittings);
+    let processes = Processes::fitted(rig.switch, commands, |_| {}, &options);
     let hour = Skew::Offset {
         ns: HOUR_S * 1_000_000_000,
     };
     for (skew, ahead_s) in [(Some(hour), HOUR_S), (None, 0)] {
-        let cannot = |error: &dyn std::error::Error| ProbeError::Failed(error.to_string());
-        clocks.set(N1, skew).map_err(|error| cannot(&error))?;
+        let set = clocks.set(N1, skew);
+        set.map_err(|error| ProbeError::Failed(error.to_string()))?;
         let before_s = now_s();
         processes.start(N1)?;
         // It ends by itself, which of a node would be a finding.
         let has_ended = || matches!(processes.state(N1), State::Died(_));
         rig.budget.until("`date` did not end", has_ended)?;
         let mut said = String::new();
-        let read = log.read_to_string(&mut said);
-        read.map_err(|error| cannot(&error))?;
+        log.read_to_string(&mut said)?;
         let told = said.trim().parse::<i64>();
         let told = told.map_err(|_| ProbeError::Failed(format!("`date +%s` printed `{said}`")))?;
         if !(before_s..=now_s()).contains(&(told - ahead_s)) {

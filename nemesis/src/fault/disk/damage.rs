@@ -9,7 +9,7 @@ use super::DamageFault;
 use crate::{
     disk::Disks,
     fault::Damage,
-    fault::injection::{Failures, FaultResult, Injection, at_least_one, each},
+    fault::injection::{Failures, FaultResult, Injection, at_least_one_ended, each},
     node::Node,
     process::{Lifecycle, State},
     proof::{Damaged, DamagedNode, Killed, Proof},
@@ -30,12 +30,11 @@ impl Injection<'_> {
         let what = format!("{damage} on the disk of {}", spaced(nodes));
         self.injecting_at(nodes, &what);
         let had_leader = self.injector.observer.leader().is_some();
-        let (killed, errors) = at_least_one(each(nodes, |node| processes.kill(node)))?;
-        let mut failures = Failures::of_kills(&errors);
+        let (killed, mut failures) = at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
         let mut done = self.damage_each(disks, killed, damage, &mut failures);
         self.mark_in_force();
         if had_leader {
-            self.stay_away(nodes);
+            self.await_catch_up(nodes);
         }
         for one in &done {
             match processes.start(one.killed.node) {
@@ -64,7 +63,7 @@ impl Injection<'_> {
 
     /// Who has forgotten what it had comes back when the others have a leader, and had the time to
     /// get from it what they lacked: see [`crate::planner::atlas`]. Not later than the fault heals.
-    fn stay_away(&self, nodes: &BTreeSet<Node>) {
+    fn await_catch_up(&self, nodes: &BTreeSet<Node>) {
         let gone = Instant::now();
         let leads = || {
             let leader = self.injector.observer.leader();

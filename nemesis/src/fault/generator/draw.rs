@@ -1,4 +1,4 @@
-//! What a generator draws with: the cluster as it is then, and the dice. First of all, nodes.
+//! What a generator draws with: the cluster as it is then, and the random generator.
 
 use std::collections::BTreeSet;
 
@@ -68,16 +68,9 @@ impl Draw<'_> {
         nodes[self.rng.random_range(0..nodes.len())]
     }
 
-    /// All nodes, in any order.
-    pub(crate) fn shuffled(&mut self) -> Vec<Node> {
-        let mut nodes: Vec<Node> = Node::first(self.view.count).collect();
-        nodes.shuffle(self.rng);
-        nodes
-    }
-
     /// Two random sides, the first of `size` nodes.
     pub(crate) fn split(&mut self, size: usize) -> (BTreeSet<Node>, BTreeSet<Node>) {
-        let nodes = self.shuffled();
+        let nodes = Node::shuffled(self.view.count, self.rng);
         let (left, right) = nodes.split_at(size);
         (
             left.iter().copied().collect(),
@@ -115,7 +108,7 @@ pub(crate) struct ClusterView {
     /// Whether no fault has a clock.
     pub(crate) clocks_are_right: bool,
     /// Whether every node can have had what the others have for a while.
-    pub(crate) is_level: bool,
+    pub(crate) all_caught_up: bool,
     /// Whether some node has forgotten what it had, and must not be left with others who never did.
     pub(crate) is_forgetting: bool,
 }

@@ -12,7 +12,7 @@ use crate::{
 /// What a fault came to, and whether nothing of it is left.
 pub(crate) type FaultResult = Result<(Effect, bool), Abort>;
 
-/// Why a fault ends before it is in force.
+/// Why a fault ends without a proof: it was not tried, or a lever failed.
 pub(crate) struct Abort {
     pub(crate) why: String,
     /// It was not tried; otherwise that cannot be said.
@@ -38,6 +38,14 @@ impl Abort {
         }
     }
 
+    /// A failure of which something may be left.
+    pub(crate) fn unhealed(why: String) -> Self {
+        Self {
+            healed: false,
+            ..Self::failed(why)
+        }
+    }
+
     pub(crate) fn no_leader() -> Self {
         Self::skipped("nobody was known to lead")
     }
@@ -55,21 +63,35 @@ impl Abort {
 }
 
 /// What was done to some nodes, and what went wrong at the others.
-type NodeResults<T> = (Vec<T>, Vec<ProcessError>);
+type NodeResults<T, E = ProcessError> = (Vec<T>, Vec<E>);
 
 /// Ends the fault unless it hit somebody.
-pub(crate) fn at_least_one<T>((done, errors): NodeResults<T>) -> Result<NodeResults<T>, Abort> {
+pub(crate) fn at_least_one<T>((done, errors): NodeResults<T>) -> Result<(Vec<T>, Failures), Abort> {
     match done.is_empty() {
         true => Err(Abort::nothing_done(&errors)),
-        false => Ok((done, errors)),
+        false => Ok((done, Failures::of(&errors))),
     }
 }
 
+/// The same where processes were to end: see [`is_late`].
+pub(crate) fn at_least_one_ended<T>(results: NodeResults<T>) -> Result<(Vec<T>, Failures), Abort> {
+    let healed = !results.1.iter().any(is_late);
+    let (ended, mut failures) = at_least_one(results).map_err(|abort| Abort { healed, ..abort })?;
+    failures.note_healed(healed);
+    Ok((ended, failures))
+}
+
+/// A process that did not go in time may go yet, and nobody would start it again: the fault is not
+/// healed.
+fn is_late(error: &ProcessError) -> bool {
+    matches!(error, ProcessError::Deadline { .. })
+}
+
 /// Does one thing to each node; what came of it, and what went wrong.
-pub(crate) fn each<T>(
+pub(crate) fn each<T, E>(
     nodes: &BTreeSet<Node>,
-    pull: impl FnMut(Node) -> Result<T, ProcessError>,
-) -> NodeResults<T> {
+    pull: impl FnMut(Node) -> Result<T, E>,
+) -> NodeResults<T, E> {
     split(nodes.iter().copied().map(pull))
 }
 
@@ -81,7 +103,7 @@ pub(crate) fn each_in_parallel<T: Send>(
     split(in_parallel(nodes, pull).into_values())
 }
 
-fn split<T>(results: impl Iterator<Item = Result<T, ProcessError>>) -> NodeResults<T> {
+fn split<T, E>(results: impl Iterator<Item = Result<T, E>>) -> NodeResults<T, E> {
     let (mut done, mut errors) = (Vec::new(), Vec::new());
     for result in results {
         match result {
@@ -101,20 +123,10 @@ pub(crate) struct Failures {
 }
 
 impl Failures {
-    pub(crate) fn of(errors: &[ProcessError]) -> Self {
+    pub(crate) fn of(errors: &[impl fmt::Display]) -> Self {
         Self {
             messages: errors.iter().map(ToString::to_string).collect(),
             is_unhealed: false,
-        }
-    }
-
-    /// The same of processes that were to end: one that did not go in time may go yet, and nobody
-    /// would start it again.
-    pub(crate) fn of_kills(errors: &[ProcessError]) -> Self {
-        let is_late = |error: &ProcessError| matches!(error, ProcessError::Deadline { .. });
-        Self {
-            is_unhealed: errors.iter().any(is_late),
-            ..Self::of(errors)
         }
     }
 
@@ -126,6 +138,12 @@ impl Failures {
     pub(crate) fn push_unhealed(&mut self, why: impl fmt::Display) {
         self.push(why);
         self.is_unhealed = true;
+    }
+
+    /// One of a process that was to end: see [`is_late`].
+    pub(crate) fn push_of_kill(&mut self, error: &ProcessError) {
+        self.push(error);
+        self.note_healed(!is_late(error));
     }
 
     /// Takes down whether one part of the fault is healed.

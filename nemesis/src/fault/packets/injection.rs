@@ -7,11 +7,12 @@ use crate::{
     fault::{
         PacketEffect,
         injection::{Abort, FaultResult, Injection},
-        partition::injection::{nodes, senders, unhealed},
+        partition::injection::{failed_heal, nodes, senders},
     },
     network::{Network, PacketSeed, ShapingId},
     node::{Edge, Node},
     proof::{Effect, Proof, Shaped},
+    text::joined,
 };
 
 /// How long connections are reset: each end has something to say within it, or to acknowledge.
@@ -33,23 +34,13 @@ impl Injection<'_> {
             &what,
         );
 
-        let id = match network.shape(edges, shaping, self.packet_seed()) {
-            Ok(id) => id,
-            Err(error) => {
-                let heal = |id| network.unshape(ShapingId(id)).map(drop);
-                return self.half(&format!("shaping failed: {error}"), &error, heal);
-            }
-        };
+        let heal = |id| network.unshape(ShapingId(id)).map(drop);
+        let id = network.shape(edges, shaping, self.packet_seed());
+        let id = id.map_err(|error| self.failed_install("shaping", &error, heal))?;
         self.mark_in_force();
         self.await_effects(network, id, edges);
         self.await_healing();
-        let shaped = match network.unshape(id) {
-            Ok(shaped) => shaped,
-            Err(error) => {
-                let (why, healed) = unhealed(&error);
-                return Ok((Effect::Indeterminate(why), healed));
-            }
-        };
+        let shaped = network.unshape(id).map_err(|error| failed_heal(&error))?;
         let healed = !network.shapings().contains(&id);
         if let Some(why) = unproven(&shaped) {
             return Ok((Effect::NoEffect(why), healed));
@@ -103,16 +94,7 @@ impl Injection<'_> {
 
 /// Why these counts prove nothing, if so: a fault that was to do two things has to do both.
 fn unproven(shaped: &Shaped) -> Option<String> {
-    let missing: Vec<&str> = shaped
-        .missing()
-        .into_iter()
-        .map(PacketEffect::name)
-        .collect();
-    if missing.is_empty() {
-        return None;
-    }
-    Some(format!(
-        "no packet met with {} while it was there ({shaped})",
-        missing.join(", nor with ")
-    ))
+    let missing = joined(shaped.missing(), ", nor with ");
+    (!missing.is_empty())
+        .then(|| format!("no packet met with {missing} while it was there ({shaped})"))
 }
