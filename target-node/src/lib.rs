@@ -6,6 +6,7 @@ mod console;
 mod driver;
 mod failpoint;
 mod failure;
+mod invariant;
 mod machine;
 mod node;
 mod peer;

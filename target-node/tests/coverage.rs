@@ -78,7 +78,7 @@ fn every_rule_is_there_once_with_its_place_and_its_evidence() {
 #[test]
 fn what_a_rule_names_exists() {
     let simulated = simulated_invariants();
-    let audited = read("src/trace/audit/invariant.rs");
+    let audited = read("src/invariant.rs");
     for rule in rules() {
         let summary = &rule.summary;
         for name in names(&rule.enforced_in) {

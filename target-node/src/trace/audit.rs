@@ -9,17 +9,16 @@ mod activity;
 pub(crate) mod clients;
 mod elections;
 mod files;
-mod invariant;
-mod lapse;
+mod finding;
 mod node;
-mod rule;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use activity::Activity;
 pub use files::{TraceError, Traces};
-pub use invariant::{Invariant, Violation};
-pub use rule::{Finding, Rule};
+pub use finding::{Finding, Violation};
+
+pub use crate::invariant::{Invariant, Rule};
 
 use clients::ClientAudit;
 use node::NodeTrace;
@@ -304,7 +303,7 @@ impl Auditor {
                 term,
                 index: matched.unwrap_or(0),
             };
-            return self.find(record, lapse::invariant(kind), lapse.to_string());
+            return self.find(record, kind.invariant(), lapse.to_string());
         }
         if clients::KINDS.contains(&kind) {
             return self.answer(record, to, kind, LogId::new(term, matched.unwrap_or(0)));
