@@ -9,56 +9,12 @@ use super::members::Members;
 /// (joint consensus, Raft paper section 6).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Quorum {
-    incoming: Majority,
-    outgoing: Option<Majority>,
+    /// The voters, and behind them the outgoing ones of a joint configuration.
+    halves: Vec<BTreeSet<NodeId>>,
 }
 
-impl Quorum {
-    pub(super) fn new(members: &Members) -> Self {
-        let outgoing = members.is_joint().then(|| members.outgoing.clone());
-        Self {
-            incoming: Majority::new(members.voters.clone()),
-            outgoing: outgoing.map(Majority::new),
-        }
-    }
-
-    fn halves(&self) -> impl Iterator<Item = &Majority> {
-        [&self.incoming].into_iter().chain(&self.outgoing)
-    }
-
-    /// True where those decide who have the property.
-    pub(super) fn has(&self, property: impl Fn(NodeId) -> bool) -> bool {
-        self.halves().all(|half| half.has(&property))
-    }
-
-    /// How an election stands: lost in one half is lost.
-    pub(super) fn tally(&self, votes: &BTreeMap<NodeId, bool>) -> Tally {
-        let tallies = self.halves().map(|half| half.tally(votes));
-        tallies.max().unwrap_or(Tally::Open)
-    }
-
-    /// The highest value that all who must have reached: see [`Majority::agreed`].
-    pub(super) fn agreed(&self, reached: impl Fn(NodeId) -> u64) -> u64 {
-        let values = self.halves().map(|half| half.agreed(&reached));
-        values.min().unwrap_or(0)
-    }
-
-    /// The same of one less than must have: only a seeded defect asks for it.
-    pub(super) fn agreed_by_half(&self, reached: impl Fn(NodeId) -> u64) -> u64 {
-        let halves = self.halves();
-        let values = halves.map(|half| half.reached_by(half.threshold() - 1, &reached));
-        values.min().unwrap_or(0)
-    }
-}
-
-/// The voters, more than half of whom decide.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Majority {
-    voters: BTreeSet<NodeId>,
-}
-
-/// How an election stands; of two halves the later one here decides.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// How an election stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tally {
     /// A majority said yes.
     Won,
@@ -68,25 +24,25 @@ pub(super) enum Tally {
     Lost,
 }
 
-impl Majority {
-    /// The majority of these voters.
-    fn new(voters: BTreeSet<NodeId>) -> Self {
-        Self { voters }
+/// How many of so many voters make a majority: of 4 it is 3, of 5 also 3.
+fn threshold(voters: usize) -> usize {
+    voters / 2 + 1
+}
+
+impl Quorum {
+    pub(super) fn new(members: &Members) -> Self {
+        let mut halves = vec![members.voters.clone()];
+        halves.extend(members.is_joint().then(|| members.outgoing.clone()));
+        Self { halves }
     }
 
-    /// How many make a majority: for 4 it is 3, for 5 also 3.
-    fn threshold(&self) -> usize {
-        self.voters.len() / 2 + 1
+    /// True where a majority of each half has the property.
+    pub(super) fn has(&self, property: impl Fn(NodeId) -> bool) -> bool {
+        self.agreed(|id| u64::from(property(id))) > 0
     }
 
-    /// True where a majority has the property.
-    fn has(&self, property: impl Fn(NodeId) -> bool) -> bool {
-        let count = self.voters.iter().filter(|&&id| property(id)).count();
-        count >= self.threshold()
-    }
-
-    /// How an election stands; votes of strangers do not count.
-    fn tally(&self, votes: &BTreeMap<NodeId, bool>) -> Tally {
+    /// How an election stands: lost in one half is lost. Votes of strangers do not count.
+    pub(super) fn tally(&self, votes: &BTreeMap<NodeId, bool>) -> Tally {
         if self.has(|id| votes.get(&id) == Some(&true)) {
             Tally::Won
         } else if !self.has(|id| votes.get(&id) != Some(&false)) {
@@ -96,22 +52,31 @@ impl Majority {
         }
     }
 
-    /// The highest value that a majority has reached, where `reached` tells each voter's.
+    /// The highest value that a majority of each half has reached, where `reached` tells each
+    /// voter's.
     ///
     /// ```text
     /// reached   9  7  7  4  2      5 voters, threshold 3
     /// sorted    ^  ^  ^            the third from the top: three have 7 or more
     /// ```
-    fn agreed(&self, reached: impl Fn(NodeId) -> u64) -> u64 {
-        self.reached_by(self.threshold(), reached)
+    pub(super) fn agreed(&self, reached: impl Fn(NodeId) -> u64) -> u64 {
+        self.reached_by(threshold, reached)
     }
 
-    /// The highest value that so many have reached.
-    fn reached_by(&self, count: usize, reached: impl Fn(NodeId) -> u64) -> u64 {
-        let mut values: Vec<u64> = self.voters.iter().map(|&id| reached(id)).collect();
-        values.sort_unstable_by(|a, b| b.cmp(a));
-        let place = count.max(1) - 1;
-        values.get(place).copied().unwrap_or(0)
+    /// The same of one less than a majority: only a seeded defect asks for it.
+    pub(super) fn agreed_by_half(&self, reached: impl Fn(NodeId) -> u64) -> u64 {
+        self.reached_by(|voters| threshold(voters) - 1, reached)
+    }
+
+    /// The highest value that `count(size)` voters of each half have reached.
+    fn reached_by(&self, count: impl Fn(usize) -> usize, reached: impl Fn(NodeId) -> u64) -> u64 {
+        let of_half = |half: &BTreeSet<NodeId>| {
+            let mut values: Vec<u64> = half.iter().map(|&id| reached(id)).collect();
+            values.sort_unstable_by(|a, b| b.cmp(a));
+            let place = count(half.len()).max(1) - 1;
+            values.get(place).copied().unwrap_or(0)
+        };
+        self.halves.iter().map(of_half).min().unwrap_or(0)
     }
 }
 
@@ -121,8 +86,8 @@ mod tests {
 
     use super::*;
 
-    fn majority(n: u64) -> Majority {
-        Majority::new((1..=n).collect())
+    fn majority(n: u64) -> Quorum {
+        Quorum::new(&Members::of((1..=n).collect()))
     }
 
     #[test]
@@ -173,8 +138,8 @@ mod tests {
             let reached = |id: NodeId| values[usize::try_from(id).unwrap() - 1];
             let holders = |floor: u64| values.iter().filter(|&&value| value >= floor).count();
             let agreed = majority.agreed(reached);
-            prop_assert!(holders(agreed) >= majority.threshold());
-            prop_assert!(holders(agreed + 1) < majority.threshold());
+            prop_assert!(holders(agreed) >= threshold(values.len()));
+            prop_assert!(holders(agreed + 1) < threshold(values.len()));
         }
     }
 }
