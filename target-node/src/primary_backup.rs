@@ -273,20 +273,10 @@ impl PrimaryBackup {
         self.advance_commit();
         self.flush_reads();
         self.flush_appends();
-        self.output.batch = self.log.take_batch(self.hard_state);
-        self.output.barrier = self.log.durability.last_batch();
-        // Committed first: it may find that the state has to be rebuilt.
-        self.output.committed = self.take_committed();
+        self.log.take_batch(self.hard_state, &mut self.output);
+        self.log.take_committed(self.durable(), &mut self.output);
         self.output.reads = self.reads.take_ready(self.readable());
         mem::take(&mut self.output)
-    }
-
-    /// What may be applied now: committed, and on this node's own disk.
-    fn take_committed(&mut self) -> Vec<Entry> {
-        let durable = self.log.durability.durable();
-        let (entries, needs_rebuild) = self.log.take_committed(durable);
-        self.output.rebuild |= needs_rebuild;
-        entries
     }
 
     /// Up to where the state may be shown as this epoch's: what a backup has applied of another

@@ -365,10 +365,8 @@ impl Raft {
         self.flush_appends();
         self.flush_transfer();
         self.retire();
-        self.output.batch = self.log.take_batch(self.hard_state);
-        self.output.barrier = self.log.durability.last_batch();
-        // Committed first: it may find that the state has to be rebuilt.
-        self.output.committed = self.take_committed();
+        self.log.take_batch(self.hard_state, &mut self.output);
+        self.take_committed();
         self.answer_logged();
         self.output.reads = self.reads.take_ready(self.readable());
     }

@@ -55,22 +55,10 @@ impl PrimaryBackup {
                 continue;
             }
             if entry.id.index <= self.log.last().index {
-                self.truncate(entry.id.index);
+                self.log.truncate_from(entry.id.index, &mut self.output);
             }
             self.log.push(entry);
         }
-    }
-
-    /// Drops a tail. Where some of it was applied, the state is built again from the rest.
-    fn truncate(&mut self, from: Index) {
-        let last = self.log.last();
-        self.record(Event::Truncated { from, last });
-        self.log.commit = self.log.commit.min(from - 1);
-        if from <= self.log.applied {
-            self.log.applied = self.snapshot_index();
-            self.output.rebuild = true;
-        }
-        self.log.truncate_from(from);
     }
 
     /// What the primary has committed, as far as this log is known to be the primary's.

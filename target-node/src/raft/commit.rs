@@ -1,7 +1,7 @@
 //! Commitment: when an entry is safe for ever (Raft paper sections 5.3 and 5.4.2).
 
 use super::Raft;
-use super::entry::{Entry, Index, LogId};
+use super::entry::{Index, LogId};
 use super::role::{Role, State};
 use crate::defect::SeededDefect;
 
@@ -88,15 +88,13 @@ impl Raft {
         self.log.term_at(self.log.commit) == Some(self.term())
     }
 
-    /// What may be applied now: committed, and on this node's own disk.
-    pub(super) fn take_committed(&mut self) -> Vec<Entry> {
+    /// Hands out what may be applied now: committed, and on this node's own disk.
+    pub(super) fn take_committed(&mut self) {
         let durable = match self.carries(SeededDefect::ApplyBeforePersist) {
             true => self.log.last().index,
             false => self.log.durability.durable(),
         };
-        let (entries, needs_rebuild) = self.log.take_committed(durable);
-        self.output.rebuild |= needs_rebuild;
+        self.log.take_committed(durable, &mut self.output);
         self.note_applied();
-        entries
     }
 }

@@ -9,7 +9,7 @@
 use super::durability::Durability;
 use super::entry::{Entry, HardState, Index, LogId, Opaque, Term};
 use super::members::Members;
-use super::output::Batch;
+use super::output::{Event, Output};
 use super::snapshot::{Recovered, Snapshot};
 
 /// A contiguous run of entries behind a base, which a snapshot covers.
@@ -86,28 +86,28 @@ impl Log {
         self.compact_to(covered.saturating_sub(kept));
     }
 
-    /// What has to be made durable now, if anything.
-    pub(crate) fn take_batch(&mut self, hard_state: HardState) -> Option<Batch> {
+    /// Puts into an output what has to be made durable now, if anything, and the barrier.
+    pub(crate) fn take_batch<M>(&mut self, hard_state: HardState, output: &mut Output<M>) {
         let last = self.last().index;
         let append = self.range(self.durability.submitted() + 1, last).to_vec();
-        self.durability.hand_out(last, append, hard_state)
+        output.batch = self.durability.hand_out(last, append, hard_state);
+        output.barrier = self.durability.last_batch();
     }
 
-    /// What may be applied now: committed, and among the entries up to `durable`. True where the
-    /// state has to be built again first, from the snapshot that came in place of the log; nothing
-    /// until that is durable.
-    pub(crate) fn take_committed(&mut self, durable: Index) -> (Vec<Entry>, bool) {
+    /// Puts into an output what may be applied now: committed, and among the entries up to
+    /// `durable`. Where a snapshot came in place of the log, that is nothing until the snapshot is
+    /// durable, and then the state has to be built again from it first.
+    pub(crate) fn take_committed<M>(&mut self, durable: Index, output: &mut Output<M>) {
         let upto = self.commit.min(durable);
-        let is_replaced = self.applied < self.base.index;
-        if is_replaced {
+        if self.applied < self.base.index {
             if upto < self.snapshot_index() {
-                return (Vec::new(), false);
+                return;
             }
             self.applied = self.snapshot_index();
+            output.rebuild = true;
         }
-        let entries = self.range(self.applied + 1, upto).to_vec();
+        output.committed = self.range(self.applied + 1, upto).to_vec();
         self.applied = self.applied.max(upto);
-        (entries, is_replaced)
     }
 
     /// Where the entry of an index above the base stands in the vector.
@@ -164,15 +164,11 @@ impl Log {
     /// `first` is beyond `last` or beyond the log.
     pub(crate) fn range(&self, first: Index, last: Index) -> &[Entry] {
         let last = last.min(self.last().index);
-        let first = if first == 0 {
-            0
-        } else {
-            first.max(self.base.index + 1)
-        };
-        if first == 0 || first > last {
+        let kept = first.max(self.base.index + 1);
+        if first == 0 || kept > last {
             return &[];
         }
-        &self.entries[self.place(first)..=self.place(last)]
+        &self.entries[self.place(kept)..=self.place(last)]
     }
 
     /// A prefix of what lies behind `prev`, with at least one entry if there is any, and no more
@@ -197,10 +193,23 @@ impl Log {
         self.entries.push(entry);
     }
 
-    /// Drops the entry at `first` and all behind it.
-    pub(crate) fn truncate_from(&mut self, first: Index) {
-        self.entries.truncate(self.place(first));
-        self.durability.truncated(first);
+    /// Drops the entry at `from` and all behind it.
+    ///
+    /// Some of that may be committed: after a promotion in a weak mode, or where Raft bears a
+    /// breach, as with a seeded defect. The state is what the log says, so it is then built again
+    /// from what is left, as after a restart.
+    pub(crate) fn truncate_from<M>(&mut self, from: Index, output: &mut Output<M>) {
+        let last = self.last();
+        output.events.push(Event::Truncated { from, last });
+        self.commit = self.commit.min(from - 1);
+        if from <= self.snapshot_index() {
+            self.applied = self.applied.min(from - 1);
+        } else if from <= self.applied {
+            self.applied = self.snapshot_index();
+            output.rebuild = true;
+        }
+        self.entries.truncate(self.place(from));
+        self.durability.truncated(from);
     }
 
     /// The highest entry at or below `at.index` whose term is not above `at.term`.

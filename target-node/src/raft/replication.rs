@@ -8,7 +8,6 @@ use super::breach::Breach;
 use super::entry::{Entry, Index, LogId, NodeId, Payload};
 use super::membership::RemovedPeers;
 use super::message::{AppendOutcome, Body};
-use super::output::Event;
 use super::progress::Progress;
 use super::read::LeaderReads;
 use super::role::State;
@@ -299,12 +298,7 @@ impl Raft {
     }
 
     fn truncate(&mut self, from: Index) {
-        self.forget_committed(from);
-        self.record(Event::Truncated {
-            from,
-            last: self.log.last(),
-        });
-        self.log.truncate_from(from);
+        self.log.truncate_from(from, &mut self.output);
         self.note_truncated(from);
         // What was taken since the last output is on no disk yet, and will never be. The leader who
         // sent it is deposed, so nobody waits for the answer.
@@ -314,19 +308,6 @@ impl Raft {
                 Body::AppendResponse(AppendOutcome::Accepted { matched }) => matched < from,
                 _ => true,
             });
-    }
-
-    /// Only where a node [bears](Raft::bears) it, as with a seeded defect: what was committed from
-    /// `from` on is gone. The state is what the log says, so it is built again from what is left,
-    /// as after a restart.
-    fn forget_committed(&mut self, from: Index) {
-        self.log.commit = self.log.commit.min(from - 1);
-        if from <= self.snapshot_index() {
-            self.log.applied = self.log.applied.min(from - 1);
-        } else if from <= self.log.applied {
-            self.log.applied = self.snapshot_index();
-            self.output.rebuild = true;
-        }
     }
 
     pub(super) fn handle_heartbeat(&mut self, leader: NodeId, commit: Index, round: u64) {
