@@ -77,7 +77,7 @@ use monitor::{Input, Monitor};
 use quorum::Quorum;
 use read_round::LocalReads;
 use role::State;
-use snapshot::{PartialSnapshot, SnapshotChunk};
+use snapshot::PartialSnapshot;
 use timer::ElectionTimer;
 
 /// One node's part in the consensus.
@@ -274,25 +274,24 @@ impl Raft {
                 offset,
                 chunk,
             } => {
-                let chunk = SnapshotChunk {
+                let part = Snapshot {
+                    last,
                     members,
-                    total,
-                    offset,
-                    bytes: chunk,
+                    state: chunk,
                 };
-                self.handle_snapshot(from, last, chunk);
+                self.handle_snapshot(from, part, offset, total);
             }
             Body::SnapshotResponse { last, received } => {
-                self.handle_snapshot_response(from, last, received);
+                if let Some(progress) = self.progress_of(from) {
+                    progress.received(last, received);
+                }
             }
             Body::TimeoutNow => self.take_over(),
             Body::AppendResponse(outcome) => self.handle_append_response(from, outcome),
             Body::Heartbeat { commit, round } => self.handle_heartbeat(from, commit, round),
             Body::HeartbeatResponse { round } => self.handle_heartbeat_response(from, round),
             Body::ReadIndex { read, mode } => self.handle_read_index(from, read, mode),
-            Body::ReadIndexResponse { read, index } => {
-                self.handle_read_index_response(read, index);
-            }
+            Body::ReadIndexResponse { read, index } => self.reads.answered(read, index),
         }
     }
 

@@ -23,20 +23,8 @@ use super::entry::{LogId, NodeId, Payload, Term};
 use super::message::{Body, Message};
 use super::output::{BatchId, Event};
 use super::quorum::Tally;
-use super::replication::Leader;
 use super::role::{Role, State};
 use crate::defect::SeededDefect;
-
-/// What kind of election a node begins.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Campaign {
-    /// Asks first, with no term raised.
-    PreElection,
-    /// Raises the term, and asks for votes.
-    Election,
-    /// The same, because the leader wants it: also of those who hear the leader.
-    Transfer,
-}
 
 /// What a node keeps that asks whether it could win.
 #[derive(Debug)]
@@ -71,10 +59,10 @@ impl Raft {
         if self.role() == Role::Leader {
             return;
         }
-        self.begin(match asks_first {
-            true => Campaign::PreElection,
-            false => Campaign::Election,
-        });
+        match asks_first {
+            true => self.ask_for_pre_votes(),
+            false => self.ask_for_votes(false),
+        }
     }
 
     /// Stops to lead, as if no majority had been heard; false where this node does not lead.
@@ -91,26 +79,22 @@ impl Raft {
     pub(super) fn take_over(&mut self) {
         self.timer.promised = 0;
         if self.is_promotable() {
-            self.begin(Campaign::Transfer);
+            self.ask_for_votes(true);
         }
     }
 
-    fn begin(&mut self, campaign: Campaign) {
+    /// Whoever campaigns knows no leader, and waits anew.
+    fn begin_campaign(&mut self, state: State) {
+        self.state = state;
         self.leader = None;
         self.restart_timer();
-        match campaign {
-            Campaign::PreElection => self.ask_for_pre_votes(),
-            Campaign::Election => self.ask_for_votes(false),
-            Campaign::Transfer => self.ask_for_votes(true),
-        }
     }
 
-    /// The node's own pre-vote is a matter of course, and promises nothing that a disk would have
-    /// to keep.
+    /// Asks first, with no term raised. The node's own pre-vote is a matter of course, and promises
+    /// nothing that a disk would have to keep.
     fn ask_for_pre_votes(&mut self) {
-        self.state = State::PreCandidate(PreCandidate {
-            votes: BTreeMap::from([(self.config.id, true)]),
-        });
+        let votes = BTreeMap::from([(self.config.id, true)]);
+        self.begin_campaign(State::PreCandidate(PreCandidate { votes }));
         let campaign = self.term() + 1;
         let last = self.log.last();
         self.record(Event::PreCampaigned { campaign, last });
@@ -125,14 +109,14 @@ impl Raft {
         self.count_pre_votes();
     }
 
+    /// Raises the term, and asks for votes. In a transfer the leader wants it: then also those
+    /// answer who hear the leader.
     fn ask_for_votes(&mut self, is_transfer: bool) {
         self.hard_state.term += 1;
         self.hard_state.vote = Some(self.config.id);
         let ballot = self.log.durability.next_batch();
-        self.state = State::Candidate(Candidate {
-            votes: BTreeMap::new(),
-            ballot,
-        });
+        let votes = BTreeMap::new();
+        self.begin_campaign(State::Candidate(Candidate { votes, ballot }));
         let last = self.log.last();
         self.record(Event::Campaigned {
             term: self.term(),
@@ -229,7 +213,7 @@ impl Raft {
     /// new timeout, one that cannot win, asks others only and has no pre-vote may be ahead again.
     fn ask_again(&mut self) {
         if self.is_promotable() {
-            self.begin(Campaign::PreElection);
+            self.ask_for_pre_votes();
         }
     }
 
@@ -255,7 +239,7 @@ impl Raft {
             return;
         };
         match self.quorum.tally(&candidate.votes) {
-            Tally::Won => self.begin(Campaign::Election),
+            Tally::Won => self.ask_for_votes(false),
             Tally::Lost => self.become_follower(self.term()),
             Tally::Open => {}
         }
@@ -386,7 +370,7 @@ impl Raft {
         });
         self.leader = Some(self.config.id);
         self.quiet_timer();
-        let mut leader = Leader::new(self.listeners(), last.index);
+        let mut leader = self.new_leader();
         leader.reads.adopt(self.config.id, &self.reads);
         self.state = State::Leader(Box::new(leader));
         self.push(Payload::Noop);

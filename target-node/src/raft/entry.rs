@@ -96,10 +96,6 @@ impl<'de> Deserialize<'de> for Opaque {
             fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<Opaque, E> {
                 Ok(Opaque::from(bytes))
             }
-
-            fn visit_byte_buf<E: de::Error>(self, bytes: Vec<u8>) -> Result<Opaque, E> {
-                Ok(Opaque::from(bytes))
-            }
         }
         deserializer.deserialize_bytes(Bytes)
     }

@@ -18,7 +18,7 @@
 //! entry of its own term: else a change that a predecessor began may be committed behind its back,
 //! and two majorities decide that share no node (Ongaro, raft-dev, 2015).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::Raft;
 use super::change::Effect;
@@ -28,8 +28,8 @@ use super::message::{Body, Message};
 use super::output::Event;
 use super::progress::Progress;
 use super::quorum::Quorum;
+use super::replication::Leader;
 use super::role::{Role, State};
-use super::unsound;
 use crate::defect::{Defects, SeededDefect};
 
 /// The configurations of a log: the last one that is settled, and those in the log behind it.
@@ -65,8 +65,10 @@ impl Membership {
 
     /// As a node with these defects reads it back.
     pub(super) fn restored(mut self, defects: Defects) -> Self {
-        for (_, members) in &mut self.logged {
-            unsound::restored(defects, members);
+        if defects.carries(SeededDefect::JointLostOnRestart) {
+            for (_, members) in &mut self.logged {
+                members.outgoing.clear();
+            }
         }
         self
     }
@@ -133,9 +135,6 @@ impl Membership {
         logged.chain([&self.base]).flat_map(Members::all).collect()
     }
 }
-
-/// What a leader keeps about nodes that it no longer needs, but that should hear of it.
-pub(super) type RemovedPeers = BTreeMap<NodeId, u32>;
 
 impl Raft {
     /// True where a node that takes no part any more answers or asks a leader. It still gets the
@@ -268,16 +267,25 @@ impl Raft {
         self.advance_commit();
     }
 
-    /// Whom a new leader talks to, and for how long to those who are out already: they may not
-    /// know.
-    pub(super) fn listeners(&self) -> (BTreeSet<NodeId>, RemovedPeers) {
-        let (id, patience) = (self.config.id, 2 * self.config.election_ticks);
-        let members = self.members();
-        let everyone = self.membership.remembered().into_iter();
-        let everyone: BTreeSet<NodeId> = everyone.filter(|&peer| peer != id).collect();
-        let departing = everyone.iter().filter(|&&peer| !members.contains(peer));
-        let departing = departing.map(|&peer| (peer, patience)).collect();
-        (everyone, departing)
+    /// What a new leader begins with. It talks to everyone whom it remembers, and for a while to
+    /// those who are out already: they may not know.
+    pub(super) fn new_leader(&self) -> Leader {
+        let (id, last) = (self.config.id, self.log.last().index);
+        let mut leader = Leader::default();
+        for peer in self
+            .membership
+            .remembered()
+            .into_iter()
+            .filter(|&peer| peer != id)
+        {
+            leader.progress.insert(peer, Progress::new(last));
+            if !self.members().contains(peer) {
+                leader
+                    .departing
+                    .insert(peer, 2 * self.config.election_ticks);
+            }
+        }
+        leader
     }
 
     /// Those who are out hear of it for two election timeouts after it is committed.

@@ -209,10 +209,6 @@ impl Raft {
         }
     }
 
-    pub(super) fn handle_read_index_response(&mut self, read: u64, index: Index) {
-        self.reads.answered(read, index);
-    }
-
     /// Begins a round for all reads that came since the last output, and answers those whose
     /// round is confirmed. No round begins before the leader's own commit index can be trusted.
     pub(super) fn flush_reads(&mut self) {

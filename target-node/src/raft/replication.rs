@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Raft;
 use super::breach::Breach;
 use super::entry::{Entry, Index, LogId, NodeId, Payload};
-use super::membership::RemovedPeers;
 use super::message::{AppendOutcome, Body};
 use super::progress::Progress;
 use super::read::LeaderReads;
@@ -15,7 +14,7 @@ use super::transfer::Transfer;
 use crate::defect::SeededDefect;
 
 /// What a leader keeps.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Leader {
     /// The progress of everyone else who gets the log.
     pub(super) progress: BTreeMap<NodeId, Progress>,
@@ -28,24 +27,7 @@ pub(super) struct Leader {
     /// To whom it is handing over.
     pub(super) transfer: Option<Transfer>,
     /// Who is out of the configuration, and for how many ticks yet it gets the log all the same.
-    pub(super) departing: RemovedPeers,
-}
-
-impl Leader {
-    pub(super) fn new(listeners: (BTreeSet<NodeId>, RemovedPeers), last: Index) -> Self {
-        let (listeners, departing) = listeners;
-        Self {
-            departing,
-            progress: listeners
-                .into_iter()
-                .map(|peer| (peer, Progress::new(last)))
-                .collect(),
-            heartbeat_elapsed: 0,
-            reads: LeaderReads::default(),
-            heard: BTreeSet::new(),
-            transfer: None,
-        }
-    }
+    pub(super) departing: BTreeMap<NodeId, u32>,
 }
 
 // The leader's side.

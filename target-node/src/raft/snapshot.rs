@@ -163,26 +163,28 @@ impl Raft {
         self.log.base()
     }
 
-    pub(super) fn handle_snapshot(&mut self, leader: NodeId, last: LogId, chunk: SnapshotChunk) {
+    /// A chunk of the leader's snapshot: `part.state` is what stands at `offset` of `total` bytes.
+    pub(super) fn handle_snapshot(
+        &mut self,
+        leader: NodeId,
+        part: Snapshot,
+        offset: u64,
+        total: u64,
+    ) {
+        let last = part.last;
         if last.index <= self.log.commit {
             self.partial_snapshot = PartialSnapshot::default();
             return self.accept(leader, self.log.commit);
         }
-        let term = self.term();
-        let mut received = self.partial_snapshot.resume(term, last);
-        let is_next = chunk.offset == received;
-        if is_next || self.carries(SeededDefect::ChunksAsTheyCome) {
-            received = self.partial_snapshot.push(&chunk.bytes);
+        let mut received = self.partial_snapshot.resume(self.hard_state.term, last);
+        if offset == received || self.carries(SeededDefect::ChunksAsTheyCome) {
+            received = self.partial_snapshot.push(&part.state);
         }
-        if received < chunk.total {
+        if received < total {
             return self.say(leader, Body::SnapshotResponse { last, received });
         }
         let state = self.partial_snapshot.take();
-        self.install(Snapshot {
-            last,
-            members: chunk.members,
-            state,
-        });
+        self.install(Snapshot { state, ..part });
         self.accept(leader, last.index);
     }
 
@@ -204,27 +206,6 @@ impl Raft {
         self.log.replace(snapshot, self.log.commit);
         self.note_installed(members, last.index);
     }
-
-    /// What a leader takes from an answer to a chunk.
-    pub(super) fn handle_snapshot_response(
-        &mut self,
-        follower: NodeId,
-        last: LogId,
-        received: u64,
-    ) {
-        if let Some(progress) = self.progress_of(follower) {
-            progress.received(last, received);
-        }
-    }
-}
-
-/// One chunk of a snapshot.
-#[derive(Debug)]
-pub(super) struct SnapshotChunk {
-    pub(super) members: Members,
-    pub(super) total: u64,
-    pub(super) offset: u64,
-    pub(super) bytes: Opaque,
 }
 
 #[cfg(test)]

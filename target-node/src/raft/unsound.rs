@@ -28,13 +28,6 @@ pub(super) fn remembered(defects: Defects, state: HardState, last: Term) -> Hard
     }
 }
 
-/// The configuration that a restarted node makes of a stored one.
-pub(super) fn restored(defects: Defects, members: &mut Members) {
-    if defects.carries(SeededDefect::JointLostOnRestart) {
-        members.outgoing.clear();
-    }
-}
-
 impl Raft {
     /// Whether this defect is switched on.
     pub(super) fn carries(&self, defect: SeededDefect) -> bool {
