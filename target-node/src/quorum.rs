@@ -54,7 +54,8 @@ pub use message::{Body, Message};
 pub use output::{Answer, Decision, Output, Stage};
 pub use register::{Register, Stamp};
 
-use crate::raft::{BatchId, Entry, HardState, Index, LogId, NodeId, Recovered, Snapshot};
+use crate::raft::durability::Durability;
+use crate::raft::{BatchId, Entry, Index, NodeId, Recovered};
 use coordinator::Operation;
 
 /// One node: a replica of registers, and a coordinator of what its clients ask.
@@ -68,15 +69,12 @@ pub struct Quorum {
     counter: u64,
     /// Where the log on this node's disk ends, once all that was handed out is there.
     last: Index,
-    snapshot: LogId,
-    /// To be handed out with the next batch.
-    next_snapshot: Option<Snapshot>,
+    /// The last entry in the newest snapshot that was handed out.
+    snapshot_index: Index,
     /// A snapshot is to be taken however little has changed since the last one.
     wants_snapshot: bool,
     appended: Vec<Entry>,
-    hard_state: HardState,
-    last_batch: BatchId,
-    durable: BatchId,
+    durability: Durability,
     /// Promises of this node to itself, each with the batch that must be durable first.
     own_promises: VecDeque<(BatchId, Message)>,
     output: Output,
@@ -94,22 +92,17 @@ impl Quorum {
         config.validate()?;
         let registers = replica::recover(recovered).ok_or(ConfigError::State)?;
         let counters = registers.values().map(|register| register.stamp.counter);
+        let newest = recovered.snapshot.as_ref();
         Ok(Self {
             counter: counters.max().unwrap_or(0),
             registers,
             operations: BTreeMap::new(),
             next_operation: config.life,
             last: recovered.last().index,
-            snapshot: recovered
-                .snapshot
-                .as_ref()
-                .map_or(LogId::ZERO, |snapshot| snapshot.last),
-            next_snapshot: None,
+            snapshot_index: newest.map_or(0, |snapshot| snapshot.last.index),
             wants_snapshot: false,
             appended: Vec::new(),
-            hard_state: recovered.hard_state,
-            last_batch: 0,
-            durable: 0,
+            durability: Durability::new(recovered.last().index, recovered.hard_state),
             own_promises: VecDeque::new(),
             output: Output::default(),
             config,
@@ -137,7 +130,7 @@ impl Quorum {
 
     /// All batches up to this one are durable.
     pub fn persisted(&mut self, batch: BatchId) {
-        self.durable = batch;
+        self.durability.persisted(batch);
         let is_due = |(barrier, _): &mut (BatchId, Message)| *barrier <= batch;
         while let Some((_, message)) = self.own_promises.pop_front_if(is_due) {
             self.dispatch(message);
@@ -152,7 +145,7 @@ impl Quorum {
     /// Everything that the inputs since the last call have led to.
     pub fn take_output(&mut self) -> Output {
         self.output.batch = self.take_batch();
-        self.output.barrier = self.last_batch;
+        self.output.barrier = self.durability.last_batch();
         mem::take(&mut self.output)
     }
 
@@ -166,14 +159,14 @@ impl Quorum {
             body,
         };
         let is_promise = message.body.is_promise();
-        let barrier = self.last_batch + u64::from(!self.appended.is_empty());
+        let barrier = self.durability.last_batch() + u64::from(!self.appended.is_empty());
         if to != self.config.id {
             let queue = match is_promise {
                 true => &mut self.output.send_durable,
                 false => &mut self.output.send_now,
             };
             queue.push(message);
-        } else if is_promise && barrier > self.durable {
+        } else if is_promise && !self.durability.has(barrier) {
             self.own_promises.push_back((barrier, message));
         } else {
             self.dispatch(message);
@@ -201,6 +194,6 @@ impl Quorum {
     /// The last of them in its newest snapshot.
     #[must_use]
     pub fn snapshot_index(&self) -> Index {
-        self.snapshot.index
+        self.snapshot_index
     }
 }

@@ -99,7 +99,8 @@ impl Quorum {
             Phase::Query(answers) => {
                 answers.insert(from, register);
                 if answers.len() >= reads {
-                    self.end_query(operation);
+                    let answers = std::mem::take(answers);
+                    self.end_query(operation, answers);
                 }
             }
             Phase::Repair { .. } => self.repair(from, operation, register.as_ref()),
@@ -108,14 +109,10 @@ impl Quorum {
     }
 
     /// R replicas have answered.
-    fn end_query(&mut self, operation: u64) {
+    fn end_query(&mut self, operation: u64, answers: BTreeMap<NodeId, Option<Register>>) {
         let Some(asked) = self.operations.get_mut(&operation) else {
             return;
         };
-        let Phase::Query(answers) = &mut asked.phase else {
-            return;
-        };
-        let answers = std::mem::take(answers);
         let stamp = |register: &Option<Register>| register.as_ref().map(|held| held.stamp);
         let newest = answers.values().max_by_key(|register| stamp(register));
         let newest = newest.cloned().flatten();
@@ -190,34 +187,28 @@ impl Quorum {
 
     /// Has W replicas store a register, of which some have it already.
     fn store(&mut self, operation: u64, register: Register, stored: BTreeSet<NodeId>) {
-        let Some(asked) = self.operations.get_mut(&operation) else {
-            return;
-        };
-        let is_done = stored.len() >= self.config.writes;
-        asked.phase = Phase::Store { register, stored };
-        match is_done {
-            true => self.end_store(operation),
-            false => self.ask_silent(operation),
+        if let Some(asked) = self.operations.get_mut(&operation) {
+            asked.phase = Phase::Store { register, stored };
         }
+        self.end_if_stored(operation);
+        self.ask_silent(operation);
     }
 
     pub(super) fn handle_stored(&mut self, from: NodeId, operation: u64) {
-        let writes = self.config.writes;
         if let Some(asked) = self.operations.get_mut(&operation)
             && let Phase::Store { stored, .. } = &mut asked.phase
         {
             stored.insert(from);
-            if stored.len() >= writes {
-                self.end_store(operation);
-            }
+            self.end_if_stored(operation);
         }
     }
 
-    fn end_store(&mut self, operation: u64) {
-        let Some(asked) = self.operations.get(&operation) else {
-            return;
-        };
-        if let Phase::Store { register, .. } = &asked.phase {
+    /// Answers where W replicas have the register.
+    fn end_if_stored(&mut self, operation: u64) {
+        if let Some(asked) = self.operations.get(&operation)
+            && let Phase::Store { register, stored } = &asked.phase
+            && stored.len() >= self.config.writes
+        {
             let answer = match asked.is_write {
                 true => Answer::Written(register.stamp),
                 false => Answer::Read(Some(register.clone())),

@@ -65,12 +65,12 @@ impl Quorum {
 
     /// What the registers hold, if that is not in the newest snapshot already.
     fn take_snapshot(&mut self) {
-        if self.last == self.snapshot.index {
+        if self.last == self.snapshot_index {
             return;
         }
         let state = postcard::to_stdvec(&self.registers);
         let state = state.expect("registers hold nothing that cannot be written");
-        self.next_snapshot = Some(Snapshot {
+        self.durability.compacted(Snapshot {
             last: LogId::new(TERM, self.last),
             members: Members::default(),
             state: Opaque::from(state),
@@ -83,30 +83,18 @@ impl Quorum {
             term: TERM,
             vote: None,
         };
-        let is_new = mem::replace(&mut self.hard_state, hard_state) != hard_state;
-        if self.wants_snapshot && self.appended.is_empty() && self.next_snapshot.is_none() {
+        if self.wants_snapshot && self.appended.is_empty() && !self.durability.has_snapshot() {
             self.wants_snapshot = false;
             self.take_snapshot();
         }
-        let (snapshot, append) = (self.next_snapshot.take(), mem::take(&mut self.appended));
-        if snapshot.is_none() && append.is_empty() && !is_new {
-            return None;
-        }
-        self.last_batch += 1;
-        if let Some(snapshot) = &snapshot {
-            self.snapshot = snapshot.last;
-        }
-        if snapshot.is_none() && self.last - self.snapshot.index >= self.config.snapshot_entries {
+        let append = mem::take(&mut self.appended);
+        let batch = self.durability.hand_out(self.last, append, hard_state)?;
+        if let Some(snapshot) = &batch.snapshot {
+            self.snapshot_index = snapshot.last.index;
+        } else if self.last - self.snapshot_index >= self.config.snapshot_entries {
             // Of the state that this batch leads to: it has to follow it.
             self.take_snapshot();
         }
-        Some(Batch {
-            id: self.last_batch,
-            hard_state: is_new.then_some(hard_state),
-            truncate_from: None,
-            snapshot,
-            drops_log: false,
-            append,
-        })
+        Some(batch)
     }
 }

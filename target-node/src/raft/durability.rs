@@ -85,6 +85,11 @@ impl Durability {
         self.snapshot = Some((snapshot, false));
     }
 
+    /// True where a snapshot waits for the next batch.
+    pub(crate) fn has_snapshot(&self) -> bool {
+        self.snapshot.is_some()
+    }
+
     /// The whole log gave way to a snapshot. On the disk there is the old one until a batch says
     /// otherwise; of it only what is committed, up to `commit`, still means anything.
     pub(crate) fn replaced(&mut self, commit: Index, snapshot: Snapshot) {
