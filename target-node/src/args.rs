@@ -16,9 +16,9 @@ use crate::failpoint::{FailpointError, Failpoints};
 use crate::peer::Membership;
 use crate::protocol::{Consistency, FailpointRequest, Modes};
 use crate::raft::{ConfChange, Config, Effect, Jitter, NodeId};
-use replication::ReplicationArgs;
+use replication::Replication;
 
-pub(crate) use replication::{Conditional, QuorumFlags, Replication};
+pub(crate) use replication::Mode;
 
 /// The flags of a node.
 #[derive(Clone, Debug, clap::Args)]
@@ -118,7 +118,7 @@ pub struct NodeArgs {
     #[arg(long)]
     pub(crate) redeliver: bool,
     #[command(flatten)]
-    replication: ReplicationArgs,
+    pub(crate) replication: Replication,
     /// Switch on a seeded defect; may be given more than once
     #[arg(long = "defect", value_name = "NAME")]
     defects: Vec<SeededDefect>,
@@ -211,7 +211,7 @@ pub(crate) enum ArgsError {
     #[error("{0} is for --replication {1}; leave it out, or choose that mode")]
     OtherMode(&'static str, &'static str),
     #[error("{0} has no effect with --replication {1}; leave it out")]
-    NoEffect(&'static str, &'static str),
+    NoEffect(&'static str, String),
     #[error("defects are mistakes of Raft's: leave --defect out, or use --replication raft")]
     DefectsOfRaft,
     #[error("--failpoint: {0}")]
@@ -247,7 +247,6 @@ pub(crate) struct Settings {
     /// For the flags that are used as they were given.
     pub(crate) args: NodeArgs,
     pub(crate) membership: Membership,
-    pub(crate) replication: Replication,
     /// The other modes take their pace from it too.
     pub(crate) raft: Config,
     pub(crate) tick: Duration,
@@ -264,8 +263,8 @@ impl Settings {
             check_quorum: self.raft.check_quorum,
             election_jitter: name_of(&self.raft.jitter),
             client_routing: name_of(&self.routing),
-            replication: self.replication.name().to_owned(),
-            replication_flags: self.replication.describe(),
+            replication: self.args.replication.name(),
+            replication_flags: self.replication_flags(),
             read_mode: name_of(&self.default_read),
         }
     }
@@ -286,14 +285,14 @@ impl NodeArgs {
         if !is_name(&self.cluster) {
             return Err(ArgsError::Cluster);
         }
-        let replication = self.replication.clone().into_mode(self.peers.len())?;
-        self.check_effect(replication)?;
+        self.replication.check()?;
+        self.check_effect()?;
         let addresses = addresses(self.id, self.peers.clone())?;
         let founders = founders(self.join, &self.initial_voters, &addresses)?;
         if !self.defects.is_empty() && !Defects::COMPILED_IN {
             return Err(ArgsError::NoDefects);
         }
-        if !self.defects.is_empty() && replication != Replication::Raft {
+        if !self.defects.is_empty() && self.replication.mode != Mode::Raft {
             return Err(ArgsError::DefectsOfRaft);
         }
         let (tick_ms, heartbeat_ticks, election_ticks) = match self.profile {
@@ -320,12 +319,11 @@ impl NodeArgs {
             membership: Membership {
                 id: self.id,
                 cluster: self.cluster.clone(),
-                family: replication.family(),
+                family: self.replication.family(),
                 addresses,
                 founders,
                 client: client.unwrap_or(&self.listen_client).clone(),
             },
-            replication,
             tick: Duration::from_millis(tick_ms),
             routing: self.client_routing.unwrap_or(Routing::Forward),
             default_read: self.read_mode.unwrap_or(ReadDefault::Linearizable),
@@ -336,7 +334,7 @@ impl NodeArgs {
 
     /// Refuses flags that the mode of replication has no use for: who gives them expects something
     /// of them.
-    fn check_effect(&self, replication: Replication) -> Result<(), ArgsError> {
+    fn check_effect(&self) -> Result<(), ArgsError> {
         let of_raft = [
             ("--join", self.join),
             ("--initial-voters", !self.initial_voters.is_empty()),
@@ -354,14 +352,14 @@ impl NodeArgs {
             ("--read-mode", self.read_mode.is_some()),
             ("--snapshot-trailing", self.snapshot_trailing.is_some()),
         ];
-        let useless: &[&[(&'static str, bool)]] = match replication {
-            Replication::Raft => &[],
-            Replication::Quorum(_) => &[&of_raft, &of_a_log],
+        let useless: &[&[(&'static str, bool)]] = match self.replication.mode {
+            Mode::Raft => &[],
+            Mode::Quorum => &[&of_raft, &of_a_log],
             _ => &[&of_raft],
         };
         let given = useless.iter().copied().flatten().find(|(_, given)| *given);
         match given {
-            Some(&(flag, _)) => Err(ArgsError::NoEffect(flag, replication.name())),
+            Some(&(flag, _)) => Err(ArgsError::NoEffect(flag, self.replication.name())),
             None => Ok(()),
         }
     }

@@ -24,7 +24,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinError, JoinHandle};
 use tokio::time::timeout;
 
-use crate::args::{ArgsError, NodeArgs, Replication, Routing, Settings};
+use crate::args::{ArgsError, Mode, NodeArgs, Routing, Settings};
 use crate::console::Console;
 use crate::driver::{Clock, DriverError, Inbox, Parts, Request};
 use crate::peer::{self, Directory, Links, Membership, PeerContext};
@@ -218,8 +218,8 @@ impl NodeRun {
     ) -> Result<JoinHandle<Result<(), DriverError>>, NodeError> {
         let settings = &self.settings;
         // Only Raft's members change; in the other modes all are those of the flags.
-        let founders = match settings.replication {
-            Replication::Raft => restored.storage.founders().clone(),
+        let founders = match settings.args.replication.mode {
+            Mode::Raft => restored.storage.founders().clone(),
             _ => settings.membership.founders.clone(),
         };
         let (report, persisted) = mpsc::unbounded_channel();
@@ -293,8 +293,7 @@ async fn work(
 }
 
 fn announce(settings: &Settings, console: Console) {
-    let (args, membership, replication) =
-        (&settings.args, &settings.membership, settings.replication);
+    let (args, membership, modes) = (&settings.args, &settings.membership, settings.modes());
     let Config {
         voters,
         jitter,
@@ -324,7 +323,7 @@ fn announce(settings: &Settings, console: Console) {
         args.listen_client,
         args.listen_admin.as_deref().unwrap_or("nothing"),
         args.data_dir.display(),
-        [replication.name(), &replication.describe()]
+        [modes.replication, modes.replication_flags]
             .join(" ")
             .trim_end(),
         args.seed,
@@ -334,7 +333,7 @@ fn announce(settings: &Settings, console: Console) {
         settings.raft.trailing_entries,
         settings.raft.append_bytes_max,
         settings.routing,
-        settings.modes().read_mode,
+        modes.read_mode,
         args.redeliver,
     ));
 }

@@ -1,17 +1,21 @@
-//! The flags of the modes of replication.
+//! The flags of the modes of replication, and what the cores of those modes are told.
+
+use std::collections::BTreeSet;
 
 use clap::ValueEnum;
 
-use super::{ArgsError, name_of};
-use crate::primary_backup::Acknowledge;
-use crate::quorum::Repair;
+use super::{ArgsError, Settings, name_of};
+use crate::primary_backup::{self, Acknowledge};
+use crate::quorum::{self, Repair};
+use crate::raft::NodeId;
 
 /// How the nodes keep copies of each other's data.
 #[derive(Clone, Debug, clap::Args)]
-pub(super) struct ReplicationArgs {
+pub(crate) struct Replication {
     /// Who decides what is written, and how many nodes must have it
-    #[arg(long, value_enum, default_value_t = ReplicationMode::Raft)]
-    replication: ReplicationMode,
+    #[arg(id = "replication", long = "replication", value_enum, default_value_t = Mode::Raft)]
+    #[arg(value_name = "REPLICATION")]
+    pub(crate) mode: Mode,
     /// semisync: go on without the backups when none answers in this time [default: 500]
     #[arg(long, value_name = "MS")]
     semisync_timeout_ms: Option<u64>,
@@ -34,7 +38,7 @@ pub(super) struct ReplicationArgs {
 
 /// A mode of replication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum ReplicationMode {
+pub(crate) enum Mode {
     /// A majority elects a leader, which orders everything
     Raft,
     /// A primary; a write must be on all backups
@@ -47,129 +51,121 @@ enum ReplicationMode {
     Quorum,
 }
 
-/// The mode, with what it needs to know.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Replication {
-    Raft,
-    Sync,
-    Semisync { timeout_ms: u64 },
-    Async,
-    Quorum(QuorumFlags),
-}
-
-/// What a leaderless node needs to know.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct QuorumFlags {
-    pub(crate) replicas: usize,
-    pub(crate) writes: usize,
-    pub(crate) reads: usize,
-    pub(crate) repair: Repair,
-    pub(crate) conditional: Conditional,
-}
-
 /// What a node without a common order does with an operation that needs one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Conditional {
+enum Conditional {
     /// Refuses it, in words
     Refuse,
     /// Reads, decides and writes; what others write in between is lost
     Unsafe,
 }
 
-impl ReplicationArgs {
+impl Replication {
     /// Refuses flags of a mode that is not chosen: they would be without effect.
-    pub(super) fn into_mode(self, nodes: usize) -> Result<Replication, ArgsError> {
-        let is_semisync = self.replication == ReplicationMode::Semisync;
-        if self.semisync_timeout_ms.is_some() && !is_semisync {
+    pub(super) fn check(&self) -> Result<(), ArgsError> {
+        if self.semisync_timeout_ms.is_some() && self.mode != Mode::Semisync {
             return Err(ArgsError::OtherMode("--semisync-timeout-ms", "semisync"));
         }
-        let strangers = [
+        let of_quorum = [
             ("--n", self.n.is_some()),
             ("--w", self.w.is_some()),
             ("--r", self.r.is_some()),
             ("--read-repair", self.read_repair.is_some()),
             ("--conditional", self.conditional.is_some()),
         ];
-        let stranger = strangers.into_iter().find(|&(_, is_given)| is_given);
-        if let Some((flag, _)) = stranger.filter(|_| self.replication != ReplicationMode::Quorum) {
-            return Err(ArgsError::OtherMode(flag, "quorum"));
-        }
-        Ok(match self.replication {
-            ReplicationMode::Raft => Replication::Raft,
-            ReplicationMode::Sync => Replication::Sync,
-            ReplicationMode::Semisync => Replication::Semisync {
-                timeout_ms: self.semisync_timeout_ms.unwrap_or(500),
-            },
-            ReplicationMode::Async => Replication::Async,
-            ReplicationMode::Quorum => Replication::Quorum(self.quorum(nodes)),
-        })
-    }
-
-    fn quorum(self, nodes: usize) -> QuorumFlags {
-        let replicas = self.n.unwrap_or(nodes);
-        let majority = replicas / 2 + 1;
-        QuorumFlags {
-            replicas,
-            writes: self.w.unwrap_or(majority),
-            reads: self.r.unwrap_or(majority),
-            repair: self.read_repair.unwrap_or(Repair::None),
-            conditional: self.conditional.unwrap_or(Conditional::Refuse),
-        }
-    }
-}
-
-impl Replication {
-    /// Its name, as the flag spells it.
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Raft => "raft",
-            Self::Sync => "sync",
-            Self::Semisync { .. } => "semisync",
-            Self::Async => "async",
-            Self::Quorum(_) => "quorum",
+        let given = of_quorum.into_iter().find(|&(_, is_given)| is_given);
+        match given.filter(|_| self.mode != Mode::Quorum) {
+            Some((flag, _)) => Err(ArgsError::OtherMode(flag, "quorum")),
+            None => Ok(()),
         }
     }
 
-    /// What it was told, as the flags spell it.
-    pub(crate) fn describe(self) -> String {
-        match self {
-            Self::Raft | Self::Sync | Self::Async => String::new(),
-            Self::Semisync { timeout_ms } => format!("timeout {timeout_ms} ms"),
-            Self::Quorum(QuorumFlags {
-                replicas,
-                writes,
-                reads,
-                repair,
-                conditional,
-            }) => format!(
-                "n {replicas}, w {writes}, r {reads}, read-repair {}, conditional {}",
-                name_of(&repair),
-                name_of(&conditional)
-            ),
-        }
+    /// The name of the mode, as the flag spells it.
+    pub(crate) fn name(&self) -> String {
+        name_of(&self.mode)
     }
 
     /// Whose data it can read: what one family writes means nothing to another. The three modes
     /// with a primary are one.
-    pub(crate) const fn family(self) -> Option<&'static str> {
-        match self {
-            Self::Raft => None,
-            Self::Sync | Self::Semisync { .. } | Self::Async => Some("primary-backup"),
-            Self::Quorum(_) => Some("quorum"),
+    pub(super) const fn family(&self) -> Option<&'static str> {
+        match self.mode {
+            Mode::Raft => None,
+            Mode::Sync | Mode::Semisync | Mode::Async => Some("primary-backup"),
+            Mode::Quorum => Some("quorum"),
         }
     }
 
-    /// Whose disks must hold a write; none where it is not a primary's to say.
-    pub(crate) fn acknowledge(self, tick_ms: u128) -> Option<Acknowledge> {
-        match self {
-            Self::Raft | Self::Quorum(_) => None,
-            Self::Sync => Some(Acknowledge::All),
-            Self::Async => Some(Acknowledge::Own),
-            Self::Semisync { timeout_ms } => {
-                let ticks = u128::from(timeout_ms).div_ceil(tick_ms.max(1));
-                let patience_ticks = u32::try_from(ticks).unwrap_or(u32::MAX);
-                Some(Acknowledge::One { patience_ticks })
+    fn semisync_timeout_ms(&self) -> u64 {
+        self.semisync_timeout_ms.unwrap_or(500)
+    }
+
+    /// Whether a leaderless node does what depends on the present value of a key.
+    pub(crate) fn takes_conditionals(&self) -> bool {
+        self.conditional == Some(Conditional::Unsafe)
+    }
+}
+
+impl Settings {
+    /// What the mode was told, as the flags spell it.
+    pub(crate) fn replication_flags(&self) -> String {
+        let flags = &self.args.replication;
+        match flags.mode {
+            Mode::Raft | Mode::Sync | Mode::Async => String::new(),
+            Mode::Semisync => format!("timeout {} ms", flags.semisync_timeout_ms()),
+            Mode::Quorum => {
+                let config = self.quorum(0);
+                let (n, w, r) = (config.replicas, config.writes, config.reads);
+                let repair = name_of(&config.repair);
+                let conditional = name_of(&flags.conditional.unwrap_or(Conditional::Refuse));
+                format!("n {n}, w {w}, r {r}, read-repair {repair}, conditional {conditional}")
             }
         }
+    }
+
+    /// What a primary or a backup is told in the life `boot`.
+    pub(crate) fn primary_backup(
+        &self,
+        acknowledge: Acknowledge,
+        boot: u64,
+    ) -> primary_backup::Config {
+        primary_backup::Config {
+            heartbeat_ticks: self.raft.heartbeat_ticks,
+            resend_ticks: self.raft.election_ticks,
+            trailing_entries: self.raft.trailing_entries,
+            first_read: boot,
+            ..primary_backup::Config::new(self.membership.id, self.nodes(), acknowledge)
+        }
+    }
+
+    /// When a semi-synchronous primary acknowledges.
+    pub(crate) fn semisync(&self) -> Acknowledge {
+        let timeout_ms = u128::from(self.args.replication.semisync_timeout_ms());
+        let ticks = timeout_ms.div_ceil(self.tick.as_millis().max(1));
+        let patience_ticks = u32::try_from(ticks).unwrap_or(u32::MAX);
+        Acknowledge::One { patience_ticks }
+    }
+
+    /// What a leaderless node is told in the life `boot`.
+    pub(crate) fn quorum(&self, boot: u64) -> quorum::Config {
+        let (flags, members) = (&self.args.replication, self.nodes());
+        let replicas = flags.n.unwrap_or(members.len());
+        let majority = replicas / 2 + 1;
+        quorum::Config {
+            id: self.membership.id,
+            members,
+            replicas,
+            writes: flags.w.unwrap_or(majority),
+            reads: flags.r.unwrap_or(majority),
+            repair: flags.read_repair.unwrap_or(Repair::None),
+            resend_ticks: self.raft.election_ticks,
+            patience_ticks: self.raft.election_ticks.saturating_mul(5),
+            snapshot_entries: self.args.snapshot_entries,
+            life: boot,
+        }
+    }
+
+    /// All nodes that have a `--peer`.
+    pub(crate) fn nodes(&self) -> BTreeSet<NodeId> {
+        self.membership.addresses.keys().copied().collect()
     }
 }

@@ -74,13 +74,13 @@ fn a_quorum_is_a_majority_unless_it_is_told_otherwise() {
     for peer in ["1=a:1", "2=a:2", "3=a:3", "4=a:4"] {
         line.extend(["--peer", peer]);
     }
-    let mode = |extra: &[&str]| settings(&[&line[..], extra].concat()).unwrap().replication;
-    let told = mode(&[]).describe();
+    let mode = |extra: &[&str]| settings(&[&line[..], extra].concat()).unwrap();
+    let told = mode(&[]).replication_flags();
     assert!(
         told.starts_with("n 4, w 3, r 3, read-repair none"),
         "{told}"
     );
-    let told = mode(&["--n", "3", "--r", "1", "--read-repair", "abd"]).describe();
+    let told = mode(&["--n", "3", "--r", "1", "--read-repair", "abd"]).replication_flags();
     assert!(told.starts_with("n 3, w 2, r 1, read-repair abd"), "{told}");
 }
 

@@ -12,7 +12,6 @@ use tokio::sync::watch;
 use super::event_loop::{self, EventLoop, Inbox};
 use super::outbox::Outbox;
 use super::{DriverError, Parts, ReadRequest, Reply, Request};
-use crate::args::Conditional;
 use crate::failpoint::Site;
 use crate::failure::Standing;
 use crate::machine::{Applied, Command, Outcome, Proposal, apply_alone};
@@ -26,7 +25,6 @@ use crate::storage::Writer;
 pub(crate) struct QuorumDriver {
     core: Quorum,
     parts: Parts,
-    conditional: Conditional,
     outbox: Outbox<Message>,
     pending: BTreeMap<u64, PendingOperation>,
 }
@@ -46,18 +44,11 @@ enum PendingOperation {
 const WAITING_MAX: usize = 4096;
 
 impl QuorumDriver {
-    pub(crate) fn new(
-        core: Quorum,
-        conditional: Conditional,
-        parts: Parts,
-        writer: Writer,
-        links: Links,
-    ) -> Self {
+    pub(crate) fn new(core: Quorum, parts: Parts, writer: Writer, links: Links) -> Self {
         let outbox = Outbox::new(&parts, writer, links);
         Self {
             core,
             parts,
-            conditional,
             outbox,
             pending: BTreeMap::new(),
         }
@@ -101,7 +92,8 @@ impl QuorumDriver {
             let _ = reply.send(Err(unsupported()));
             return;
         };
-        let is_refused = !command.is_blind() && self.conditional == Conditional::Refuse;
+        let flags = &self.parts.settings.args.replication;
+        let is_refused = !command.is_blind() && !flags.takes_conditionals();
         let pending = PendingOperation::Write {
             command,
             outcome: None,

@@ -81,9 +81,8 @@ impl<C: ReplicatedLog> Driver<C> {
 
     /// Who takes part: everyone, where the core has no say in it.
     pub(super) fn members(&self) -> Members {
-        let everyone = || self.parts.settings.membership.addresses.keys().copied();
         let members = self.core.raft().map(Raft::members).cloned();
-        members.unwrap_or_else(|| Members::of(everyone().collect()))
+        members.unwrap_or_else(|| Members::of(self.parts.settings.nodes()))
     }
 
     fn progress(&self) -> Vec<FollowerProgress> {

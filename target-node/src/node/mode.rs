@@ -9,12 +9,12 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::NodeError;
-use crate::args::{Conditional, QuorumFlags, Replication, Settings};
+use crate::args::{Mode, Settings};
 use crate::driver::{Driver, DriverError, Parts, QuorumDriver, machine_of};
 use crate::machine::Machine;
 use crate::peer::Links;
-use crate::primary_backup::{self, Acknowledge, PrimaryBackup};
-use crate::quorum::{self, Quorum};
+use crate::primary_backup::{Acknowledge, PrimaryBackup};
+use crate::quorum::Quorum;
 use crate::raft::{Config, NodeId, Raft, Recovered};
 use crate::storage::Writer;
 
@@ -22,7 +22,7 @@ use crate::storage::Writer;
 pub(super) enum Core {
     Raft(Box<Raft>, Box<Machine>),
     PrimaryBackup(Box<PrimaryBackup>, Box<Machine>),
-    Quorum(Box<Quorum>, Conditional),
+    Quorum(Box<Quorum>),
 }
 
 /// Makes a core of the mode that was asked for; `founders` vote at first, where that is Raft.
@@ -32,25 +32,23 @@ pub(super) fn core(
     recovered: Recovered,
     boot: u64,
 ) -> Result<Core, NodeError> {
-    let tick_ms = settings.tick.as_millis();
-    Ok(match settings.replication {
-        Replication::Raft => {
+    let acknowledge = match settings.args.replication.mode {
+        Mode::Raft => {
             let machine = machine_of(recovered.snapshot.as_ref())?;
             let raft = raft(settings, founders, recovered, boot)?;
-            Core::Raft(Box::new(raft), Box::new(machine))
+            return Ok(Core::Raft(Box::new(raft), Box::new(machine)));
         }
-        Replication::Quorum(flags) => {
-            let core = leaderless(settings, flags, &recovered, boot)?;
-            Core::Quorum(Box::new(core), flags.conditional)
+        Mode::Quorum => {
+            let core = Quorum::new(settings.quorum(boot), &recovered)?;
+            return Ok(Core::Quorum(Box::new(core)));
         }
-        mode @ (Replication::Sync | Replication::Semisync { .. } | Replication::Async) => {
-            let acknowledge = mode.acknowledge(tick_ms);
-            let acknowledge = acknowledge.expect("these modes have a primary");
-            let machine = machine_of(recovered.snapshot.as_ref())?;
-            let core = with_primary(settings, acknowledge, recovered, boot)?;
-            Core::PrimaryBackup(Box::new(core), Box::new(machine))
-        }
-    })
+        Mode::Sync => Acknowledge::All,
+        Mode::Semisync => settings.semisync(),
+        Mode::Async => Acknowledge::Own,
+    };
+    let machine = machine_of(recovered.snapshot.as_ref())?;
+    let core = PrimaryBackup::new(settings.primary_backup(acknowledge, boot), recovered)?;
+    Ok(Core::PrimaryBackup(Box::new(core), Box::new(machine)))
 }
 
 impl Core {
@@ -70,48 +68,11 @@ impl Core {
             Self::PrimaryBackup(core, machine) => {
                 tokio::spawn(Driver::new(*core, *machine, parts, writer, links).run(stop))
             }
-            Self::Quorum(core, conditional) => {
-                tokio::spawn(QuorumDriver::new(*core, conditional, parts, writer, links).run(stop))
+            Self::Quorum(core) => {
+                tokio::spawn(QuorumDriver::new(*core, parts, writer, links).run(stop))
             }
         }
     }
-}
-
-fn members(settings: &Settings) -> BTreeSet<NodeId> {
-    settings.membership.addresses.keys().copied().collect()
-}
-
-fn with_primary(
-    settings: &Settings,
-    acknowledge: Acknowledge,
-    recovered: Recovered,
-    boot: u64,
-) -> Result<PrimaryBackup, NodeError> {
-    let id = settings.membership.id;
-    let mut config = primary_backup::Config::new(id, members(settings), acknowledge);
-    config.heartbeat_ticks = settings.raft.heartbeat_ticks;
-    config.resend_ticks = settings.raft.election_ticks;
-    config.trailing_entries = settings.raft.trailing_entries;
-    config.first_read = boot;
-    Ok(PrimaryBackup::new(config, recovered)?)
-}
-
-fn leaderless(
-    settings: &Settings,
-    flags: QuorumFlags,
-    recovered: &Recovered,
-    boot: u64,
-) -> Result<Quorum, NodeError> {
-    let mut config = quorum::Config::new(settings.membership.id, members(settings));
-    config.replicas = flags.replicas;
-    config.writes = flags.writes;
-    config.reads = flags.reads;
-    config.repair = flags.repair;
-    config.resend_ticks = settings.raft.election_ticks;
-    config.patience_ticks = settings.raft.election_ticks.saturating_mul(5);
-    config.snapshot_entries = settings.args.snapshot_entries;
-    config.life = boot;
-    Ok(Quorum::new(config, recovered)?)
 }
 
 fn raft(
