@@ -53,17 +53,15 @@ use tokio::sync::{oneshot, watch};
 use crate::failpoint::Site;
 use crate::failure::Standing;
 use crate::machine::{Applied, Machine, Proposal};
-use crate::peer::{Envelope, Links, Parcel};
+use crate::peer::Parcel;
 use crate::protocol::{
     Consistency, ErrorInfo, LogResponse, NetRuleState, NodeId, StateHash, Status,
 };
 use crate::raft::{BatchId, Forgot, Index, Raft};
-use crate::storage::Writer;
 use event_loop::EventLoop;
 use forward::Forwards;
 use monitor::OwedReplies;
 use observer::TracedState;
-use outbox::Outbox;
 use read::PendingReads;
 use redelivery::Redelivery;
 use session::LogClock;
@@ -75,6 +73,7 @@ pub(crate) use clock::Clock;
 pub(crate) use error::DriverError;
 pub(crate) use event_loop::Inbox;
 pub(crate) use order::{Order, RuleOrder};
+pub(crate) use outbox::Outbox;
 pub(crate) use parts::Parts;
 pub(crate) use quorum::QuorumDriver;
 pub(crate) use read::ReadRequest;
@@ -128,7 +127,6 @@ pub(crate) enum Request {
 pub(crate) struct Driver<C: ReplicatedLog> {
     core: C,
     parts: Parts,
-    outbox: Outbox<C::Message>,
     machine: Machine,
     writes: Writes,
     reads: PendingReads,
@@ -146,22 +144,14 @@ pub(crate) struct Driver<C: ReplicatedLog> {
 
 impl<C: ReplicatedLog> Driver<C> {
     /// The machine holds what the core's newest snapshot says.
-    pub(crate) fn new(
-        core: C,
-        machine: Machine,
-        parts: Parts,
-        writer: Writer,
-        links: Links,
-    ) -> Self {
+    pub(crate) fn new(core: C, machine: Machine, parts: Parts) -> Self {
         let forwards = Forwards::new(parts.boot);
-        let outbox = Outbox::new(&parts, writer, links);
         Self {
             owed: None,
             redelivery: Redelivery::new(parts.settings.args.redeliver, parts.election_timeout()),
             unsound: DefectState::default(),
             core,
             parts,
-            outbox,
             machine,
             writes: Writes::default(),
             reads: PendingReads::default(),
@@ -183,7 +173,7 @@ impl<C: ReplicatedLog> Driver<C> {
         event_loop::run(&mut self, stop).await?;
         self.abandon_writes();
         self.abort_reads();
-        self.outbox.close();
+        self.parts.outbox.close();
         Ok(())
     }
 
@@ -211,18 +201,14 @@ impl<C: ReplicatedLog> Driver<C> {
 }
 
 impl<C: ReplicatedLog> EventLoop for Driver<C> {
-    fn inbox(&mut self) -> &mut Inbox {
-        &mut self.parts.inbox
+    fn parts(&mut self) -> &mut Parts {
+        &mut self.parts
     }
 
     fn persisted(&mut self, batch: BatchId) {
         self.core.persisted(batch);
         self.trace_changes();
-        self.outbox.persisted(batch);
-    }
-
-    fn outbox(&mut self) -> &mut Outbox<impl Envelope> {
-        &mut self.outbox
+        self.parts.outbox.persisted(batch);
     }
 
     fn standing(&self) -> Standing {
@@ -297,8 +283,9 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
             self.trace_batch(batch);
         }
         self.persist(output.batch);
-        self.outbox.send_now(output.send_now);
-        self.outbox
+        self.parts.outbox.send_now(output.send_now);
+        self.parts
+            .outbox
             .send_durable(output.barrier, output.send_durable);
         self.parts
             .beacon

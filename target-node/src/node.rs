@@ -26,7 +26,7 @@ use tokio::time::timeout;
 
 use crate::args::{ArgsError, Mode, NodeArgs, Routing, Settings};
 use crate::console::Console;
-use crate::driver::{Clock, DriverError, Inbox, Parts, Request};
+use crate::driver::{Clock, DriverError, Inbox, Outbox, Parts, Request};
 use crate::peer::{self, Directory, Links, Membership, PeerContext};
 use crate::primary_backup;
 use crate::quorum;
@@ -239,6 +239,7 @@ impl NodeRun {
             events,
             directory: Arc::clone(&gateway.directory),
         };
+        let links = Links::dial(&context);
         let parts = Parts {
             settings: settings.as_ref().clone(),
             boot: self.boot,
@@ -249,13 +250,14 @@ impl NodeRun {
                 requests,
                 clock: Clock::new(settings.tick),
             },
+            outbox: Outbox::new(settings, gateway.tracer.clone(), writer, links),
             beacon: Arc::clone(&gateway.beacon),
 
             tracer: gateway.tracer.clone(),
         };
-        let links = Links::dial(&context);
+
         tokio::spawn(peer::listen(peers, context));
-        Ok(restored.core.start(parts, writer, links, stop))
+        Ok(restored.core.start(parts, stop))
     }
 }
 

@@ -8,9 +8,9 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
-use super::{Clock, DriverError, Outbox, Request, RuleOrder};
+use super::{Clock, DriverError, Parts, Request, RuleOrder};
 use crate::failure::Standing;
-use crate::peer::{Envelope, Parcel, PeerEvent};
+use crate::peer::{Parcel, PeerEvent};
 use crate::protocol::{ErrorCode, ErrorInfo, NetRuleState};
 use crate::raft::{BatchId, NodeId};
 use crate::storage::StorageError;
@@ -32,12 +32,11 @@ const TIMER_RESOLUTION: Duration = Duration::from_millis(2);
 
 /// A driver, as its loop sees it.
 pub(super) trait EventLoop {
-    /// Where its work comes from.
-    fn inbox(&mut self) -> &mut Inbox;
+    /// Where its work comes from, and where its messages go.
+    fn parts(&mut self) -> &mut Parts;
     /// All batches up to this one are durable.
     fn persisted(&mut self, batch: BatchId);
-    /// Where its messages go.
-    fn outbox(&mut self) -> &mut Outbox<impl Envelope>;
+
     /// A parcel has come, and has passed the rules for messages.
     fn take_parcel(&mut self, from: NodeId, parcel: Parcel);
     /// The connection to a node broke. Cores send again what was under way.
@@ -57,11 +56,11 @@ pub(super) trait EventLoop {
     /// Something happened on the links.
     fn take_peer_event(&mut self, event: PeerEvent) {
         match event {
-            PeerEvent::Arrived { from, parcel } if !self.outbox().has_rules() => {
+            PeerEvent::Arrived { from, parcel } if !self.parts().outbox.has_rules() => {
                 self.take_parcel(from, parcel);
             }
             PeerEvent::Arrived { from, parcel } => {
-                for addressed in self.outbox().admit(from, parcel) {
+                for addressed in self.parts().outbox.admit(from, parcel) {
                     self.take_parcel(addressed.from, addressed.parcel);
                 }
             }
@@ -71,11 +70,11 @@ pub(super) trait EventLoop {
 
     /// Changes the rules for messages, and lists them.
     fn rule(&mut self, order: RuleOrder) -> Result<Vec<NetRuleState>, ErrorInfo> {
-        let arrived = self.outbox().rule(order);
+        let arrived = self.parts().outbox.rule(order);
         for addressed in arrived.map_err(|error| self.refusal(ErrorCode::Invalid, error))? {
             self.take_parcel(addressed.from, addressed.parcel);
         }
-        Ok(self.outbox().rules())
+        Ok(self.parts().outbox.rules())
     }
 
     /// The definite error for a read, or for what was appended nowhere.
@@ -110,12 +109,12 @@ pub(super) async fn run(
     driver: &mut impl EventLoop,
     mut stop: watch::Receiver<bool>,
 ) -> Result<(), DriverError> {
-    let mut next_tick = Instant::now() + driver.inbox().clock.tick();
+    let mut next_tick = Instant::now() + driver.parts().inbox.clock.tick();
     loop {
         let arrival = tokio::select! {
             biased;
             _ = stop.wait_for(|&stop| stop) => return Ok(()),
-            arrival = driver.inbox().next(next_tick) => arrival?,
+            arrival = driver.parts().inbox.next(next_tick) => arrival?,
         };
         match arrival {
             Arrival::Persisted(batch) => driver.persisted(batch),
@@ -136,7 +135,7 @@ pub(super) async fn run(
 /// first. Only where ticks are shorter than a timer can tell are several taken at once.
 fn take_ticks(driver: &mut impl EventLoop, mut next_tick: Instant) -> Instant {
     let now = Instant::now();
-    let tick = driver.inbox().clock.tick();
+    let tick = driver.parts().inbox.clock.tick();
     let ticks_max = TIMER_RESOLUTION.as_micros() / tick.as_micros().max(1);
     for _ in 0..ticks_max.max(1) {
         if now < next_tick {
@@ -150,17 +149,17 @@ fn take_ticks(driver: &mut impl EventLoop, mut next_tick: Instant) -> Instant {
 
 /// Takes what else waits.
 fn take_waiting(driver: &mut impl EventLoop) -> Result<(), DriverError> {
-    while let Ok(report) = driver.inbox().persisted.try_recv() {
+    while let Ok(report) = driver.parts().inbox.persisted.try_recv() {
         driver.persisted(report?);
     }
     for _ in 0..BATCH_MAX {
-        let Ok(event) = driver.inbox().peers.try_recv() else {
+        let Ok(event) = driver.parts().inbox.peers.try_recv() else {
             break;
         };
         driver.take_peer_event(event);
     }
     for _ in 0..BATCH_MAX {
-        let Ok(request) = driver.inbox().requests.try_recv() else {
+        let Ok(request) = driver.parts().inbox.requests.try_recv() else {
             break;
         };
         driver.take_request(request);

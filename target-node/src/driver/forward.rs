@@ -53,7 +53,7 @@ impl<C: ReplicatedLog> Driver<C> {
             ticket,
             command: command.clone(),
         };
-        if self.outbox.post(leader, parcel) {
+        if self.parts.outbox.post(leader, parcel) {
             self.forwards.next_ticket += 1;
             let forwarded = Forwarded {
                 leader,
@@ -90,7 +90,7 @@ impl<C: ReplicatedLog> Driver<C> {
             let result: Result<Applied, ErrorInfo> = Err(error);
             json = serde_json::to_vec(&result).expect("an error can be written as JSON");
         }
-        self.outbox.post(
+        self.parts.outbox.post(
             node,
             Parcel::Proposed {
                 ticket,

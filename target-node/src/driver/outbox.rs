@@ -3,7 +3,8 @@
 
 use std::collections::VecDeque;
 
-use super::{Parts, RuleOrder};
+use super::RuleOrder;
+use crate::args::Settings;
 use crate::failpoint::{Failpoints, Site};
 use crate::peer::{AddressedParcel, Envelope, Links, Parcel, RuleError, Rules};
 use crate::protocol::{NetRuleState, NetSide};
@@ -18,7 +19,7 @@ use crate::trace::{Event, Tracer};
 ///   send_now ──────▶ links                      ▼
 ///   send_durable ──▶ held, until the barrier is durable ──▶ links
 /// ```
-pub(super) struct Outbox<M> {
+pub(crate) struct Outbox {
     node: NodeId,
     writer: Writer,
     links: Links,
@@ -26,19 +27,19 @@ pub(super) struct Outbox<M> {
     failpoints: Failpoints,
     tracer: Tracer,
     /// Promises, each with the batch that must be durable first.
-    held: VecDeque<(BatchId, Vec<M>)>,
+    held: VecDeque<(BatchId, Vec<(NodeId, Parcel)>)>,
     durable: BatchId,
 }
 
-impl<M: Envelope> Outbox<M> {
-    pub(super) fn new(parts: &Parts, writer: Writer, links: Links) -> Self {
+impl Outbox {
+    pub(crate) fn new(settings: &Settings, tracer: Tracer, writer: Writer, links: Links) -> Self {
         Self {
-            node: parts.id(),
+            node: settings.membership.id,
             writer,
             links,
             rules: Rules::default(),
-            failpoints: parts.settings.failpoints.clone(),
-            tracer: parts.tracer.clone(),
+            failpoints: settings.failpoints.clone(),
+            tracer,
             held: VecDeque::new(),
             durable: 0,
         }
@@ -53,7 +54,7 @@ impl<M: Envelope> Outbox<M> {
     }
 
     /// Sends what may run ahead of the disk.
-    pub(super) fn send_now(&mut self, messages: Vec<M>) {
+    pub(super) fn send_now(&mut self, messages: Vec<impl Envelope>) {
         if !messages.is_empty() {
             self.failpoints.pass(Site::BeforeSend);
         }
@@ -62,16 +63,13 @@ impl<M: Envelope> Outbox<M> {
         }
     }
 
-    fn send_promises(&mut self, messages: Vec<M>) {
-        if !messages.is_empty() {
-            self.failpoints.pass(Site::BeforePromise);
-            for message in messages {
-                let (to, parcel) = (message.to(), message.into_parcel());
-                self.trace_promise(to, &parcel);
-                self.post(to, parcel);
-            }
-            self.failpoints.pass(Site::AfterPromise);
+    fn send_promises(&mut self, parcels: Vec<(NodeId, Parcel)>) {
+        self.failpoints.pass(Site::BeforePromise);
+        for (to, parcel) in parcels {
+            self.trace_promise(to, &parcel);
+            self.post(to, parcel);
         }
+        self.failpoints.pass(Site::AfterPromise);
     }
 
     fn trace_promise(&self, to: NodeId, parcel: &Parcel) {
@@ -88,19 +86,24 @@ impl<M: Envelope> Outbox<M> {
     }
 
     /// Sends promises as soon as the batch `barrier` is durable.
-    pub(super) fn send_durable(&mut self, barrier: BatchId, messages: Vec<M>) {
-        if barrier <= self.durable {
-            self.send_promises(messages);
-        } else if !messages.is_empty() {
-            self.held.push_back((barrier, messages));
+    pub(super) fn send_durable(&mut self, barrier: BatchId, messages: Vec<impl Envelope>) {
+        if messages.is_empty() {
+            return;
+        }
+        let parcels = messages
+            .into_iter()
+            .map(|message| (message.to(), message.into_parcel()));
+        match barrier <= self.durable {
+            true => self.send_promises(parcels.collect()),
+            false => self.held.push_back((barrier, parcels.collect())),
         }
     }
 
     /// All batches up to this one are durable: their promises may leave.
     pub(super) fn persisted(&mut self, batch: BatchId) {
         self.durable = self.durable.max(batch);
-        while let Some((_, messages)) = self.held.pop_front_if(|(barrier, _)| *barrier <= batch) {
-            self.send_promises(messages);
+        while let Some((_, parcels)) = self.held.pop_front_if(|(barrier, _)| *barrier <= batch) {
+            self.send_promises(parcels);
         }
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::clock::wall_ns;
-use super::{Beacon, Inbox};
+use super::{Beacon, Inbox, Outbox};
 use crate::args::Settings;
 use crate::console::Console;
 use crate::failpoint::Site;
@@ -19,6 +19,7 @@ pub(crate) struct Parts {
     pub(crate) boot: u64,
     pub(crate) console: Console,
     pub(crate) inbox: Inbox,
+    pub(crate) outbox: Outbox,
     pub(crate) tracer: Tracer,
     pub(crate) beacon: Arc<Beacon>,
 }

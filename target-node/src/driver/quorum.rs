@@ -9,23 +9,20 @@ use std::mem;
 use serde_json::Value;
 use tokio::sync::watch;
 
-use super::event_loop::{self, EventLoop, Inbox};
-use super::outbox::Outbox;
+use super::event_loop::{self, EventLoop};
 use super::{DriverError, Parts, ReadRequest, Reply, Request};
 use crate::failpoint::Site;
 use crate::failure::Standing;
 use crate::machine::{Applied, Command, Outcome, Proposal, apply_alone};
-use crate::peer::{Envelope, Links, Parcel};
+use crate::peer::Parcel;
 use crate::protocol::{Consistency, ErrorCode, ErrorInfo, GetResponse, Meta, Stage, Status};
-use crate::quorum::{Answer, Decision, Message, Quorum, Register, Stage as Reached, Stamp};
+use crate::quorum::{Answer, Decision, Quorum, Register, Stage as Reached, Stamp};
 use crate::raft::{BatchId, LogId, NodeId, Opaque};
-use crate::storage::Writer;
 
 /// The task that owns a leaderless core.
 pub(crate) struct QuorumDriver {
     core: Quorum,
     parts: Parts,
-    outbox: Outbox<Message>,
     pending: BTreeMap<u64, PendingOperation>,
 }
 
@@ -44,12 +41,10 @@ enum PendingOperation {
 const WAITING_MAX: usize = 4096;
 
 impl QuorumDriver {
-    pub(crate) fn new(core: Quorum, parts: Parts, writer: Writer, links: Links) -> Self {
-        let outbox = Outbox::new(&parts, writer, links);
+    pub(crate) fn new(core: Quorum, parts: Parts) -> Self {
         Self {
             core,
             parts,
-            outbox,
             pending: BTreeMap::new(),
         }
     }
@@ -63,7 +58,7 @@ impl QuorumDriver {
         for pending in mem::take(&mut self.pending).into_values() {
             self.fail(pending, ErrorCode::ShuttingDown, Stage::Unknown, message);
         }
-        self.outbox.close();
+        self.parts.outbox.close();
         Ok(())
     }
 
@@ -175,9 +170,10 @@ impl QuorumDriver {
             if let Some(batch) = &output.batch {
                 self.trace_batch(batch);
             }
-            self.outbox.persist(output.batch);
-            self.outbox.send_now(output.send_now);
-            self.outbox
+            self.parts.outbox.persist(output.batch);
+            self.parts.outbox.send_now(output.send_now);
+            self.parts
+                .outbox
                 .send_durable(output.barrier, output.send_durable);
             for (operation, answer) in output.answers {
                 self.answer(operation, answer);
@@ -257,17 +253,13 @@ fn encode(value: &Value) -> Opaque {
 }
 
 impl EventLoop for QuorumDriver {
-    fn inbox(&mut self) -> &mut Inbox {
-        &mut self.parts.inbox
+    fn parts(&mut self) -> &mut Parts {
+        &mut self.parts
     }
 
     fn persisted(&mut self, batch: BatchId) {
         self.core.persisted(batch);
-        self.outbox.persisted(batch);
-    }
-
-    fn outbox(&mut self) -> &mut Outbox<impl Envelope> {
-        &mut self.outbox
+        self.parts.outbox.persisted(batch);
     }
 
     fn take_parcel(&mut self, _from: NodeId, parcel: Parcel) {

@@ -71,7 +71,7 @@ impl<C: ReplicatedLog> Driver<C> {
             }
         }
         if !self.carries(SeededDefect::PersistOnCommit) {
-            return self.outbox.persist(batch);
+            return self.parts.outbox.persist(batch);
         }
         if let Some(batch) = batch {
             if !batch.append.is_empty() {
@@ -81,7 +81,7 @@ impl<C: ReplicatedLog> Driver<C> {
         }
         let is_due = |batch: &mut Batch| batch.append.iter().all(|new| new.id.index <= commit);
         while let Some(batch) = self.unsound.unwritten.pop_front_if(is_due) {
-            self.outbox.persist(Some(batch));
+            self.parts.outbox.persist(Some(batch));
         }
     }
 

@@ -12,11 +12,9 @@ use super::NodeError;
 use crate::args::{Mode, Settings};
 use crate::driver::{Driver, DriverError, Parts, QuorumDriver, machine_of};
 use crate::machine::Machine;
-use crate::peer::Links;
 use crate::primary_backup::{Acknowledge, PrimaryBackup};
 use crate::quorum::Quorum;
 use crate::raft::{Config, NodeId, Raft, Recovered};
-use crate::storage::Writer;
 
 /// A core with all that the disk holds, and the state machine that its newest snapshot makes.
 pub(super) enum Core {
@@ -56,21 +54,18 @@ impl Core {
     pub(super) fn start(
         self,
         parts: Parts,
-        writer: Writer,
-        links: Links,
+
         stop: watch::Receiver<bool>,
     ) -> JoinHandle<Result<(), DriverError>> {
         match self {
             Self::Raft(mut raft, machine) => {
                 hurry_first_election(&mut raft, parts.settings.raft.election_ticks);
-                tokio::spawn(Driver::new(*raft, *machine, parts, writer, links).run(stop))
+                tokio::spawn(Driver::new(*raft, *machine, parts).run(stop))
             }
             Self::PrimaryBackup(core, machine) => {
-                tokio::spawn(Driver::new(*core, *machine, parts, writer, links).run(stop))
+                tokio::spawn(Driver::new(*core, *machine, parts).run(stop))
             }
-            Self::Quorum(core) => {
-                tokio::spawn(QuorumDriver::new(*core, parts, writer, links).run(stop))
-            }
+            Self::Quorum(core) => tokio::spawn(QuorumDriver::new(*core, parts).run(stop)),
         }
     }
 }
