@@ -93,19 +93,14 @@ pub(crate) enum FailpointError {
 /// The table; whoever has a clone has the same one.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Failpoints {
-    table: Arc<Table>,
-}
-
-#[derive(Debug, Default)]
-struct Table {
-    is_armed: AtomicBool,
-    points: Mutex<BTreeMap<Site, FailpointState>>,
+    is_armed: Arc<AtomicBool>,
+    points: Arc<Mutex<BTreeMap<Site, FailpointState>>>,
 }
 
 impl Failpoints {
     /// The node comes by a place that stands for a system call.
     pub(crate) fn hit(&self, site: Site) -> io::Result<()> {
-        match self.table.is_armed.load(Ordering::Relaxed) {
+        match self.is_armed.load(Ordering::Relaxed) {
             true => self.act(site),
             false => Ok(()),
         }
@@ -172,7 +167,7 @@ impl Failpoints {
             fired: 0,
         };
         self.points().insert(site, point);
-        self.table.is_armed.store(true, Ordering::Relaxed);
+        self.is_armed.store(true, Ordering::Relaxed);
         Ok(())
     }
 
@@ -181,9 +176,7 @@ impl Failpoints {
         let site = site.map(find).transpose()?;
         let mut points = self.points();
         points.retain(|&point, _| site.is_some_and(|site| point != site));
-        self.table
-            .is_armed
-            .store(!points.is_empty(), Ordering::Relaxed);
+        self.is_armed.store(!points.is_empty(), Ordering::Relaxed);
         Ok(())
     }
 
@@ -195,10 +188,7 @@ impl Failpoints {
     }
 
     fn points(&self) -> MutexGuard<'_, BTreeMap<Site, FailpointState>> {
-        self.table
-            .points
-            .lock()
-            .expect("no holder of this lock panics")
+        self.points.lock().expect("no holder of this lock panics")
     }
 }
 

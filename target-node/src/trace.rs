@@ -31,15 +31,10 @@ const RECENT_MAX: usize = 10_000;
 /// Writes a node's trace; whoever has a clone writes to the same one.
 #[derive(Clone, Debug)]
 pub(crate) struct Tracer {
-    shared: Arc<Shared>,
-}
-
-#[derive(Debug)]
-struct Shared {
     node: NodeId,
     boot: u64,
-    is_on: AtomicBool,
-    sink: Mutex<Sink>,
+    is_on: Arc<AtomicBool>,
+    sink: Arc<Mutex<Sink>>,
 }
 
 #[derive(Debug, Default)]
@@ -53,12 +48,10 @@ impl Tracer {
     /// A trace of this life of a node, which is off.
     pub(crate) fn new(node: NodeId, boot: u64) -> Self {
         Self {
-            shared: Arc::new(Shared {
-                node,
-                boot,
-                is_on: AtomicBool::new(false),
-                sink: Mutex::default(),
-            }),
+            node,
+            boot,
+            is_on: Arc::default(),
+            sink: Arc::default(),
         }
     }
 
@@ -67,18 +60,18 @@ impl Tracer {
         let open = |path| OpenOptions::new().create(true).append(true).open(path);
         let file = path.map(open).transpose()?;
         self.sink().file = file;
-        self.shared.is_on.store(true, Ordering::Release);
+        self.is_on.store(true, Ordering::Release);
         Ok(())
     }
 
     /// Writes no more.
     pub(crate) fn stop(&self) {
-        self.shared.is_on.store(false, Ordering::Release);
+        self.is_on.store(false, Ordering::Release);
         self.sink().file = None;
     }
 
     pub(crate) fn is_on(&self) -> bool {
-        self.shared.is_on.load(Ordering::Relaxed)
+        self.is_on.load(Ordering::Relaxed)
     }
 
     /// Writes a line, if there is a trace.
@@ -95,8 +88,8 @@ impl Tracer {
             seq: sink.seq,
             // Read under the lock: the order of the lines is that of their times.
             time_ns: monotonic_ns(),
-            node: self.shared.node,
-            boot: self.shared.boot,
+            node: self.node,
+            boot: self.boot,
             event,
         };
         let mut line = serde_json::to_string(&record).expect("records can be written as JSON");
@@ -106,7 +99,7 @@ impl Tracer {
         {
             // A trace with a hole proves nothing; the node goes on without one.
             let _ = writeln!(io::stderr(), "the trace ends here: {error}");
-            self.shared.is_on.store(false, Ordering::Release);
+            self.is_on.store(false, Ordering::Release);
         }
         if sink.recent.len() == RECENT_MAX {
             sink.recent.pop_front();
@@ -122,10 +115,7 @@ impl Tracer {
     }
 
     fn sink(&self) -> MutexGuard<'_, Sink> {
-        self.shared
-            .sink
-            .lock()
-            .expect("no holder of this lock panics")
+        self.sink.lock().expect("no holder of this lock panics")
     }
 }
 

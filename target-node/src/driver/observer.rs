@@ -69,34 +69,28 @@ impl<C: ReplicatedLog> Driver<C> {
         if before.as_ref() == Some(&now) {
             return;
         }
-        let TracedState {
-            role,
-            leader,
-            term,
-            vote,
-            commit,
-            ref members,
-        } = now;
+        let (term, leader, members) = (now.term, now.leader, &now.members);
         let is_new = |part: fn(&TracedState) -> u64| before.as_ref().map(part) != Some(part(&now));
         let is_new_term = is_new(|traced| traced.term);
         if is_new_term {
             tracer.emit(|| Event::Term { term });
         }
-        if let Some(candidate) =
-            vote.filter(|_| is_new_term || is_new(|traced| traced.vote.unwrap_or(0)))
+        if let Some(candidate) = now
+            .vote
+            .filter(|_| is_new_term || is_new(|traced| traced.vote.unwrap_or(0)))
         {
             tracer.emit(|| Event::Vote { term, candidate });
         }
         let role_of = |traced: &TracedState| (traced.role, traced.leader, traced.term);
         if before.as_ref().map(role_of) != Some(role_of(&now)) {
             tracer.emit(|| Event::Role {
-                role: protocol_role(role),
+                role: protocol_role(now.role),
                 term,
                 leader,
             });
         }
         if is_new(|traced| traced.commit) {
-            tracer.emit(|| Event::Commit { index: commit });
+            tracer.emit(|| Event::Commit { index: now.commit });
         }
         // After the commit: who has committed a joint configuration has the next one in effect.
         if before.is_none_or(|traced| traced.members != *members) {
