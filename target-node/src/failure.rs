@@ -12,58 +12,42 @@ pub(crate) struct Standing {
 }
 
 impl ErrorCode {
+    /// Whether it is definite, and its HTTP status.
+    const fn row(self) -> (bool, StatusCode) {
+        match self {
+            Self::Invalid => (true, StatusCode::BAD_REQUEST),
+            Self::TooLarge => (true, StatusCode::PAYLOAD_TOO_LARGE),
+            Self::NotLeader => (true, StatusCode::MISDIRECTED_REQUEST),
+            Self::NoLeader => (true, StatusCode::SERVICE_UNAVAILABLE),
+            Self::Overloaded => (true, StatusCode::SERVICE_UNAVAILABLE),
+            Self::Starting => (true, StatusCode::SERVICE_UNAVAILABLE),
+            Self::NoQuorum => (true, StatusCode::SERVICE_UNAVAILABLE),
+            Self::Unsupported => (true, StatusCode::NOT_IMPLEMENTED),
+            Self::Learner => (true, StatusCode::CONFLICT),
+            Self::TransferInProgress => (true, StatusCode::SERVICE_UNAVAILABLE),
+            Self::NotMember => (true, StatusCode::MISDIRECTED_REQUEST),
+            Self::ConfchangePending => (true, StatusCode::CONFLICT),
+            Self::ConfchangeNotReady => (true, StatusCode::CONFLICT),
+            Self::Superseded => (true, StatusCode::CONFLICT),
+            Self::SessionUnknown => (true, StatusCode::GONE),
+            Self::SeqTooOld => (true, StatusCode::CONFLICT),
+            Self::Timeout => (false, StatusCode::GATEWAY_TIMEOUT),
+            Self::LeadershipLost => (false, StatusCode::SERVICE_UNAVAILABLE),
+            Self::ShuttingDown => (false, StatusCode::SERVICE_UNAVAILABLE),
+            Self::ForwardFailed => (false, StatusCode::BAD_GATEWAY),
+            Self::Internal => (false, StatusCode::INTERNAL_SERVER_ERROR),
+        }
+    }
+
     /// True where a node says this only of a request that was not applied and never will be.
     #[must_use]
     pub const fn is_definite(self) -> bool {
-        match self {
-            Self::Invalid
-            | Self::TooLarge
-            | Self::NotLeader
-            | Self::NoLeader
-            | Self::Overloaded
-            | Self::Starting
-            | Self::NoQuorum
-            | Self::Unsupported
-            | Self::Learner
-            | Self::TransferInProgress
-            | Self::NotMember
-            | Self::ConfchangePending
-            | Self::ConfchangeNotReady
-            | Self::Superseded
-            | Self::SessionUnknown
-            | Self::SeqTooOld => true,
-            Self::Timeout
-            | Self::LeadershipLost
-            | Self::ShuttingDown
-            | Self::ForwardFailed
-            | Self::Internal => false,
-        }
+        self.row().0
     }
 
     /// The HTTP status that goes with it. Clients decide by `definite`, never by the status.
     pub(crate) const fn status(self) -> StatusCode {
-        match self {
-            Self::Invalid => StatusCode::BAD_REQUEST,
-            Self::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
-            Self::NotLeader | Self::NotMember => StatusCode::MISDIRECTED_REQUEST,
-            Self::Superseded
-            | Self::SeqTooOld
-            | Self::Learner
-            | Self::ConfchangePending
-            | Self::ConfchangeNotReady => StatusCode::CONFLICT,
-            Self::SessionUnknown => StatusCode::GONE,
-            Self::ForwardFailed => StatusCode::BAD_GATEWAY,
-            Self::Unsupported => StatusCode::NOT_IMPLEMENTED,
-            Self::NoLeader
-            | Self::NoQuorum
-            | Self::Overloaded
-            | Self::Starting
-            | Self::TransferInProgress
-            | Self::LeadershipLost
-            | Self::ShuttingDown => StatusCode::SERVICE_UNAVAILABLE,
-            Self::Timeout => StatusCode::GATEWAY_TIMEOUT,
-            Self::Internal => StatusCode::INTERNAL_SERVER_ERROR,
-        }
+        self.row().1
     }
 }
 
