@@ -5,6 +5,8 @@
 //! added. Each member is hashed by XXH3, which spreads every bit; nobody chooses members to
 //! collide. A list is hashed by a chain, so that an element can be put at its end alone.
 
+use std::num::Wrapping;
+
 use serde_json::Value;
 use twox_hash::XxHash3_64;
 
@@ -12,22 +14,7 @@ use twox_hash::XxHash3_64;
 const LIST: u64 = 0x6c69_7374;
 
 /// A sum of hashes; zero is the hash of nothing.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Sum(u64);
-
-impl Sum {
-    pub(super) fn add(&mut self, member: u64) {
-        self.0 = self.0.wrapping_add(member);
-    }
-
-    pub(super) fn subtract(&mut self, member: u64) {
-        self.0 = self.0.wrapping_sub(member);
-    }
-
-    pub(super) fn get(self) -> u64 {
-        self.0
-    }
-}
+pub(super) type Sum = Wrapping<u64>;
 
 /// The hash of bytes that follow what hashed to `before`.
 pub(super) fn chain(before: u64, bytes: &[u8]) -> u64 {

@@ -143,7 +143,7 @@ impl Kv {
         for (key, found) in &mut keys {
             found.digest = digest::value(&found.value);
             found.list_bytes = list_bytes(&found.value);
-            hash.add(found.hash(key));
+            hash += found.hash(key);
         }
         Self { keys, hash }
     }
@@ -154,7 +154,7 @@ impl Kv {
 
     /// The hash of all keys with all that is kept of them.
     pub(super) fn hash(&self) -> u64 {
-        self.hash.get()
+        self.hash.0
     }
 
     pub(crate) fn get(&self, key: &str) -> Option<&Versioned> {
@@ -215,14 +215,14 @@ impl Kv {
     /// Makes a key hold exactly this, and returns what it held.
     pub(super) fn put_back(&mut self, key: &str, new: Option<Versioned>) -> Option<Versioned> {
         if let Some(new) = &new {
-            self.hash.add(new.hash(key));
+            self.hash += new.hash(key);
         }
         let old = match new {
             Some(new) => self.keys.insert(key.to_owned(), new),
             None => self.keys.remove(key),
         };
         if let Some(old) = &old {
-            self.hash.subtract(old.hash(key));
+            self.hash -= old.hash(key);
         }
         old
     }
@@ -267,8 +267,8 @@ impl Kv {
         let length = list.len() as u64;
         found.mod_index = index;
         found.version += 1;
-        self.hash.subtract(before);
-        self.hash.add(found.hash(key));
+        self.hash -= before;
+        self.hash += found.hash(key);
         Ok(length)
     }
 

@@ -87,11 +87,11 @@ impl Sessions {
     /// After reading them back: the hash is not in the snapshot.
     pub(super) fn rehash(&mut self) {
         self.hash = Sum::default();
-        self.hash.add(time_hash(self.now));
+        self.hash += time_hash(self.now);
         for (&id, session) in &self.table {
-            self.hash.add(session.hash(id));
+            self.hash += session.hash(id);
             for (&seq, answer) in &session.answers {
-                self.hash.add(answer_hash(id, seq, answer));
+                self.hash += answer_hash(id, seq, answer);
             }
         }
     }
@@ -103,7 +103,7 @@ impl Sessions {
     }
 
     pub(super) fn hash(&self) -> u64 {
-        self.hash.get()
+        self.hash.0
     }
 
     pub(super) fn now(&self) -> LogTime {
@@ -113,8 +113,8 @@ impl Sessions {
     /// A leader says how late it is.
     pub(super) fn advance(&mut self, at: LogTime) {
         if at > self.now {
-            self.hash.subtract(time_hash(self.now));
-            self.hash.add(time_hash(at));
+            self.hash -= time_hash(self.now);
+            self.hash += time_hash(at);
             self.now = at;
         }
     }
@@ -134,7 +134,7 @@ impl Sessions {
             acked_below: 0,
             answers: BTreeMap::new(),
         };
-        self.hash.add(session.hash(id));
+        self.hash += session.hash(id);
         self.table.insert(id, session);
         Outcome::Session { id }
     }
@@ -194,8 +194,7 @@ impl Sessions {
     /// Keeps the answer to a new request.
     pub(super) fn record_answer(&mut self, request_id: RequestId, answer: Applied) {
         if let Some(session) = self.table.get_mut(&request_id.session) {
-            self.hash
-                .add(answer_hash(request_id.session, request_id.seq, &answer));
+            self.hash += answer_hash(request_id.session, request_id.seq, &answer);
             session.answers.insert(request_id.seq, answer);
         }
     }
@@ -203,15 +202,15 @@ impl Sessions {
     /// The client of the session lives, and has all answers below a number.
     fn touch(&mut self, id: SessionId, acked_below: u64) -> Option<&Session> {
         let session = self.table.get_mut(&id)?;
-        self.hash.subtract(session.hash(id));
+        self.hash -= session.hash(id);
         session.last_active = self.now;
         session.acked_below = session.acked_below.max(acked_below);
-        self.hash.add(session.hash(id));
+        self.hash += session.hash(id);
         for (seq, answer) in session
             .answers
             .extract_if(..session.acked_below, |_, _| true)
         {
-            self.hash.subtract(answer_hash(id, seq, &answer));
+            self.hash -= answer_hash(id, seq, &answer);
         }
         Some(session)
     }
@@ -220,9 +219,9 @@ impl Sessions {
         let Some(session) = self.table.remove(&id) else {
             return false;
         };
-        self.hash.subtract(session.hash(id));
+        self.hash -= session.hash(id);
         for (seq, answer) in &session.answers {
-            self.hash.subtract(answer_hash(id, *seq, answer));
+            self.hash -= answer_hash(id, *seq, answer);
         }
         true
     }
