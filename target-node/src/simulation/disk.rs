@@ -40,7 +40,8 @@ impl Disk {
             }
         }
         while let Some(batch) = self.pending.pop_front_if(|batch| batch.id <= upto) {
-            take(&mut self.synced, batch, usize::MAX);
+            let mut all = size(&batch);
+            take(&mut self.synced, batch, &mut all);
         }
         Ok(())
     }
@@ -90,15 +91,10 @@ impl Disk {
     }
 
     /// What the disk says when of these batches so many records have reached it.
-    fn kept(&self, group: &[Batch], records: usize) -> Recovered {
+    fn kept(&self, group: &[Batch], mut records: usize) -> Recovered {
         let mut state = self.synced.clone();
-        let mut left = records;
         for batch in group {
-            take(&mut state, batch.clone(), left);
-            match left.checked_sub(size(batch)) {
-                Some(rest) => left = rest,
-                None => break,
-            }
+            take(&mut state, batch.clone(), &mut records);
         }
         state
     }
@@ -151,35 +147,28 @@ fn size(batch: &Batch) -> usize {
     state + marks + batch.append.len()
 }
 
-/// Does what the first `records` records of a batch say, in the order of the log.
-fn take(state: &mut Recovered, batch: Batch, records: usize) {
-    let mut left = records;
+/// Does what the records of a batch say, in the order of the log, for as long as some are `left`.
+fn take(state: &mut Recovered, batch: Batch, left: &mut usize) {
     let mut next = || {
-        let is_left = left > 0;
-        left = left.saturating_sub(1);
+        let is_left = *left > 0;
+        *left = left.saturating_sub(1);
         is_left
     };
-    if let Some(hard_state) = batch.hard_state
-        && next()
-    {
+    if let Some(hard_state) = batch.hard_state.filter(|_| next()) {
         state.hard_state = hard_state;
     }
-    if let Some(first) = batch.truncate_from {
-        if !next() {
-            return;
-        }
+    if let Some(first) = batch.truncate_from.filter(|_| next()) {
         state.entries.retain(|entry| entry.id.index < first);
     }
-    if let Some(snapshot) = batch.snapshot {
-        if !next() {
-            return;
-        }
+    if let Some(snapshot) = batch.snapshot.filter(|_| next()) {
         if batch.drops_log {
             (state.base, state.entries) = (snapshot.last, Vec::new());
         }
         state.snapshot = Some(snapshot);
     }
-    state.entries.extend(batch.append.into_iter().take(left));
+    state
+        .entries
+        .extend(batch.append.into_iter().take_while(|_| next()));
 }
 
 #[cfg(test)]

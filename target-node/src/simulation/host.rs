@@ -8,7 +8,7 @@ use rand::{RngExt, SeedableRng};
 use super::client::PendingRequest;
 use super::disk::Disk;
 use super::event_queue::Time;
-use super::invariant::{AppliedState, broken, is_quorum, place};
+use super::invariant::{broken, is_quorum, place};
 use super::summary::Count;
 use super::world::{ScheduledEvent, World};
 use super::{Broken, Disks, Invariant};
@@ -352,11 +352,7 @@ impl World {
         let node = self.node(id);
         let applied = node.machine.apply(entry.id, &entry.payload);
         let hash = node.machine.hash();
-        let state = AppliedState {
-            applied: entry.id,
-            hash,
-        };
-        self.invariants.applied(id, state)?;
+        self.invariants.applied(id, entry.id, hash)?;
         self.check_once(id, entry.id)?;
         self.answer(id, entry, applied)
     }

@@ -91,13 +91,6 @@ struct View {
     applied: Index,
 }
 
-/// What came of applying an entry.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct AppliedState {
-    pub(super) applied: LogId,
-    pub(super) hash: StateHash,
-}
-
 /// What is synced on a node's disk.
 pub(super) type Synced<'a> = dyn Fn(NodeId) -> &'a Recovered + 'a;
 
@@ -266,8 +259,12 @@ impl Invariants {
         Ok(())
     }
 
-    pub(super) fn applied(&mut self, node: NodeId, state: AppliedState) -> Result<(), Broken> {
-        let AppliedState { applied, hash } = state;
+    pub(super) fn applied(
+        &mut self,
+        node: NodeId,
+        applied: LogId,
+        hash: StateHash,
+    ) -> Result<(), Broken> {
         let view = &mut self.views[place(node)];
         let expected = view.applied + 1;
         view.applied = applied.index;

@@ -231,26 +231,24 @@ fn a_leader_without_what_was_committed_before_its_term_is_seen() {
 
 #[test]
 fn another_state_a_gap_and_what_nobody_committed_are_seen() {
-    let state = |index, state| AppliedState {
-        applied: LogId::new(5, index),
-        hash: StateHash {
-            index,
-            state: Digest(state),
-            ..StateHash::default()
-        },
+    let state = |index, state| StateHash {
+        index,
+        state: Digest(state),
+        ..StateHash::default()
     };
+    let id = |index| LogId::new(5, index);
     let committed = || {
         let mut invariants = Invariants::new(3);
         let raft = lone_committer(1, 4, &[]);
         let full = disk(in_term(5), &[5]);
         invariants.check_node(&raft, &|_| &full).unwrap();
-        invariants.applied(1, state(1, 7)).unwrap();
+        invariants.applied(1, id(1), state(1, 7)).unwrap();
         invariants
     };
-    assert_eq!(committed().applied(2, state(1, 7)), Ok(()));
+    assert_eq!(committed().applied(2, id(1), state(1, 7)), Ok(()));
     let bad = [(2, state(1, 8)), (3, state(2, 7)), (1, state(2, 7))];
     for (node, state) in bad {
-        let end = committed().applied(node, state);
+        let end = committed().applied(node, id(state.index), state);
         assert_eq!(
             invariant(end),
             Some(Invariant::StateMachineSafety),
@@ -258,10 +256,10 @@ fn another_state_a_gap_and_what_nobody_committed_are_seen() {
         );
     }
     let last = LogId::new(5, 1);
-    let right = Some(state(1, 7).hash);
+    let right = Some(state(1, 7));
     assert_eq!(committed().restored(2, last, right), Ok(()));
     for (last, hash) in [
-        (last, Some(state(1, 8).hash)),
+        (last, Some(state(1, 8))),
         (LogId::new(4, 1), right),
         (last, None),
     ] {
