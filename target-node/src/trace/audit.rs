@@ -23,7 +23,7 @@ pub use crate::invariant::{Invariant, Rule};
 use clients::ClientAudit;
 use node::NodeTrace;
 
-use super::event::{Event, Record, SnapshotSource};
+use super::event::{Event, HardStateView, Record, SnapshotSource, TracedEntry};
 use crate::protocol::{Digest, Role, StateHash};
 use crate::raft::monitor::{Lapse, LapseKind};
 use crate::raft::{Index, LogId, NodeId, Term};
@@ -72,6 +72,10 @@ struct Auditor {
     violations: Vec<Violation>,
     /// When the last line was written.
     now_ns: u64,
+    /// The node whose line is being judged.
+    node: NodeId,
+    /// That line: a life of the node, and a number in it.
+    at: (u64, u64),
     nodes: BTreeMap<NodeId, NodeTrace>,
     leaders: BTreeMap<Term, NodeId>,
     votes: BTreeMap<(NodeId, Term), NodeId>,
@@ -107,15 +111,16 @@ impl Auditor {
 
     fn take(&mut self, record: &Record) {
         self.audit.records += 1;
+        (self.node, self.at) = (record.node, (record.boot, record.seq));
         if record.time_ns < self.now_ns {
             let detail = "wrote a line long after its time".to_owned();
-            self.find(record, Invariant::Complete, detail);
+            self.find(Invariant::Complete, detail);
         }
         self.now_ns = record.time_ns;
-        self.settle(record);
+        self.settle(&record.event);
         let node = self.nodes.entry(record.node).or_default();
         if let Err(detail) = node.follow(record) {
-            self.find(record, Invariant::Complete, detail);
+            self.find(Invariant::Complete, detail);
         }
         match &record.event {
             Event::Start {
@@ -123,43 +128,46 @@ impl Auditor {
             } => {
                 self.audit.lives += 1;
                 self.clients.forget(record.node);
-                self.check_memory(record, *hard_state);
-                self.check_durable(record, *last);
+                self.check_memory(*hard_state);
+                self.check_durable(*last);
             }
-            Event::Role { role, term, .. } if *role == Role::Leader => self.lead(record, *term),
-            Event::Append { prev, entries } => self.check_matching(record, *prev, entries),
-            Event::Truncate { from } => self.check_truncation(record, *from),
-            Event::Persisted { .. } => self.check_disk(record),
+            Event::Role { role, term, .. } if *role == Role::Leader => self.lead(*term),
+            Event::Append { prev, entries } => self.check_matching(*prev, entries),
+            Event::Truncate { from } => self.check_truncation(*from),
+            Event::Persisted {
+                hard_state: Some(state),
+                ..
+            } => self.check_disk(*state),
             Event::Promise {
                 to,
                 kind,
                 term,
                 matched,
-            } => self.promise(record, *to, kind, *term, *matched),
+            } => self.promise(*to, kind, *term, *matched),
             Event::Commit { index } => {
                 self.clients.commit(*index);
-                self.check_commit(record, *index);
+                self.check_commit(*index);
             }
             Event::Configuration { voters, outgoing } => {
-                self.check_change(record);
-                self.check_overlap(record, voters, outgoing);
+                self.check_change();
+                self.check_overlap(voters, outgoing);
             }
-            Event::Apply { id, payload, state } => self.apply(record, *id, *payload, *state),
+            Event::Apply { id, payload, state } => self.apply(*id, *payload, *state),
             Event::Snapshot {
                 last,
                 source: SnapshotSource::Received,
                 ..
-            } => self.check_kept(record, last.index.saturating_add(1)),
+            } => self.check_kept(last.index.saturating_add(1)),
             Event::Snapshot {
                 last,
                 state: Some(state),
                 ..
-            } => self.check_snapshot(record, *last, *state),
+            } => self.check_snapshot(*last, *state),
             _ => {}
         }
         let node = self.nodes.get_mut(&record.node).expect("it was just there");
         self.activity.count(node, &record.event);
-        node.become_what(record);
+        node.update(record);
         if self.applied.len() as u64 > 2 * ENTRIES_MAX {
             self.forget_old();
         }
@@ -178,14 +186,23 @@ impl Auditor {
         }
     }
 
-    fn find(&mut self, record: &Record, invariant: Invariant, detail: String) {
-        let violation = Violation {
+    /// What the node whose line is being judged had become before it.
+    fn own(&self) -> &NodeTrace {
+        &self.nodes[&self.node]
+    }
+
+    /// The line that is being judged breaks an invariant.
+    fn find(&mut self, invariant: Invariant, detail: String) {
+        self.note(self.violation(invariant, detail));
+    }
+
+    fn violation(&self, invariant: Invariant, detail: String) -> Violation {
+        Violation {
             invariant,
-            node: record.node,
-            at: (record.boot, record.seq),
+            node: self.node,
+            at: self.at,
             detail,
-        };
-        self.note(violation);
+        }
     }
 
     fn note(&mut self, violation: Violation) {
@@ -194,40 +211,33 @@ impl Auditor {
         }
     }
 
-    fn check_disk(&mut self, record: &Record) {
-        let Event::Persisted {
-            hard_state: Some(state),
-            ..
-        } = &record.event
-        else {
-            return;
-        };
-        let known = self.nodes[&record.node].disk_state();
+    fn check_disk(&mut self, state: HardStateView) {
+        let known = self.own().disk_state;
         let is_other_vote =
             state.term == known.term && known.vote.is_some() && state.vote != known.vote;
         if state.term < known.term || is_other_vote {
             let detail = format!("{state:?} goes over {known:?} on the disk");
-            self.find(record, Invariant::Monotonic, detail);
+            self.find(Invariant::Monotonic, detail);
         }
     }
 
     /// A new life finds the log as far as the last one told that it was durable.
-    fn check_durable(&mut self, record: &Record, found: LogId) {
-        if let Some(lost) = self.nodes[&record.node].last_durable_after(found.index) {
+    fn check_durable(&mut self, found: LogId) {
+        if let Some(lost) = self.own().last_durable_after(found.index) {
             let detail = format!("begins with a log up to {found}, and had {lost} on its disk");
-            self.find(record, Invariant::DurableStays, detail);
+            self.find(Invariant::DurableStays, detail);
         }
     }
 
-    fn lead(&mut self, record: &Record, term: Term) {
-        let first = *self.leaders.entry(term).or_insert(record.node);
-        if first != record.node {
+    fn lead(&mut self, term: Term) {
+        let first = *self.leaders.entry(term).or_insert(self.node);
+        if first != self.node {
             let detail = format!("leads term {term}, which node {first} has led");
-            return self.find(record, Invariant::ElectionSafety, detail);
+            return self.find(Invariant::ElectionSafety, detail);
         }
         self.audit.leaders += 1;
-        self.check_majority(record, term);
-        let node = &self.nodes[&record.node];
+        self.check_majority(term);
+        let node = self.own();
         let applied = self.applied.iter();
         let missing = applied
             .filter(|(_, (_, _, _, by))| *by < term)
@@ -235,16 +245,11 @@ impl Auditor {
             .find(|&id| !node.may_hold(id));
         if let Some(id) = missing {
             let detail = format!("leads term {term} without {id}, which was committed before");
-            self.find(record, Invariant::LeaderCompleteness, detail);
+            self.find(Invariant::LeaderCompleteness, detail);
         }
     }
 
-    fn check_matching(
-        &mut self,
-        record: &Record,
-        prev: LogId,
-        entries: &[super::event::TracedEntry],
-    ) {
+    fn check_matching(&mut self, prev: LogId, entries: &[TracedEntry]) {
         let mut before = prev;
         for entry in entries {
             let id = LogId::new(entry.term, entry.index);
@@ -256,46 +261,35 @@ impl Auditor {
                     "has {id} with {} behind {before}, and another with {payload} behind {prior}",
                     entry.payload
                 );
-                self.find(record, Invariant::LogMatching, detail);
+                self.find(Invariant::LogMatching, detail);
             }
             if id.term < before.term {
-                self.find(
-                    record,
-                    Invariant::TermsRise,
-                    format!("has {id} behind {before}"),
-                );
+                self.find(Invariant::TermsRise, format!("has {id} behind {before}"));
             }
             before = id;
         }
     }
 
-    fn check_truncation(&mut self, record: &Record, from: Index) {
-        if self.nodes[&record.node].leads() {
+    fn check_truncation(&mut self, from: Index) {
+        if self.own().leads() {
             let detail = format!("cuts its log from {from} on while it leads");
-            self.find(record, Invariant::LeaderAppendOnly, detail);
+            self.find(Invariant::LeaderAppendOnly, detail);
         }
-        self.check_kept(record, from);
+        self.check_kept(from);
     }
 
     /// What is dropped from `from` on was not acknowledged to the leader of this term.
-    fn check_kept(&mut self, record: &Record, from: Index) {
-        let Some(matched) = self.nodes[&record.node].acknowledged() else {
+    fn check_kept(&mut self, from: Index) {
+        let Some(matched) = self.own().acknowledged() else {
             return;
         };
         if from <= matched {
             let detail = format!("drops its log from {from} on, and has acknowledged {matched}");
-            self.find(record, Invariant::KeepAcknowledged, detail);
+            self.find(Invariant::KeepAcknowledged, detail);
         }
     }
 
-    fn promise(
-        &mut self,
-        record: &Record,
-        to: NodeId,
-        kind: &str,
-        term: Term,
-        matched: Option<Index>,
-    ) {
+    fn promise(&mut self, to: NodeId, kind: &str, term: Term, matched: Option<Index>) {
         if let Some(kind) = LapseKind::named(kind) {
             let lapse = Lapse {
                 kind,
@@ -303,30 +297,30 @@ impl Auditor {
                 term,
                 index: matched.unwrap_or(0),
             };
-            return self.find(record, kind.invariant(), lapse.to_string());
+            return self.find(kind.invariant(), lapse.to_string());
         }
         if clients::KINDS.contains(&kind) {
-            return self.answer(record, to, kind, LogId::new(term, matched.unwrap_or(0)));
+            return self.answer(to, kind, LogId::new(term, matched.unwrap_or(0)));
         }
         self.audit.promises += 1;
         let Some(matched) = matched else {
-            let candidate = if kind == "vote" { record.node } else { to };
-            return self.promise_vote(record, candidate, term);
+            let candidate = if kind == "vote" { self.node } else { to };
+            return self.promise_vote(candidate, term);
         };
-        let (node, upto) = (&self.nodes[&record.node], LogId::new(term, matched));
+        let (node, upto) = (self.own(), LogId::new(term, matched));
         if !node.has_durable(matched) && !node.had_durable(upto) {
             let detail = format!("acknowledges up to {matched}, which its disk has not");
-            self.find(record, Invariant::PersistBeforePromise, detail);
+            self.find(Invariant::PersistBeforePromise, detail);
         }
-        self.check_acknowledged(record, to, upto);
+        self.check_acknowledged(to, upto);
     }
 
     /// What a follower acknowledges in a term is what its leader has there.
-    fn check_acknowledged(&mut self, record: &Record, leader: NodeId, upto: LogId) {
-        let (node, Some(leader)) = (&self.nodes[&record.node], self.nodes.get(&leader)) else {
+    fn check_acknowledged(&mut self, leader: NodeId, upto: LogId) {
+        let (node, Some(leader)) = (self.own(), self.nodes.get(&leader)) else {
             return;
         };
-        let leads = leader.leads() && leader.term() == upto.term && node.term() == upto.term;
+        let leads = leader.leads() && leader.term == upto.term && node.term == upto.term;
         let (own, its) = (node.entry_at(upto.index), leader.entry_at(upto.index));
         if let (true, Some(own), Some(its)) = (leads, own, its)
             && own.term > 0
@@ -334,54 +328,50 @@ impl Auditor {
             && own != its
         {
             let detail = format!("acknowledges {own}, where its leader has {its}");
-            self.find(record, Invariant::AcknowledgeTheSame, detail);
+            self.find(Invariant::AcknowledgeTheSame, detail);
         }
     }
 
     /// What a leader commits of its own term, a majority has on its disks.
-    fn check_commit(&mut self, record: &Record, index: Index) {
-        let node = &self.nodes[&record.node];
+    fn check_commit(&mut self, index: Index) {
+        let node = self.own();
         let (true, Some(id)) = (node.leads(), node.entry_at(index)) else {
             return;
         };
-        if id.term != node.term() {
+        if id.term != node.term {
             // Until it led it was told, and may have heard more with the last vote.
-            if id.term > 0 && !node.is_just_elected() {
-                let detail = format!("commits {id} by counting, and leads term {}", node.term());
-                self.find(record, Invariant::CommitOwnTerm, detail);
+            if id.term > 0 && !node.is_just_elected {
+                let detail = format!("commits {id} by counting, and leads term {}", node.term);
+                self.find(Invariant::CommitOwnTerm, detail);
             }
             return;
         }
         let holders = self.nodes.iter().filter(|(_, node)| node.has_on_disk(id));
         let holders: BTreeSet<NodeId> = holders.map(|(&node, _)| node).collect();
         self.audit.commits += 1;
-        let Some((count, size)) = node
+        let Some((count, size)) = self
+            .own()
             .halves()
             .find_map(|half| lacks_majority(half, &holders))
         else {
             return;
         };
-        let violation = Violation {
-            invariant: Invariant::CommitOnQuorum,
-            node: record.node,
-            at: (record.boot, record.seq),
-            detail: format!("commits {id}, which is on {count} of {size} disks"),
-        };
+        let detail = format!("commits {id}, which is on {count} of {size} disks");
+        let violation = self.violation(Invariant::CommitOnQuorum, detail);
         self.unsettled
-            .insert(record.node, UnsettledCommit { holders, violation });
+            .insert(self.node, UnsettledCommit { holders, violation });
     }
 
     /// Whether the last commit of this node was none, now that its next line is here.
-    fn settle(&mut self, record: &Record) {
-        if matches!(record.event, Event::Persisted { .. }) {
+    fn settle(&mut self, event: &Event) {
+        if matches!(event, Event::Persisted { .. }) {
             // Of another thread, which knows nothing of it.
             return;
         }
-        let Some(UnsettledCommit { holders, violation }) = self.unsettled.remove(&record.node)
-        else {
+        let Some(UnsettledCommit { holders, violation }) = self.unsettled.remove(&self.node) else {
             return;
         };
-        let is_allowed = match &record.event {
+        let is_allowed = match event {
             Event::Configuration { voters, outgoing } => [voters, outgoing]
                 .into_iter()
                 .all(|half| half.is_empty() || lacks_majority(half, &holders).is_none()),
@@ -392,19 +382,19 @@ impl Auditor {
         }
     }
 
-    fn apply(&mut self, record: &Record, id: LogId, payload: Digest, state: StateHash) {
+    fn apply(&mut self, id: LogId, payload: Digest, state: StateHash) {
         self.audit.applied += 1;
-        let node = &self.nodes[&record.node];
+        let node = self.own();
         if let Some(expected) = node.next_to_apply().filter(|&next| next != id.index) {
             let detail = format!("applies {id} where {expected} is next");
-            self.find(record, Invariant::StateMachineSafety, detail);
+            self.find(Invariant::StateMachineSafety, detail);
         }
-        if !self.nodes[&record.node].has_durable(id.index) {
+        if !self.own().has_durable(id.index) {
             let detail = format!("applies {id}, which its disk has not");
-            self.find(record, Invariant::PersistBeforeApply, detail);
+            self.find(Invariant::PersistBeforeApply, detail);
         }
-        self.check_denied(record, id);
-        let by = self.nodes[&record.node].term();
+        self.check_denied(id);
+        let by = self.own().term;
         let known = self.applied.entry(id.index);
         let (first, carried, reached, _) = *known.or_insert((id, payload, state, by));
         if (first, carried, reached) != (id, payload, state) {
@@ -412,18 +402,18 @@ impl Auditor {
                 "applies {id} with {payload} and comes to {state:?}; another applied {first} with \
                  {carried} and came to {reached:?}"
             );
-            self.find(record, Invariant::StateMachineSafety, detail);
+            self.find(Invariant::StateMachineSafety, detail);
         }
     }
 
-    fn check_snapshot(&mut self, record: &Record, last: LogId, state: StateHash) {
+    fn check_snapshot(&mut self, last: LogId, state: StateHash) {
         let Some((id, _, reached, _)) = self.applied.get(&last.index).copied() else {
             return;
         };
         if (id, reached) != (last, state) {
             let detail =
                 format!("has a snapshot at {last} with {state:?}; {id} led to {reached:?}");
-            self.find(record, Invariant::StateMachineSafety, detail);
+            self.find(Invariant::StateMachineSafety, detail);
         }
     }
 }

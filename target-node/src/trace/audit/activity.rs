@@ -25,10 +25,10 @@ impl Activity {
                 SnapshotSource::Taken => self.snapshots += 1,
                 SnapshotSource::Received => self.snapshots_installed += 1,
                 SnapshotSource::Restored => {
-                    self.starts_from_snapshot += u64::from(!node.is_introduced());
+                    self.starts_from_snapshot += u64::from(!node.is_introduced);
                 }
             },
-            Event::Configuration { outgoing, .. } if node.leads() && node.is_introduced() => {
+            Event::Configuration { outgoing, .. } if node.leads() && node.is_introduced => {
                 self.member_changes += u64::from(outgoing.is_empty());
             }
             _ => {}

@@ -2,7 +2,6 @@
 
 use super::{Auditor, Invariant};
 use crate::raft::{Index, LogId, NodeId};
-use crate::trace::event::Record;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A read begins: `to` is its number on this node.
@@ -44,8 +43,9 @@ impl ClientAudit {
 }
 
 impl Auditor {
-    pub(super) fn answer(&mut self, record: &Record, number: u64, kind: &str, entry: LogId) {
-        let read = (record.node, record.boot, number);
+    pub(super) fn answer(&mut self, number: u64, kind: &str, entry: LogId) {
+        let (boot, _) = self.at;
+        let read = (self.node, boot, number);
         match kind {
             QUESTION => {
                 self.clients.questions.insert(read, self.clients.committed);
@@ -61,10 +61,10 @@ impl Auditor {
                          before that was asked",
                         entry.index
                     );
-                    self.find(record, Invariant::FreshRead, detail);
+                    self.find(Invariant::FreshRead, detail);
                 }
             }
-            ACKNOWLEDGEMENT => self.acknowledge(record, entry),
+            ACKNOWLEDGEMENT => self.acknowledge(entry),
             _ => {
                 self.clients.denied.insert(entry);
                 if self.clients.denied.len() > DENIED_MAX {
@@ -75,13 +75,13 @@ impl Auditor {
                     .get(&entry.index)
                     .is_some_and(|(id, ..)| *id == entry)
                 {
-                    self.check_denied(record, entry);
+                    self.check_denied(entry);
                 }
             }
         }
     }
 
-    fn acknowledge(&mut self, record: &Record, entry: LogId) {
+    fn acknowledge(&mut self, entry: LogId) {
         let oldest = self
             .applied
             .first_key_value()
@@ -96,14 +96,14 @@ impl Auditor {
             Some(id) => format!("tells the client of {entry} what became of {id}"),
             None => format!("acknowledges {entry}, which nobody has applied"),
         };
-        self.find(record, Invariant::TrueAnswer, detail);
+        self.find(Invariant::TrueAnswer, detail);
     }
 
     /// What a client was told can never be committed, is not applied.
-    pub(super) fn check_denied(&mut self, record: &Record, id: LogId) {
+    pub(super) fn check_denied(&mut self, id: LogId) {
         if self.clients.denied.contains(&id) {
             let detail = format!("has {id} applied, whose client was told that it never will be");
-            self.find(record, Invariant::TrueAnswer, detail);
+            self.find(Invariant::TrueAnswer, detail);
         }
     }
 }

@@ -61,7 +61,7 @@ pub(super) struct NodeTrace {
     boot: u64,
     seq: u64,
     role: Option<Role>,
-    term: Term,
+    pub(super) term: Term,
     voters: Vec<NodeId>,
     /// The other half of a joint configuration; else empty.
     outgoing: Vec<NodeId>,
@@ -69,16 +69,16 @@ pub(super) struct NodeTrace {
     disk: TracedLog,
     /// By the term of its last entry, how far each log reached that the disk has replaced.
     replaced: BTreeMap<Term, Index>,
-    disk_state: HardStateView,
+    pub(super) disk_state: HardStateView,
     applied: Option<Index>,
     /// In which term it last acknowledged its leader's log, and how far.
     acknowledged: (Term, Index),
-    /// The line before this one says that it leads.
-    is_just_elected: bool,
+    /// It has just begun to lead, and appended nothing yet: its lines until then are of one moment.
+    pub(super) is_just_elected: bool,
     /// Since it leads, an entry of its own term was committed.
-    has_committed: bool,
+    pub(super) has_committed: bool,
     /// The first lines are over, which tell what the node was when its trace began.
-    is_introduced: bool,
+    pub(super) is_introduced: bool,
     /// The last term in which it wanted to lead.
     campaigned: Term,
     /// In which term it last voted for another, and how its own log ended then.
@@ -101,7 +101,7 @@ impl NodeTrace {
     }
 
     /// Takes in what a line says.
-    pub(super) fn become_what(&mut self, record: &Record) {
+    pub(super) fn update(&mut self, record: &Record) {
         // What it learned with the last vote stands in the same turn, which its first entry ends.
         self.is_just_elected &= !matches!(record.event, Event::Append { .. });
         match &record.event {
@@ -270,27 +270,14 @@ impl NodeTrace {
         self.disk.forget_before(oldest);
     }
 
-    /// False during the first lines of a life, which tell what it begins with.
-    pub(super) fn is_introduced(&self) -> bool {
-        self.is_introduced
-    }
-
     pub(super) fn leads(&self) -> bool {
         self.role == Some(Role::Leader)
-    }
-
-    pub(super) fn term(&self) -> Term {
-        self.term
     }
 
     /// Each group of which a majority has to agree.
     pub(super) fn halves(&self) -> impl Iterator<Item = &[NodeId]> {
         let halves = [&self.voters[..], &self.outgoing[..]];
         halves.into_iter().filter(|half| !half.is_empty())
-    }
-
-    pub(super) fn disk_state(&self) -> HardStateView {
-        self.disk_state
     }
 
     pub(super) fn entry_at(&self, index: Index) -> Option<LogId> {
@@ -313,11 +300,6 @@ impl NodeTrace {
         (term == self.term).then_some(upto)
     }
 
-    /// True where the line before this one says that it leads, so that both are of one moment.
-    pub(super) fn is_just_elected(&self) -> bool {
-        self.is_just_elected
-    }
-
     /// True while it wants to lead in that term, or does: its log stays as it was when it asked.
     pub(super) fn campaigns_in(&self, term: Term) -> bool {
         let is_it = matches!(self.role, Some(Role::Candidate | Role::Leader));
@@ -334,11 +316,6 @@ impl NodeTrace {
     /// True where its trace tells of its campaign in that term.
     pub(super) fn has_campaigned(&self, term: Term) -> bool {
         self.campaigned == term
-    }
-
-    /// True where an entry of its own term was committed since it leads.
-    pub(super) fn has_committed(&self) -> bool {
-        self.has_committed
     }
 
     /// False where the log certainly does not have the entry.
