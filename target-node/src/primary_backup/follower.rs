@@ -10,15 +10,15 @@ use crate::raft::{Index, LogId, Snapshot};
 #[derive(Debug)]
 pub(super) struct Follower {
     /// Up to here its log is known to equal the primary's, durably.
-    match_index: Index,
+    pub(super) match_index: Index,
     /// The next entry to send.
-    next_index: Index,
+    pub(super) next_index: Index,
     /// The commit index that it was sent last.
     commit_sent: Index,
     /// Ticks since the message in flight was sent, where one has no answer yet.
     in_flight: Option<u32>,
     /// It needs the whole state, in a snapshot of this epoch.
-    is_diverged: bool,
+    pub(super) is_diverged: bool,
     sending: Option<Sending>,
 }
 
@@ -38,18 +38,6 @@ impl Follower {
             is_diverged: false,
             sending: None,
         }
-    }
-
-    pub(super) fn match_index(&self) -> Index {
-        self.match_index
-    }
-
-    pub(super) fn next_index(&self) -> Index {
-        self.next_index
-    }
-
-    pub(super) fn is_diverged(&self) -> bool {
-        self.is_diverged
     }
 
     /// What has no answer for too long is forgotten, and so sent again.

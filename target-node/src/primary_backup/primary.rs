@@ -84,16 +84,11 @@ impl PrimaryBackup {
         let Acknowledge::One { patience_ticks } = self.config.acknowledge else {
             return;
         };
-        let (commit, own, last) = (
-            self.log.commit,
-            self.log.durability.durable(),
-            self.log.last(),
-        );
-        let term = self.term();
+        let (term, own, last) = (self.term(), self.durable(), self.last());
         let Some(primary) = &mut self.primary else {
             return;
         };
-        if primary.alone.is_some() || commit >= own {
+        if primary.alone.is_some() || self.log.commit >= own {
             primary.waited = 0;
             return;
         }
@@ -113,7 +108,10 @@ impl PrimaryBackup {
         let Some(primary) = &mut self.primary else {
             return;
         };
-        let matched = primary.backups.values().map(Follower::match_index);
+        let matched = primary
+            .backups
+            .values()
+            .map(|follower| follower.match_index);
         let agreed = match self.config.acknowledge {
             Acknowledge::All => matched.min().unwrap_or(own).min(own),
             Acknowledge::One { .. } if primary.alone.is_none() => {
@@ -137,7 +135,7 @@ impl PrimaryBackup {
         let mut backups = primary.backups.values();
         let has_company = primary
             .alone
-            .is_some_and(|mark| backups.any(|follower| follower.match_index() >= mark));
+            .is_some_and(|mark| backups.any(|follower| follower.match_index >= mark));
         if has_company {
             primary.alone = None;
             primary.waited = 0;
@@ -157,7 +155,7 @@ impl PrimaryBackup {
         let round = primary.rounds.latest();
         let known = primary.backups.iter();
         let heartbeats: Vec<_> = known
-            .map(|(&peer, follower)| (peer, self.log.commit.min(follower.match_index())))
+            .map(|(&peer, follower)| (peer, self.log.commit.min(follower.match_index)))
             .collect();
         for (peer, commit) in heartbeats {
             self.say(peer, Body::Heartbeat { commit, round });
@@ -182,11 +180,10 @@ impl PrimaryBackup {
     fn next_append(&mut self, peer: NodeId) -> Option<Body> {
         let (term, own, commit) = (self.term(), self.log.durability.durable(), self.log.commit);
         let follower = self.primary.as_mut()?.backups.get_mut(&peer)?;
-        let needs_state = follower.is_diverged() || follower.next_index() <= self.log.base().index;
+        let needs_state = follower.is_diverged || follower.next_index <= self.log.base().index;
         if needs_state {
-            let fits = |last: LogId| !follower.is_diverged() || last.term == term;
             let snapshot = self.log.snapshot.as_ref()?;
-            if !fits(snapshot.last) {
+            if follower.is_diverged && snapshot.last.term != term {
                 return None;
             }
             follower.begin_snapshot(snapshot);
@@ -195,7 +192,7 @@ impl PrimaryBackup {
         if !follower.is_due(own, commit) {
             return None;
         }
-        let before = follower.next_index() - 1;
+        let before = follower.next_index - 1;
         let prev = LogId::new(self.log.term_at(before)?, before);
         let entries = self.log.batch_after(before, self.config.append_bytes_max);
         let durable = entries.iter().take_while(|entry| entry.id.index <= own);
@@ -220,7 +217,7 @@ impl PrimaryBackup {
         let newest = newest.map(|snapshot| snapshot.last.term);
         let is_applied = self.log.term_at(self.log.applied) == Some(term);
         let mut backups = primary.backups.values();
-        newest != Some(term) && is_applied && backups.any(Follower::is_diverged)
+        newest != Some(term) && is_applied && backups.any(|follower| follower.is_diverged)
     }
 
     pub(super) fn handle_answer(&mut self, peer: NodeId, answer: &Body) {

@@ -107,6 +107,6 @@ impl PrimaryBackup {
     #[must_use]
     pub fn matched(&self, backup: NodeId) -> Option<Index> {
         let backups = &self.primary.as_ref()?.backups;
-        Some(backups.get(&backup)?.match_index())
+        Some(backups.get(&backup)?.match_index)
     }
 }

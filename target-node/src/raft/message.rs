@@ -217,30 +217,23 @@ impl Message {
     /// False where no correct node could have sent it: such a message is dropped, not trusted.
     #[must_use]
     pub fn is_well_formed(&self) -> bool {
-        if let Body::PreVote { campaign, .. } = self.body
-            && self.term.checked_add(1) != Some(campaign)
-        {
-            return false;
-        }
-        if let Body::Snapshot {
-            last,
-            total,
-            offset,
-            chunk,
-            ..
-        } = &self.body
-        {
-            let end = offset.checked_add(chunk.as_bytes().len() as u64);
-            let is_whole = end.is_some_and(|end| end <= *total);
-            return is_whole && last.term <= self.term && last.index > 0;
-        }
-        if self.body.committed().term > self.term {
-            return false;
-        }
-        let Body::Append { prev, entries, .. } = &self.body else {
-            return true;
+        let is_sound = match &self.body {
+            Body::PreVote { campaign, .. } => self.term.checked_add(1) == Some(*campaign),
+            Body::Snapshot {
+                last,
+                total,
+                offset,
+                chunk,
+                ..
+            } => {
+                let end = offset.checked_add(chunk.as_bytes().len() as u64);
+                let is_whole = end.is_some_and(|end| end <= *total);
+                is_whole && last.term <= self.term && last.index > 0
+            }
+            Body::Append { prev, entries, .. } => Entry::are_behind(entries, *prev, self.term),
+            _ => true,
         };
-        Entry::are_behind(entries, *prev, self.term)
+        is_sound && self.body.committed().term <= self.term
     }
 }
 

@@ -54,11 +54,11 @@ impl Raft {
     /// Where this node does not lead, or the target could not; nothing has changed then.
     pub fn transfer(&mut self, to: NodeId) -> Result<(), TransferError> {
         let term = self.term();
-        let is_voter = self.is_voter(to);
-        let leader_known = self.leader;
+        // It has to have a vote also once the change that may be under way is over.
+        let is_voter = self.members().voters.contains(&to);
         let State::Leader(leader) = &mut self.state else {
             return Err(TransferError::NotLeader {
-                leader: leader_known,
+                leader: self.leader,
             });
         };
         if !is_voter {

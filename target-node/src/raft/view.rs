@@ -71,11 +71,6 @@ impl Raft {
         self.log.range(first, last)
     }
 
-    /// Whether a node will have a vote, once the change that may be under way is over.
-    pub(super) fn is_voter(&self, id: NodeId) -> bool {
-        self.members().voters.contains(&id)
-    }
-
     /// A leader's view of one follower: matched, next, and how appends are sent.
     #[must_use]
     pub fn progress(&self, follower: NodeId) -> Option<(Index, Index, &'static str)> {
