@@ -6,9 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Raft;
 use super::breach::Breach;
 use super::entry::{Entry, Index, LogId, NodeId, Payload};
-use super::membership::RemovedPeers;
 use super::message::{AppendOutcome, Body};
-use super::output::Event;
 use super::progress::Progress;
 use super::read::LeaderReads;
 use super::role::State;
@@ -16,7 +14,7 @@ use super::transfer::Transfer;
 use crate::defect::SeededDefect;
 
 /// What a leader keeps.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Leader {
     /// The progress of everyone else who gets the log.
     pub(super) progress: BTreeMap<NodeId, Progress>,
@@ -29,24 +27,7 @@ pub(super) struct Leader {
     /// To whom it is handing over.
     pub(super) transfer: Option<Transfer>,
     /// Who is out of the configuration, and for how many ticks yet it gets the log all the same.
-    pub(super) departing: RemovedPeers,
-}
-
-impl Leader {
-    pub(super) fn new(listeners: (BTreeSet<NodeId>, RemovedPeers), last: Index) -> Self {
-        let (listeners, departing) = listeners;
-        Self {
-            departing,
-            progress: listeners
-                .into_iter()
-                .map(|peer| (peer, Progress::new(last)))
-                .collect(),
-            heartbeat_elapsed: 0,
-            reads: LeaderReads::default(),
-            heard: BTreeSet::new(),
-            transfer: None,
-        }
-    }
+    pub(super) departing: BTreeMap<NodeId, u32>,
 }
 
 // The leader's side.
@@ -299,12 +280,7 @@ impl Raft {
     }
 
     fn truncate(&mut self, from: Index) {
-        self.forget_committed(from);
-        self.record(Event::Truncated {
-            from,
-            last: self.log.last(),
-        });
-        self.log.truncate_from(from);
+        self.log.truncate_from(from, &mut self.output);
         self.note_truncated(from);
         // What was taken since the last output is on no disk yet, and will never be. The leader who
         // sent it is deposed, so nobody waits for the answer.
@@ -314,19 +290,6 @@ impl Raft {
                 Body::AppendResponse(AppendOutcome::Accepted { matched }) => matched < from,
                 _ => true,
             });
-    }
-
-    /// Only where a node [bears](Raft::bears) it, as with a seeded defect: what was committed from
-    /// `from` on is gone. The state is what the log says, so it is built again from what is left,
-    /// as after a restart.
-    fn forget_committed(&mut self, from: Index) {
-        self.log.commit = self.log.commit.min(from - 1);
-        if from <= self.snapshot_index() {
-            self.log.applied = self.log.applied.min(from - 1);
-        } else if from <= self.log.applied {
-            self.log.applied = self.snapshot_index();
-            self.output.rebuild = true;
-        }
     }
 
     pub(super) fn handle_heartbeat(&mut self, leader: NodeId, commit: Index, round: u64) {
