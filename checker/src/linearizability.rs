@@ -101,9 +101,8 @@ pub(crate) use finding::{KeyReport, explanation, finding};
 pub(crate) use meter::Meter;
 pub use monitor::{Monitor, MonitorError};
 use object::{Modelled, Object};
-use portfolio::PortfolioOutcome;
-use problem::Problem;
 pub(crate) use problem::counts;
+use problem::{Answer, Problem};
 
 /// What is known of a history after the search.
 #[derive(Clone, Debug, PartialEq)]
@@ -360,27 +359,25 @@ pub(crate) fn order_of<M: Model>(
     let operations: Vec<_> = operations.iter().collect();
     let object = Modelled::whole_of(model, &operations);
     let problem = Problem::new(&object);
-    match portfolio::decide(&problem, Meter::new(*budget, Instant::now())) {
-        (PortfolioOutcome::Order(order), _) => Some(problem.ids(&order)),
+    match portfolio::decide(&problem, &mut Meter::new(*budget, Instant::now())) {
+        Answer::Order(order) => Some(problem.ids(&order)),
         _ => None,
     }
 }
 
 /// The verdict, and whether it is unknown for want of bytes.
-fn check_key(key: Option<String>, object: &dyn Object, meter: Meter) -> (KeyVerdict, bool) {
+fn check_key(key: Option<String>, object: &dyn Object, mut meter: Meter) -> (KeyVerdict, bool) {
     let problem = Problem::new(object);
-    let (answer, spent) = portfolio::decide(&problem, meter);
-    let is_undecided = matches!(answer, PortfolioOutcome::Spent { .. });
+    let answer = portfolio::decide(&problem, &mut meter);
+    let is_undecided = matches!(answer, Answer::Spent { .. });
     let decision = match answer {
-        PortfolioOutcome::Order(order) => Decision::Valid {
+        Answer::Order(order) => Decision::Valid {
             order: problem.ids(&order),
         },
-        PortfolioOutcome::Spent { deepest } => {
-            Decision::Unknown(explain::prefix(&problem, &deepest))
-        }
-        PortfolioOutcome::Refuted { core, deepest } => {
+        Answer::Spent { deepest } => Decision::Unknown(explain::prefix(&problem, &deepest)),
+        Answer::Refuted { core, deepest } => {
             drop(problem);
-            let budget = explain::ExplanationBudget::after(&spent);
+            let budget = explain::ExplanationBudget::after(&meter);
             let core = core.as_deref();
             Decision::Invalid(explain::contradiction(object, core, &deepest, &budget))
         }
@@ -388,8 +385,8 @@ fn check_key(key: Option<String>, object: &dyn Object, meter: Meter) -> (KeyVerd
     let verdict = KeyVerdict {
         key,
         operations: object.count() as usize,
-        states: spent.states(),
+        states: meter.states(),
         decision,
     };
-    (verdict, is_undecided && spent.is_short_of_bytes())
+    (verdict, is_undecided && meter.is_short_of_bytes())
 }

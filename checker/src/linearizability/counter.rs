@@ -23,9 +23,8 @@
 //! Nothing is said of valid: that is for [`sum`](super::sum).
 
 use super::meter::Meter;
-use super::problem::Problem;
+use super::problem::{MonitorOutcome, Problem};
 use super::sum::steps;
-use super::zone::MonitorOutcome;
 use crate::indirect::SortIndirectly;
 use crate::model::CounterStep;
 

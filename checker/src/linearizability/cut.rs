@@ -28,7 +28,7 @@ use super::class::Classes;
 use super::frontier::{Frontier, FrontierOutcome, Path, Scope};
 use super::meter::Meter;
 use super::object::States;
-use super::problem::{PackedEvent, PartialOutcome, Problem};
+use super::problem::{Answer, PackedEvent, Problem};
 
 /// A piece has at least so many operations, but the last.
 pub(super) const PIECE_MIN: u32 = 32;
@@ -36,22 +36,22 @@ pub(super) const PIECE_MIN: u32 = 32;
 pub(super) const STATES_MAX: usize = 64;
 
 /// Decides piece by piece, each of at least `piece_min` operations and with `slice` configurations
-/// at most.
+/// at most; `None` where there is no cut, or the budget ran out.
 pub(super) fn decide(
     problem: &Problem<'_>,
     piece_min: u32,
     meter: &mut Meter,
     slice: u64,
-) -> PartialOutcome {
+) -> Option<Answer> {
     let cuts = cuts(&problem.events, piece_min, |index| problem.is_open(index));
     if cuts.len() < 3 {
-        return PartialOutcome::Undecided;
+        return None;
     }
     let mut states = problem.object.states();
     states.init();
     let mut chain = PiecePaths::default();
     let (mut at, mut width) = (0, 1);
-    while at + 1 < cuts.len() {
+    loop {
         let to = (at + width).min(cuts.len() - 1);
         let piece = problem.part(cuts[at]..cuts[to]);
         let first = problem.events[cuts[at]].operation();
@@ -61,30 +61,28 @@ pub(super) fn decide(
         meter.add(&attempt);
         let is_last = to + 1 == cuts.len();
         match outcome {
-            PieceOutcome::Spent => return PartialOutcome::Undecided,
-            PieceOutcome::Refuted(path) => {
-                return PartialOutcome::Refuted(chain.order(path, first));
+            FrontierOutcome::Spent => return None,
+            FrontierOutcome::Refuted(path) => {
+                return Some(Answer::refuted_after(chain.order(path, first)));
             }
-            PieceOutcome::Ends(ends) if is_last => {
-                let (_, path) = ends.into_iter().next().expect("it ends somewhere");
-                return PartialOutcome::Order(chain.order(path, first));
+            FrontierOutcome::Survived(ends) if is_last => {
+                return Some(Answer::Order(chain.order(ends.path(0), first)));
             }
-            PieceOutcome::Ends(ends) if ends.len() <= STATES_MAX => {
-                let (ends, paths): (Vec<u32>, Vec<Path>) = ends.into_iter().unzip();
-                states.keep(&ends);
-                chain.push(paths, first);
+            FrontierOutcome::Survived(ends) if ends.states.len() <= STATES_MAX => {
+                states.keep(&ends.states);
+                let paths = (0..ends.states.len()).map(|rank| ends.path(rank));
+                chain.push(paths.collect(), first);
                 (at, width) = (to, 1);
             }
-            PieceOutcome::Ends(_) => {
+            FrontierOutcome::Survived(_) => {
                 states.keep(&starts);
                 width *= 2;
             }
         }
         if !meter.tick(chain.bytes + states.bytes()) || meter.is_spent() {
-            return PartialOutcome::Undecided;
+            return None;
         }
     }
-    PartialOutcome::Undecided
 }
 
 /// Every state that these operations can end in, begun in any of those that are numbered already:
@@ -97,18 +95,10 @@ pub(super) fn ends(
     meter: &mut Meter,
 ) -> Option<Vec<u32>> {
     match from(problem, states, meter) {
-        PieceOutcome::Ends(ends) => Some(ends.into_iter().map(|(state, _)| state).collect()),
-        PieceOutcome::Refuted(_) => Some(Vec::new()),
-        PieceOutcome::Spent => None,
+        FrontierOutcome::Survived(ends) => Some(ends.states),
+        FrontierOutcome::Refuted(_) => Some(Vec::new()),
+        FrontierOutcome::Spent => None,
     }
-}
-
-/// How the search of one piece ended.
-enum PieceOutcome {
-    /// It can end in these states, each by that path.
-    Ends(Vec<(u32, Path)>),
-    Refuted(Path),
-    Spent,
 }
 
 /// All that are numbered.
@@ -117,24 +107,14 @@ fn starts(states: &dyn States) -> Vec<u32> {
 }
 
 /// Begins in any of the states that are numbered.
-fn from(problem: &Problem<'_>, states: &mut dyn States, meter: &mut Meter) -> PieceOutcome {
+fn from(problem: &Problem<'_>, states: &mut dyn States, meter: &mut Meter) -> FrontierOutcome {
     let scope = Scope {
         events: 0..problem.events.len(),
         states: starts(states),
         is_relaxed: false,
     };
     let mut classes = Classes::new(problem, states);
-    match Frontier::new(problem, &mut classes, scope).run(meter) {
-        FrontierOutcome::Survived(end_states) => {
-            let ends = end_states.states().enumerate();
-            PieceOutcome::Ends(
-                ends.map(|(rank, end)| (end, end_states.path(rank)))
-                    .collect(),
-            )
-        }
-        FrontierOutcome::Refuted(deepest) => PieceOutcome::Refuted(deepest),
-        FrontierOutcome::Spent => PieceOutcome::Spent,
-    }
+    Frontier::new(problem, &mut classes, scope).run(meter)
 }
 
 /// Where to cut, in events: the beginning, then after every so many operations the next point at

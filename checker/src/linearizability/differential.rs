@@ -15,13 +15,12 @@ use super::cut;
 use super::frontier::{Frontier, FrontierOutcome, Scope};
 use super::meter::Meter;
 use super::object::Modelled;
-use super::portfolio::{self, PortfolioOutcome};
-use super::problem::{PartialOutcome, Problem, counts};
+use super::portfolio;
+use super::problem::{Answer, MonitorOutcome, Problem, counts};
 use super::reachable::{impossible, reachable};
 use super::search::{Cuts, DepthFirstSearch, SearchOutcome};
 use super::sum;
 use super::tighten::tightened;
-use super::zone::MonitorOutcome;
 use super::{counter, queue, set, zone};
 use crate::budget::Budget;
 use crate::history::{History, HistoryBuilder, Operation, Process};
@@ -108,9 +107,9 @@ where
 
     fn sums(&mut self) {
         match sum::decide(self.problem, &mut meter()) {
-            PartialOutcome::Order(order) => self.order("sums", &order),
-            PartialOutcome::Refuted(_) => self.says("sums", Some(false)),
-            PartialOutcome::Undecided => {}
+            Some(Answer::Order(order)) => self.order("sums", &order),
+            Some(Answer::Refuted { .. }) => self.says("sums", Some(false)),
+            Some(Answer::Spent { .. }) | None => {}
         }
     }
 
@@ -156,7 +155,7 @@ where
             };
             match self.frontier(scope) {
                 Some(FrontierOutcome::Survived(end_states)) if !is_relaxed => {
-                    for rank in 0..end_states.states().count() {
+                    for rank in 0..end_states.states.len() {
                         self.order(name, &end_states.path(rank).order);
                     }
                 }
@@ -183,9 +182,9 @@ where
     fn pieces(&mut self) {
         for piece_min in 1..4 {
             match cut::decide(self.problem, piece_min, &mut meter(), 5_000) {
-                PartialOutcome::Order(order) => self.order("pieces", &order),
-                PartialOutcome::Refuted(_) => self.says("pieces", Some(false)),
-                PartialOutcome::Undecided => {}
+                Some(Answer::Order(order)) => self.order("pieces", &order),
+                Some(Answer::Refuted { .. }) => self.says("pieces", Some(false)),
+                Some(Answer::Spent { .. }) | None => {}
             }
         }
     }
@@ -225,10 +224,10 @@ where
         self.frontiers();
         self.pieces();
         self.impossible();
-        match portfolio::decide(self.problem, meter()).0 {
-            PortfolioOutcome::Order(order) => self.order("portfolio", &order),
-            PortfolioOutcome::Refuted { .. } => self.says("portfolio", Some(false)),
-            PortfolioOutcome::Spent { .. } => panic!("so few operations: {}", self.told_of),
+        match portfolio::decide(self.problem, &mut meter()) {
+            Answer::Order(order) => self.order("portfolio", &order),
+            Answer::Refuted { .. } => self.says("portfolio", Some(false)),
+            Answer::Spent { .. } => panic!("so few operations: {}", self.told_of),
         }
     }
 }

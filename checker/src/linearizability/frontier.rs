@@ -55,19 +55,16 @@ pub(crate) struct Path {
 
 /// Every state that the operations can end in, each with a path that leads there.
 pub(crate) struct EndStates {
+    pub(crate) states: Vec<u32>,
+    /// Per state: the last node of its path.
+    last: Vec<u32>,
     nodes: Vec<(u32, u32)>,
-    /// State and last node.
-    ends: Vec<(u32, u32)>,
 }
 
 impl EndStates {
-    pub(crate) fn states(&self) -> impl Iterator<Item = u32> + '_ {
-        self.ends.iter().map(|(state, _)| *state)
-    }
-
     /// A path that leads to the state of that rank.
     pub(crate) fn path(&self, rank: usize) -> Path {
-        path(&self.nodes, self.ends[rank].1)
+        path(&self.nodes, self.last[rank])
     }
 }
 
@@ -161,16 +158,13 @@ impl<'c, 'p> Frontier<'c, 'p> {
             self.live.retain(|live| *live != index);
             frontier = next;
         }
-        let mut ends: Vec<(u32, u32)> = Vec::new();
         let mut is_known = rustc_hash::FxHashSet::default();
-        for end in frontier {
-            if is_known.insert(end.state) {
-                ends.push((end.state, end.node));
-            }
-        }
+        let ends = frontier.iter().filter(|end| is_known.insert(end.state));
+        let (states, last) = ends.map(|end| (end.state, end.node)).unzip();
         FrontierOutcome::Survived(EndStates {
+            states,
+            last,
             nodes: self.nodes,
-            ends,
         })
     }
 

@@ -31,8 +31,8 @@ use std::time::Instant;
 
 use super::meter::Meter;
 use super::object::{Modelled, StateTable};
-use super::portfolio::{self, PortfolioOutcome};
-use super::problem::{Problem, counts};
+use super::portfolio;
+use super::problem::{Answer, Problem, counts};
 use super::{Contradiction, Decision, Linearizability, check, check_key, cut};
 use crate::budget::Budget;
 use crate::history::{
@@ -253,8 +253,8 @@ impl<M: Model> Monitor<M> {
                 ends.map(|ends| !ends.is_empty())
             }
             None => {
-                let (answer, _) = portfolio::decide(&problem, meter);
-                Some(!matches!(answer, PortfolioOutcome::Refuted { .. }))
+                let answer = portfolio::decide(&problem, &mut meter);
+                Some(!matches!(answer, Answer::Refuted { .. }))
             }
         }
     }

@@ -25,29 +25,16 @@ use super::class::Classes;
 use super::compact_frontier::{CompactFrontier, CompactOutcome};
 use super::counter;
 use super::cut;
-use super::frontier::{Frontier, FrontierOutcome, Path, Scope};
+use super::frontier::{Frontier, FrontierOutcome, Scope};
 use super::meter::{Limit, Meter};
-use super::problem::{PartialOutcome, Problem};
+use super::problem::{Answer, MonitorOutcome, Problem};
 use super::queue;
 use super::reachable::{impossible, reachable};
 use super::search::{Cuts, DepthFirstSearch, SearchOutcome};
 use super::set;
 use super::sum;
 use super::tighten::tightened;
-use super::zone::{self, MonitorOutcome};
-
-/// The answer for one key. Orders are indices into the problem.
-pub(crate) enum PortfolioOutcome {
-    /// This order explains every known result.
-    Order(Vec<u32>),
-    /// There is none, as these operations alone show, if they are known.
-    Refuted {
-        core: Option<Vec<u32>>,
-        deepest: Vec<u32>,
-    },
-    /// The budget ran out.
-    Spent { deepest: Vec<u32> },
-}
+use super::zone;
 
 /// Configurations in the first slice of each algorithm, and the factor from round to round.
 const FIRST_SLICE: u64 = 4_000;
@@ -59,80 +46,71 @@ const FIRST_JUMPS: u32 = 24;
 /// Windows before the point where a search got stuck, in events.
 const WINDOWS: [usize; 5] = [16, 64, 256, 1024, 4096];
 
-/// The answer, and what it took.
-pub(crate) fn decide(problem: &Problem<'_>, mut meter: Meter) -> (PortfolioOutcome, Meter) {
-    let answer = monitored(problem, &mut meter).unwrap_or_else(|| match tightened(problem) {
-        Err(core) => PortfolioOutcome::refuted_by(core),
-        Ok(None) => searched(problem, &mut meter),
-        Ok(Some(tight)) => searched(&tight, &mut meter),
-    });
-    (answer, meter)
-}
-
-/// By the order of values in time, where the object has such a monitor.
-fn monitored(problem: &Problem<'_>, meter: &mut Meter) -> Option<PortfolioOutcome> {
+/// The answer for one key.
+pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> Answer {
     for monitor in [zone::decide, queue::decide, set::decide, counter::decide] {
         match monitor(problem, meter) {
-            MonitorOutcome::Order(order) => return Some(PortfolioOutcome::Order(order)),
-            MonitorOutcome::Contradiction(core) => return Some(PortfolioOutcome::refuted_by(core)),
-            MonitorOutcome::Undecided if meter.is_spent() => return Some(PortfolioOutcome::spent()),
+            MonitorOutcome::Order(order) => return Answer::Order(order),
+            MonitorOutcome::Contradiction(core) => return Answer::refuted_by(core),
+            MonitorOutcome::Undecided if meter.is_spent() => {
+                return Answer::Spent {
+                    deepest: Vec::new(),
+                };
+            }
             MonitorOutcome::Undecided => {}
         }
     }
-    None
+    match tightened(problem) {
+        Err(core) => Answer::refuted_by(core),
+        Ok(tight) => searched(tight.as_ref().unwrap_or(problem), meter),
+    }
 }
 
-fn searched(problem: &Problem<'_>, meter: &mut Meter) -> PortfolioOutcome {
+fn searched(problem: &Problem<'_>, meter: &mut Meter) -> Answer {
     let table = &mut *problem.object.states();
     let mut classes = Classes::new(problem, table);
     let states = reachable(&mut classes);
-    if let Some(index) = states
-        .as_ref()
-        .and_then(|states| impossible(&mut classes, states))
+    if let Some(states) = &states
+        && let Some(index) = impossible(&mut classes, states)
     {
-        return PortfolioOutcome::refuted_by(vec![index]);
+        return Answer::refuted_by(vec![index]);
     }
-    let mut portfolio = Portfolio {
+    let portfolio = Portfolio {
         problem,
+        classes,
         meter,
         slice: FIRST_SLICE,
         states,
         deepest: Vec::new(),
         is_short: false,
     };
-    match portfolio.compact_frontier(&mut classes) {
-        Some(answer) => answer,
-        None => portfolio.run(classes),
+    let answer = portfolio.run();
+    if let Answer::Order(order) = &answer {
+        assert!(problem.replays(order), "a search only takes possible steps");
     }
+    answer
 }
 
-impl PortfolioOutcome {
-    fn refuted_by(core: Vec<u32>) -> Self {
-        PortfolioOutcome::Refuted {
-            core: Some(core),
-            deepest: Vec::new(),
-        }
-    }
-
-    fn spent() -> Self {
-        PortfolioOutcome::Spent {
-            deepest: Vec::new(),
-        }
-    }
-}
-
+/// Each algorithm is a method, which gives `None` where it decides nothing in its slice.
 struct Portfolio<'s, 'p> {
     problem: &'p Problem<'p>,
+    classes: Classes<'p>,
     meter: &'s mut Meter,
+    /// Configurations for each attempt of this round.
     slice: u64,
+    /// All states that can be reached, if they are few.
     states: Option<Vec<u32>>,
+    /// The longest order that was found so far.
     deepest: Vec<u32>,
     /// An attempt of this round would have got further with more configurations.
     is_short: bool,
 }
 
 impl<'p> Portfolio<'_, 'p> {
-    fn run(mut self, mut classes: Classes<'p>) -> PortfolioOutcome {
+    fn run(mut self) -> Answer {
+        if let Some(answer) = self.compact_frontier() {
+            return answer;
+        }
         let mut jumps_max = FIRST_JUMPS;
         loop {
             self.is_short = false;
@@ -143,17 +121,17 @@ impl<'p> Portfolio<'_, 'p> {
             let decided = self
                 .sums()
                 .or_else(|| self.pieces(true))
-                .or_else(|| self.search(&mut classes, narrow))
-                .or_else(|| self.windows(&mut classes))
-                .or_else(|| self.frontier(&mut classes, true))
+                .or_else(|| self.search(narrow))
+                .or_else(|| self.windows())
+                .or_else(|| self.frontier(true))
                 .or_else(|| self.pieces(false))
-                .or_else(|| self.search(&mut classes, Cuts::default()))
-                .or_else(|| self.frontier(&mut classes, false));
+                .or_else(|| self.search(Cuts::default()))
+                .or_else(|| self.frontier(false));
             if let Some(answer) = decided {
                 return answer;
             }
             if self.meter.is_spent() || !self.is_short {
-                return PortfolioOutcome::Spent {
+                return Answer::Spent {
                     deepest: self.deepest,
                 };
             }
@@ -162,92 +140,71 @@ impl<'p> Portfolio<'_, 'p> {
         }
     }
 
-    /// A meter for an attempt with so many configurations more than the slice.
-    fn attempt(&self, more: u64) -> Meter {
-        self.meter.slice(self.slice.saturating_add(more))
-    }
-
-    fn spend(&mut self, attempt: &Meter) {
-        self.meter.add(attempt);
+    /// Runs an algorithm with the slice, and so many more configurations for each operation.
+    fn attempt<T>(
+        &mut self,
+        per_operation: u64,
+        run: impl FnOnce(&'p Problem<'p>, &mut Classes<'p>, &mut Meter) -> T,
+    ) -> T {
+        let more = per_operation * u64::from(self.problem.len());
+        let mut attempt = self.meter.slice(self.slice.saturating_add(more));
+        let outcome = run(self.problem, &mut self.classes, &mut attempt);
+        self.meter.add(&attempt);
         self.is_short |= attempt.spent() == Some(Limit::States);
+        outcome
     }
 
     /// Short histories of few states.
-    fn compact_frontier(&mut self, classes: &mut Classes<'p>) -> Option<PortfolioOutcome> {
+    fn compact_frontier(&mut self) -> Option<Answer> {
         if self.states.is_none() || self.problem.len() > LONG {
             return None;
         }
-        let events = self.problem.events.iter().copied();
-        let mut attempt = self.attempt(0);
-        let outcome = CompactFrontier::default().run(self.problem, classes, &events, &mut attempt);
-        self.spend(&attempt);
+        let outcome = self.attempt(0, |problem, classes, meter| {
+            let events = problem.events.iter().copied();
+            CompactFrontier::default().run(problem, classes, &events, meter)
+        });
         match outcome {
-            CompactOutcome::Order(order) => Some(self.replayed(order)),
+            CompactOutcome::Order(order) => Some(Answer::Order(order)),
             CompactOutcome::Refuted(_) => Some(self.refuted()),
             CompactOutcome::Undecided => None,
         }
     }
 
     /// Counters.
-    fn sums(&mut self) -> Option<PortfolioOutcome> {
-        let mut attempt = self.attempt(2 * u64::from(self.problem.len()));
-        let outcome = sum::decide(self.problem, &mut attempt);
-        self.spend(&attempt);
-        self.conclude(outcome)
+    fn sums(&mut self) -> Option<Answer> {
+        self.attempt(2, |problem, _, meter| sum::decide(problem, meter))
     }
 
     /// At first or later: a search through a long history meets many hard places, and most short
     /// histories have none.
-    fn pieces(&mut self, is_first: bool) -> Option<PortfolioOutcome> {
+    fn pieces(&mut self, is_first: bool) -> Option<Answer> {
         if self.meter.is_spent() || is_first != (self.problem.len() > LONG) {
             return None;
         }
-        let through = 4 * u64::from(self.problem.len());
-        let mut attempt = self.attempt(through);
-        let outcome = cut::decide(self.problem, cut::PIECE_MIN, &mut attempt, self.slice);
-        self.spend(&attempt);
-        self.conclude(outcome)
+        let slice = self.slice;
+        self.attempt(4, |problem, _, meter| {
+            cut::decide(problem, cut::PIECE_MIN, meter, slice)
+        })
     }
 
-    fn conclude(&mut self, outcome: PartialOutcome) -> Option<PortfolioOutcome> {
-        match outcome {
-            PartialOutcome::Order(order) => Some(self.replayed(order)),
-            PartialOutcome::Refuted(deepest) => {
-                self.deepest = deepest;
-                Some(self.refuted())
-            }
-            PartialOutcome::Undecided => None,
-        }
+    fn refuted(&mut self) -> Answer {
+        Answer::refuted_after(std::mem::take(&mut self.deepest))
     }
 
-    #[track_caller]
-    fn replayed(&self, order: Vec<u32>) -> PortfolioOutcome {
-        let fits = self.problem.replays(&order);
-        assert!(fits, "a search only takes possible steps");
-        PortfolioOutcome::Order(order)
-    }
-
-    fn refuted(&mut self) -> PortfolioOutcome {
-        PortfolioOutcome::Refuted {
-            core: None,
-            deepest: std::mem::take(&mut self.deepest),
-        }
-    }
-
-    fn search(&mut self, classes: &mut Classes<'p>, cuts: Cuts) -> Option<PortfolioOutcome> {
+    fn search(&mut self, cuts: Cuts) -> Option<Answer> {
         if self.meter.is_spent() {
             return None;
         }
         // To get through at all it takes one configuration for each operation.
-        let through = 2 * u64::from(self.problem.len()) * u64::from(1 + cuts.jumps_max);
-        let mut attempt = self.attempt(through);
-        let outcome = DepthFirstSearch::new(self.problem, classes, cuts).run(&mut attempt);
-        self.spend(&attempt);
+        let through = 2 * u64::from(1 + cuts.jumps_max);
+        let (outcome, is_spent) = self.attempt(through, |problem, classes, meter| {
+            let outcome = DepthFirstSearch::new(problem, classes, cuts).run(meter);
+            (outcome, meter.is_spent())
+        });
         // It went back as often as it may, which is more often in the next round.
-        let is_tired = matches!(outcome, SearchOutcome::Spent { .. }) && !attempt.is_spent();
-        self.is_short |= is_tired;
+        self.is_short |= matches!(outcome, SearchOutcome::Spent { .. }) && !is_spent;
         match outcome {
-            SearchOutcome::Order(order) => Some(self.replayed(order)),
+            SearchOutcome::Order(order) => Some(Answer::Order(order)),
             SearchOutcome::Exhausted { deepest } | SearchOutcome::Spent { deepest } => {
                 if deepest.len() > self.deepest.len() {
                     self.deepest = deepest;
@@ -258,36 +215,23 @@ impl<'p> Portfolio<'_, 'p> {
     }
 
     /// The whole history.
-    fn frontier(
-        &mut self,
-        classes: &mut Classes<'p>,
-        is_relaxed: bool,
-    ) -> Option<PortfolioOutcome> {
+    fn frontier(&mut self, is_relaxed: bool) -> Option<Answer> {
         let has_open = (0..self.problem.len()).any(|index| self.problem.is_open(index));
         // Where there is no end of states, there is none of using an open operation again.
         let is_worth_it = !is_relaxed || has_open && self.states.is_some();
         if self.meter.is_spent() || !is_worth_it {
             return None;
         }
-        let init = classes.init();
-        let events = 0..self.problem.events.len();
-        let outcome = self.scope(
-            classes,
-            Scope {
-                events,
-                states: vec![init],
-                is_relaxed,
-            },
-        );
-        match outcome {
+        let scope = Scope {
+            events: 0..self.problem.events.len(),
+            states: vec![self.classes.init()],
+            is_relaxed,
+        };
+        match self.scope(scope) {
             FrontierOutcome::Survived(end_states) => {
-                let Path { order, .. } = end_states.path(0);
-                let fits = self.problem.replays(&order);
-                assert!(
-                    fits || is_relaxed,
-                    "the exact frontier only takes possible steps"
-                );
-                fits.then_some(PortfolioOutcome::Order(order))
+                let order = end_states.path(0).order;
+                // Relaxed, it may have used an open operation twice.
+                (!is_relaxed || self.problem.replays(&order)).then_some(Answer::Order(order))
             }
             FrontierOutcome::Refuted(deepest) => {
                 if !is_relaxed && deepest.order.len() > self.deepest.len() {
@@ -299,15 +243,14 @@ impl<'p> Portfolio<'_, 'p> {
         }
     }
 
-    fn scope(&mut self, classes: &mut Classes<'p>, scope: Scope) -> FrontierOutcome {
-        let mut attempt = self.attempt(0);
-        let outcome = Frontier::new(self.problem, classes, scope).run(&mut attempt);
-        self.spend(&attempt);
-        outcome
+    fn scope(&mut self, scope: Scope) -> FrontierOutcome {
+        self.attempt(0, |problem, classes, meter| {
+            Frontier::new(problem, classes, scope).run(meter)
+        })
     }
 
     /// Around the point where the search got stuck, from where little was going on.
-    fn windows(&mut self, classes: &mut Classes<'p>) -> Option<PortfolioOutcome> {
+    fn windows(&mut self) -> Option<Answer> {
         let states = self.states.clone()?;
         let stuck = self.stuck_at();
         let live = live_counts(self.problem);
@@ -325,7 +268,7 @@ impl<'p> Portfolio<'_, 'p> {
                 states: states.clone(),
                 is_relaxed: true,
             };
-            if matches!(self.scope(classes, scope), FrontierOutcome::Refuted(_)) {
+            if matches!(self.scope(scope), FrontierOutcome::Refuted(_)) {
                 return Some(self.refuted());
             }
         }

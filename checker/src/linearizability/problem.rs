@@ -17,13 +17,42 @@ use crate::model::{CounterStep, Mark, Model, QueueStep, RegisterStep, SetStep};
 /// Operations that contradict each other.
 pub(super) type ConflictSet = Vec<u32>;
 
-/// The answer of an algorithm that is made for some problems only.
-pub(crate) enum PartialOutcome {
+/// What a search says of a problem. Orders are indices into it.
+pub(crate) enum Answer {
+    /// This order explains every known result.
+    Order(Vec<u32>),
+    /// There is no such order.
+    Refuted {
+        /// Operations that show it by themselves, if such are known.
+        core: Option<ConflictSet>,
+        /// The longest order that was found.
+        deepest: Vec<u32>,
+    },
+    /// The budget ran out; so far an order got.
+    Spent { deepest: Vec<u32> },
+}
+
+impl Answer {
+    /// Refuted by these operations, before any order was looked for.
+    pub(super) fn refuted_by(core: ConflictSet) -> Self {
+        let (core, deepest) = (Some(core), Vec::new());
+        Answer::Refuted { core, deepest }
+    }
+
+    /// Refuted by a search that got so far.
+    pub(super) fn refuted_after(deepest: Vec<u32>) -> Self {
+        let core = None;
+        Answer::Refuted { core, deepest }
+    }
+}
+
+/// What an algorithm says that needs no search: of a register, a queue, a set or a counter.
+pub(crate) enum MonitorOutcome {
     /// This order explains everything.
     Order(Vec<u32>),
-    /// There is none; so far an order gets.
-    Refuted(Vec<u32>),
-    /// The problem is none of those, or the budget ran out.
+    /// These operations contradict each other, whatever the others did.
+    Contradiction(ConflictSet),
+    /// It is another kind of object, or the history is none of those that the algorithm decides.
     Undecided,
 }
 

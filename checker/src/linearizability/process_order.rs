@@ -20,7 +20,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::explain;
 use super::meter::Meter;
 use super::object::{Modelled, States};
-use super::problem::{OPEN, Problem};
+use super::problem::{Answer, OPEN, Problem};
 use super::{Contradiction, Decision, KeyVerdict, check_key};
 use crate::history::{Operation, OperationId, Process};
 use crate::indirect::SortIndirectly;
@@ -48,20 +48,18 @@ pub(super) fn settle<M: Model>(
     let problem = Problem::new(&object);
     let mut meter = meter.clone();
     let decision = match ProcessOrderSearch::new(&problem).run(&mut meter) {
-        ProcessOrderOutcome::Order(order) => Decision::Valid {
+        Answer::Order(order) => Decision::Valid {
             order: problem.ids(&order),
         },
         // All of its orders are refuted, and so is that of the file, which can be told.
-        ProcessOrderOutcome::Refuted(_) if strict.0.validity() == Validity::Invalid => {
+        Answer::Refuted { .. } if strict.0.validity() == Validity::Invalid => {
             return strict;
         }
-        ProcessOrderOutcome::Refuted(deepest) => {
+        Answer::Refuted { deepest, .. } => {
             let prefix = explain::prefix(&problem, &deepest);
             Decision::Invalid(Contradiction::not_narrowed(prefix))
         }
-        ProcessOrderOutcome::Spent(deepest) => {
-            Decision::Unknown(explain::prefix(&problem, &deepest))
-        }
+        Answer::Spent { deepest } => Decision::Unknown(explain::prefix(&problem, &deepest)),
     };
     let verdict = KeyVerdict {
         decision,
@@ -83,16 +81,9 @@ fn keeps_own_order<O, R>(order: &[OperationId], operations: &[&Operation<O, R>])
     })
 }
 
-/// How a search ended: with an order, or with how far one gets.
-enum ProcessOrderOutcome {
-    Order(Vec<u32>),
-    Refuted(Vec<u32>),
-    Spent(Vec<u32>),
-}
-
 /// Where the search stands.
 #[derive(Clone, Copy)]
-struct ProcessOrderPosition {
+struct Position {
     state: u32,
     /// How many events are behind: the next is the first return still to be explained.
     front: u32,
@@ -100,8 +91,8 @@ struct ProcessOrderPosition {
     low: u32,
 }
 
-struct ProcessOrderFrame {
-    position: ProcessOrderPosition,
+struct Frame {
+    position: Position,
     applied: u32,
     alternatives: Vec<u32>,
 }
@@ -117,7 +108,7 @@ struct ProcessOrderSearch<'p> {
     /// Per operation: the last that its process had heard the end of.
     previous: Vec<u32>,
     is_done: Vec<bool>,
-    stack: Vec<ProcessOrderFrame>,
+    stack: Vec<Frame>,
     deepest: Vec<u32>,
     visited: FxHashSet<VisitedConfiguration>,
     visited_bytes: usize,
@@ -146,8 +137,8 @@ impl<'p> ProcessOrderSearch<'p> {
         }
     }
 
-    fn run(mut self, meter: &mut Meter) -> ProcessOrderOutcome {
-        let mut here = ProcessOrderPosition {
+    fn run(mut self, meter: &mut Meter) -> Answer {
+        let mut here = Position {
             state: self.states.init(),
             front: 0,
             low: 0,
@@ -156,12 +147,12 @@ impl<'p> ProcessOrderSearch<'p> {
         let mut alternatives = self.next(here);
         loop {
             if here.front as usize == self.problem.events.len() {
-                return ProcessOrderOutcome::Order(self.order());
+                return Answer::Order(self.order());
             }
             if let Some(index) = alternatives.pop() {
                 let state = self.states.step(here.state, index);
                 let state = state.expect("it was possible when it was looked for");
-                self.stack.push(ProcessOrderFrame {
+                self.stack.push(Frame {
                     position: here,
                     applied: index,
                     alternatives,
@@ -173,7 +164,9 @@ impl<'p> ProcessOrderSearch<'p> {
                     self.deepest = self.order();
                 }
                 if !meter.visit(self.states.bytes() + self.visited_bytes) {
-                    return ProcessOrderOutcome::Spent(self.deepest);
+                    return Answer::Spent {
+                        deepest: self.deepest,
+                    };
                 }
                 alternatives = match self.is_new(here) {
                     true => self.next(here),
@@ -181,7 +174,7 @@ impl<'p> ProcessOrderSearch<'p> {
                 };
             } else {
                 let Some(frame) = self.stack.pop() else {
-                    return ProcessOrderOutcome::Refuted(self.deepest);
+                    return Answer::refuted_after(self.deepest);
                 };
                 self.is_done[frame.applied as usize] = false;
                 (here, alternatives) = (frame.position, frame.alternatives);
@@ -193,7 +186,7 @@ impl<'p> ProcessOrderSearch<'p> {
         self.stack.iter().map(|frame| frame.applied).collect()
     }
 
-    fn advance(&self, here: &mut ProcessOrderPosition) {
+    fn advance(&self, here: &mut Position) {
         while let Some(event) = self.problem.events.get(here.front as usize) {
             if event.is_return() && !self.is_done[event.operation() as usize] {
                 break;
@@ -206,13 +199,13 @@ impl<'p> ProcessOrderSearch<'p> {
     }
 
     /// Operations that were called before the front, from the first that is not done.
-    fn called(&self, here: ProcessOrderPosition) -> impl Iterator<Item = u32> + '_ {
+    fn called(&self, here: Position) -> impl Iterator<Item = u32> + '_ {
         let is_called = move |index: &u32| self.problem.calls[*index as usize] < here.front;
         (here.low..self.problem.len()).take_while(is_called)
     }
 
     /// What may come next, the first to return last. One that changes no state comes alone.
-    fn next(&mut self, here: ProcessOrderPosition) -> Vec<u32> {
+    fn next(&mut self, here: Position) -> Vec<u32> {
         let is_free = |index: &u32| {
             let previous = self.previous[*index as usize];
             !self.is_done[*index as usize] && (previous == NONE || self.is_done[previous as usize])
@@ -230,7 +223,7 @@ impl<'p> ProcessOrderSearch<'p> {
     }
 
     /// Takes note of a configuration; false where it was met before.
-    fn is_new(&mut self, here: ProcessOrderPosition) -> bool {
+    fn is_new(&mut self, here: Position) -> bool {
         let is_ahead = |index: &u32| {
             self.is_done[*index as usize] && self.problem.returns[*index as usize] > here.front
         };

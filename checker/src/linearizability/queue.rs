@@ -43,8 +43,7 @@ use std::collections::{BinaryHeap, VecDeque};
 use rustc_hash::FxHashMap;
 
 use super::meter::Meter;
-use super::problem::Problem;
-use super::zone::MonitorOutcome;
+use super::problem::{MonitorOutcome, Problem};
 use crate::model::QueueStep;
 
 /// The call and the return of a take that never comes; the return is later.

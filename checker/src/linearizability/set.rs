@@ -43,8 +43,7 @@ mod tests;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::meter::Meter;
-use super::problem::{OPEN, Problem};
-use super::zone::MonitorOutcome;
+use super::problem::{MonitorOutcome, OPEN, Problem};
 use crate::model::SetStep;
 use precedence::{Precedence, Windows};
 

@@ -37,7 +37,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use smallvec::SmallVec;
 
 use super::meter::Meter;
-use super::problem::{PartialOutcome, Problem};
+use super::problem::{Answer, Problem};
 use crate::indirect::SortIndirectly;
 use crate::model::CounterStep;
 use open_bounds::{OpenBounds, open_bounds};
@@ -47,23 +47,19 @@ use subset_sum::{Amount, SubsetSum, UsedAdds};
 const LIVE_MAX: u32 = 64;
 
 /// So many may be open.
-const OPEN_MAX: usize = 60_000;
+const OPEN_MAX: u32 = 60_000;
 
-/// Decides a counter.
-pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> PartialOutcome {
-    let Some(steps) = steps(problem) else {
-        return PartialOutcome::Undecided;
-    };
+/// Decides a counter; `None` of any other object, or if the budget ran out.
+pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> Option<Answer> {
+    let steps = steps(problem)?;
     let slots = super::class::slots(problem);
-    let is_known = |index: &u32| !problem.is_open(*index);
-    if (0..problem.len())
-        .filter(is_known)
-        .any(|index| slots[index as usize] >= LIVE_MAX)
-    {
-        return PartialOutcome::Undecided;
-    }
-    if (0..problem.len()).filter(|index| !is_known(index)).count() > OPEN_MAX {
-        return PartialOutcome::Undecided;
+    // Open operations have slots of their own, so that theirs count them.
+    let has_room = |(index, slot): (u32, &u32)| match problem.is_open(index) {
+        true => *slot < OPEN_MAX,
+        false => *slot < LIVE_MAX,
+    };
+    if !(0..).zip(&slots).all(has_room) {
+        return None;
     }
     CounterFrontier::new(problem, steps, slots).run(meter)
 }
@@ -161,7 +157,7 @@ impl<'p> CounterFrontier<'p> {
         }
     }
 
-    fn run(mut self, meter: &mut Meter) -> PartialOutcome {
+    fn run(mut self, meter: &mut Meter) -> Option<Answer> {
         let mut frontier = vec![CounterConfiguration {
             key: CounterKey {
                 done: 0,
@@ -179,16 +175,13 @@ impl<'p> CounterFrontier<'p> {
                 continue;
             }
             let before = frontier[0].node;
-            let Some(next) = self.returned(rank, index, frontier, meter) else {
-                return PartialOutcome::Undecided;
-            };
-            if next.is_empty() {
-                return PartialOutcome::Refuted(self.order(before));
+            frontier = self.returned(rank, index, frontier, meter)?;
+            if frontier.is_empty() {
+                return Some(Answer::refuted_after(self.order(before)));
             }
-            frontier = next;
             self.live.retain(|live| *live != index);
         }
-        PartialOutcome::Order(self.order(frontier[0].node))
+        Some(Answer::Order(self.order(frontier[0].node)))
     }
 
     fn bit(&self, index: u32) -> u64 {

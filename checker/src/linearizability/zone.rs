@@ -32,19 +32,9 @@ mod sequence;
 use rustc_hash::FxHashMap;
 
 use super::meter::Meter;
-use super::problem::{ConflictSet, OPEN, Problem};
+use super::problem::{ConflictSet, MonitorOutcome, OPEN, Problem};
 use crate::model::RegisterStep;
 use block::Blocks;
-
-/// What the zones say, or the order of values of a queue.
-pub(crate) enum MonitorOutcome {
-    /// This order explains everything.
-    Order(Vec<u32>),
-    /// These operations contradict each other, whatever the others did.
-    Contradiction(Vec<u32>),
-    /// Not such an object, not all values distinct, or too tangled by failed compare-and-sets.
-    Undecided,
-}
 
 const NONE: u32 = u32::MAX;
 /// What a value and its operations take in all tables, about.

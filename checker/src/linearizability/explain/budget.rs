@@ -66,14 +66,15 @@ impl ExplanationBudget {
         &self,
         problem: &Problem<'_>,
         states_max: u64,
-        run: impl FnOnce(Meter) -> (T, Meter),
+        run: impl FnOnce(&mut Meter) -> T,
     ) -> (T, u64) {
         let (count, classes) = (u64::from(problem.len()), problem.kinds().is_read);
         let changes = classes.iter().filter(|is_read| !**is_read).count();
         // A model's fold goes through all operations at each step.
         let visit = 1 + count * changes.clamp(1, BREADTH_MAX) as u64;
-        let (answer, spent) = run(self.meter(states_max.min(self.work.get() / visit)));
-        let states = spent.states();
+        let mut meter = self.meter(states_max.min(self.work.get() / visit));
+        let answer = run(&mut meter);
+        let states = meter.states();
         self.spend(states, OPERATION_WORK * count + visit * states);
         (answer, states)
     }

@@ -166,8 +166,8 @@ fn longest(problem: &Problem<'_>, budget: &ExplanationBudget) -> Vec<u32> {
         }
     }
     let search = DepthFirstSearch::new(problem, &mut classes, Cuts::default());
-    let run = |mut meter| (search.run(&mut meter), meter);
-    match budget.search(problem, STATES_MAX, run).0 {
+    let (outcome, _) = budget.search(problem, STATES_MAX, |meter| search.run(meter));
+    match outcome {
         SearchOutcome::Order(order) => order,
         SearchOutcome::Exhausted { deepest } | SearchOutcome::Spent { deepest } => deepest,
     }

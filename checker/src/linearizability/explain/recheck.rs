@@ -17,9 +17,10 @@ use super::budget::ExplanationBudget;
 use crate::history::{Recall, Time};
 use crate::linearizability::class::Classes;
 use crate::linearizability::compact_frontier::{CompactFrontier, CompactOutcome};
+use crate::linearizability::meter::Meter;
 use crate::linearizability::object::{Fact, Object, States};
-use crate::linearizability::portfolio::{self, PortfolioOutcome};
-use crate::linearizability::problem::{PackedEvent, Problem};
+use crate::linearizability::portfolio;
+use crate::linearizability::problem::{Answer, PackedEvent, Problem};
 use crate::linearizability::reachable::reachable;
 use crate::verdict::Validity;
 
@@ -324,12 +325,12 @@ pub(super) fn judge(
         ..=SMALL => SMALL_STATES_MAX,
         _ => STATES_MAX,
     };
-    let decide = |meter| portfolio::decide(&problem, meter);
+    let decide = |meter: &mut Meter| portfolio::decide(&problem, meter);
     let (answer, states) = budget.search(&problem, states_max, decide);
     let validity = match answer {
-        PortfolioOutcome::Refuted { .. } => Validity::Invalid,
-        PortfolioOutcome::Order(_) => Validity::Valid,
-        PortfolioOutcome::Spent { .. } => Validity::Unknown,
+        Answer::Refuted { .. } => Validity::Invalid,
+        Answer::Order(_) => Validity::Valid,
+        Answer::Spent { .. } => Validity::Unknown,
     };
     (validity, states)
 }

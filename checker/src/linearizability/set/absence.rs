@@ -12,7 +12,7 @@
 //! flight at a time. Where there are more than [`PAIRS_PER_OPERATION`], nothing is said.
 
 use super::super::meter::Meter;
-use super::super::zone::MonitorOutcome;
+use super::super::problem::MonitorOutcome;
 use super::precedence::{Precedence, Windows};
 use super::{Lifetime, OpKind, SetHistory};
 use crate::indirect::SortIndirectly;

@@ -2,8 +2,7 @@
 
 use rustc_hash::FxHashSet;
 
-use super::super::problem::OPEN;
-use super::super::zone::MonitorOutcome;
+use super::super::problem::{MonitorOutcome, OPEN};
 use super::{Element, Lifetime, NONE, OpKind, SetHistory};
 
 impl SetHistory<'_> {

@@ -6,7 +6,7 @@ use super::super::differential::seeds;
 use super::super::monitor_check::{
     OutcomeCounts, Random, SimulatedSystem, outcome, random_history, verified_outcome,
 };
-use super::super::zone::MonitorOutcome;
+use super::super::problem::MonitorOutcome;
 use super::decide;
 use crate::history::History;
 use crate::model::{Set, SetOp, SetRet};
