@@ -1,7 +1,7 @@
-//! Operations that are still to be done: a list in order of call from which any can be taken out,
-//! and put back in reverse order of taking, each in constant time (Knuth's dancing links).
+//! What is still to be done: a list from which any index can be taken out, and put back in reverse
+//! order of taking, each in constant time (Knuth's dancing links).
 
-/// Places in order of call.
+/// Indices, in the order in which they were given.
 pub(crate) struct DancingLinks {
     next: Vec<u32>,
     previous: Vec<u32>,
@@ -30,6 +30,11 @@ impl DancingLinks {
     pub(crate) fn after(&self, index: Option<u32>) -> Option<u32> {
         let next = self.next[index.unwrap_or(self.end) as usize];
         (next != self.end).then_some(next)
+    }
+
+    /// Those that are in.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = u32> + '_ {
+        std::iter::successors(self.after(None), |index| self.after(Some(*index)))
     }
 
     pub(crate) fn remove(&mut self, index: u32) {

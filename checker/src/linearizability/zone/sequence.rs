@@ -13,7 +13,7 @@ use rustc_hash::FxHashMap;
 use super::super::dancing_links::DancingLinks;
 use super::super::meter::Meter;
 use super::block::Blocks;
-use super::{NIL, RegisterHistory, ZoneOp};
+use super::{Bound, NIL, RegisterHistory, ZoneOp};
 
 /// How many blocks are tried at one point.
 const CHOICES_MAX: usize = 12;
@@ -32,7 +32,7 @@ pub(super) fn write_down(
     let mut sequence = BlockSequence::new(register, blocks);
     sequence.advance();
     sequence.try_block(0)?;
-    let mut undo: VecDeque<(Checkpoint, Vec<usize>)> = VecDeque::new();
+    let mut undo: VecDeque<(Checkpoint, Vec<u32>)> = VecDeque::new();
     let (mut choices, mut tries) = (sequence.choices(), 0);
     let bytes = super::BYTES * blocks.len();
     loop {
@@ -77,7 +77,7 @@ struct Checkpoint {
     value: u32,
     used: usize,
     stuck: Vec<u32>,
-    block: usize,
+    block: u32,
 }
 
 struct BlockSequence<'r, 'p> {
@@ -97,17 +97,13 @@ struct BlockSequence<'r, 'p> {
     used: usize,
     /// Swaps that nobody saw: from what, and which.
     spare_cas: FxHashMap<u32, u32>,
-    /// Blocks by last call, and by first return.
-    by_last: (Vec<u32>, DancingLinks),
-    by_first: (Vec<u32>, DancingLinks),
-    rank_by_last: Vec<u32>,
-    rank_by_first: Vec<u32>,
+    /// Blocks that are not placed yet: by last call, and by first return.
+    by_last: DancingLinks,
+    by_first: DancingLinks,
 }
 
 impl<'r, 'p> BlockSequence<'r, 'p> {
     fn new(register: &'r RegisterHistory<'p>, blocks: &'r Blocks) -> Self {
-        let (by_last, rank_by_last) = sorted(blocks, |block| blocks.last[block].rank);
-        let (by_first, rank_by_first) = sorted(blocks, |block| blocks.first[block].rank);
         let is_spare = |(index, step): &(u32, ZoneOp)| {
             matches!(step, ZoneOp::Write(_)) && !register.takes_part(*index)
         };
@@ -127,61 +123,46 @@ impl<'r, 'p> BlockSequence<'r, 'p> {
                 .collect(),
             used: 0,
             spare_cas: spare_cas(register),
-            by_last,
-            by_first,
-            rank_by_last,
-            rank_by_first,
+            by_last: sorted(&blocks.last),
+            by_first: sorted(&blocks.first),
         }
     }
 
     /// Blocks that may come next, the most urgent first.
-    fn choices(&self) -> Vec<usize> {
-        let (by_first, first_left) = (&self.by_first.0, &self.by_first.1);
-        let Some(urgent_rank) = first_left.after(None) else {
+    fn choices(&self) -> Vec<u32> {
+        let first = |block: u32| self.blocks.first[block as usize].rank;
+        let last = |block: u32| self.blocks.last[block as usize].rank;
+        let mut by_first = self.by_first.iter();
+        let Some(urgent) = by_first.next() else {
             return Vec::new();
         };
-        let urgent = by_first[urgent_rank as usize] as usize;
-        let second = first_left.after(Some(urgent_rank));
-        let bound = |rank: Option<u32>| {
-            rank.map_or(i64::MAX, |rank| {
-                self.blocks.first[by_first[rank as usize] as usize].rank
-            })
-        };
-        let mut choices = Vec::new();
-        if self.blocks.last[urgent].rank < bound(second) {
-            choices.push(urgent);
-        }
-        let mut at = self.by_last.1.after(None);
-        while let Some(rank) = at.filter(|_| choices.len() < CHOICES_MAX) {
-            let block = self.by_last.0[rank as usize] as usize;
-            if self.blocks.last[block].rank > self.blocks.first[urgent].rank {
-                break;
-            }
-            if block != urgent {
-                choices.push(block);
-            }
-            at = self.by_last.1.after(Some(rank));
-        }
-        choices
+        let is_free = last(urgent) < by_first.next().map_or(i64::MAX, first);
+        let others = self
+            .by_last
+            .iter()
+            .take_while(|block| last(*block) <= first(urgent));
+        let others = others.filter(|block| *block != urgent);
+        let choices = is_free.then_some(urgent).into_iter().chain(others);
+        choices.take(CHOICES_MAX).collect()
     }
 
     /// Places a whole block, or nothing.
-    fn try_block(&mut self, block: usize) -> Option<Checkpoint> {
+    fn try_block(&mut self, block: u32) -> Option<Checkpoint> {
         let checkpoint = self.checkpoint(block);
-        for index in self.blocks.indices(block) {
+        for index in self.blocks.indices(block as usize) {
             if !self.try_append(*index) {
                 self.rewind(checkpoint);
                 return None;
             }
         }
-        self.by_last.1.remove(self.rank_by_last[block]);
-        self.by_first.1.remove(self.rank_by_first[block]);
+        self.by_last.remove(block);
+        self.by_first.remove(block);
         self.placed += 1;
         Some(checkpoint)
     }
 
     /// The same, if need be after open writes.
-    fn try_or_fill(&mut self, block: usize) -> Option<Checkpoint> {
+    fn try_or_fill(&mut self, block: u32) -> Option<Checkpoint> {
         if let Some(checkpoint) = self.try_block(block) {
             return Some(checkpoint);
         }
@@ -207,7 +188,7 @@ impl<'r, 'p> BlockSequence<'r, 'p> {
         true
     }
 
-    fn checkpoint(&self, block: usize) -> Checkpoint {
+    fn checkpoint(&self, block: u32) -> Checkpoint {
         Checkpoint {
             length: self.order.len(),
             front: self.front,
@@ -228,10 +209,8 @@ impl<'r, 'p> BlockSequence<'r, 'p> {
 
     /// Takes the last block out again.
     fn take_back(&mut self, checkpoint: Checkpoint) {
-        self.by_first
-            .1
-            .restore(self.rank_by_first[checkpoint.block]);
-        self.by_last.1.restore(self.rank_by_last[checkpoint.block]);
+        self.by_first.restore(checkpoint.block);
+        self.by_last.restore(checkpoint.block);
         self.placed -= 1;
         self.rewind(checkpoint);
     }
@@ -310,14 +289,10 @@ fn spare_cas(register: &RegisterHistory<'_>) -> FxHashMap<u32, u32> {
     swaps
 }
 
-/// Blocks in that order, as a list, and the rank of each in it.
-fn sorted(blocks: &Blocks, key: impl Fn(usize) -> i64) -> ((Vec<u32>, DancingLinks), Vec<u32>) {
-    let count = u32::try_from(blocks.len()).expect("fewer than operations");
+/// All blocks as a list, in the order of these bounds of theirs.
+fn sorted(bounds: &[Bound]) -> DancingLinks {
+    let count = u32::try_from(bounds.len()).expect("fewer than operations");
     let mut order: Vec<u32> = (0..count).collect();
-    order.sort_by_key(|block| key(*block as usize));
-    let mut ranks = vec![0; order.len()];
-    for (rank, block) in (0..).zip(&order) {
-        ranks[*block as usize] = rank;
-    }
-    ((order, DancingLinks::new(0..count, count)), ranks)
+    order.sort_by_key(|block| bounds[*block as usize].rank);
+    DancingLinks::new(order.into_iter(), count)
 }
