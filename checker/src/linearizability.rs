@@ -81,6 +81,7 @@ mod problem;
 mod process_order;
 mod queue;
 mod reachable;
+mod rows;
 mod search;
 mod set;
 mod sum;

@@ -220,7 +220,7 @@ impl<'p> RegisterHistory<'p> {
         i64::from(self.returns[index as usize])
     }
 
-    fn indices(&self) -> impl Iterator<Item = (u32, ZoneOp)> + '_ {
+    fn indices(&self) -> impl Iterator<Item = (u32, ZoneOp)> + Clone + '_ {
         (0..).zip(self.steps.iter().copied())
     }
 

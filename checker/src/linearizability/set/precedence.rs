@@ -11,6 +11,8 @@
 //! joints, which stand for no operation and only pass on what must come before what: `m` operations
 //! before `n` others are `m + n` pairs instead of `m · n`.
 
+use crate::linearizability::rows::Rows;
+
 /// A partial order on nodes with windows: operations first, then joints.
 pub(super) struct Precedence {
     /// Per node: not before.
@@ -43,19 +45,6 @@ impl Windows {
 
 const NONE: u32 = u32::MAX;
 
-/// Each node's successors, one node after the other.
-struct Successors {
-    begins: Vec<u32>,
-    nodes: Vec<u32>,
-}
-
-impl Successors {
-    fn of(&self, node: u32) -> &[u32] {
-        let (from, to) = (self.begins[node as usize], self.begins[node as usize + 1]);
-        &self.nodes[from as usize..to as usize]
-    }
-}
-
 impl Precedence {
     pub(super) fn new(calls: &[u32], returns: &[u32]) -> Self {
         Precedence {
@@ -85,28 +74,11 @@ impl Precedence {
         self.pairs.truncate(pairs);
     }
 
-    fn successors(&self) -> Successors {
-        let mut begins = vec![0_u32; self.calls.len() + 1];
-        for (before, _) in &self.pairs {
-            begins[*before as usize + 1] += 1;
-        }
-        for node in 0..self.calls.len() {
-            begins[node + 1] += begins[node];
-        }
-        let mut next = begins.clone();
-        let mut nodes = vec![0; self.pairs.len()];
-        for (before, after) in &self.pairs {
-            nodes[next[*before as usize] as usize] = *after;
-            next[*before as usize] += 1;
-        }
-        Successors { begins, nodes }
-    }
-
     /// # Errors
     /// With nodes one after the other that cannot be so: a cycle, or a path from one that is called
     /// too late to one that returns too early.
     pub(super) fn windows(&self) -> Result<Windows, Vec<u32>> {
-        let successors = self.successors();
+        let successors = Rows::new(self.calls.len(), self.pairs.iter().copied());
         let (mut early, mut late) = (self.calls.clone(), self.returns.clone());
         let (mut from, mut to) = (vec![NONE; early.len()], vec![NONE; early.len()]);
         let order = self.order(&successors)?;
@@ -147,7 +119,7 @@ impl Precedence {
     }
 
     /// A topological order (Kahn 1962), or a circle.
-    fn order(&self, successors: &Successors) -> Result<Vec<u32>, Vec<u32>> {
+    fn order(&self, successors: &Rows) -> Result<Vec<u32>, Vec<u32>> {
         let mut left = vec![0_u32; self.calls.len()];
         for (_, after) in &self.pairs {
             left[*after as usize] += 1;

@@ -1,6 +1,7 @@
 //! Values joined by compare-and-sets, as blocks that must not be interrupted.
 
 use super::{Bound, ConflictSet, NIL, NONE, RegisterHistory, ZoneOp};
+use crate::linearizability::rows::Rows;
 
 /// All blocks, each with its operations in a possible order. Block 0 is that of nil.
 pub(super) struct Blocks {
@@ -17,7 +18,11 @@ impl Blocks {
     /// # Errors
     /// With operations that contradict each other.
     pub(super) fn new(register: &RegisterHistory<'_>) -> Result<Self, ConflictSet> {
-        let (readers, begins) = readers(register);
+        let reads = register.indices().filter_map(|(index, step)| match step {
+            ZoneOp::Read(value) => Some((value, index)),
+            _ => None,
+        });
+        let readers = Rows::new(register.values.len(), reads);
         let mut blocks = Blocks {
             indices: Vec::with_capacity(register.steps.len()),
             starts: vec![0],
@@ -39,8 +44,7 @@ impl Blocks {
                 blocks
                     .indices
                     .extend((of.writer != NONE).then_some(of.writer));
-                let reads = begins[at as usize] as usize..begins[at as usize + 1] as usize;
-                blocks.indices.extend(&readers[reads]);
+                blocks.indices.extend(readers.of(at));
                 let Some(consumer) = Some(of.consumer).filter(|consumer| *consumer != NONE) else {
                     break;
                 };
@@ -172,28 +176,6 @@ impl Blocks {
         let links = self.indices(block).iter().filter(is_link).copied();
         links.chain(ends).collect()
     }
-}
-
-/// Readers of each value, value after value, and where each begins.
-fn readers(register: &RegisterHistory<'_>) -> (Vec<u32>, Vec<u32>) {
-    let mut begins = vec![0_u32; register.values.len() + 1];
-    for step in &register.steps {
-        if let ZoneOp::Read(value) = step {
-            begins[*value as usize + 1] += 1;
-        }
-    }
-    for value in 0..register.values.len() {
-        begins[value + 1] += begins[value];
-    }
-    let mut next = begins.clone();
-    let mut readers = vec![0; begins[register.values.len()] as usize];
-    for (index, step) in register.indices() {
-        if let ZoneOp::Read(value) = step {
-            readers[next[value as usize] as usize] = index;
-            next[value as usize] += 1;
-        }
-    }
-    (readers, begins)
 }
 
 /// Everything that links two operations of one block.
