@@ -74,22 +74,23 @@ struct Bound {
     index: u32,
 }
 
+impl Bound {
+    const BEFORE_ALL: Bound = Bound {
+        rank: -1,
+        index: NONE,
+    };
+    const AFTER_ALL: Bound = Bound {
+        rank: i64::MAX,
+        index: NONE,
+    };
+}
+
 /// Decides, if the model is a register whose written values are all distinct.
 pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome {
     let Some(mut register) = RegisterHistory::new(problem, meter) else {
         return MonitorOutcome::Undecided;
     };
-    let steps = [
-        RegisterHistory::find_present,
-        RegisterHistory::bound,
-        RegisterHistory::tighten,
-    ];
-    for step in steps {
-        if let Err(contradiction) = step(&mut register) {
-            return MonitorOutcome::Contradiction(register.close(contradiction));
-        }
-    }
-    let blocks = match Blocks::new(&register) {
+    let blocks = match register.blocks() {
         Ok(blocks) => blocks,
         Err(contradiction) => return MonitorOutcome::Contradiction(register.close(contradiction)),
     };
@@ -112,26 +113,18 @@ struct RegisterHistory<'p> {
 impl<'p> RegisterHistory<'p> {
     /// `None` where it is no register, a value has two possible writers, or the budget is spent.
     fn new(problem: &'p Problem<'p>, meter: &mut Meter) -> Option<Self> {
-        let nowhere = Bound {
-            rank: i64::MAX,
-            index: NONE,
-        };
-        let never = Bound {
-            rank: -1,
-            index: NONE,
-        };
         let unknown = ValueZone {
             writer: NONE,
             consumer: NONE,
             is_present: false,
-            early: nowhere,
-            late: never,
+            early: Bound::AFTER_ALL,
+            late: Bound::BEFORE_ALL,
         };
         let mut numbers: FxHashMap<Option<i64>, u32> = FxHashMap::default();
         numbers.insert(None, NIL);
         let mut values = vec![ValueZone {
             is_present: true,
-            early: never,
+            early: Bound::BEFORE_ALL,
             ..unknown
         }];
         let mut steps = Vec::with_capacity(problem.calls.len());
@@ -178,6 +171,19 @@ impl<'p> RegisterHistory<'p> {
             witnesses: vec![NONE; values.len()],
             values,
         })
+    }
+
+    /// Finds the zone of each value, and joins the values to blocks.
+    fn blocks(&mut self) -> Result<Blocks, ConflictSet> {
+        self.find_present()?;
+        // The first return and the last call of each value.
+        for index in (0..).take(self.steps.len()) {
+            if self.takes_part(index) {
+                self.bound_by(index, self.call(index), self.ret(index));
+            }
+        }
+        self.tighten()?;
+        Blocks::new(self)
     }
 
     /// With the writers of all that they saw, for without them they would not even be possible;
@@ -258,24 +264,10 @@ impl<'p> RegisterHistory<'p> {
                 let consumer = &mut self.values[from as usize].consumer;
                 let other = std::mem::replace(consumer, writer);
                 if other != NONE {
-                    return Err(vec![
-                        self.values[from as usize].writer,
-                        other,
-                        writer,
-                        witness,
-                    ]);
+                    let origin = self.values[from as usize].writer;
+                    return Err(vec![origin, other, writer, witness]);
                 }
                 seen.push((from, writer));
-            }
-        }
-        Ok(())
-    }
-
-    /// The first return and the last call of each value.
-    fn bound(&mut self) -> Result<(), ConflictSet> {
-        for index in 0..u32::try_from(self.steps.len()).expect("indices are 32 bits") {
-            if self.takes_part(index) {
-                self.bound_by(index, self.call(index), self.ret(index));
             }
         }
         Ok(())
@@ -318,8 +310,12 @@ impl<'p> RegisterHistory<'p> {
                 let (call, ret) = (self.call(*index), self.ret(*index));
                 let (was_there, is_there) = (known.early.rank < call, known.late.rank > ret);
                 if was_there && is_there {
-                    let chain = [known.writer, known.early.index, *index, known.late.index];
-                    return Err(chain.into_iter().filter(|index| *index != NONE).collect());
+                    return Err(vec![
+                        known.writer,
+                        known.early.index,
+                        *index,
+                        known.late.index,
+                    ]);
                 }
                 // It came only after the miss was called; or it was gone before the miss returned.
                 if is_there && known.writer != NONE {

@@ -55,13 +55,8 @@ impl Blocks {
             }
             blocks.close(register, start)?;
         }
-        if reached
-            < register
-                .values
-                .iter()
-                .filter(|value| value.is_present)
-                .count()
-        {
+        let present = register.values.iter().filter(|value| value.is_present);
+        if reached < present.count() {
             return Err(cycle(register, &blocks));
         }
         blocks.disagree(register).map_or(Ok(blocks), Err)
@@ -78,53 +73,30 @@ impl Blocks {
     /// Ends the block, and looks whether its own operations can be in that order.
     fn close(&mut self, register: &RegisterHistory<'_>, start: u32) -> Result<(), ConflictSet> {
         let begin = *self.starts.last().expect("it begins with one") as usize;
-        let mut first = Bound {
-            rank: i64::MAX,
-            index: NONE,
+        let indices = &self.indices[begin..];
+        let mut first = match start {
+            NIL => Bound::BEFORE_ALL,
+            _ => Bound::AFTER_ALL,
         };
-        let mut last = Bound {
-            rank: -1,
-            index: NONE,
-        };
-        if start == NIL {
-            first.rank = -1;
-        }
+        let mut last = Bound::BEFORE_ALL;
         // The last call among those that must come strictly before the next group.
         let (mut before, mut within) = (last, last);
-        for index in &self.indices[begin..] {
-            let step = register.steps[*index as usize];
-            let (call, ret) = (register.call(*index), register.ret(*index));
+        for &index in indices {
+            let step = register.steps[index as usize];
+            let bound = |rank| Bound { rank, index };
+            let (call, ret) = (bound(register.call(index)), bound(register.ret(index)));
             if matches!(step, ZoneOp::Read(_)) {
-                within = within.max(Bound {
-                    rank: call,
-                    index: *index,
-                });
+                within = within.max(call);
             } else {
                 before = before.max(within);
             }
-            if ret < before.rank {
-                return Err(chain(
-                    register,
-                    &self.indices[begin..],
-                    before.index,
-                    *index,
-                ));
+            if ret.rank < before.rank {
+                return Err(chain(register, indices, [before.index, index]));
             }
-            if !matches!(step, ZoneOp::Read(_)) {
-                before = before.max(Bound {
-                    rank: call,
-                    index: *index,
-                });
-            }
-            first = first.min(Bound {
-                rank: ret,
-                index: *index,
-            });
-            last = last.max(Bound {
-                rank: call,
-                index: *index,
-            });
+            first = first.min(ret);
+            last = last.max(call);
             if let ZoneOp::Write(value) | ZoneOp::Cas(_, value) = step {
+                before = before.max(call);
                 let known = &register.values[value as usize];
                 first = first.min(known.early);
                 last = last.max(known.late);
@@ -143,53 +115,39 @@ impl Blocks {
         by_first.sort_unstable_by_key(|block| self.first[*block].rank);
         // The forward zone, among those that began before, that ends last.
         let mut widest: Option<usize> = None;
-        let mut clash = None;
         for block in by_first {
             if let Some(open) = widest
                 && self.last[open].rank > self.first[block].rank
                 && self.first[open].rank < self.last[block].rank
             {
-                clash = Some((open, block));
-                break;
+                let both = [open, block].map(|block| self.witnesses(register, block));
+                return Some(both.concat());
             }
             let ends = |block: usize| self.last[block].rank;
             if widest.is_none_or(|open| ends(block) > ends(open)) {
                 widest = Some(block);
             }
         }
-        let (one, other) = clash?;
-        Some(
-            [
-                self.witnesses(register, one),
-                self.witnesses(register, other),
-            ]
-            .concat()
-            .into_iter()
-            .filter(|index| *index != NONE)
-            .collect(),
-        )
+        None
     }
 
     fn witnesses(&self, register: &RegisterHistory<'_>, block: usize) -> ConflictSet {
         let ends = [self.first[block].index, self.last[block].index];
-        let is_link = |index: &&u32| !matches!(register.steps[**index as usize], ZoneOp::Read(_));
-        let links = self.indices(block).iter().filter(is_link).copied();
-        links.chain(ends).collect()
+        with_links(register, self.indices(block), ends)
     }
 }
 
 /// Everything that links two operations of one block.
-fn chain(register: &RegisterHistory<'_>, indices: &[u32], one: u32, other: u32) -> ConflictSet {
-    let position = |wanted| indices.iter().position(|index| *index == wanted);
-    let (one_at, other_at) = (position(one).unwrap_or(0), position(other).unwrap_or(0));
-    let last = one_at.max(other_at);
-    let is_link = |index: &&u32| !matches!(register.steps[**index as usize], ZoneOp::Read(_));
-    indices[..=last]
-        .iter()
-        .filter(is_link)
-        .copied()
-        .chain([one, other])
-        .collect()
+fn chain(register: &RegisterHistory<'_>, indices: &[u32], ends: [u32; 2]) -> ConflictSet {
+    let last = indices.iter().rposition(|index| ends.contains(index));
+    with_links(register, &indices[..=last.unwrap_or(0)], ends)
+}
+
+/// The write and the swaps among these operations of a block, and those two.
+fn with_links(register: &RegisterHistory<'_>, indices: &[u32], ends: [u32; 2]) -> ConflictSet {
+    let is_link = |index: &u32| !matches!(register.steps[*index as usize], ZoneOp::Read(_));
+    let links = indices.iter().copied().filter(is_link);
+    links.chain(ends).collect()
 }
 
 /// Swaps that need each other first.
