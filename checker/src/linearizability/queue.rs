@@ -43,7 +43,7 @@ use std::collections::{BinaryHeap, VecDeque};
 use rustc_hash::FxHashMap;
 
 use super::meter::Meter;
-use super::problem::{MonitorOutcome, Problem};
+use super::problem::{MonitorOutcome, OPEN, Problem};
 use crate::model::QueueStep;
 
 /// The call and the return of a take that never comes; the return is later.
@@ -65,36 +65,8 @@ struct QueueHistory<'p> {
     calls: &'p [u32],
     returns: &'p [u32],
     items: Vec<QueuedValue>,
-    /// Takes that found nothing.
-    empties: Vec<u32>,
-    spare: UnassignedTakes<'p>,
-}
-
-/// Takes of unknown result that are given to no value yet, the first called last.
-#[derive(Clone)]
-struct UnassignedTakes<'p> {
-    calls: &'p [u32],
-    takes: Vec<u32>,
-}
-
-impl UnassignedTakes<'_> {
-    /// Gives one to a value that nobody is known to have taken, if one was called before then.
-    fn give(&mut self, item: &mut QueuedValue, before: u64) -> bool {
-        let call = |take: &u32| 2 * u64::from(self.calls[*take as usize]);
-        let first = self.takes.last().map(call).filter(|call| *call < before);
-        let (None, Some(call)) = (item.take, first) else {
-            return false;
-        };
-        item.take = self.takes.pop();
-        item.take_call = item.put_call.max(call);
-        true
-    }
-}
-
-/// Values that contradict each other, and a take that found nothing, if it is about that.
-struct Conflict {
-    values: Vec<usize>,
-    empty: Option<u32>,
+    /// Takes of unknown result that are given to no value yet, the first called last.
+    spare: Vec<u32>,
 }
 
 /// What a value takes in all tables, about.
@@ -104,6 +76,11 @@ const ROUNDS_MAX: usize = 16;
 
 /// What each operation did; `None` for a take of unknown result.
 type Steps = [Option<QueueStep>];
+
+/// The call or the return of that operation, as a bound.
+fn bound(ranks: &[u32], index: u32) -> u64 {
+    2 * u64::from(ranks[index as usize])
+}
 
 /// Decides, if the model is a queue whose values are all distinct.
 pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome {
@@ -119,14 +96,10 @@ pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome
         calls: &problem.calls,
         returns: &problem.returns,
         items: Vec::new(),
-        empties: Vec::new(),
-        spare: UnassignedTakes {
-            calls: &problem.calls,
-            takes: Vec::new(),
-        },
+        spare: Vec::new(),
     };
-    let told = queue.fill(&steps, meter);
-    match told.and_then(|()| queue.order(problem.events.len(), meter)) {
+    let empties = queue.fill(&steps, meter);
+    match empties.and_then(|empties| queue.order(&empties, problem.events.len(), meter)) {
         Ok(order) if replays(problem, &steps, &order) => MonitorOutcome::Order(order),
         Ok(_) => MonitorOutcome::Undecided,
         Err(told) => told,
@@ -134,8 +107,8 @@ pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome
 }
 
 impl QueueHistory<'_> {
-    /// Puts every value with its take.
-    fn fill(&mut self, steps: &Steps, meter: &mut Meter) -> Result<(), MonitorOutcome> {
+    /// Puts every value with its take; gives the takes that found nothing.
+    fn fill(&mut self, steps: &Steps, meter: &mut Meter) -> Result<Vec<u32>, MonitorOutcome> {
         let mut values: FxHashMap<i64, (u32, Option<u32>)> = FxHashMap::default();
         for (index, step) in (0..).zip(steps) {
             if !meter.tick(BYTES * values.len()) {
@@ -147,42 +120,38 @@ impl QueueHistory<'_> {
                 return Err(MonitorOutcome::Undecided);
             }
         }
-        let mut puts: Vec<u32> = Vec::with_capacity(values.len());
-        let mut takes: FxHashMap<u32, u32> = FxHashMap::default();
+        let (mut puts, mut empties) = (Vec::with_capacity(values.len()), Vec::new());
         for (index, step) in (0..).zip(steps) {
             match step {
-                None => self.spare.takes.push(index),
-                Some(QueueStep::Put(_)) => puts.push(index),
-                Some(QueueStep::Empty) => self.empties.push(index),
+                None => self.spare.push(index),
+                Some(QueueStep::Put(value)) => puts.push(value),
+                Some(QueueStep::Empty) => empties.push(index),
                 Some(QueueStep::Taken(value)) => match values.get_mut(value) {
                     None => return Err(MonitorOutcome::Contradiction(vec![index])),
                     Some((put, Some(first))) => {
                         return Err(MonitorOutcome::Contradiction(vec![*put, *first, index]));
                     }
-                    Some((put, take)) => {
-                        *take = Some(index);
-                        takes.insert(*put, index);
-                    }
+                    Some((_, take)) => *take = Some(index),
                 },
             }
         }
-        self.spare.takes.reverse();
-        for put in puts {
-            self.items.extend(self.item(put, takes.get(&put).copied())?);
+        self.spare.reverse();
+        for value in puts {
+            let (put, take) = values[value];
+            self.items.extend(self.item(put, take)?);
         }
-        Ok(())
+        Ok(empties)
     }
 
     /// Nothing for an open put whose value was never seen: it may be left out.
     fn item(&self, put: u32, take: Option<u32>) -> Result<Option<QueuedValue>, MonitorOutcome> {
-        let at = |ranks: &[u32], index: u32| 2 * u64::from(ranks[index as usize]);
-        let is_open = self.returns[put as usize] == super::problem::OPEN;
+        let is_open = self.returns[put as usize] == OPEN;
         let (take_call, take_return) = match take {
             None if is_open => return Ok(None),
             None => NEVER,
-            Some(take) => (at(self.calls, take), at(self.returns, take)),
+            Some(take) => (bound(self.calls, take), bound(self.returns, take)),
         };
-        let put_call = at(self.calls, put);
+        let put_call = bound(self.calls, put);
         if take_return < put_call {
             return Err(MonitorOutcome::Contradiction(
                 [put].into_iter().chain(take).collect(),
@@ -192,40 +161,54 @@ impl QueueHistory<'_> {
             put,
             take,
             put_call,
-            put_return: at(self.returns, put).min(take_return),
+            put_return: bound(self.returns, put).min(take_return),
             take_call: take_call.max(put_call),
             take_return,
         }))
     }
 
-    /// Every operation that is needed, in an order that explains them.
-    fn order(&mut self, events: usize, meter: &mut Meter) -> Result<Vec<u32>, MonitorOutcome> {
-        let order = match order_of(&mut self.items, &mut self.spare, meter)? {
-            Ok(order) => order,
-            Err(values) => return Err(self.contradiction(&Conflict::of(&values))),
+    /// Gives a take of unknown result to a value that nobody is known to have taken, if one was
+    /// called before then.
+    fn give_spare(&mut self, value: usize, before: u64) -> bool {
+        let item = &mut self.items[value];
+        let first = self.spare.last().map(|take| bound(self.calls, *take));
+        let (None, Some(call)) = (item.take, first.filter(|call| *call < before)) else {
+            return false;
         };
-        if self.empties.is_empty() {
-            return Ok(self.write_down(&order, None));
+        item.take = self.spare.pop();
+        item.take_call = item.put_call.max(call);
+        true
+    }
+
+    /// Every operation that is needed, in an order that explains them.
+    fn order(
+        &mut self,
+        empties: &[u32],
+        events: usize,
+        meter: &mut Meter,
+    ) -> Result<Vec<u32>, MonitorOutcome> {
+        let order = self.order_of_values(meter)?;
+        if empties.is_empty() {
+            return Ok(self.write_down(&order, &[]));
         }
-        self.empty();
+        self.drain_before(empties);
         for _ in 0..ROUNDS_MAX {
-            let conflict = match self.moments(events)? {
+            let empty = match self.moments(empties, events) {
                 Ok(moments) => return self.split(&moments, meter),
-                Err(conflict) => conflict,
+                Err(empty) => empty,
             };
-            let mut values = conflict.values.iter();
-            let returns = |empty: u32| 2 * u64::from(self.returns[empty as usize]);
-            let before = conflict.empty.map_or(0, returns);
-            if !values.any(|value| self.spare.give(&mut self.items[*value], before)) {
-                return Err(self.contradiction(&conflict));
+            let chain = self.covered(empty)?;
+            let before = bound(self.returns, empty);
+            if !chain.iter().any(|value| self.give_spare(*value, before)) {
+                return Err(self.contradiction(&chain, Some(empty)));
             }
         }
         Err(MonitorOutcome::Undecided)
     }
 
     /// What was in before a take that found nothing was taken by somebody.
-    fn empty(&mut self) {
-        if self.spare.takes.is_empty() {
+    fn drain_before(&mut self, empties: &[u32]) {
+        if self.spare.is_empty() {
             return;
         }
         let mut left: Vec<usize> = (0..self.items.len()).collect();
@@ -233,36 +216,31 @@ impl QueueHistory<'_> {
         left.sort_unstable_by_key(|value| self.items[*value].put_return);
         let mut left = left.into_iter().peekable();
         // In the order of their calls.
-        for empty in &self.empties {
-            let bound = |ranks: &[u32]| 2 * u64::from(ranks[*empty as usize]);
-            let (call, returned) = (bound(self.calls), bound(self.returns));
+        for empty in empties {
+            let (call, returned) = (bound(self.calls, *empty), bound(self.returns, *empty));
             while let Some(value) = left.next_if(|value| self.items[*value].put_return < call) {
-                self.spare.give(&mut self.items[value], returned);
+                self.give_spare(value, returned);
             }
         }
     }
 
-    /// What the operations of these values say by themselves, if no take of unknown result can have
-    /// to do with it.
-    fn contradiction(&self, conflict: &Conflict) -> MonitorOutcome {
-        let items = || conflict.values.iter().map(|value| &self.items[*value]);
+    /// What the operations of these values say by themselves, with a take that found nothing if it
+    /// is about that; nothing, where a take of unknown result can have to do with it.
+    fn contradiction(&self, values: &[usize], empty: Option<u32>) -> MonitorOutcome {
+        let items = || values.iter().map(|value| &self.items[*value]);
         let is_known = |item: &QueuedValue| item.take_return != NEVER.1;
-        match self.has_unknown_takes() && !items().all(is_known) {
-            true => MonitorOutcome::Undecided,
-            false => {
-                let indices = items().flat_map(QueuedValue::indices);
-                MonitorOutcome::Contradiction(indices.chain(conflict.empty).collect())
-            }
+        let is_given = |item: &QueuedValue| item.take.is_some() && !is_known(item);
+        let has_unknown_takes = !self.spare.is_empty() || self.items.iter().any(is_given);
+        if has_unknown_takes && !items().all(is_known) {
+            return MonitorOutcome::Undecided;
         }
+        let indices = items().flat_map(|item| [item.put].into_iter().chain(item.take));
+        MonitorOutcome::Contradiction(indices.chain(empty).collect())
     }
 
-    fn has_unknown_takes(&self) -> bool {
-        let is_given = |item: &QueuedValue| item.take.is_some() && item.take_return == NEVER.1;
-        !self.spare.takes.is_empty() || self.items.iter().any(is_given)
-    }
-
-    /// For every take that found nothing: right after which event the queue may be empty.
-    fn moments(&self, events: usize) -> Result<Result<Vec<(u64, u32)>, Conflict>, MonitorOutcome> {
+    /// For every take that found nothing: right after which event the queue may be empty. Or else
+    /// the first such take during which it cannot be.
+    fn moments(&self, empties: &[u32], events: usize) -> Result<Vec<(u64, u32)>, u32> {
         let mut entered: Vec<i64> = vec![0; events + 1];
         let event_at = |bound: u64| usize::try_from(bound / 2).map_or(events, |at| at.min(events));
         for item in &self.items {
@@ -272,35 +250,25 @@ impl QueueHistory<'_> {
             }
         }
         let mut inside = 0;
-        let is_free: Vec<bool> = entered
-            .iter()
-            .map(|change| {
-                inside += change;
-                inside == 0
-            })
-            .collect();
-        let mut next_free = vec![u32::MAX; events + 1];
-        let mut next = u32::MAX;
-        for (at, is_free) in (0..).zip(is_free).collect::<Vec<_>>().into_iter().rev() {
-            next = if is_free { at } else { next };
-            next_free[at as usize] = next;
+        let free = (0_u32..).zip(entered).filter_map(|(rank, change)| {
+            inside += change;
+            (inside == 0).then_some(rank)
+        });
+        let mut free = free.peekable();
+        let mut moments = Vec::with_capacity(empties.len());
+        // In the order of their calls, and so of their moments.
+        for &empty in empties {
+            let (call, ret) = (self.calls[empty as usize], self.returns[empty as usize]);
+            while free.next_if(|rank| *rank < call).is_some() {}
+            let rank = free.peek().filter(|rank| **rank < ret).ok_or(empty)?;
+            moments.push((2 * u64::from(*rank) + 1, empty));
         }
-        let mut moments = Vec::with_capacity(self.empties.len());
-        for empty in &self.empties {
-            let free = next_free[self.calls[*empty as usize] as usize];
-            if free >= self.returns[*empty as usize] {
-                return self.covered(*empty).map(Err);
-            }
-            moments.push((2 * u64::from(free) + 1, *empty));
-        }
-        moments.sort_unstable();
-        Ok(Ok(moments))
+        Ok(moments)
     }
 
     /// A chain of values, each in before the one before it may be out, all along that take.
-    fn covered(&self, empty: u32) -> Result<Conflict, MonitorOutcome> {
-        let bound = |ranks: &[u32]| 2 * u64::from(ranks[empty as usize]);
-        let (mut reached, end) = (bound(self.calls), bound(self.returns));
+    fn covered(&self, empty: u32) -> Result<Vec<usize>, MonitorOutcome> {
+        let (mut reached, end) = (bound(self.calls, empty), bound(self.returns, empty));
         let mut by_entry: Vec<usize> = (0..self.items.len()).collect();
         by_entry.sort_unstable_by_key(|value| self.items[*value].put_return);
         let mut by_entry = by_entry.into_iter().peekable();
@@ -318,22 +286,17 @@ impl QueueHistory<'_> {
                 _ => return Err(MonitorOutcome::Undecided),
             }
         }
-        Ok(Conflict {
-            values: chain,
-            empty: Some(empty),
-        })
+        Ok(chain)
     }
 
     /// What certainly went in before an empty moment is out by then; the rest comes after it. An
     /// order of all, if there is one like that.
-    fn split(&self, moments: &[(u64, u32)], meter: &mut Meter) -> Result<Vec<u32>, MonitorOutcome> {
-        let mut apart = QueueHistory {
-            items: self.items.clone(),
-            empties: Vec::new(),
-            spare: self.spare.clone(),
-            ..*self
-        };
-        for item in &mut apart.items {
+    fn split(
+        &mut self,
+        moments: &[(u64, u32)],
+        meter: &mut Meter,
+    ) -> Result<Vec<u32>, MonitorOutcome> {
+        for item in &mut self.items {
             let later = moments.partition_point(|(moment, _)| *moment < item.put_return);
             if let Some((moment, _)) = moments.get(later) {
                 item.take_return = item.take_return.min(*moment);
@@ -344,17 +307,14 @@ impl QueueHistory<'_> {
             item.put_return = item.put_return.min(item.take_return);
             item.take_call = item.take_call.max(item.put_call);
         }
-        let order = order_of(&mut apart.items, &mut apart.spare, meter)?;
+        // These bounds are a guess, so that what contradicts them says nothing.
+        let order = self.order_of_values(meter);
         let order = order.map_err(|_| MonitorOutcome::Undecided)?;
-        Ok(apart.write_down(&order, moments))
+        Ok(self.write_down(&order, moments))
     }
 
     /// Every operation at its moment: at the same one what found nothing, then puts, then takes.
-    fn write_down<'m>(
-        &self,
-        order: &[usize],
-        moments: impl IntoIterator<Item = &'m (u64, u32)>,
-    ) -> Vec<u32> {
+    fn write_down(&self, order: &[usize], moments: &[(u64, u32)]) -> Vec<u32> {
         let (mut put_at, mut take_at) = (0, 0);
         let mut puts = Vec::with_capacity(order.len());
         let mut takes = Vec::with_capacity(order.len());
@@ -367,86 +327,69 @@ impl QueueHistory<'_> {
                 takes.push((take_at, 2, take));
             }
         }
-        let empties = moments.into_iter().map(|(at, index)| (*at, 0, *index));
+        let empties = moments.iter().map(|(at, index)| (*at, 0, *index));
         let mut all: Vec<(u64, u8, u32)> = empties.chain(puts).chain(takes).collect();
         // Stable: values at the same moment stay in their order.
         all.sort_by_key(|(at, kind, _)| (*at, *kind));
         all.into_iter().map(|(.., index)| index).collect()
     }
-}
 
-impl Conflict {
-    fn of(values: &[usize]) -> Self {
-        Conflict {
-            values: values.to_vec(),
-            empty: None,
-        }
-    }
-}
-
-impl QueuedValue {
-    fn indices(&self) -> impl Iterator<Item = u32> + use<> {
-        [self.put].into_iter().chain(self.take)
-    }
-}
-
-/// An order of the values, or two that contradict each other.
-///
-/// # Errors
-/// Undecided, if the budget is spent.
-fn order_of(
-    items: &mut [QueuedValue],
-    spare: &mut UnassignedTakes<'_>,
-    meter: &mut Meter,
-) -> Result<Result<Vec<usize>, [usize; 2]>, MonitorOutcome> {
-    let sorted = |key: fn(&QueuedValue) -> u64| {
-        let mut values: Vec<usize> = (0..items.len()).collect();
-        values.sort_by_key(|value| key(&items[*value]));
-        values
-    };
-    let by_call = sorted(|item| item.put_call);
-    let (by_put, by_take) = (
-        sorted(|item| item.put_return),
-        sorted(|item| item.take_return),
-    );
-    let mut order = Vec::with_capacity(items.len());
-    let mut is_done = vec![false; items.len()];
-    let (mut called, mut put, mut take) = (0, 0, 0);
-    // May be put next; the first that may be taken on top.
-    let mut ready = BinaryHeap::new();
-    while order.len() < items.len() {
-        if !meter.tick(BYTES * items.len()) {
-            return Err(MonitorOutcome::Undecided);
-        }
-        while is_done[by_put[put]] {
-            put += 1;
-        }
-        while is_done[by_take[take]] {
-            take += 1;
-        }
-        let (first, taken) = (by_put[put], items[by_take[take]].take_return);
-        while let Some(value) = by_call.get(called)
-            && items[*value].put_call < items[first].put_return
-        {
-            ready.push(Reverse((items[*value].take_call, *value)));
-            called += 1;
-        }
-        while ready
-            .peek()
-            .is_some_and(|Reverse((_, value))| is_done[*value])
-        {
-            ready.pop();
-        }
-        let value = match ready.peek() {
-            Some(Reverse((take_call, value))) if *take_call < taken => *value,
-            // It may be put next, and must be taken before another one.
-            _ if spare.give(&mut items[first], taken) => first,
-            _ => return Ok(Err([first, by_take[take]])),
+    /// An order of the values.
+    ///
+    /// # Errors
+    /// With what two of them say that contradict each other; undecided, if the budget is spent.
+    fn order_of_values(&mut self, meter: &mut Meter) -> Result<Vec<usize>, MonitorOutcome> {
+        let items = &self.items;
+        let sorted = |key: fn(&QueuedValue) -> u64| {
+            let mut values: Vec<usize> = (0..items.len()).collect();
+            values.sort_by_key(|value| key(&items[*value]));
+            values
         };
-        is_done[value] = true;
-        order.push(value);
+        let by_call = sorted(|item| item.put_call);
+        let (by_put, by_take) = (
+            sorted(|item| item.put_return),
+            sorted(|item| item.take_return),
+        );
+        let mut order = Vec::with_capacity(items.len());
+        let mut is_done = vec![false; items.len()];
+        let (mut called, mut put, mut take) = (0, 0, 0);
+        // May be put next; the first that may be taken on top.
+        let mut ready = BinaryHeap::new();
+        while order.len() < self.items.len() {
+            let items = &self.items;
+            if !meter.tick(BYTES * items.len()) {
+                return Err(MonitorOutcome::Undecided);
+            }
+            while is_done[by_put[put]] {
+                put += 1;
+            }
+            while is_done[by_take[take]] {
+                take += 1;
+            }
+            let (first, taken) = (by_put[put], items[by_take[take]].take_return);
+            while let Some(value) = by_call.get(called)
+                && items[*value].put_call < items[first].put_return
+            {
+                ready.push(Reverse((items[*value].take_call, *value)));
+                called += 1;
+            }
+            while ready
+                .peek()
+                .is_some_and(|Reverse((_, value))| is_done[*value])
+            {
+                ready.pop();
+            }
+            let value = match ready.peek() {
+                Some(Reverse((take_call, value))) if *take_call < taken => *value,
+                // It may be put next, and must be taken before another one.
+                _ if self.give_spare(first, taken) => first,
+                _ => return Err(self.contradiction(&[first, by_take[take]], None)),
+            };
+            is_done[value] = true;
+            order.push(value);
+        }
+        Ok(order)
     }
-    Ok(Ok(order))
 }
 
 /// As [`Problem::replays`], on one queue in place of a copy for each step.
