@@ -23,7 +23,7 @@
 //! Nothing is said of valid: that is for [`sum`](super::sum).
 
 use super::meter::Meter;
-use super::problem::{MonitorOutcome, Problem};
+use super::problem::{ConflictSet, MonitorOutcome, Problem};
 use super::sum::steps;
 use crate::indirect::SortIndirectly;
 use crate::model::CounterStep;
@@ -37,14 +37,15 @@ pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome
         return MonitorOutcome::Undecided;
     }
     let negated: Vec<CounterStep> = steps.iter().map(negate).collect();
-    let refutation = [steps, negated].map(|steps| Sweep::new(problem, &steps).run());
-    let first = refutation
+    let refutations = [steps, negated].map(|steps| saw_too_little(problem, &steps));
+    match refutations
         .into_iter()
         .flatten()
-        .min_by_key(|refutation| refutation.rank);
-    first.map_or(MonitorOutcome::Undecided, |refutation| {
-        MonitorOutcome::Contradiction(refutation.core)
-    })
+        .min_by_key(|(rank, _)| *rank)
+    {
+        Some((_, core)) => MonitorOutcome::Contradiction(core),
+        None => MonitorOutcome::Undecided,
+    }
 }
 
 fn negate(step: &CounterStep) -> CounterStep {
@@ -52,13 +53,6 @@ fn negate(step: &CounterStep) -> CounterStep {
         CounterStep::Add(by) => CounterStep::Add(-by),
         CounterStep::Read(seen) => CounterStep::Read(-seen),
     }
-}
-
-/// What some read saw too little for.
-struct Refutation {
-    /// The rank of its return.
-    rank: usize,
-    core: Vec<u32>,
 }
 
 /// A read, and the rank of its return.
@@ -69,116 +63,89 @@ struct ReturnedRead {
     rank: usize,
 }
 
-/// What was so when a read was called.
-struct PendingRead {
-    index: u32,
-    rank: usize,
-    /// What is positive of all that had returned.
+/// What had returned at some moment.
+#[derive(Clone, Copy, Default)]
+struct Past {
+    /// What is positive of its adds.
     sure: i64,
-    /// The read that saw most of all that had returned, and the last one.
+    /// The read that saw most, and the last one.
     highest: Option<ReturnedRead>,
     latest: Option<ReturnedRead>,
 }
 
-struct Sweep<'s, 'p> {
-    problem: &'p Problem<'p>,
-    steps: &'s [CounterStep],
-    pending: Vec<PendingRead>,
-    sure: i64,
-    /// What is negative of all that was called.
-    least: i64,
-    highest: Option<ReturnedRead>,
-    latest: Option<ReturnedRead>,
-}
-
-impl<'s, 'p> Sweep<'s, 'p> {
-    fn new(problem: &'p Problem<'p>, steps: &'s [CounterStep]) -> Self {
-        Sweep {
-            problem,
-            steps,
-            pending: Vec::new(),
-            sure: 0,
-            least: 0,
-            highest: None,
-            latest: None,
-        }
-    }
-
-    /// The first read that saw too little.
-    fn run(mut self) -> Option<Refutation> {
-        for (rank, event) in self.problem.events.iter().enumerate() {
-            let index = event.operation();
-            match (self.steps[index as usize], event.is_return()) {
-                (CounterStep::Add(by), false) => self.least += by.min(0),
-                (CounterStep::Add(by), true) => self.sure += by.max(0),
-                (CounterStep::Read(_), false) => self.pending.push(PendingRead {
-                    index,
-                    rank,
-                    sure: self.sure,
-                    highest: self.highest,
-                    latest: self.latest,
-                }),
-                (CounterStep::Read(seen), true) => {
-                    let read = ReturnedRead { index, seen, rank };
-                    if let Some(core) = self.returned(read) {
-                        return Some(Refutation { rank, core });
-                    }
+/// The first read that saw too little: the rank of its return; what it contradicts, and itself.
+fn saw_too_little(problem: &Problem<'_>, steps: &[CounterStep]) -> Option<(usize, ConflictSet)> {
+    let mut past = Past::default();
+    // Reads in flight, each with the past of its call.
+    let mut pending: Vec<(u32, Past)> = Vec::new();
+    // What is negative of all that was called.
+    let mut least = 0;
+    for (rank, event) in problem.events.iter().enumerate() {
+        let index = event.operation();
+        match (steps[index as usize], event.is_return()) {
+            (CounterStep::Add(by), false) => least += by.min(0),
+            (CounterStep::Add(by), true) => past.sure += by.max(0),
+            (CounterStep::Read(_), false) => pending.push((index, past)),
+            (CounterStep::Read(seen), true) => {
+                let at = pending.iter().position(|(read, _)| *read == index);
+                let (_, before) = pending.swap_remove(at.expect("it was called"));
+                let call = problem.calls[index as usize] as usize;
+                let adds_since = |from| adds(problem, steps, from, call);
+                if let Some(mut core) = before.more_than(seen - least, adds_since) {
+                    core.push(index);
+                    return Some((rank, core));
+                }
+                past.latest = Some(ReturnedRead { index, seen, rank });
+                if past.highest.is_none_or(|highest| highest.seen <= seen) {
+                    past.highest = past.latest;
                 }
             }
         }
-        None
     }
+    None
+}
 
-    /// What that read contradicts, and itself.
-    fn returned(&mut self, read: ReturnedRead) -> Option<Vec<u32>> {
-        let at = self.pending.iter().position(|one| one.index == read.index);
-        let pending = self.pending.swap_remove(at.expect("it was called"));
-        // More than that must be sure, for it to be too little.
-        let missing = read.seen - self.least;
-        let since = |past: ReturnedRead| self.adds(past.rank, pending.rank);
-        let by_one = || (missing < 0).then(Vec::new);
-        let by_two = || {
-            let past = pending.highest.filter(|past| past.seen > missing)?;
-            Some(vec![past.index])
+impl Past {
+    /// The fewest operations which show that more than `missing` was added for certain.
+    fn more_than(
+        &self,
+        missing: i64,
+        adds_since: impl Fn(usize) -> Vec<(i64, u32)>,
+    ) -> Option<ConflictSet> {
+        if missing < 0 {
+            return Some(Vec::new());
+        }
+        let by_adds = match self.sure > missing {
+            true => enough(adds_since(0), missing),
+            false => None,
         };
-        let by_last = || {
-            let past = pending.latest?;
-            let mut core = enough(since(past), missing - past.seen)?;
-            core.push(past.index);
-            Some(core)
-        };
-        let by_all = || {
-            let is_too_little = pending.sure > missing;
-            is_too_little.then(|| enough(self.adds(0, pending.rank), missing))?
-        };
-        // Of as many rather adds than a read, which takes adds to be explained.
-        let others = [by_all(), by_two(), by_last()].into_iter().flatten();
-        let core = by_one().or_else(|| others.min_by_key(Vec::len));
-        if let Some(mut core) = core {
+        let highest = self.highest.filter(|read| read.seen > missing);
+        let by_highest = highest.map(|read| vec![read.index]);
+        let by_latest = self.latest.and_then(|read| {
+            let mut core = enough(adds_since(read.rank), missing - read.seen)?;
             core.push(read.index);
-            return Some(core);
-        }
-        if self.highest.is_none_or(|past| past.seen <= read.seen) {
-            self.highest = Some(read);
-        }
-        self.latest = Some(read);
-        None
-    }
-
-    /// What is positive of the adds that were called and returned between these ranks.
-    fn adds(&self, from: usize, to: usize) -> Vec<(i64, u32)> {
-        let events = self.problem.events[from..to].iter();
-        let indices = events.filter(|event| event.is_return());
-        let adds = indices.filter_map(|event| {
-            let index = event.operation();
-            let is_within = self.problem.calls[index as usize] as usize >= from;
-            match self.steps[index as usize] {
-                CounterStep::Add(by) if by > 0 && is_within => Some((by, index)),
-                _ => None,
-            }
+            Some(core)
         });
-        adds.collect()
+        // Of as many rather adds than a read, which takes adds to be explained.
+        let cores = [by_adds, by_highest, by_latest];
+        cores.into_iter().flatten().min_by_key(Vec::len)
     }
+}
+
+/// What is positive of the adds that were called and returned between these ranks.
+fn adds(problem: &Problem<'_>, steps: &[CounterStep], from: usize, to: usize) -> Vec<(i64, u32)> {
+    let returns = problem.events[from..to]
+        .iter()
+        .filter(|event| event.is_return());
+    let adds = returns.filter_map(|event| {
+        let index = event.operation();
+        let is_within = problem.calls[index as usize] as usize >= from;
+        match steps[index as usize] {
+            CounterStep::Add(by) if by > 0 && is_within => Some((by, index)),
+            _ => None,
+        }
+    });
+    adds.collect()
 }
 
 /// The fewest of these that come to more than `missing`; none of them could be left out.

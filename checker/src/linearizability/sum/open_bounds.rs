@@ -16,18 +16,17 @@ pub(super) struct OpenBounds {
     pub(super) most: i64,
 }
 
+const UNBOUNDED: OpenBounds = OpenBounds {
+    least: i64::MIN / 4,
+    most: i64::MAX / 4,
+};
+
 /// By rank of an event: what the reads that are called after it leave for open adds.
 pub(super) fn open_bounds(problem: &Problem<'_>, steps: &[CounterStep]) -> Vec<OpenBounds> {
-    let mut open_bounds = vec![
-        OpenBounds {
-            least: i64::MIN / 4,
-            most: i64::MAX / 4,
-        };
-        problem.events.len()
-    ];
+    // At first those of each read alone, at its call.
+    let mut bounds = vec![UNBOUNDED; problem.events.len()];
     // What returned before, and what is in flight and may be negative or positive.
     let (mut sure, mut least, mut most) = (0, 0, 0);
-    let mut bounds: Vec<Option<OpenBounds>> = vec![None; problem.calls.len()];
     let mut begun: Vec<(u32, i64, i64, i64)> = Vec::new();
     for event in &problem.events {
         let index = event.operation();
@@ -50,21 +49,18 @@ pub(super) fn open_bounds(problem: &Problem<'_>, steps: &[CounterStep]) -> Vec<O
             (CounterStep::Read(seen), true) => {
                 let at = begun.iter().position(|one| one.0 == index);
                 let (_, sure, low, high) = begun.swap_remove(at.expect("it was called"));
-                bounds[index as usize] = Some(OpenBounds {
+                bounds[problem.calls[index as usize] as usize] = OpenBounds {
                     least: seen - sure - high,
                     most: seen - sure - low,
-                });
+                };
             }
         }
     }
-    let mut later = open_bounds.last().copied();
-    for (at, event) in problem.events.iter().enumerate().rev() {
-        let Some(later) = &mut later else { break };
-        open_bounds[at] = *later;
-        if let Some(bound) = bounds[event.operation() as usize].filter(|_| !event.is_return()) {
-            later.least = later.least.max(bound.least);
-            later.most = later.most.min(bound.most);
-        }
+    let mut later = UNBOUNDED;
+    for bound in bounds.iter_mut().rev() {
+        let own = std::mem::replace(bound, later);
+        later.least = later.least.max(own.least);
+        later.most = later.most.min(own.most);
     }
-    open_bounds
+    bounds
 }
