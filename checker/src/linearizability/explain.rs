@@ -25,14 +25,14 @@ mod timeline;
 mod width;
 mod words;
 
-use self::core::{Core, narrow};
+use self::core::narrow;
 use self::early::set_aside;
 use self::longest_order::LongestOrder;
 use self::projection::project;
-use super::object::{Fact, Modelled, Object};
+use super::object::{Modelled, Object};
 use super::problem::Problem;
 use super::{Contradiction, Early, Prefix, Stuck, Telling};
-use crate::history::{Recall, Time};
+use crate::history::Time;
 use crate::indirect::SortIndirectly;
 
 pub(super) use budget::ExplanationBudget;
@@ -82,15 +82,12 @@ fn narrowed(
 ) -> Option<Contradiction> {
     let mut core = narrow(object, core, deepest, budget)?;
     let states = &mut *object.states();
-    let mut longest = LongestOrder::of(object, states, &core, &core.facts, budget);
-    let aside = set_aside(object, states, &mut core, &mut longest, budget);
+    let mut longest = LongestOrder::of(&core, states, &core.facts);
+    let aside = set_aside(&mut core, states, &mut longest);
     let early = aside.iter().map(|early| tell_early(object, early));
-    let late = longest.helpful(object, states, &core, budget);
+    let late = longest.helpful(&core, states);
     Some(Contradiction {
-        minimal: core
-            .needed()
-            .map(|fact| tell_fact(object, &core, fact))
-            .collect(),
+        minimal: core.needed().map(|fact| core.tell(fact)).collect(),
         early: early.collect(),
         is_minimal: core.is_minimal,
         is_whole: core.is_whole,
@@ -130,27 +127,15 @@ impl Contradiction {
     }
 }
 
-/// Who, what, when; but where its result is not used, what was asked, whatever came of it.
-fn tell_fact(object: &dyn Object, core: &Core, (index, recall): Fact) -> Telling {
-    let mut telling = object.tell(index);
-    let is_open = telling
-        .returned
-        .is_some_and(|returned| returned > core.until);
-    if recall == Recall::Forgotten || is_open {
-        telling.what = object.describe_op(index);
-    }
-    telling
-}
-
 fn tell_early(object: &dyn Object, early: &early::EarlyGroup) -> Early {
     let operations = early.operations.iter().map(|index| object.tell(*index));
     let mut operations: Vec<Telling> = operations.collect();
     let is_one = operations.iter().all(|op| op.what == operations[0].what);
     if !is_one {
         let asked = object.describe_op(early.operations[0]);
-        operations
-            .iter_mut()
-            .for_each(|op| op.what.clone_from(&asked));
+        for telling in &mut operations {
+            telling.what.clone_from(&asked);
+        }
     }
     Early {
         operations,

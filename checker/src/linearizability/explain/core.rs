@@ -29,6 +29,7 @@ use super::budget::ExplanationBudget;
 use super::recheck::{FactPairs, Recheck, judge};
 use crate::history::{OperationId, Recall, Time};
 use crate::indirect::SortIndirectly;
+use crate::linearizability::Telling;
 use crate::linearizability::object::{Fact, Object};
 use crate::linearizability::problem::Problem;
 use crate::model::RegisterStep;
@@ -40,7 +41,11 @@ const BISECTED_MAX: u32 = 5_000;
 const BESIDE_MAX: u32 = 200_000;
 
 /// What is left of a history when nothing more can be forgotten.
-pub(super) struct Core {
+pub(super) struct Core<'o> {
+    /// The whole history.
+    pub(super) object: &'o dyn Object,
+    /// What is left for telling it.
+    pub(super) budget: &'o ExplanationBudget,
     /// What is needed, and what is forgotten; in order of call.
     pub(super) facts: Vec<Fact>,
     /// False where operations outside of `facts` were left out, not forgotten.
@@ -58,11 +63,28 @@ pub(super) fn is_needed(recall: Recall) -> bool {
     !matches!(recall, Recall::Forgotten | Recall::Timed)
 }
 
-impl Core {
+impl Core<'_> {
     /// The fact about that operation.
-    pub(super) fn find(&self, object: &dyn Object, id: OperationId) -> Option<Fact> {
+    pub(super) fn find(&self, id: OperationId) -> Option<Fact> {
         let mut facts = self.facts.iter();
-        facts.find(|(index, _)| object.id(*index) == id).copied()
+        facts
+            .find(|(index, _)| self.object.id(*index) == id)
+            .copied()
+    }
+
+    /// The verdict on other facts about the same history.
+    pub(super) fn judge(&self, facts: &[Fact]) -> Validity {
+        judge(self.object, facts, self.budget).0
+    }
+
+    /// Who, what, when; but where its result is not used, what was asked, whatever came of it.
+    pub(super) fn tell(&self, (index, recall): Fact) -> Telling {
+        let mut telling = self.object.tell(index);
+        let is_open = telling.returned.is_some_and(|at| at > self.until);
+        if recall == Recall::Forgotten || is_open {
+            telling.what = self.object.describe_op(index);
+        }
+        telling
     }
 
     /// What cannot be forgotten.
@@ -74,12 +96,12 @@ impl Core {
 
 /// Forgets what can be forgotten of operations, which are a contradiction, as `core` may be by
 /// itself. `None` where there are too many. An order that gets far is `deepest`.
-pub(super) fn narrow(
-    object: &dyn Object,
+pub(super) fn narrow<'o>(
+    object: &'o dyn Object,
     core: Option<&[u32]>,
     deepest: &[u32],
-    budget: &ExplanationBudget,
-) -> Option<Core> {
+    budget: &'o ExplanationBudget,
+) -> Option<Core<'o>> {
     let mut narrowing = Narrowing {
         object,
         budget,
@@ -116,7 +138,7 @@ pub(super) fn narrow(
     let all: Vec<u32> = (0..object.count()).collect();
     let whole = narrowing.forget(&all, |_| true)?;
     let is_better =
-        |alone: &Core| !whole.is_minimal && alone.needed().count() < whole.needed().count();
+        |alone: &Core<'_>| !whole.is_minimal && alone.needed().count() < whole.needed().count();
     alone.filter(is_better).or(Some(whole))
 }
 
@@ -132,13 +154,13 @@ fn missed(object: &dyn Object, deepest: &[u32]) -> Option<u32> {
     missed.min().map(|(_, index)| index)
 }
 
-struct Narrowing<'m> {
-    object: &'m dyn Object,
-    budget: &'m ExplanationBudget,
+struct Narrowing<'o> {
+    object: &'o dyn Object,
+    budget: &'o ExplanationBudget,
     effort: u64,
 }
 
-impl Narrowing<'_> {
+impl<'o> Narrowing<'o> {
     fn judge(&mut self, facts: &[Fact]) -> Validity {
         let (validity, states) = judge(self.object, facts, self.budget);
         self.effort += states + CHECK_COST * facts.len() as u64;
@@ -147,7 +169,7 @@ impl Narrowing<'_> {
 
     /// What is needed of `core`, if that is a contradiction by itself: whole, if it remains one
     /// beside all others, forgotten.
-    fn alone(&mut self, core: &[u32]) -> Option<Core> {
+    fn alone(&mut self, core: &[u32]) -> Option<Core<'o>> {
         let known: Vec<Fact> = core.iter().map(|index| (*index, Recall::Known)).collect();
         if self.judge(&known) != Validity::Invalid {
             return None;
@@ -157,7 +179,7 @@ impl Narrowing<'_> {
             self.object.invoked(*index) <= narrowed.until && core.binary_search(index).is_err()
         });
         let mut others: Vec<u32> = others.collect();
-        keep_writes(self.object, &narrowed, &mut others);
+        keep_writes(&narrowed, &mut others);
         let mut facts = narrowed.facts.clone();
         facts.extend(others.into_iter().map(|index| (index, Recall::Forgotten)));
         facts.sort_indirectly(|(index, _)| *index);
@@ -169,7 +191,7 @@ impl Narrowing<'_> {
     }
 
     /// What is needed of `core` while all others are there, forgotten, if it is a contradiction so.
-    fn beside(&mut self, core: &[u32]) -> Option<Core> {
+    fn beside(&mut self, core: &[u32]) -> Option<Core<'o>> {
         if self.object.count() > BESIDE_MAX {
             return None;
         }
@@ -179,7 +201,7 @@ impl Narrowing<'_> {
     }
 
     /// What is needed of those that are known, if that is a contradiction.
-    fn forget(&mut self, universe: &[u32], is_known: impl Fn(u32) -> bool) -> Option<Core> {
+    fn forget(&mut self, universe: &[u32], is_known: impl Fn(u32) -> bool) -> Option<Core<'o>> {
         let object = self.object;
         let pairs = FactPairs::new(object, universe);
         let recalled = object.recall(&pairs.facts);
@@ -199,6 +221,8 @@ impl Narrowing<'_> {
         let late = universe.iter().filter(is_late);
         let late = late.filter(|index| !object.is_read(**index));
         Some(Core {
+            object,
+            budget: self.budget,
             facts: known.facts(object, universe),
             is_whole: true,
             until: known.until,
@@ -210,10 +234,10 @@ impl Narrowing<'_> {
 
 /// Of a register: only what could have put a value there that was seen, if that is all that
 /// matters.
-fn keep_writes(object: &dyn Object, core: &Core, others: &mut Vec<u32>) {
+fn keep_writes(core: &Core<'_>, others: &mut Vec<u32>) {
     let mut values = BTreeSet::new();
     for (index, _) in &core.facts {
-        match object.as_register(*index) {
+        match core.object.as_register(*index) {
             Some(RegisterStep::Read(seen)) => values.extend(seen),
             Some(RegisterStep::Write(_)) => {}
             Some(RegisterStep::Cas {
@@ -225,7 +249,7 @@ fn keep_writes(object: &dyn Object, core: &Core, others: &mut Vec<u32>) {
             _ => return,
         }
     }
-    let put = |index: &u32| match object.op_as_register(*index) {
+    let put = |index: &u32| match core.object.op_as_register(*index) {
         Some(RegisterStep::Write(new)) => Some((new, None)),
         Some(RegisterStep::Cas { expect, new, .. }) => Some((new, expect)),
         _ => None,

@@ -20,12 +20,10 @@
 
 use std::collections::BTreeSet;
 
-use super::budget::ExplanationBudget;
 use super::core::Core;
 use super::longest_order::LongestOrder;
-use super::recheck::judge;
 use crate::history::{OperationId, Recall};
-use crate::linearizability::object::{Fact, Object, States};
+use crate::linearizability::object::{Fact, States};
 use crate::verdict::Validity;
 
 /// So many groups of operations that asked the same are looked at.
@@ -41,22 +39,20 @@ pub(super) struct EarlyGroup {
 
 /// Sets aside what can be, of a contradiction whose longest order that is, and finds the rest's.
 pub(super) fn set_aside(
-    object: &dyn Object,
+    core: &mut Core<'_>,
     states: &mut dyn States,
-    core: &mut Core,
     longest: &mut LongestOrder,
-    budget: &ExplanationBudget,
 ) -> Vec<EarlyGroup> {
     let mut aside: Vec<EarlyGroup> = Vec::new();
-    for op in distinct_ops(object, core) {
-        let Some(group) = early_group(object, core, op) else {
+    for op in distinct_ops(core) {
+        let Some(group) = early_group(core, op) else {
             continue;
         };
         let is_told = |index: &u32| aside.iter().any(|early| early.before == *index);
         if group.operations.len() < GROUP_MIN || group.operations.iter().any(is_told) {
             continue;
         }
-        if let Some(rest) = without(object, states, core, longest, &group.operations, budget) {
+        if let Some(rest) = without(core, states, longest, &group.operations) {
             (core.facts, *longest) = rest;
             aside.push(group);
         }
@@ -66,7 +62,8 @@ pub(super) fn set_aside(
 
 /// Those that asked the same as `op`, and were over when the last other one of the contradiction
 /// began.
-fn early_group(object: &dyn Object, core: &Core, op: u32) -> Option<EarlyGroup> {
+fn early_group(core: &Core<'_>, op: u32) -> Option<EarlyGroup> {
+    let object = core.object;
     let others = || {
         let needed = core.needed().map(|(index, _)| index);
         needed.filter(|index| !object.has_same_op(*index, op))
@@ -76,7 +73,7 @@ fn early_group(object: &dyn Object, core: &Core, op: u32) -> Option<EarlyGroup> 
         let returned = object.returned(*index);
         object.has_same_op(*index, op) && returned.is_some_and(|returned| returned < last)
     };
-    let operations: Vec<u32> = known(object, core).filter(is_early).collect();
+    let operations: Vec<u32> = known(core).filter(is_early).collect();
     let over = operations
         .iter()
         .filter_map(|index| object.returned(*index));
@@ -86,23 +83,19 @@ fn early_group(object: &dyn Object, core: &Core, op: u32) -> Option<EarlyGroup> 
 }
 
 /// Those whose results are used.
-fn known<'c>(object: &'c dyn Object, core: &'c Core) -> impl Iterator<Item = u32> + 'c {
-    let is_over = |index: u32| {
-        let returned = object.returned(index);
-        returned.is_some_and(|returned| returned <= core.until)
-    };
-    let known = core.facts.iter();
-    let known = known.filter(|(_, recall)| *recall == Recall::Known);
-    known
-        .map(|(index, _)| *index)
-        .filter(move |index| is_over(*index))
+fn known(core: &Core<'_>) -> impl Iterator<Item = u32> {
+    core.facts.iter().filter_map(|&(index, recall)| {
+        let is_over = core.object.returned(index)? <= core.until;
+        (recall == Recall::Known && is_over).then_some(index)
+    })
 }
 
 /// Of the operations that are known one for each `Op`; but for mere reads, which when they are
 /// forgotten are as good as not there.
-fn distinct_ops(object: &dyn Object, core: &Core) -> Vec<u32> {
+fn distinct_ops(core: &Core<'_>) -> Vec<u32> {
+    let object = core.object;
     let mut distinct_ops: Vec<u32> = Vec::new();
-    let mut known = known(object, core).filter(|index| object.counts((*index, Recall::Forgotten)));
+    let mut known = known(core).filter(|index| object.counts((*index, Recall::Forgotten)));
     while distinct_ops.len() < GROUPS_MAX
         && let Some(index) = known.next()
     {
@@ -117,12 +110,10 @@ fn distinct_ops(object: &dyn Object, core: &Core) -> Vec<u32> {
 /// The facts without what is known of a group but its times, and their longest, if the group can be
 /// set aside.
 fn without(
-    object: &dyn Object,
+    core: &Core<'_>,
     states: &mut dyn States,
-    core: &Core,
     longest: &LongestOrder,
     group: &[u32],
-    budget: &ExplanationBudget,
 ) -> Option<(Vec<Fact>, LongestOrder)> {
     let out: BTreeSet<u32> = group.iter().copied().collect();
     let timed = core.facts.iter().map(|fact| match out.contains(&fact.0) {
@@ -132,20 +123,19 @@ fn without(
     let timed: Vec<Fact> = timed.collect();
     let rest = timed.iter().filter(|(_, recall)| *recall != Recall::Timed);
     let rest: Vec<Fact> = rest.copied().collect();
-    let is_wrong = |facts: &[Fact]| judge(object, facts, budget).0 == Validity::Invalid;
+    let is_wrong = |facts: &[Fact]| core.judge(facts) == Validity::Invalid;
     if !is_wrong(&rest) || !is_wrong(&timed) {
         return None;
     }
-    let told = LongestOrder::of(object, states, core, &rest, budget);
-    let group: BTreeSet<OperationId> = group.iter().map(|index| object.id(*index)).collect();
-    let needed = |longest: &LongestOrder| -> Vec<OperationId> {
+    let told = LongestOrder::of(core, states, &rest);
+    let group: BTreeSet<OperationId> = group.iter().map(|index| core.object.id(*index)).collect();
+    let needed = |longest: &LongestOrder| -> BTreeSet<OperationId> {
         let steps = longest.steps.iter().filter(|step| step.is_needed);
         let steps = steps.map(|step| step.telling.operation);
         steps.filter(|id| !group.contains(id)).collect()
     };
-    let (mut with, mut without) = (needed(longest), needed(&told));
-    with.sort_unstable();
-    without.sort_unstable();
-    let is_same = with == without && longest.stuck() == told.stuck() && longest.state == told.state;
+    let is_same = needed(longest) == needed(&told)
+        && longest.stuck() == told.stuck()
+        && longest.state == told.state;
     is_same.then_some((timed, told))
 }

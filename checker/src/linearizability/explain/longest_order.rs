@@ -4,12 +4,12 @@ use rustc_hash::FxHashSet;
 
 use super::budget::ExplanationBudget;
 use super::core::{Core, is_needed};
-use super::recheck::{judge, relevant};
-use super::{prefix, tell_fact};
+use super::prefix;
+use super::recheck::relevant;
 use crate::history::{OperationId, Recall};
 use crate::linearizability::class::Classes;
 use crate::linearizability::compact_frontier::CompactFrontier;
-use crate::linearizability::object::{Fact, Object, States};
+use crate::linearizability::object::{Fact, States};
 use crate::linearizability::problem::Problem;
 use crate::linearizability::reachable::reachable;
 use crate::linearizability::search::{Cuts, DepthFirstSearch, SearchOutcome};
@@ -32,13 +32,8 @@ pub(super) struct LongestOrder {
 impl LongestOrder {
     /// Of these facts, which are all or some of a contradiction's. States are those of the object,
     /// the same for all its orders.
-    pub(super) fn of(
-        object: &dyn Object,
-        states: &mut dyn States,
-        core: &Core,
-        facts: &[Fact],
-        budget: &ExplanationBudget,
-    ) -> Self {
+    pub(super) fn of(core: &Core<'_>, states: &mut dyn States, facts: &[Fact]) -> Self {
+        let Core { object, budget, .. } = *core;
         let relevant = relevant(object, facts);
         let recalled = object.recall(&relevant);
         let problem = Problem::new(&*recalled);
@@ -46,15 +41,15 @@ impl LongestOrder {
         let is_helper = |index: &u32| !is_needed(relevant[*index as usize].1);
         let order = needed_only(&problem, is_helper, longest, budget);
         let by = order.iter().map(|index| relevant[*index as usize]);
-        let (steps, state) = steps(object, states, core, by);
+        let (steps, state) = steps(core, states, by);
         let mut prefix = prefix(&problem, &order);
         let told = |telling: &mut Telling| {
-            if let Some(fact) = core.find(object, telling.operation) {
-                *telling = tell_fact(object, core, fact);
+            if let Some(fact) = core.find(telling.operation) {
+                *telling = core.tell(fact);
             }
         };
         for stuck in &mut prefix.stuck {
-            let fact = core.find(object, stuck.telling.operation);
+            let fact = core.find(stuck.telling.operation);
             stuck.instead = fact.and_then(|(index, _)| states.instead(state, index));
             told(&mut stuck.telling);
         }
@@ -75,15 +70,9 @@ impl LongestOrder {
 
     /// The first operation that began too late, and would explain it all, as what it was and with
     /// what came of it, had it begun at first.
-    pub(super) fn helpful(
-        &self,
-        object: &dyn Object,
-        states: &mut dyn States,
-        core: &Core,
-        budget: &ExplanationBudget,
-    ) -> Option<u32> {
+    pub(super) fn helpful(&self, core: &Core<'_>, states: &mut dyn States) -> Option<u32> {
         let stuck = self.prefix.stuck.first()?;
-        let (stuck, _) = core.find(object, stuck.telling.operation)?;
+        let (stuck, _) = core.find(stuck.telling.operation)?;
         let leads_on = |index: &&u32| {
             let after = states.step(self.state, **index);
             let after = after.filter(|after| *after != self.state);
@@ -92,7 +81,7 @@ impl LongestOrder {
         let explains = |index: &&u32| {
             let mut facts = core.facts.clone();
             facts.push((**index, Recall::Early));
-            judge(object, &facts, budget).0 == Validity::Valid
+            core.judge(&facts) == Validity::Valid
         };
         let mut late = core.late.iter().filter(leads_on).take(LATE_MAX);
         late.find(explains).copied()
@@ -129,9 +118,8 @@ fn needed_only(
 
 /// The order step by step, and the state after it.
 fn steps(
-    object: &dyn Object,
+    core: &Core<'_>,
     states: &mut dyn States,
-    core: &Core,
     order: impl Iterator<Item = Fact>,
 ) -> (Vec<OrderStep>, u32) {
     let mut state = states.init();
@@ -143,7 +131,7 @@ fn steps(
         let fact = facts.find(|(index, _)| *index == by.0);
         let fact = *fact.expect("the order is one of these facts");
         steps.push(OrderStep {
-            telling: tell_fact(object, core, fact),
+            telling: core.tell(fact),
             is_needed: is_needed(fact.1),
             state: (next != state).then(|| states.describe(next)),
         });
@@ -158,10 +146,10 @@ fn longest(problem: &Problem<'_>, budget: &ExplanationBudget) -> Vec<u32> {
     let table = &mut *problem.object.states();
     let mut classes = Classes::new(problem, table);
     if reachable(&mut classes).is_some() {
-        let (mut compact_frontier, events) =
-            (CompactFrontier::default(), problem.events.iter().copied());
-        let mut meter = budget.meter(STATES_MAX);
-        if let Some(order) = compact_frontier.furthest(problem, &mut classes, &events, &mut meter) {
+        let events = problem.events.iter().copied();
+        let meter = &mut budget.meter(STATES_MAX);
+        let furthest = CompactFrontier::default().furthest(problem, &mut classes, &events, meter);
+        if let Some(order) = furthest {
             return order;
         }
     }
