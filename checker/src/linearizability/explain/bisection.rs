@@ -14,7 +14,6 @@
 
 use std::collections::VecDeque;
 
-use super::budget::ExplanationBudget;
 use super::recheck::{KnownFacts, Recheck, SMALL};
 use crate::history::Time;
 use crate::indirect::SortIndirectly;
@@ -31,7 +30,6 @@ const ONE_BY_ONE_MAX: usize = 16;
 /// What remains a contradiction while more and more is forgotten.
 pub(super) struct Bisection<'r, 'p> {
     pub(super) recheck: Recheck<'p>,
-    pub(super) budget: &'r ExplanationBudget,
     pub(super) effort: &'r mut u64,
     /// What is kept because it could not be decided whether it is needed.
     pub(super) doubtful: Vec<usize>,
@@ -40,24 +38,18 @@ pub(super) struct Bisection<'r, 'p> {
 impl Bisection<'_, '_> {
     fn judge_without(&mut self, numbers: &[usize]) -> Validity {
         let (validity, states) = self.recheck.judge_without(numbers);
-        *self.effort += states + CHECK_COST * self.recheck.known().is_forgotten.len() as u64;
+        *self.effort += states + CHECK_COST * self.recheck.universe.len() as u64;
         validity
     }
 
     /// Forgets all that is not known, if the rest is a contradiction.
     pub(super) fn forget_others(&mut self, is_known: impl Fn(u32) -> bool) -> Option<()> {
-        let universe = self.recheck.universe();
-        let known: Vec<bool> = universe.iter().map(|index| is_known(*index)).collect();
-        if !known.contains(&false) {
+        let universe = self.recheck.universe.iter();
+        let is_forgotten: Vec<bool> = universe.map(|index| !is_known(*index)).collect();
+        if !is_forgotten.contains(&true) {
             return Some(());
         }
-        let ends = universe
-            .iter()
-            .zip(&known)
-            .filter(|(_, is_known)| **is_known);
-        let ends = ends.filter_map(|(index, _)| self.recheck.object().returned(*index));
-        let until = ends.max()?;
-        let is_forgotten = known.iter().map(|is_known| !is_known).collect();
+        let until = self.recheck.returns(&is_forgotten).max()?;
         self.recheck.keep(KnownFacts {
             until,
             is_forgotten,
@@ -67,20 +59,15 @@ impl Bisection<'_, '_> {
 
     /// Leaves out what was learned after it was first a contradiction.
     pub(super) fn cut(&mut self) {
-        let (universe, object) = (self.recheck.universe(), self.recheck.object());
-        let is_forgotten = &self.recheck.known().is_forgotten;
-        let known = universe.iter().zip(is_forgotten);
-        let known = known.filter(|(_, is_forgotten)| !**is_forgotten);
-        let ends = known.filter_map(|(index, _)| object.returned(*index));
-        let mut ends: Vec<Time> = ends.collect();
+        let is_forgotten = &self.recheck.known.is_forgotten;
+        let mut ends: Vec<Time> = self.recheck.returns(is_forgotten).collect();
         ends.sort_unstable();
         ends.dedup();
         let (mut low, mut high) = (0, ends.len().saturating_sub(1));
         // When nothing leads on, it has most often just become one.
         let refuted = self.recheck.refuted_at();
         let guess = refuted.map(|at| ends.partition_point(|end| *end < at));
-        let guesses = guess.into_iter().flat_map(|at| [at, at.saturating_sub(1)]);
-        let mut guesses = guesses.collect::<Vec<_>>().into_iter();
+        let mut guesses = guess.into_iter().flat_map(|at| [at, at.saturating_sub(1)]);
         while low < high {
             let middle = guesses.next().filter(|at| (low..high).contains(at));
             let middle = middle.unwrap_or((low + high) / 2);
@@ -94,21 +81,18 @@ impl Bisection<'_, '_> {
     }
 
     fn learn_until(&mut self, until: Time) {
-        let known = self.recheck.known().clone();
+        let known = self.recheck.known.clone();
         self.recheck.keep(KnownFacts { until, ..known });
     }
 
     /// Forgets what can be forgotten; true where all that is left is needed.
     pub(super) fn forget(&mut self) -> bool {
-        let (universe, object) = (self.recheck.universe(), self.recheck.object());
-        let until = self.recheck.known().until;
-        let is_forgotten = &self.recheck.known().is_forgotten;
-        let is_begun =
-            |number: &usize| object.invoked(universe[*number]) <= until && !is_forgotten[*number];
-        let mut begun: Vec<usize> = (0..universe.len()).filter(is_begun).collect();
+        let Recheck { known, times, .. } = &self.recheck;
+        let is_begun = |at: &usize| times[*at].0 <= known.until && !known.is_forgotten[*at];
+        let mut begun: Vec<usize> = (0..times.len()).filter(is_begun).collect();
         self.forget_beginning(&mut begun);
         // Of equal operations often either all are needed or none.
-        begun.sort_indirectly(|number| self.recheck.kind_of(*number));
+        begun.sort_indirectly(|number| self.recheck.kinds[*number]);
         // When nothing is known, there is an order.
         let mut ranges = VecDeque::from([(&begun[..], Validity::Valid)]);
         while let Some((range, validity)) = ranges.pop_front() {
@@ -150,12 +134,11 @@ impl Bisection<'_, '_> {
     /// Forgets all that was read before the last moment, if the rest remains a contradiction: it is
     /// open operations between many reads that there are many orders of.
     fn forget_reads(&mut self, begun: &mut Vec<usize>) {
-        let (universe, object) = (self.recheck.universe(), self.recheck.object());
-        let until = self.recheck.known().until;
+        let recheck = &self.recheck;
         let is_early_read = |number: &usize| {
-            let index = universe[*number];
-            let returned = object.returned(index);
-            returned.is_some_and(|returned| returned < until) && object.is_read(index)
+            let (_, returned) = recheck.times[*number];
+            let is_early = returned.is_some_and(|returned| returned < recheck.known.until);
+            is_early && recheck.object.is_read(recheck.universe[*number])
         };
         let (reads, others): (Vec<usize>, Vec<usize>) =
             begun.iter().copied().partition(is_early_read);
@@ -177,7 +160,7 @@ impl Bisection<'_, '_> {
             self.doubtful.extend(range.iter().filter(|_| is_doubtful));
             return;
         }
-        let kind = |at: &usize| self.recheck.kind_of(*at);
+        let kind = |at: &usize| self.recheck.kinds[*at];
         let (first, last) = (range.first().map(kind), range.last().map(kind));
         if range.len() <= ONE_BY_ONE_MAX && first == last {
             return self.forget_one_by_one(range, validity);
@@ -214,13 +197,13 @@ impl Bisection<'_, '_> {
 
     /// Forgets these, if the rest remains a contradiction; what it is without them.
     fn forget_all(&mut self, numbers: &[usize]) -> Validity {
-        let is_small = self.recheck.known().is_forgotten.len() <= SMALL;
-        if self.budget.is_spent() || *self.effort >= EFFORT_MAX && !is_small {
+        let is_small = self.recheck.universe.len() <= SMALL;
+        if self.recheck.budget.is_spent() || *self.effort >= EFFORT_MAX && !is_small {
             return Validity::Unknown;
         }
         let validity = self.judge_without(numbers);
         if validity == Validity::Invalid {
-            let fewer = self.recheck.known().without(numbers);
+            let fewer = self.recheck.known.without(numbers);
             self.recheck.keep(fewer);
         }
         validity

@@ -209,14 +209,13 @@ impl<'o> Narrowing<'o> {
         let states = &mut *recalled.states();
         let mut bisection = Bisection {
             recheck: Recheck::new(object, universe, &pairs, &problem, self.budget, states),
-            budget: self.budget,
             effort: &mut self.effort,
             doubtful: Vec::new(),
         };
         bisection.forget_others(is_known)?;
         bisection.cut();
         let is_minimal = bisection.forget();
-        let known = bisection.recheck.known();
+        let known = &bisection.recheck.known;
         let is_late = |index: &&u32| object.invoked(**index) > known.until;
         let late = universe.iter().filter(is_late);
         let late = late.filter(|index| !object.is_read(**index));

@@ -33,8 +33,6 @@ const SMALL_STATES_MAX: u64 = 1_000_000;
 const COMPACT_STATES_MAX: u64 = 4_000;
 /// Work for one event, or one configuration, of the compact frontier.
 const COMPACT_WORK: u64 = 30;
-/// An operation that has no such index.
-const NONE: u32 = u32::MAX;
 
 /// Every operation twice.
 pub(super) struct FactPairs {
@@ -43,7 +41,7 @@ pub(super) struct FactPairs {
     /// Per index in the problem: which operation that is.
     of: Vec<usize>,
     /// Per operation: its index when forgotten, if it then means anything.
-    forgotten: Vec<u32>,
+    forgotten: Vec<Option<u32>>,
 }
 
 impl FactPairs {
@@ -52,7 +50,7 @@ impl FactPairs {
         let mut pairs = FactPairs {
             facts: Vec::with_capacity(2 * universe.len()),
             of: Vec::with_capacity(2 * universe.len()),
-            forgotten: vec![NONE; universe.len()],
+            forgotten: vec![None; universe.len()],
         };
         for recall in [Recall::Forgotten, Recall::Known] {
             for (number, index) in universe.iter().enumerate() {
@@ -62,18 +60,13 @@ impl FactPairs {
                 }
                 if recall == Recall::Forgotten {
                     let index = u32::try_from(pairs.of.len()).expect("indices are 32 bits");
-                    pairs.forgotten[number] = index;
+                    pairs.forgotten[number] = Some(index);
                 }
                 pairs.facts.push(pair);
                 pairs.of.push(number);
             }
         }
         pairs
-    }
-
-    /// Where an operation stands when it is forgotten.
-    fn place_of(&self, number: usize) -> Option<u32> {
-        Some(self.forgotten[number]).filter(|index| *index != NONE)
     }
 }
 
@@ -115,22 +108,25 @@ impl KnownFacts {
     }
 }
 
-/// Re-checks of one history.
+/// Re-checks of one history. An operation is its *number* in `universe`.
 pub(super) struct Recheck<'p> {
-    object: &'p dyn Object,
-    universe: &'p [u32],
+    /// The whole history.
+    pub(super) object: &'p dyn Object,
+    /// Those of its operations that there are to be forgotten.
+    pub(super) universe: &'p [u32],
     pairs: &'p FactPairs,
     problem: &'p Problem<'p>,
-    budget: &'p ExplanationBudget,
+    pub(super) budget: &'p ExplanationBudget,
     classes: Classes<'p>,
     /// False where there are too many for the compact frontier.
     has_few_states: bool,
     compact_frontier: CompactFrontier,
-    known: KnownFacts,
+    /// Changed only by [`Recheck::keep`].
+    pub(super) known: KnownFacts,
     /// Per operation: one number for all that ask the same, with the same result.
-    kinds: Vec<u32>,
+    pub(super) kinds: Vec<u32>,
     /// Per operation: when it was invoked, and when it returned.
-    times: Vec<(Time, Option<Time>)>,
+    pub(super) times: Vec<(Time, Option<Time>)>,
     /// Per operation: forgotten during this run.
     is_out: Vec<bool>,
     /// What is left of the problem's events by what is known.
@@ -138,7 +134,7 @@ pub(super) struct Recheck<'p> {
 }
 
 impl<'p> Recheck<'p> {
-    /// `problem` is that of the twins.
+    /// `problem` is made of the facts of `pairs`.
     pub(super) fn new(
         object: &'p dyn Object,
         universe: &'p [u32],
@@ -176,24 +172,10 @@ impl<'p> Recheck<'p> {
         recheck
     }
 
-    /// One number for all operations that ask the same, with the same result.
-    pub(super) fn kind_of(&self, number: usize) -> u32 {
-        self.kinds[number]
-    }
-
-    /// The object of the whole history.
-    pub(super) fn object(&self) -> &'p dyn Object {
-        self.object
-    }
-
-    /// Its operations that there are to be forgotten.
-    pub(super) fn universe(&self) -> &'p [u32] {
-        self.universe
-    }
-
-    /// What is known.
-    pub(super) fn known(&self) -> &KnownFacts {
-        &self.known
+    /// When each of those returned that are not forgotten.
+    pub(super) fn returns(&self, is_forgotten: &[bool]) -> impl Iterator<Item = Time> {
+        let times = self.times.iter().zip(is_forgotten);
+        times.filter_map(|((_, returned), is_forgotten)| returned.filter(|_| !is_forgotten))
     }
 
     /// The return at which all is refuted, if the compact frontier finds it.
@@ -211,17 +193,17 @@ impl<'p> Recheck<'p> {
             let index = event.operation();
             let number = pairs.of[index as usize];
             let (invoked, returned) = self.times[number];
-            let is_twin = pairs.forgotten[number] == index;
+            let is_forgotten_copy = pairs.forgotten[number] == Some(index);
             if invoked > known.until {
                 return None;
             }
             match known.recall(number, returned) {
-                Recall::Forgotten => is_twin.then_some(*event),
-                _ if is_twin => None,
+                Recall::Forgotten => is_forgotten_copy.then_some(*event),
+                _ if is_forgotten_copy => None,
                 Recall::Known | Recall::Timed | Recall::Early => Some(*event),
                 Recall::Begun if event.is_return() => None,
                 Recall::Begun if returned.is_none() => Some(*event),
-                Recall::Begun => pairs.place_of(number).map(PackedEvent::call),
+                Recall::Begun => pairs.forgotten[number].map(PackedEvent::call),
             }
         };
         self.events.clear();
@@ -254,7 +236,7 @@ impl<'p> Recheck<'p> {
             self.is_out[*number] = true;
         }
         let is_out = &self.is_out;
-        let forgotten = without.iter().filter_map(|number| pairs.place_of(*number));
+        let forgotten = without.iter().filter_map(|number| pairs.forgotten[*number]);
         let is_left = |event: &&PackedEvent| !is_out[pairs.of[event.operation() as usize]];
         let events = forgotten.map(PackedEvent::call);
         let events = events.chain(self.events.iter().filter(is_left).copied());
