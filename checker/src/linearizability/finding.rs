@@ -1,11 +1,11 @@
 //! A verdict in the form that every check gives, and in words.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
 use super::explain::{ExplanationText, by_time, wrapped};
-use super::{Contradiction, Decision, KeyVerdict, Linearizability, Telling};
+use super::{Contradiction, Decision, KeyVerdict, Linearizability, Prefix, Telling};
 use crate::history::Time;
 use crate::indirect::SortIndirectly;
 use crate::verdict::{Anomaly, Finding, Validity, counted};
@@ -123,31 +123,24 @@ fn summary(
     count: impl Fn(Validity) -> usize,
 ) -> (Validity, String) {
     let keys = told.len();
-    let valid = count(Validity::Valid);
+    let (valid, invalid) = (count(Validity::Valid), count(Validity::Invalid));
+    let all_keys = counted(keys, "key");
     let of_keys = |these: usize| match (these, keys) {
         (1, 1) => "the history".to_owned(),
-        _ => format!("{these} of {}", counted(keys, "key")),
+        _ => format!("{these} of {all_keys}"),
     };
     let are = if operations == 1 { "is" } else { "are" };
     let operations = counted(operations, "operation");
     let validity = Validity::worst(told.iter().map(|key| key.validity));
     let sentence = match validity {
         Validity::Valid if keys == 1 => format!("{operations} {are} linearizable"),
-        Validity::Valid => {
-            format!(
-                "{operations} on {} {are} linearizable",
-                counted(keys, "key")
-            )
-        }
+        Validity::Valid => format!("{operations} on {all_keys} {are} linearizable"),
         Validity::Unknown if keys == 1 => undecided(told),
         Validity::Unknown => format!("{} valid; {}", of_keys(valid), undecided(told)),
         Validity::Invalid => {
-            let invalid = count(Validity::Invalid);
             let verb = if invalid == 1 { "is" } else { "are" };
-            format!(
-                "{} {verb} not linearizable ({operations})",
-                of_keys(invalid)
-            )
+            let these = of_keys(invalid);
+            format!("{these} {verb} not linearizable ({operations})")
         }
     };
     (validity, sentence)
@@ -226,40 +219,18 @@ impl KeyVerdict {
             None => "the object",
         };
         let words = ExplanationText { interval, holder };
-        KeyReport {
+        let mut report = KeyReport {
             validity: self.validity(),
             operations: self.operations,
             states: self.states,
-            anomaly: self.anomaly(&object, words),
-            explanation: self.explain(&object, words),
-            undecided: self.undecided(&object, moment),
-        }
-    }
-
-    fn explain(&self, object: &str, words: ExplanationText<'_>) -> Option<String> {
-        let Decision::Invalid(contradiction) = &self.decision else {
-            return None;
+            anomaly: None,
+            explanation: None,
+            undecided: None,
         };
-        Some(words.tell(object, self.operations, contradiction))
-    }
-
-    fn undecided(&self, object: &str, moment: &DescribeTime<'_>) -> Option<String> {
-        let Decision::Unknown(prefix) = &self.decision else {
-            return None;
-        };
-        let open = counted(prefix.open, "operation");
-        let until = match prefix.until {
-            Some(until) => format!("longest consistent prefix up to {}", moment(until)),
-            None => "nothing that returned is left over".to_owned(),
-        };
-        let is = if object == "the history" { " is" } else { "" };
-        Some(format!("{object}{is} undecided, {open} open, {until}"))
-    }
-
-    fn anomaly(&self, object: &str, words: ExplanationText<'_>) -> Option<Anomaly> {
-        let (kind, opening, prefix, contradiction) = match &self.decision {
-            Decision::Valid { .. } => return None,
+        let (kind, mut message, prefix, contradiction) = match &self.decision {
+            Decision::Valid { .. } => return report,
             Decision::Unknown(prefix) => {
+                report.undecided = Some(undecided_at(&object, prefix, moment));
                 let opening = format!(
                     "{object} is undecided: the longest consistent order found explains {} of {} \
                      operations.",
@@ -269,35 +240,43 @@ impl KeyVerdict {
                 ("undecided", opening, prefix, None)
             }
             Decision::Invalid(contradiction) => {
+                report.explanation = Some(words.tell(&object, self.operations, contradiction));
                 let opening = format!("{object} is not linearizable.");
                 let prefix = &contradiction.prefix;
                 ("nonlinearizable", opening, prefix, Some(contradiction))
             }
         };
-        let minimal = contradiction.map_or(&[][..], |told| &told.minimal);
-        let mut message = opening;
         for reason in words.reasons(prefix, contradiction, self.operations) {
-            message.push(' ');
-            message.push_str(&reason);
+            message.push_str(&format!(" {reason}"));
         }
-        let stuck = prefix.stuck.iter().map(|stuck| stuck.telling.operation);
-        let last = prefix.order.last().copied();
-        let mut events: Vec<u64> = Vec::new();
-        for id in stuck
-            .chain(last)
-            .chain(minimal.iter().map(|telling| telling.operation))
-        {
-            let event = id.0 as u64;
-            if !events.contains(&event) {
-                events.push(event);
-            }
-        }
-        Some(Anomaly {
+        report.anomaly = Some(Anomaly {
             kind: kind.into(),
             key: self.key.clone(),
             message,
-            events,
+            events: witnesses(prefix, contradiction.map_or(&[], |told| &told.minimal)),
             lines: Vec::new(),
-        })
+        });
+        report
     }
+}
+
+/// That the object is undecided, and how far an order got.
+fn undecided_at(object: &str, prefix: &Prefix, moment: &DescribeTime<'_>) -> String {
+    let open = counted(prefix.open, "operation");
+    let until = match prefix.until {
+        Some(until) => format!("longest consistent prefix up to {}", moment(until)),
+        None => "nothing that returned is left over".to_owned(),
+    };
+    let is = if object == "the history" { " is" } else { "" };
+    format!("{object}{is} undecided, {open} open, {until}")
+}
+
+/// What is stuck, the end of the order, and what contradicts each other; each operation once.
+fn witnesses(prefix: &Prefix, minimal: &[Telling]) -> Vec<u64> {
+    let stuck = prefix.stuck.iter().map(|stuck| stuck.telling.operation);
+    let minimal = minimal.iter().map(|telling| telling.operation);
+    let all = stuck.chain(prefix.order.last().copied()).chain(minimal);
+    let mut seen = BTreeSet::new();
+    let once = all.filter(|id| seen.insert(*id));
+    once.map(|id| id.0 as u64).collect()
 }
