@@ -169,14 +169,13 @@ impl<M: Model> Monitor<M> {
         let index = self.builder.operations().len();
         self.builder.invoke(process, at, op)?;
         self.waiting.insert(process, index);
-        let watched = self.keys.entry(key.clone()).or_default();
+        let mut watched = self.keys.remove(&key).unwrap_or_default();
         if watched.in_flight == 0 && watched.returned < at {
-            self.cut(&key);
+            self.cut(&key, &mut watched);
         }
-        if let Some(watched) = self.keys.get_mut(&key) {
-            watched.indices.push(index);
-            watched.in_flight += 1;
-        }
+        watched.indices.push(index);
+        watched.in_flight += 1;
+        self.keys.insert(key, watched);
         Ok(self.violation.as_ref())
     }
 
@@ -221,7 +220,9 @@ impl<M: Model> Monitor<M> {
         if now > self.now {
             self.now = now;
             for key in std::mem::take(&mut self.due) {
-                self.look(&key);
+                let mut watched = self.keys.remove(&key).unwrap_or_default();
+                self.look(&key, &mut watched);
+                self.keys.insert(key, watched);
             }
         }
         Ok(self.violation.as_ref())
@@ -272,57 +273,37 @@ impl<M: Model> Monitor<M> {
     }
 
     /// Judges what is new on that key, if it is enough.
-    fn look(&mut self, key: &M::Key) {
-        let Some(watched) = self.keys.get(key) else {
-            return;
-        };
+    fn look(&mut self, key: &M::Key, watched: &mut WatchedKey<M::State>) {
         let new = watched.indices.len() - watched.from;
         if self.violation.is_some() || watched.fresh * STRIDE < new {
             return;
         }
-        let is_explained = self.is_explained(watched);
-        if is_explained == Some(false) {
-            self.explain(key);
+        match self.is_explained(watched) {
+            Some(true) => {}
+            Some(false) => self.explain(key, watched),
+            None => watched.take_whole(),
         }
-        if let Some(watched) = self.keys.get_mut(key) {
-            watched.fresh = 0;
-            if is_explained.is_none() {
-                watched.take_whole();
-            }
-        }
+        watched.fresh = 0;
     }
 
     /// Nothing is in flight on that key: of all before only the states matter.
-    fn cut(&mut self, key: &M::Key) {
-        let is_over = self.violation.is_some();
-        let Some(watched) = self
-            .keys
-            .get(key)
-            .filter(|watched| !is_over && !watched.is_whole)
-        else {
+    fn cut(&mut self, key: &M::Key, watched: &mut WatchedKey<M::State>) {
+        if self.violation.is_some() || watched.is_whole {
             return;
-        };
-        let ends = self.ends(watched);
-        if ends.as_ref().is_some_and(Vec::is_empty) {
-            self.explain(key);
         }
-        if let Some(watched) = self.keys.get_mut(key) {
-            match ends {
-                Some(ends) if ends.len() <= cut::STATES_MAX => {
-                    watched.from = watched.indices.len();
-                    watched.starts = Some(ends);
-                    watched.fresh = 0;
-                }
-                _ => watched.take_whole(),
+        match self.ends(watched) {
+            Some(ends) if ends.is_empty() => self.explain(key, watched),
+            Some(ends) if ends.len() <= cut::STATES_MAX => {
+                watched.from = watched.indices.len();
+                watched.starts = Some(ends);
+                watched.fresh = 0;
             }
+            _ => watched.take_whole(),
         }
     }
 
     /// A violation is certain: says why, as well as the budget allows.
-    fn explain(&mut self, key: &M::Key) {
-        let Some(watched) = self.keys.get(key) else {
-            return;
-        };
+    fn explain(&mut self, key: &M::Key, watched: &WatchedKey<M::State>) {
         let operations = self.operations(&watched.indices);
         let words = self.model.describe_key(key);
         let meter = Meter::new(self.budget, Instant::now());
