@@ -12,7 +12,7 @@ use std::ops::Range;
 
 use super::object::{ClassNumbers, Object};
 use crate::history::{Operation, OperationId, Outcome, Time};
-use crate::model::{CounterStep, Mark, Model, QueueStep, RegisterStep, SetStep};
+use crate::model::{Mark, Model};
 
 /// Operations that contradict each other.
 pub(super) type ConflictSet = Vec<u32>;
@@ -185,7 +185,7 @@ impl<'a> Problem<'a> {
     }
 
     /// Where they stand among the object's operations.
-    fn indices(&self) -> Range<u32> {
+    pub(crate) fn indices(&self) -> Range<u32> {
         self.first..self.first + self.len()
     }
 
@@ -197,22 +197,6 @@ impl<'a> Problem<'a> {
     /// True where the operation's result is unknown, so that it may be left out.
     pub(crate) fn is_open(&self, index: u32) -> bool {
         self.returns[index as usize] == OPEN
-    }
-
-    pub(crate) fn as_register(&self, index: u32) -> Option<RegisterStep> {
-        self.object.as_register(self.of_object(index))
-    }
-
-    pub(crate) fn as_queue(&self, index: u32) -> Option<QueueStep> {
-        self.object.as_queue(self.of_object(index))
-    }
-
-    pub(crate) fn as_set(&self, index: u32) -> Option<SetStep<'a>> {
-        self.object.as_set(self.of_object(index))
-    }
-
-    pub(crate) fn as_counter(&self, index: u32) -> Option<CounterStep> {
-        self.object.as_counter(self.of_object(index))
     }
 
     pub(crate) fn marks(&self, index: u32, say: &mut dyn FnMut(Mark)) {

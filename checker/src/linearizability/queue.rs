@@ -84,7 +84,8 @@ fn bound(ranks: &[u32], index: u32) -> u64 {
 
 /// Decides, if the model is a queue whose values are all distinct.
 pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome {
-    let steps = (0..problem.len()).map(|index| match problem.as_queue(index) {
+    let as_queue = |index| problem.object.as_queue(problem.of_object(index));
+    let steps = (0..problem.len()).map(|index| match as_queue(index) {
         None if !problem.is_open(index) => Err(()),
         step => Ok(step),
     });

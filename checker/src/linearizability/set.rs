@@ -110,7 +110,7 @@ enum OpKind {
 
 /// Decides, if the model is a set in which no element is added or removed twice.
 pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome {
-    let steps = (0..problem.len()).map(|index| problem.as_set(index));
+    let steps = problem.indices().map(|index| problem.object.as_set(index));
     let Some(steps) = steps.collect::<Option<Vec<SetStep<'_>>>>() else {
         return MonitorOutcome::Undecided;
     };

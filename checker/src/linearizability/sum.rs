@@ -70,8 +70,8 @@ const SUM_MAX: i64 = i64::MAX / 4;
 /// Every operation as one on a counter, unless their sum could overflow. What no sum can be is told
 /// as the largest that is none, or the smallest.
 pub(super) fn steps(problem: &Problem<'_>) -> Option<Vec<CounterStep>> {
-    let steps = (0..problem.len()).map(|index| {
-        let step = problem.as_counter(index)?;
+    let steps = problem.indices().map(|index| {
+        let step = problem.object.as_counter(index)?;
         Some(match step {
             CounterStep::Read(seen) => CounterStep::Read(seen.clamp(-SUM_MAX, SUM_MAX)),
             CounterStep::Add(_) => step,
