@@ -156,34 +156,16 @@ impl Model for CasRegister {
     }
 
     fn marks(&self, op: &RegisterOp, ret: Option<&RegisterRet>, say: &mut dyn FnMut(Mark)) {
-        match (*op, ret) {
-            (RegisterOp::Read, Some(RegisterRet::Value(Some(seen)))) => say(Mark::Seen(0, *seen)),
-            (RegisterOp::Read, _) | (_, Some(RegisterRet::Swapped(false))) => {}
-            // Nil needs nobody to leave it.
-            (RegisterOp::WriteNil, _) => {}
-            (RegisterOp::CasNil { expect }, ret) => {
-                if let Some(expect) = expect {
-                    say(match ret.is_some() {
-                        true => Mark::Seen(0, expect),
-                        false => Mark::Needed(0, expect),
-                    });
-                }
-            }
-            (RegisterOp::Write(new), _) => say(Mark::Left(0, new)),
-            (RegisterOp::Cas { expect, new }, ret) => {
-                let is_known = ret.is_some();
-                if let Some(expect) = expect {
-                    say(match is_known {
-                        true => Mark::Seen(0, expect),
-                        false => Mark::Needed(0, expect),
-                    });
-                }
-                // Swapping a value for itself leaves nothing that was not there.
-                if expect != Some(new) {
-                    say(Mark::Left(0, new));
-                }
-            }
-        }
+        let (found, left) = match (*op, ret) {
+            (RegisterOp::Read, Some(RegisterRet::Value(seen))) => (*seen, None),
+            (RegisterOp::Read | RegisterOp::WriteNil, _) => (None, None),
+            (_, Some(RegisterRet::Swapped(false))) => (None, None),
+            (RegisterOp::Write(new), _) => (None, Some(new)),
+            // Swapping a value for itself leaves nothing that was not there.
+            (RegisterOp::Cas { expect, new }, _) if expect != Some(new) => (expect, Some(new)),
+            (RegisterOp::Cas { expect, .. } | RegisterOp::CasNil { expect }, _) => (expect, None),
+        };
+        register_marks(found, left, ret.is_some()).for_each(say);
     }
 
     fn describe(&self, op: &RegisterOp, ret: Option<&RegisterRet>) -> String {
@@ -226,7 +208,21 @@ impl Model for CasRegister {
     }
 }
 
-fn nil_or(value: Option<i64>) -> String {
+/// The marks of an operation that found one value in a register and left another; one whose result
+/// is not known only needed the first. Nil needs nobody to leave it, and is no mark.
+pub(super) fn register_marks(
+    found: Option<i64>,
+    left: Option<i64>,
+    has_result: bool,
+) -> impl Iterator<Item = Mark> {
+    let found = found.map(|value| match has_result {
+        true => Mark::Seen(0, value),
+        false => Mark::Needed(0, value),
+    });
+    found.into_iter().chain(left.map(|new| Mark::Left(0, new)))
+}
+
+pub(super) fn nil_or(value: Option<i64>) -> String {
     value.map_or_else(|| "nil".to_owned(), |value| value.to_string())
 }
 

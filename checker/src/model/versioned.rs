@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::register::{nil_or, register_marks};
 use super::{Mark, Model};
 
 /// A register, nil and of version 0 until first written; each change makes the next version.
@@ -71,41 +72,31 @@ impl Model for VersionedRegister {
 
     fn step(
         &self,
-        (version, value): &VersionedValue,
+        &(current, held): &VersionedValue,
         op: &VersionedOp,
         ret: Option<&VersionedRet>,
     ) -> Option<VersionedValue> {
         use VersionedOp::{Cas, Read, Write};
         use VersionedRet::{Changed, Refused, Seen};
-        let is = |told: &Option<i64>, version: i64| told.is_none_or(|told| told == version);
-        let same = (*version, *value);
-        let changed = |new: i64| (version + 1, Some(new));
-        match (op, ret) {
+        let is = |told: Option<i64>, version: i64| told.is_none_or(|told| told == version);
+        let same = (current, held);
+        let changed = |new: i64| (current + 1, Some(new));
+        match (*op, ret.copied()) {
             (Read, None) => Some(same),
-            (
-                Read,
-                Some(Seen {
-                    version: told,
-                    value: seen,
-                }),
-            ) => (is(told, *version) && seen == value).then_some(same),
-            (Write(new), None) => Some(changed(*new)),
-            (Cas { expect, new }, None) if expect == value => Some(changed(*new)),
+            (Read, Some(Seen { version, value })) => {
+                (is(version, current) && value == held).then_some(same)
+            }
+            (Write(new), None) => Some(changed(new)),
+            (Cas { expect, new }, None) if expect == held => Some(changed(new)),
             (Cas { .. }, None) => Some(same),
-            (
-                Write(_),
-                Some(Seen {
-                    version: Some(version),
-                    value,
-                }),
-            ) => Some((*version, *value)),
-            (Write(new), Some(Changed { version: told })) => {
-                is(told, version + 1).then(|| changed(*new))
+            (Write(_), Some(Seen { version, value })) => Some((version?, value)),
+            (Write(new), Some(Changed { version })) => {
+                is(version, current + 1).then(|| changed(new))
             }
-            (Cas { expect, new }, Some(Changed { version: told })) => {
-                (expect == value && is(told, version + 1)).then(|| changed(*new))
+            (Cas { expect, new }, Some(Changed { version })) => {
+                (expect == held && is(version, current + 1)).then(|| changed(new))
             }
-            (Cas { expect, .. }, Some(Refused)) => (expect != value).then_some(same),
+            (Cas { expect, .. }, Some(Refused)) => (expect != held).then_some(same),
             _ => None,
         }
     }
@@ -117,23 +108,14 @@ impl Model for VersionedRegister {
     }
 
     fn marks(&self, op: &VersionedOp, ret: Option<&VersionedRet>, say: &mut dyn FnMut(Mark)) {
-        let expected = match (op, ret) {
-            (_, Some(VersionedRet::Refused)) | (VersionedOp::Write(_), _) => None,
-            (VersionedOp::Read, Some(VersionedRet::Seen { value, .. })) => *value,
-            (VersionedOp::Read, _) => None,
-            (VersionedOp::Cas { expect, .. }, _) => *expect,
+        let (found, left) = match (*op, ret) {
+            (VersionedOp::Read, Some(VersionedRet::Seen { value, .. })) => (*value, None),
+            (VersionedOp::Read, _) | (_, Some(VersionedRet::Refused)) => (None, None),
+            (VersionedOp::Write(_), Some(VersionedRet::Seen { value: None, .. })) => (None, None),
+            (VersionedOp::Write(new), _) => (None, Some(new)),
+            (VersionedOp::Cas { expect, new }, _) => (expect, Some(new)),
         };
-        if let Some(value) = expected {
-            say(match ret.is_some() {
-                true => Mark::Seen(0, value),
-                false => Mark::Needed(0, value),
-            });
-        }
-        match (op, ret) {
-            (_, Some(VersionedRet::Refused)) | (VersionedOp::Read, _) => {}
-            (VersionedOp::Write(_), Some(VersionedRet::Seen { value: None, .. })) => {}
-            (VersionedOp::Write(new) | VersionedOp::Cas { new, .. }, _) => say(Mark::Left(0, *new)),
-        }
+        register_marks(found, left, ret.is_some()).for_each(say);
     }
 
     fn describe(&self, op: &VersionedOp, ret: Option<&VersionedRet>) -> String {
@@ -178,8 +160,4 @@ impl Model for VersionedRegister {
             }
         })
     }
-}
-
-fn nil_or(value: Option<i64>) -> String {
-    value.map_or_else(|| "nil".to_owned(), |value| value.to_string())
 }
