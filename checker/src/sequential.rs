@@ -75,6 +75,13 @@ pub(crate) struct ObjectOperation<'h, M: Model> {
     pub(crate) operation: &'h Operation<M::Op, M::Ret>,
 }
 
+impl<'h, M: Model> ObjectOperation<'h, M> {
+    /// What was asked, and what came back if that is known.
+    fn op_and_result(&self) -> (&'h M::Op, Option<&'h M::Ret>) {
+        (self.operation.op(), self.operation.outcome().ok())
+    }
+}
+
 /// Looks for such an order, within the budget.
 pub fn check<M: Model>(model: &M, history: &History<M::Op, M::Ret>, budget: &Budget) -> Decision {
     let mut objects: BTreeMap<M::Key, u32> = BTreeMap::new();

@@ -13,9 +13,9 @@ use crate::linearizability::{Meter, mix};
 use crate::model::Model;
 
 /// What was done, and what there was before it.
-struct AppliedOperation {
+struct AppliedOperation<'h, M: Model> {
     process: u32,
-    object: u32,
+    what: &'h ObjectOperation<'h, M>,
     state: u32,
     held: Option<i64>,
 }
@@ -76,7 +76,7 @@ pub(super) struct SequentialSearch<'h, M: Model> {
     states: Vec<M::State>,
     numbers: FxHashMap<M::State, u32>,
     values: Option<RemainingValues>,
-    done: Vec<AppliedOperation>,
+    done: Vec<AppliedOperation<'h, M>>,
     /// The processes of the longest order that was found, and how much of it is also `done`.
     longest: Vec<u32>,
     shared: usize,
@@ -123,21 +123,15 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
 
     pub(super) fn run(mut self) -> Decision {
         let mut choices: Vec<ProcessChoice> = Vec::new();
-        if self
-            .values
-            .as_ref()
-            .is_some_and(RemainingValues::is_hopeless)
-        {
-            return Decision::Invalid {
-                prefix: self.stuck(),
-            };
+        let values = self.values.as_ref();
+        if values.is_some_and(RemainingValues::is_hopeless) {
+            return self.refuted();
         }
         loop {
             self.read_on();
             if self.left == 0 {
-                let order: Vec<u32> = self.done.iter().map(|done| done.process).collect();
                 return Decision::Valid {
-                    order: self.ids(&order),
+                    order: self.order(),
                 };
             }
             if !self.dead.contains(&self.configuration) {
@@ -152,15 +146,13 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
                 return Decision::Unknown;
             }
             if !self.go_on(&mut choices) {
-                return Decision::Invalid {
-                    prefix: self.stuck(),
-                };
+                return self.refuted();
             }
         }
     }
 
-    /// The longest order that was found, and what can follow it: nothing can after that.
-    fn stuck(mut self) -> Vec<OperationId> {
+    /// With the longest order that was found, and what can follow it: nothing can after that.
+    fn refuted(mut self) -> Decision {
         self.go_back(0);
         for process in std::mem::take(&mut self.longest) {
             self.step(process);
@@ -172,8 +164,9 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
                 None => break,
             };
         }
-        let order: Vec<u32> = self.done.iter().map(|done| done.process).collect();
-        self.ids(&order)
+        Decision::Invalid {
+            prefix: self.order(),
+        }
     }
 
     /// Tries what is left at the last choice, or else at one before; false where there is none.
@@ -207,18 +200,16 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
     /// What that would make of its object, if it can be done now.
     fn after(&self, next: &ObjectOperation<'_, M>) -> Option<M::State> {
         let state = &self.states[self.objects[next.object as usize] as usize];
-        let operation = next.operation;
-        self.model
-            .step(state, operation.op(), operation.outcome().ok())
+        let (op, ret) = next.op_and_result();
+        self.model.step(state, op, ret)
     }
 
     /// Does all that fits and changes nothing.
     fn read_on(&mut self) {
         for process in (0..).take(self.processes.len()) {
             while let Some(next) = self.next(process) {
-                let operation = next.operation;
-                let is_read = self.model.is_read(operation.op(), operation.outcome().ok());
-                if !is_read || self.after(next).is_none() {
+                let (op, ret) = next.op_and_result();
+                if !self.model.is_read(op, ret) || self.after(next).is_none() {
                     break;
                 }
                 self.step(process);
@@ -263,24 +254,19 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
         let state = self.after(next).expect("it fits");
         let after = self.number(state);
         let before = self.objects[next.object as usize];
+        let values = self.values.as_ref();
         self.done.push(AppliedOperation {
             process,
-            object: next.object,
+            what: next,
             state: before,
-            held: self
-                .values
-                .as_ref()
-                .and_then(|values| values.held(next.object)),
+            held: values.and_then(|values| values.held(next.object)),
         });
         self.turn(process, self.reached[process as usize]);
         self.reached[process as usize] += 1;
         self.hold(next.object, after);
-        let operation = next.operation;
-        self.left -= usize::from(operation.outcome().ok().is_some());
-        let step = self
-            .model
-            .as_register(operation.op(), operation.outcome().ok());
-        match (&mut self.values, step) {
+        let (op, ret) = next.op_and_result();
+        self.left -= usize::from(ret.is_some());
+        match (&mut self.values, self.model.as_register(op, ret)) {
             (Some(values), Some(step)) => values.step(next.object, step),
             _ => true,
         }
@@ -298,12 +284,12 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
             let done = self.done.pop().expect("there is more");
             self.reached[done.process as usize] -= 1;
             self.turn(done.process, self.reached[done.process as usize]);
-            self.hold(done.object, done.state);
-            let undone = self.next(done.process).expect("it was done").operation;
-            self.left += usize::from(undone.outcome().ok().is_some());
-            let step = self.model.as_register(undone.op(), undone.outcome().ok());
+            self.hold(done.what.object, done.state);
+            let (op, ret) = done.what.op_and_result();
+            self.left += usize::from(ret.is_some());
+            let step = self.model.as_register(op, ret);
             if let (Some(values), Some(step)) = (&mut self.values, step) {
-                values.undo(done.object, step, done.held);
+                values.undo(done.what.object, step, done.held);
             }
         }
         self.shared = self.shared.min(until);
@@ -322,16 +308,9 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
         }
     }
 
-    /// Those operations, of which the processes are known.
-    fn ids(&self, order: &[u32]) -> Vec<OperationId> {
-        let mut reached = vec![0; self.processes.len()];
-        let order = order.iter().map(|process| {
-            let process = *process as usize;
-            reached[process] += 1;
-            self.processes[process].all[reached[process] - 1]
-                .operation
-                .id()
-        });
-        order.collect()
+    /// What is done, in its order.
+    fn order(&self) -> Vec<OperationId> {
+        let done = self.done.iter();
+        done.map(|done| done.what.operation.id()).collect()
     }
 }

@@ -60,8 +60,8 @@ impl RemainingValues {
             held: vec![None; begin.len()],
         };
         for one in operations {
-            let operation = one.operation;
-            let step = model.as_register(operation.op(), operation.outcome().ok())?;
+            let (op, ret) = one.op_and_result();
+            let step = model.as_register(op, ret)?;
             values.count(one.object, step, 1);
         }
         Some(values)
