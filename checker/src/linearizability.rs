@@ -284,15 +284,19 @@ pub fn check<M: Model>(
     }
 }
 
-/// So many keys at once may take what one may; on so many processors or fewer.
+/// Keys that are judged in parallel each get this part of the budget's bytes, so that together they
+/// stay within it on up to so many processors.
 const AT_ONCE: u64 = 16;
 
 /// Gives the verdict on the key of that rank, and whether it is unknown for want of bytes.
 type KeyChecker<'j> = dyn Fn(usize, &Meter) -> (KeyVerdict, bool) + Sync + 'j;
 
-/// In parallel, where there is more than one: to wake another thread takes longer than a short
-/// history. Each with its share of the bytes, whatever the number of processors, so that the
-/// verdict does not depend on it; and who wanted more, alone and with all of them.
+/// Judges the keys `0..count`, and gives what `tell` makes of each verdict.
+///
+/// Several keys are judged in parallel, each with a share of the bytes that does not depend on the
+/// number of processors, so that the verdict does not either. A key that its share was too small
+/// for is judged again afterwards, alone and with all bytes. A single key stays on this thread: to
+/// wake another takes longer than a short history.
 fn each<T: Send>(
     count: usize,
     budget: &Budget,

@@ -51,14 +51,14 @@ pub(crate) trait Object: Sync {
     /// [`Model::as_queue`](crate::model::Model::as_queue), likewise.
     fn as_queue(&self, index: u32) -> Option<QueueStep>;
 
-    /// [`Model::as_register`](crate::model::Model::as_register), whatever came back.
-    fn op_as_register(&self, index: u32) -> Option<RegisterStep>;
-
     /// [`Model::as_set`](crate::model::Model::as_set), likewise.
     fn as_set(&self, index: u32) -> Option<SetStep<'_>>;
 
     /// [`Model::as_counter`](crate::model::Model::as_counter), likewise.
     fn as_counter(&self, index: u32) -> Option<CounterStep>;
+
+    /// [`Model::as_register`](crate::model::Model::as_register), whatever came back.
+    fn op_as_register(&self, index: u32) -> Option<RegisterStep>;
 
     /// [`Model::marks`](crate::model::Model::marks); who happened with an unknown
     /// result has seen nothing.

@@ -272,7 +272,7 @@ impl<'p> CounterFrontier<'p> {
             found.retain(|one| is_known.insert(one.key.clone()));
             todo.append(&mut found);
         }
-        // An order that depends on nothing but what they are.
+        // `next` is a vector beside the set, so that its order does not depend on hashes.
         Some(next)
     }
 
