@@ -300,7 +300,7 @@ impl<'p> SetHistory<'p> {
         self.pair(&mut precedence);
         let windows = precedence
             .windows()
-            .map_err(|way| self.contradiction(&[way]))?;
+            .map_err(|path| self.contradiction(&[path]))?;
         let windows = absence::settle(self, &mut precedence, windows, meter)?;
         Ok(self.write_down(&windows))
     }

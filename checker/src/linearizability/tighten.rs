@@ -106,7 +106,7 @@ impl ReturnBounds<'_> {
             at += 1;
             for writer in self.seen_by(index) {
                 if self.problem.calls[writer as usize] > rank {
-                    return Err(way(&chain, index, writer));
+                    return Err(path(&chain, index, writer));
                 }
                 if self.returns[writer as usize] > rank {
                     self.returns[writer as usize] = rank;
@@ -133,7 +133,7 @@ impl ReturnBounds<'_> {
 }
 
 /// From the writer that was called too late to the observer, by who saw whom.
-fn way(chain: &[(u32, u32)], mut index: u32, writer: u32) -> ConflictSet {
+fn path(chain: &[(u32, u32)], mut index: u32, writer: u32) -> ConflictSet {
     let mut core = vec![writer, index];
     while let Some((_, by)) = chain.iter().find(|(of, by)| *of == index && of != by) {
         index = *by;

@@ -54,7 +54,7 @@ pub(super) fn settle(
                 (false, true) => precedence.put(absence.remove, absence.index),
                 (false, false) if round == 0 => {
                     let ends = [absence.add, absence.index, absence.remove];
-                    return Err(set.contradiction(&ends.map(|node| windows.ways(node)).concat()));
+                    return Err(set.contradiction(&ends.map(|node| windows.paths(node)).concat()));
                 }
                 (false, false) => return Err(everything()),
             }

@@ -22,8 +22,8 @@ impl SetHistory<'_> {
 
     /// Operations along these paths contradict each other, if all the removes among them did
     /// something.
-    pub(super) fn contradiction(&self, ways: &[Vec<u32>]) -> MonitorOutcome {
-        let core: Vec<u32> = ways.iter().flat_map(|way| self.shortened(way)).collect();
+    pub(super) fn contradiction(&self, paths: &[Vec<u32>]) -> MonitorOutcome {
+        let core: Vec<u32> = paths.iter().flat_map(|path| self.shortened(path)).collect();
         let is_sure = |index: &u32| {
             self.kinds[*index as usize] != OpKind::Remove
                 || self.elements[self.about[*index as usize] as usize].is_sure
@@ -36,20 +36,20 @@ impl SetHistory<'_> {
 
     /// A path's operations. Where it leads along reads and the adds of what stays, first and last
     /// are enough, with one that shows which comes first.
-    fn shortened(&self, way: &[u32]) -> Vec<u32> {
-        let mut way: Vec<u32> = way
+    fn shortened(&self, path: &[u32]) -> Vec<u32> {
+        let mut path: Vec<u32> = path
             .iter()
             .copied()
             .filter(|node| (*node as usize) < self.kinds.len())
             .collect();
         // In a circle somebody is not in that line: begin there.
-        let start = way.iter().position(|index| self.level(*index).is_none());
-        if self.is_circle(&way) {
-            way.rotate_left(start.unwrap_or(0));
+        let start = path.iter().position(|index| self.level(*index).is_none());
+        if self.is_circle(&path) {
+            path.rotate_left(start.unwrap_or(0));
         }
         let mut core = Vec::new();
         for line in
-            way.chunk_by(|one, other| self.level(*one).is_some() == self.level(*other).is_some())
+            path.chunk_by(|one, other| self.level(*one).is_some() == self.level(*other).is_some())
         {
             match line {
                 [first, .., last] if self.level(*first).is_some() => {
@@ -63,8 +63,8 @@ impl SetHistory<'_> {
     }
 
     /// True where not even the windows of first and last show why they contradict each other.
-    fn is_circle(&self, way: &[u32]) -> bool {
-        match way {
+    fn is_circle(&self, path: &[u32]) -> bool {
+        match path {
             [first, .., last] => self.calls[*first as usize] < self.returns[*last as usize],
             _ => false,
         }

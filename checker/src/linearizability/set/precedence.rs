@@ -36,7 +36,7 @@ pub(super) struct Windows {
 impl Windows {
     /// From what is called too late for `node` to be earlier, and to what returns too early for it
     /// to be later.
-    pub(super) fn ways(&self, node: u32) -> [Vec<u32>; 2] {
+    pub(super) fn paths(&self, node: u32) -> [Vec<u32>; 2] {
         let mut from: Vec<u32> = walk(&self.from, node).collect();
         from.reverse();
         [from, walk(&self.to, node).collect()]
@@ -104,10 +104,10 @@ impl Precedence {
         }
         let is_late = |node: &&u32| early[**node as usize] >= late[**node as usize];
         if let Some(node) = order.iter().find(is_late) {
-            let mut way: Vec<u32> = walk(&from, *node).collect();
-            way.reverse();
-            way.extend(walk(&to, *node).skip(1));
-            return Err(way);
+            let mut path: Vec<u32> = walk(&from, *node).collect();
+            path.reverse();
+            path.extend(walk(&to, *node).skip(1));
+            return Err(path);
         }
         Ok(Windows {
             early,
