@@ -81,6 +81,7 @@ mod problem;
 mod process_order;
 mod queue;
 mod reachable;
+mod rows;
 mod search;
 mod set;
 mod sum;
@@ -101,9 +102,8 @@ pub(crate) use finding::{KeyReport, explanation, finding};
 pub(crate) use meter::Meter;
 pub use monitor::{Monitor, MonitorError};
 use object::{Modelled, Object};
-use portfolio::PortfolioOutcome;
-use problem::Problem;
 pub(crate) use problem::counts;
+use problem::{Answer, Problem};
 
 /// What is known of a history after the search.
 #[derive(Clone, Debug, PartialEq)]
@@ -284,15 +284,19 @@ pub fn check<M: Model>(
     }
 }
 
-/// So many keys at once may take what one may; on so many processors or fewer.
+/// Keys that are judged in parallel each get this part of the budget's bytes, so that together they
+/// stay within it on up to so many processors.
 const AT_ONCE: u64 = 16;
 
 /// Gives the verdict on the key of that rank, and whether it is unknown for want of bytes.
 type KeyChecker<'j> = dyn Fn(usize, &Meter) -> (KeyVerdict, bool) + Sync + 'j;
 
-/// In parallel, where there is more than one: to wake another thread takes longer than a short
-/// history. Each with its share of the bytes, whatever the number of processors, so that the
-/// verdict does not depend on it; and who wanted more, alone and with all of them.
+/// Judges the keys `0..count`, and gives what `tell` makes of each verdict.
+///
+/// Several keys are judged in parallel, each with a share of the bytes that does not depend on the
+/// number of processors, so that the verdict does not either. A key that its share was too small
+/// for is judged again afterwards, alone and with all bytes. A single key stays on this thread: to
+/// wake another takes longer than a short history.
 fn each<T: Send>(
     count: usize,
     budget: &Budget,
@@ -360,27 +364,25 @@ pub(crate) fn order_of<M: Model>(
     let operations: Vec<_> = operations.iter().collect();
     let object = Modelled::whole_of(model, &operations);
     let problem = Problem::new(&object);
-    match portfolio::decide(&problem, Meter::new(*budget, Instant::now())) {
-        (PortfolioOutcome::Order(order), _) => Some(problem.ids(&order)),
+    match portfolio::decide(&problem, &mut Meter::new(*budget, Instant::now())) {
+        Answer::Order(order) => Some(problem.ids(&order)),
         _ => None,
     }
 }
 
 /// The verdict, and whether it is unknown for want of bytes.
-fn check_key(key: Option<String>, object: &dyn Object, meter: Meter) -> (KeyVerdict, bool) {
+fn check_key(key: Option<String>, object: &dyn Object, mut meter: Meter) -> (KeyVerdict, bool) {
     let problem = Problem::new(object);
-    let (answer, spent) = portfolio::decide(&problem, meter);
-    let is_undecided = matches!(answer, PortfolioOutcome::Spent { .. });
+    let answer = portfolio::decide(&problem, &mut meter);
+    let is_undecided = matches!(answer, Answer::Spent { .. });
     let decision = match answer {
-        PortfolioOutcome::Order(order) => Decision::Valid {
+        Answer::Order(order) => Decision::Valid {
             order: problem.ids(&order),
         },
-        PortfolioOutcome::Spent { deepest } => {
-            Decision::Unknown(explain::prefix(&problem, &deepest))
-        }
-        PortfolioOutcome::Refuted { core, deepest } => {
+        Answer::Spent { deepest } => Decision::Unknown(explain::prefix(&problem, &deepest)),
+        Answer::Refuted { core, deepest } => {
             drop(problem);
-            let budget = explain::ExplanationBudget::after(&spent);
+            let budget = explain::ExplanationBudget::after(&meter);
             let core = core.as_deref();
             Decision::Invalid(explain::contradiction(object, core, &deepest, &budget))
         }
@@ -388,8 +390,8 @@ fn check_key(key: Option<String>, object: &dyn Object, meter: Meter) -> (KeyVerd
     let verdict = KeyVerdict {
         key,
         operations: object.count() as usize,
-        states: spent.states(),
+        states: meter.states(),
         decision,
     };
-    (verdict, is_undecided && spent.is_short_of_bytes())
+    (verdict, is_undecided && meter.is_short_of_bytes())
 }

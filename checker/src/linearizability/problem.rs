@@ -12,18 +12,47 @@ use std::ops::Range;
 
 use super::object::{ClassNumbers, Object};
 use crate::history::{Operation, OperationId, Outcome, Time};
-use crate::model::{CounterStep, Mark, Model, QueueStep, RegisterStep, SetStep};
+use crate::model::{Mark, Model};
 
 /// Operations that contradict each other.
 pub(super) type ConflictSet = Vec<u32>;
 
-/// The answer of an algorithm that is made for some problems only.
-pub(crate) enum PartialOutcome {
+/// What a search says of a problem. Orders are indices into it.
+pub(crate) enum Answer {
+    /// This order explains every known result.
+    Order(Vec<u32>),
+    /// There is no such order.
+    Refuted {
+        /// Operations that show it by themselves, if such are known.
+        core: Option<ConflictSet>,
+        /// The longest order that was found.
+        deepest: Vec<u32>,
+    },
+    /// The budget ran out; so far an order got.
+    Spent { deepest: Vec<u32> },
+}
+
+impl Answer {
+    /// Refuted by these operations, before any order was looked for.
+    pub(super) fn refuted_by(core: ConflictSet) -> Self {
+        let (core, deepest) = (Some(core), Vec::new());
+        Answer::Refuted { core, deepest }
+    }
+
+    /// Refuted by a search that got so far.
+    pub(super) fn refuted_after(deepest: Vec<u32>) -> Self {
+        let core = None;
+        Answer::Refuted { core, deepest }
+    }
+}
+
+/// What an algorithm says that needs no search: of a register, a queue, a set or a counter.
+pub(crate) enum MonitorOutcome {
     /// This order explains everything.
     Order(Vec<u32>),
-    /// There is none; so far an order gets.
-    Refuted(Vec<u32>),
-    /// The problem is none of those, or the budget ran out.
+    /// These operations contradict each other, whatever the others did.
+    Contradiction(ConflictSet),
+    /// It is another kind of object, or the history is none of those that the algorithm decides.
     Undecided,
 }
 
@@ -156,7 +185,7 @@ impl<'a> Problem<'a> {
     }
 
     /// Where they stand among the object's operations.
-    fn indices(&self) -> Range<u32> {
+    pub(crate) fn indices(&self) -> Range<u32> {
         self.first..self.first + self.len()
     }
 
@@ -168,22 +197,6 @@ impl<'a> Problem<'a> {
     /// True where the operation's result is unknown, so that it may be left out.
     pub(crate) fn is_open(&self, index: u32) -> bool {
         self.returns[index as usize] == OPEN
-    }
-
-    pub(crate) fn as_register(&self, index: u32) -> Option<RegisterStep> {
-        self.object.as_register(self.of_object(index))
-    }
-
-    pub(crate) fn as_queue(&self, index: u32) -> Option<QueueStep> {
-        self.object.as_queue(self.of_object(index))
-    }
-
-    pub(crate) fn as_set(&self, index: u32) -> Option<SetStep<'a>> {
-        self.object.as_set(self.of_object(index))
-    }
-
-    pub(crate) fn as_counter(&self, index: u32) -> Option<CounterStep> {
-        self.object.as_counter(self.of_object(index))
     }
 
     pub(crate) fn marks(&self, index: u32, say: &mut dyn FnMut(Mark)) {

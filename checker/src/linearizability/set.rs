@@ -43,8 +43,7 @@ mod tests;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::meter::Meter;
-use super::problem::{OPEN, Problem};
-use super::zone::MonitorOutcome;
+use super::problem::{MonitorOutcome, OPEN, Problem};
 use crate::model::SetStep;
 use precedence::{Precedence, Windows};
 
@@ -111,7 +110,7 @@ enum OpKind {
 
 /// Decides, if the model is a set in which no element is added or removed twice.
 pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome {
-    let steps = (0..problem.len()).map(|index| problem.as_set(index));
+    let steps = problem.indices().map(|index| problem.object.as_set(index));
     let Some(steps) = steps.collect::<Option<Vec<SetStep<'_>>>>() else {
         return MonitorOutcome::Undecided;
     };
@@ -301,7 +300,7 @@ impl<'p> SetHistory<'p> {
         self.pair(&mut precedence);
         let windows = precedence
             .windows()
-            .map_err(|way| self.contradiction(&[way]))?;
+            .map_err(|path| self.contradiction(&[path]))?;
         let windows = absence::settle(self, &mut precedence, windows, meter)?;
         Ok(self.write_down(&windows))
     }

@@ -12,7 +12,7 @@
 //! flight at a time. Where there are more than [`PAIRS_PER_OPERATION`], nothing is said.
 
 use super::super::meter::Meter;
-use super::super::zone::MonitorOutcome;
+use super::super::problem::MonitorOutcome;
 use super::precedence::{Precedence, Windows};
 use super::{Lifetime, OpKind, SetHistory};
 use crate::indirect::SortIndirectly;
@@ -54,7 +54,7 @@ pub(super) fn settle(
                 (false, true) => precedence.put(absence.remove, absence.index),
                 (false, false) if round == 0 => {
                     let ends = [absence.add, absence.index, absence.remove];
-                    return Err(set.contradiction(&ends.map(|node| windows.ways(node)).concat()));
+                    return Err(set.contradiction(&ends.map(|node| windows.paths(node)).concat()));
                 }
                 (false, false) => return Err(everything()),
             }
