@@ -11,7 +11,7 @@
 //!
 //! ```text
 //!   operation, intent, request     what clients ask
-//!   check, durability              what must hold, judged by the events
+//!   check, finding, durability     what must hold, judged by the events
 //!   load, spec                     what a workload is, and what it says of itself
 //!   register, set, …               the workloads
 //!   catalogue, manual              what follows from all of them
@@ -48,6 +48,7 @@ workloads! {
 pub mod catalogue;
 pub mod check;
 mod durability;
+mod finding;
 mod form;
 pub mod intent;
 pub mod load;

@@ -13,6 +13,7 @@ mod durability;
 
 use crate::check::{Axis, Check, Effort, Judge, Judgement, Property, Unjudgeable};
 use crate::durability::were;
+use crate::finding::anomaly;
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
 use crate::model_check::ModelCheck;
@@ -251,21 +252,13 @@ impl Judge for MutualExclusionJudge {
 
 /// The holder of a lock was told that it does not hold it.
 fn denied(event: &Event) -> Anomaly {
-    let Event {
-        key, process, time, ..
-    } = event;
-    let key = key.as_ref().map(|key| format!("k{key}"));
-    Anomaly {
-        kind: "denied_lock".into(),
-        message: format!(
-            "the holder {} of the lock {} was told at {time} that it does not hold it",
-            process.0,
-            key.as_deref().unwrap_or_default()
-        ),
-        key,
-        events: vec![event.index],
-        lines: Vec::new(),
-    }
+    let (holder, time) = (event.process.0, event.time);
+    let key = event.key.as_ref().map(|key| format!("k{key}"));
+    let message = format!(
+        "the holder {holder} of the lock {} was told at {time} that it does not hold it",
+        key.as_deref().unwrap_or_default()
+    );
+    anomaly("denied_lock", key, message, &[event.index])
 }
 
 fn is_refused(event: &Event) -> bool {

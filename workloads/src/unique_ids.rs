@@ -1,6 +1,7 @@
 //! Ids that are given once: whoever forgets what it gave gives it again.
 
 use crate::check::{Axis, Check, Property};
+use crate::finding::{Conclusion, anomaly};
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
 use crate::model_check::ModelCheck;
@@ -12,7 +13,7 @@ use crate::samples::SampleOperation;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use ordeal_checker::history::Time;
 use ordeal_checker::judge::ModelName;
-use ordeal_checker::verdict::{Anomaly, Finding, Validity};
+use ordeal_checker::verdict::{Anomaly, Finding};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -120,35 +121,23 @@ impl OperationJudge for IdDurabilityJudge {
         let (known, first) = *self.first.entry(id.clone()).or_insert(own);
         if first != invocation.index && known < invocation.time {
             let (process, at) = (invocation.process, invocation.time);
-            self.forgotten.push(Anomaly {
-                kind: "forgotten_id".into(),
-                key: None,
-                message: format!(
-                    "{process} asked at {at} and got the id {id}, which was given by {known}"
-                ),
-                events: vec![first, invocation.index],
-                lines: Vec::new(),
-            });
+            let message =
+                format!("{process} asked at {at} and got the id {id}, which was given by {known}");
+            let forgotten = anomaly("forgotten_id", None, message, &[first, invocation.index]);
+            self.forgotten.push(forgotten);
         }
     }
 
     fn finding(self) -> Finding {
         let (forgotten, all) = (self.forgotten.len(), self.first.len());
-        let (validity, summary) = match (forgotten, all) {
-            (0, 0) => (Validity::Unknown, "no id was given".to_owned()),
-            (0, _) => (Validity::Valid, format!("none of {all} ids was forgotten")),
-            _ => (
-                Validity::Invalid,
-                format!("{forgotten} ids were forgotten, and given again"),
-            ),
+        let conclusion = Conclusion {
+            check: "forgotten_ids",
+            invalid: format!("{forgotten} ids were forgotten, and given again"),
+            doubt: (all == 0).then(|| "no id was given".to_owned()),
+            valid: format!("none of {all} ids was forgotten"),
+            statistics: &[("given", all)],
         };
-        Finding {
-            check: "forgotten_ids".into(),
-            validity,
-            summary,
-            anomalies: self.forgotten,
-            statistics: BTreeMap::from([("given".to_owned(), json!(all))]),
-        }
+        conclusion.with(self.forgotten)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::check::{Axis, Check, Property};
 use crate::durability::lists::LIST_DURABILITY;
+use crate::finding::{Conclusion, anomaly};
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
 use crate::normalization::normalized;
@@ -15,7 +16,7 @@ use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::window::{FREE, Windows};
 use crate::worker::{PROBER, WORKERS_MAX, unique, unique_values};
 use ordeal_checker::history::{Event, Time};
-use ordeal_checker::verdict::{Anomaly, Finding, Validity};
+use ordeal_checker::verdict::{Anomaly, Finding};
 use rand::RngExt;
 use serde_json::{Value, json};
 use std::borrow::Cow;
@@ -234,17 +235,13 @@ impl OperationJudge for WatchJudge {
         let differs = (0..common).find(|place| register.longest[*place] != changes[*place]);
         if let Some(place) = differs {
             let (one, other) = (&register.longest[place], &changes[place]);
-            self.anomalies.push(Anomaly {
-                kind: "two_orders".into(),
-                key: Some(format!("k{key}")),
-                message: format!(
-                    "change {} of k{key} was {one} to one client, and {other} to {}",
-                    place + 1,
-                    invocation.process
-                ),
-                events: vec![register.longest_event, invocation.index],
-                lines: Vec::new(),
-            });
+            let (number, process) = (place + 1, invocation.process);
+            let message = format!(
+                "change {number} of k{key} was {one} to one client, and {other} to {process}"
+            );
+            let events = [register.longest_event, invocation.index];
+            let two_orders = anomaly("two_orders", Some(format!("k{key}")), message, &events);
+            self.anomalies.push(two_orders);
         } else if changes.len() > common {
             (register.longest, register.longest_event) = (changes.clone(), invocation.index);
             register.seen.resize(changes.len(), seen_at);
@@ -256,40 +253,25 @@ impl OperationJudge for WatchJudge {
         for (key, register) in &self.registers {
             anomalies.extend(register.anomalies(key));
         }
-        let (validity, summary) = match (anomalies.len(), self.watches) {
-            (0, 0) => (Validity::Unknown, "nobody watched".to_owned()),
-            (0, count) => (
-                Validity::Valid,
-                format!("{count} watches saw the changes in one order"),
-            ),
-            (count, _) => (
-                Validity::Invalid,
-                format!("{count} times changes came out of order, or were none"),
-            ),
+        let (count, watches) = (anomalies.len(), self.watches);
+        let conclusion = Conclusion {
+            check: "watches",
+            invalid: format!("{count} times changes came out of order, or were none"),
+            doubt: (watches == 0).then(|| "nobody watched".to_owned()),
+            valid: format!("{watches} watches saw the changes in one order"),
+            statistics: &[("watches", watches)],
         };
-        Finding {
-            check: "watches".into(),
-            validity,
-            summary,
-            anomalies,
-            statistics: BTreeMap::from([("watches".to_owned(), json!(self.watches))]),
-        }
+        conclusion.with(anomalies)
     }
 }
 
 impl WatchedRegister {
     /// The changes that were seen and cannot have been, in that order.
     fn anomalies(&self, key: &str) -> Vec<Anomaly> {
-        let anomaly = |kind: &str, message: String, write: Option<&WatchedWrite>| Anomaly {
-            kind: kind.into(),
-            key: Some(format!("k{key}")),
-            message,
-            events: write
-                .map(|write| write.event)
-                .into_iter()
-                .chain([self.longest_event])
-                .collect(),
-            lines: Vec::new(),
+        let anomaly = |kind: &str, message: String, write: Option<&WatchedWrite>| {
+            let mut events = Vec::from_iter(write.map(|write| write.event));
+            events.push(self.longest_event);
+            anomaly(kind, Some(format!("k{key}")), message, &events)
         };
         let (mut all, mut seen_before) = (Vec::new(), BTreeSet::new());
         // The write that began last of those that were seen so far.
@@ -354,6 +336,7 @@ mod tests {
     use super::*;
     use crate::check::Effort;
     use crate::samples::history;
+    use ordeal_checker::verdict::Validity;
 
     fn kinds(one: &[i64], other: &[i64]) -> Vec<String> {
         let write = |value: i64| Request::of("write", Key(1), value);

@@ -3,14 +3,15 @@
 
 use super::{Acknowledgers, attempt, were};
 use crate::check::{Axis, Property};
+use crate::finding::Conclusion;
 use crate::operation::Key;
 use crate::pairing::{Operation, OperationJudge, paired};
 use crate::request::steps_in;
 use crate::window::FREE;
 use ordeal_checker::anomaly::lost_write::{self, Add, AddOutcome, SetRead};
 use ordeal_checker::history::{Process, Time};
-use ordeal_checker::verdict::{Anomaly, Finding, Validity};
-use serde_json::{Value, json};
+use ordeal_checker::verdict::{Anomaly, Finding};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -99,37 +100,23 @@ impl OperationJudge for ListDurabilityJudge {
                 ..one
             }));
         }
-        let (validity, summary) = match (lost.len(), acknowledged) {
-            (0, 0) => (
-                Validity::Unknown,
-                "no list was appended to and then read at the end".to_owned(),
-            ),
-            (0, _) if unread > 0 => (
-                Validity::Unknown,
-                format!(
-                    "{} appended to and not read at the end; the others lost no element",
-                    were(unread, "list")
-                ),
-            ),
-            (0, _) => (
-                Validity::Valid,
-                format!("none of {acknowledged} acknowledged elements of {read} lists is lost"),
-            ),
-            (count, _) => (
-                Validity::Invalid,
-                format!("{count} of {acknowledged} acknowledged elements are lost"),
-            ),
+        let doubt = match (acknowledged, unread) {
+            (0, _) => Some("no list was appended to and then read at the end".to_owned()),
+            (_, 0) => None,
+            _ => Some(format!(
+                "{} appended to and not read at the end; the others lost no element",
+                were(unread, "list")
+            )),
         };
-        Finding {
-            check: "lost_writes".into(),
-            validity,
-            summary,
-            anomalies: lost,
-            statistics: BTreeMap::from([
-                ("acknowledged".to_owned(), json!(acknowledged)),
-                ("lists_read".to_owned(), json!(read)),
-            ]),
-        }
+        let count = lost.len();
+        let conclusion = Conclusion {
+            check: "lost_writes",
+            invalid: format!("{count} of {acknowledged} acknowledged elements are lost"),
+            doubt,
+            valid: format!("none of {acknowledged} acknowledged elements of {read} lists is lost"),
+            statistics: &[("acknowledged", acknowledged), ("lists_read", read)],
+        };
+        conclusion.with(lost)
     }
 }
 
@@ -164,6 +151,8 @@ mod tests {
     use crate::check::Effort;
     use crate::request::{read, transaction};
     use crate::samples::history;
+    use ordeal_checker::verdict::Validity;
+    use serde_json::json;
 
     /// Two elements are appended, the second one perhaps, and the list is read at the end.
     fn judged(second: Option<Value>, last: Value) -> Finding {

@@ -19,12 +19,12 @@ mod writes;
 
 use super::{Acknowledger, Acknowledgers, counted, were};
 use crate::check::{Axis, Property};
+use crate::finding::{Conclusion, anomaly};
 use crate::operation::{Key, Op, Ret};
 use crate::pairing::{Operation, OperationJudge, paired};
 use crate::validation::validated;
 use crate::window::{FREE, PROBED};
-use ordeal_checker::verdict::{Anomaly, Finding, Validity};
-use serde_json::json;
+use ordeal_checker::verdict::{Anomaly, Finding};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -89,50 +89,33 @@ fn finding(registers: &BTreeMap<Key, RegisterWrites>) -> Finding {
         anomalies.extend(lost.iter().map(|lost| lost_write(*key, register, lost)));
         anomalies.extend(invented.map(|(read, value)| invented_value(*key, read, value)));
     }
-    let (validity, summary) = match (anomalies.len(), tested) {
-        (0, _) if ambiguous > 0 => (
-            Validity::Unknown,
-            format!(
-                "of {} a value was written twice, so that a read does not tell \
-                 which of the writes is there; the others lost none",
-                counted(ambiguous, "register")
-            ),
-        ),
-        (0, 0) => (
-            Validity::Unknown,
-            "no register was written and then read at the end".into(),
-        ),
-        (0, _) if unread > 0 => (
-            Validity::Unknown,
-            format!(
-                "{} written and not read at the end; no final read of the others lost a write",
-                were(unread, "register")
-            ),
-        ),
-        (0, _) => (
-            Validity::Valid,
-            format!(
-                "no final read of {} lost a write",
-                counted(tested, "register")
-            ),
-        ),
-        (_, _) => (Validity::Invalid, losses.in_words()),
+    let doubt = match (ambiguous, tested, unread) {
+        (1.., _, _) => Some(format!(
+            "of {} a value was written twice, so that a read does not tell which of the writes is \
+             there; the others lost none",
+            counted(ambiguous, "register")
+        )),
+        (_, 0, _) => Some("no register was written and then read at the end".to_owned()),
+        (_, _, 0) => None,
+        _ => Some(format!(
+            "{} written and not read at the end; no final read of the others lost a write",
+            were(unread, "register")
+        )),
     };
-    Finding {
-        check: "lost_writes".into(),
-        validity,
-        summary,
-        anomalies,
-        statistics: BTreeMap::from([
-            ("acknowledged".to_owned(), json!(acknowledged)),
-            (
-                "lost".to_owned(),
-                json!(losses.by_acknowledger.values().sum::<usize>()),
-            ),
-            ("registers_tested".to_owned(), json!(tested)),
-            ("final_reads".to_owned(), json!(reads)),
-        ]),
-    }
+    let registers = counted(tested, "register");
+    let conclusion = Conclusion {
+        check: "lost_writes",
+        invalid: losses.in_words(),
+        doubt,
+        valid: format!("no final read of {registers} lost a write"),
+        statistics: &[
+            ("acknowledged", acknowledged),
+            ("lost", losses.by_acknowledger.values().sum()),
+            ("registers_tested", tested),
+            ("final_reads", reads),
+        ],
+    };
+    conclusion.with(anomalies)
 }
 
 /// How many groups of lost writes a summary names: the largest.
@@ -199,39 +182,20 @@ impl LossSummary {
 }
 
 fn lost_write(key: Key, register: &RegisterWrites, lost: &LostWrite<'_>) -> Anomaly {
-    let LostWrite {
-        value,
-        acknowledgement,
-        read,
-        ..
-    } = lost;
+    let (value, acknowledgement, read) = (lost.value, &lost.acknowledgement, lost.read);
     let seen = read
         .seen
         .map_or("nothing".to_owned(), |seen| format!("the earlier {seen}"));
-    Anomaly {
-        kind: "lost_write".into(),
-        key: Some(key.to_string()),
-        message: format!(
-            "{key} = {value} was {acknowledgement}, but {} has {seen}{}",
-            name(read),
-            register.elsewhere(*value)
-        ),
-        events: vec![acknowledgement.index, read.index],
-        lines: Vec::new(),
-    }
+    let (reader, others) = (name(read), register.elsewhere(value));
+    let message = format!("{key} = {value} was {acknowledgement}, but {reader} has {seen}{others}");
+    let events = [acknowledgement.index, read.index];
+    anomaly("lost_write", Some(key.to_string()), message, &events)
 }
 
 fn invented_value(key: Key, read: &FinalRead, value: i64) -> Anomaly {
-    Anomaly {
-        kind: "invented_value".into(),
-        key: Some(key.to_string()),
-        message: format!(
-            "{} has {key} = {value}, which nobody can have written",
-            name(read)
-        ),
-        events: vec![read.index],
-        lines: Vec::new(),
-    }
+    let (reader, events) = (name(read), [read.index]);
+    let message = format!("{reader} has {key} = {value}, which nobody can have written");
+    anomaly("invented_value", Some(key.to_string()), message, &events)
 }
 
 fn name(read: &FinalRead) -> String {
@@ -248,6 +212,8 @@ mod tests {
 
     use crate::validation::tests::events;
     use ordeal_checker::history::EventKind::{Info, Invoke, Ok};
+    use ordeal_checker::verdict::Validity;
+    use serde_json::json;
 
     const KEY: Key = Key(1);
 

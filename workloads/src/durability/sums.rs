@@ -14,12 +14,13 @@ mod unknown;
 
 use super::{Acknowledgement, Acknowledgers, were};
 use crate::check::{Axis, Check, Judge};
+use crate::finding::Conclusion;
 use crate::pairing::{Operation, OperationJudge, Paired, Pairing};
 use crate::window::FREE;
 use explain::TRIES_IN_ALL;
 use ordeal_checker::history::{Event, Time};
-use ordeal_checker::verdict::{Anomaly, Finding, Validity};
-use serde_json::{Value, json};
+use ordeal_checker::verdict::{Anomaly, Finding};
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use unknown::{UnknownChanges, UnknownTotals};
 
@@ -150,38 +151,22 @@ impl OperationJudge for SumDurabilityJudge {
         }
         let (reads, noun) = (self.final_reads.len(), self.check.noun);
         let writes = self.changes.len();
-        let unread = self.unread();
-        let (validity, summary) = match (wrong, writes.min(reads)) {
-            (0, 0) => (
-                Validity::Unknown,
-                format!("no {noun} was changed and then read at the end"),
-            ),
-            (0, _) if unread > 0 => (
-                Validity::Unknown,
-                format!(
-                    "{} changed and not read at the end; no final read has another sum",
-                    were(unread, noun)
-                ),
-            ),
-            (0, _) => (
-                Validity::Valid,
-                format!("every final read of {noun}s has all of {writes} acknowledged changes"),
-            ),
-            (count, _) => (
-                Validity::Invalid,
-                format!("{count} of {reads} final reads of {noun}s have another sum"),
-            ),
+        let doubt = match (writes.min(reads), self.unread()) {
+            (0, _) => Some(format!("no {noun} was changed and then read at the end")),
+            (_, 0) => None,
+            (_, unread) => Some(format!(
+                "{} changed and not read at the end; no final read has another sum",
+                were(unread, noun)
+            )),
         };
-        Finding {
-            check: "lost_writes".into(),
-            validity,
-            summary,
-            anomalies,
-            statistics: BTreeMap::from([
-                ("acknowledged".to_owned(), json!(writes)),
-                ("final_reads".to_owned(), json!(reads)),
-            ]),
-        }
+        let conclusion = Conclusion {
+            check: "lost_writes",
+            invalid: format!("{wrong} of {reads} final reads of {noun}s have another sum"),
+            doubt,
+            valid: format!("every final read of {noun}s has all of {writes} acknowledged changes"),
+            statistics: &[("acknowledged", writes), ("final_reads", reads)],
+        };
+        conclusion.with(anomalies)
     }
 }
 
@@ -235,6 +220,8 @@ mod tests {
     use crate::request::Request;
     use crate::samples::history;
     use crate::{Key, WorkloadName};
+    use ordeal_checker::verdict::Validity;
+    use serde_json::json;
 
     /// What is said of the counter to which these were added, acknowledged or not, and that is read
     /// at the end by two nodes.

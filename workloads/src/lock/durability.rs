@@ -3,11 +3,12 @@
 use super::is_refused;
 use crate::check::{Axis, Effort, Judge, Judgement, Property, Unjudgeable};
 use crate::durability::{Acknowledgement, Acknowledgers, were};
+use crate::finding::{Conclusion, anomaly};
 use crate::pairing::{Operation, Pairing};
 use crate::window::FREE;
 use ordeal_checker::history::{Event, EventKind};
-use ordeal_checker::verdict::{Anomaly, Finding, Validity};
-use serde_json::{Value, json};
+use ordeal_checker::verdict::Anomaly;
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Asks who had a lock at the end, and who had released it.
@@ -61,36 +62,26 @@ impl Judge for LockDurabilityJudge {
     }
 
     fn finish(self: Box<Self>, _: &Effort) -> Judgement {
-        let (lost, released) = (self.lost.len(), self.released);
+        let released = self.released;
         // Nobody asks for those that only show that a node serves.
         let is_worker = |held: &&HeldLock| held.key.parse().is_ok_and(|key: u64| key < FREE);
         let held = self.held.values().filter(is_worker).count();
-        let (validity, summary) = match (lost, released) {
-            (0, 0) => (
-                Validity::Unknown,
-                "no lock was taken and released".to_owned(),
-            ),
-            (0, _) if self.is_settled && held > 0 => (
-                Validity::Unknown,
-                format!(
-                    "{} held at the end, and nobody asked whether it is",
-                    were(held, "lock")
-                ),
-            ),
-            (0, _) => (
-                Validity::Valid,
-                format!("each of {released} locks was its holder's until the release"),
-            ),
-            _ => (Validity::Invalid, self.losses()),
+        let doubt = match released {
+            0 => Some("no lock was taken and released".to_owned()),
+            _ if self.is_settled && held > 0 => Some(format!(
+                "{} held at the end, and nobody asked whether it is",
+                were(held, "lock")
+            )),
+            _ => None,
         };
-        let finding = Finding {
-            check: "lost_locks".into(),
-            validity,
-            summary,
-            anomalies: self.lost,
-            statistics: BTreeMap::from([("released".to_owned(), json!(released))]),
+        let conclusion = Conclusion {
+            check: "lost_locks",
+            invalid: self.losses(),
+            doubt,
+            valid: format!("each of {released} locks was its holder's until the release"),
+            statistics: &[("released", released)],
         };
-        finding.into()
+        conclusion.with(self.lost).into()
     }
 }
 
@@ -120,20 +111,16 @@ impl LockDurabilityJudge {
         ) else {
             return;
         };
-        let key = key_of(invocation);
+        let key = format!("k{}", key_of(invocation));
         let node = completion.node.as_deref().or(invocation.node.as_deref());
-        self.lost.push(Anomaly {
-            kind: LOST_RELEASE.into(),
-            key: Some(format!("k{key}")),
-            message: format!(
-                "the release of the lock k{key} under the name {holder} was {release}, and {} \
-                 released it again at {}: it was held still",
-                node.unwrap_or("a node"),
-                completion.time
-            ),
-            events: vec![release.index, invocation.index],
-            lines: Vec::new(),
-        });
+        let (node, at) = (node.unwrap_or("a node"), completion.time);
+        let message = format!(
+            "the release of the lock {key} under the name {holder} was {release}, and {node} \
+             released it again at {at}: it was held still"
+        );
+        let events = [release.index, invocation.index];
+        let lost = anomaly(LOST_RELEASE, Some(key), message, &events);
+        self.lost.push(lost);
     }
 
     fn record(&mut self, operation: &Operation) {
@@ -183,34 +170,24 @@ impl LockDurabilityJudge {
             }
         }
         if let Some(acknowledgement) = Acknowledgement::of(operation, &mut self.acknowledgers) {
-            let token = token.clone();
-            self.held.insert(
-                holder,
-                HeldLock {
-                    key,
-                    token,
-                    acknowledgement,
-                },
-            );
+            let held = HeldLock {
+                key,
+                token: token.clone(),
+                acknowledgement,
+            };
+            self.held.insert(holder, held);
         }
     }
 
     fn lose(&mut self, held: &HeldLock, why: &str, event: u64) {
-        let HeldLock {
-            key,
-            token,
-            acknowledgement,
-        } = held;
-        self.lost.push(Anomaly {
-            kind: "lost_lock".into(),
-            key: Some(format!("k{key}")),
-            message: format!(
-                "the lock k{key}, with the token {token}, was {acknowledgement} and never \
-                 released, and {why}"
-            ),
-            events: vec![acknowledgement.index, event],
-            lines: Vec::new(),
-        });
+        let (key, token, acknowledgement) = (&held.key, &held.token, &held.acknowledgement);
+        let message = format!(
+            "the lock k{key}, with the token {token}, was {acknowledgement} and never released, \
+             and {why}"
+        );
+        let events = [acknowledgement.index, event];
+        let lost = anomaly("lost_lock", Some(format!("k{key}")), message, &events);
+        self.lost.push(lost);
     }
 }
 
@@ -221,6 +198,8 @@ mod tests {
     use crate::check::Check;
     use crate::request::Request;
     use crate::samples::history;
+    use ordeal_checker::verdict::{Finding, Validity};
+    use serde_json::json;
 
     /// A lock is taken, and perhaps released; what became of it at the end.
     fn judged(released: Option<Option<Value>>, last: [Option<Value>; 2]) -> Finding {

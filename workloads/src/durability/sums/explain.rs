@@ -10,6 +10,7 @@
 //! [row](super::consecutive).
 
 use super::{Change, SumDurabilityJudge, SumIndex, SumRead};
+use crate::finding::anomaly;
 use ordeal_checker::verdict::Anomaly;
 
 /// So many changes at once are tried.
@@ -68,28 +69,19 @@ impl SumDurabilityJudge {
             false => wrong,
         };
         let read = self.in_words(reads, &wrong);
-        let events = reads.iter().map(|read| read.event);
-        let anomaly = |kind: &str, message: String, events: Vec<u64>| Anomaly {
-            kind: kind.into(),
-            key: (wrong.len() == 1).then(|| self.sums[wrong[0]].name.clone()),
-            message,
-            events,
-            lines: Vec::new(),
-        };
+        let events: Vec<u64> = reads.iter().map(|read| read.event).collect();
+        let key = (wrong.len() == 1).then(|| self.sums[wrong[0]].name.clone());
         let found = self.explanations(&over, &wrong, left);
-        if let Some(Explanations {
-            missing,
-            duplicated,
-            are_all: true,
-        }) = &found
-            && let ([lost], []) = (&missing[..], &duplicated[..])
+        if let Some(found) = &found
+            && found.are_all
+            && let ([lost], []) = (&found.missing[..], &found.duplicated[..])
         {
             let lost = lost.iter().map(|place| &self.changes[*place]);
             let lost = lost.map(|change| {
                 let (what, acknowledgement) = (self.what(change), &change.acknowledgement);
                 let message = format!("{what} was {acknowledgement}, and is missing: {read}");
-                let events = [acknowledgement.index].into_iter().chain(events.clone());
-                anomaly("lost_write", message, events.collect())
+                let events = [&[acknowledgement.index], &events[..]].concat();
+                anomaly("lost_write", key.clone(), message, &events)
             });
             return lost.collect();
         }
@@ -97,8 +89,8 @@ impl SumDurabilityJudge {
             Some(found) => self.suspects(&found),
             None => self.missing_row(&over).unwrap_or_default(),
         };
-        let events = events.chain(candidates).collect();
-        vec![anomaly("wrong_sum", read + &words, events)]
+        let events = [events, candidates].concat();
+        vec![anomaly("wrong_sum", key, read + &words, &events)]
     }
 
     /// `the final read of n1 at 6.0 s has 14 in k1, where what was acknowledged makes 17`

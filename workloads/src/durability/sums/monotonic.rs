@@ -6,6 +6,7 @@
 //! ```
 
 use super::{SumDurabilityJudge, SumIndex, SumRead};
+use crate::finding::anomaly;
 use ordeal_checker::verdict::Anomaly;
 use std::collections::BTreeMap;
 
@@ -45,20 +46,15 @@ impl SumDurabilityJudge {
             format!("{holds} in {}, and {held} before", self.sums[*sum].name)
         });
         let node = |read: &SumRead| read.node.clone().unwrap_or("a node".to_owned());
-        Anomaly {
-            kind: "wrong_sum".into(),
-            key: None,
-            message: format!(
-                "the final read of {} at {} has {}, as {} said at {}: no change of unknown outcome \
-                 makes that of it",
-                node(read),
-                read.at,
-                words.collect::<Vec<_>>().join(", and "),
-                node(before),
-                before.at
-            ),
-            events: vec![before.event, read.event],
-            lines: Vec::new(),
-        }
+        let message = format!(
+            "the final read of {} at {} has {}, as {} said at {}: no change of unknown outcome \
+             makes that of it",
+            node(read),
+            read.at,
+            words.collect::<Vec<_>>().join(", and "),
+            node(before),
+            before.at
+        );
+        anomaly("wrong_sum", None, message, &[before.event, read.event])
     }
 }
