@@ -176,7 +176,7 @@ impl Load for BankLoad {
                 seen.collect()
             },
         };
-        vec![Box::new(total), Box::new(sums)]
+        vec![Box::new(total), sums.check()]
     }
 }
 

@@ -40,10 +40,18 @@ pub trait Check: Send + Sync {
     }
 }
 
-/// A check without parameters: its axis, and what makes its judge.
-pub(crate) struct Property(pub(crate) Axis, pub(crate) fn() -> Box<dyn Judge>);
+/// A check made of its axis and of a function that makes its judge.
+pub(crate) struct Property<F = fn() -> Box<dyn Judge>>(pub(crate) Axis, pub(crate) F);
 
-impl Check for Property {
+/// A [`Property`] whose judge has parameters.
+pub(crate) fn property(
+    axis: Axis,
+    begin: impl Fn() -> Box<dyn Judge> + Send + Sync + 'static,
+) -> Box<dyn Check> {
+    Box::new(Property(axis, begin))
+}
+
+impl<F: Fn() -> Box<dyn Judge> + Send + Sync> Check for Property<F> {
     fn axis(&self) -> Axis {
         self.0
     }

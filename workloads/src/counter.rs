@@ -1,11 +1,11 @@
 //! Counters that are added to: every read is the sum of some order, and in the end all of it.
 
+use crate::adapter::normalized;
 use crate::check::Check;
 use crate::durability::sums::SumDurability;
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
 use crate::model_check::ModelCheck;
-use crate::normalization::normalized;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::Request;
@@ -124,7 +124,7 @@ impl Load for CounterLoad {
             },
             reads: |event, seen| vec![(key_of(event), seen.as_i64().unwrap_or(0))],
         };
-        vec![normalized(linearizable, in_order), Box::new(sums)]
+        vec![normalized(linearizable, in_order), sums.check()]
     }
 }
 

@@ -45,6 +45,7 @@ workloads! {
     mod mixed;
 }
 
+mod adapter;
 pub mod catalogue;
 pub mod check;
 mod durability;
@@ -55,7 +56,6 @@ pub mod load;
 pub mod manual;
 pub mod mix;
 mod model_check;
-mod normalization;
 mod observable_write;
 pub mod operation;
 pub mod pairing;

@@ -112,15 +112,15 @@ pub(crate) trait OperationJudge: Send + 'static {
 }
 
 /// Shows a judge each operation when it completes, and the pending ones at the end.
-#[derive(Default)]
-pub(crate) struct Paired<J> {
-    pub(crate) pairing: Pairing,
-    pub(crate) judge: J,
+struct Paired<J> {
+    pairing: Pairing,
+    judge: J,
 }
 
-/// Such a judge that has seen nothing yet.
-pub(crate) fn paired<J: OperationJudge + Default>() -> Box<dyn Judge> {
-    Box::new(Paired::<J>::default())
+/// That judge of operations as a judge of events.
+pub(crate) fn paired(judge: impl OperationJudge) -> Box<dyn Judge> {
+    let pairing = Pairing::default();
+    Box::new(Paired { pairing, judge })
 }
 
 impl<J: OperationJudge> Judge for Paired<J> {

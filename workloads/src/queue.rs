@@ -1,6 +1,6 @@
 //! A queue, in whatever order: all that goes in comes out once it is drained, and nothing else.
 
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable};
+use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable, property};
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
 use crate::model_check::ModelCheck;
@@ -181,9 +181,7 @@ impl Load for QueueLoad {
     }
 
     fn checks(&self) -> Vec<Box<dyn Check>> {
-        let all = [Axis::Consistency, Axis::Durability];
-        all.map(|axis| Box::new(QueueCheck(axis)) as Box<dyn Check>)
-            .into()
+        vec![check(Axis::Consistency), check(Axis::Durability)]
     }
 }
 
@@ -195,25 +193,19 @@ fn elements(held: &mut Value) -> Option<&mut Vec<Value>> {
     held.as_array_mut()
 }
 
-/// What is lost is a matter of durability; what nobody had put in, of consistency.
-struct QueueCheck(Axis);
-
 const LOST: &str = "lost-element";
 
-impl Check for QueueCheck {
-    fn axis(&self) -> Axis {
-        self.0
-    }
-
-    fn begin(&self) -> Box<dyn Judge> {
+/// What is lost is a matter of durability; what nobody had put in, of consistency.
+fn check(axis: Axis) -> Box<dyn Check> {
+    property(axis, move || {
         Box::new(QueueJudge {
-            axis: self.0,
+            axis,
             model: ModelCheck::of(ModelName::TotalQueue).begin(),
             dequeues: 0,
             pairing: Pairing::default(),
             enqueues: BTreeMap::new(),
         })
-    }
+    })
 }
 
 struct QueueJudge {
@@ -335,7 +327,7 @@ mod tests {
         done.push((1, drain, Some(json!([])), "final"));
         let history = history(&done);
         let [invented, lost] = [Axis::Consistency, Axis::Durability].map(|axis| {
-            let judged = QueueCheck(axis).judge(&history, &Effort::default());
+            let judged = check(axis).judge(&history, &Effort::default());
             judged.unwrap().finding
         });
         let anomaly = &lost.anomalies[0];

@@ -1,8 +1,8 @@
 //! Writes that are sent twice, and must happen once: what sessions are for, or idempotency keys.
 
+use crate::adapter::normalized;
 use crate::check::Check;
 use crate::form::RequestForm;
-use crate::normalization::normalized;
 use crate::set::{READ_SET, Set, SetLoad, added, whole};
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::typed_workload::Workload;

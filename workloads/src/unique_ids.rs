@@ -102,7 +102,7 @@ impl Requests for Ids {
 }
 
 /// Is an id that somebody has been given given again to whoever asks later?
-const ID_DURABILITY: Property = Property(Axis::Durability, paired::<IdDurabilityJudge>);
+const ID_DURABILITY: Property = Property(Axis::Durability, || paired(IdDurabilityJudge::default()));
 
 #[derive(Default)]
 struct IdDurabilityJudge {

@@ -1,58 +1,41 @@
 //! Refuses events that are no history of [`Op`] and [`Ret`], before a judge sees them.
 
-use crate::check::{Effort, Judge, Judgement, Unjudgeable};
+use crate::adapter::adapted;
+use crate::check::{Judge, Unjudgeable};
 use crate::operation::{Foreign, Op, Ret};
 use crate::pairing::Pending;
-use ordeal_checker::history::{Event, EventKind, Processes};
+use ordeal_checker::history::{EventKind, Processes};
+use std::borrow::Cow;
 
 /// That judge, shown only well-formed operations whose names `admits` takes.
 pub(crate) fn validated(admits: fn(&str) -> bool, judge: Box<dyn Judge>) -> Box<dyn Judge> {
-    Box::new(Validated {
-        admits,
-        judge,
-        pending: Pending::default(),
-        processes: Processes::default(),
-    })
-}
-
-struct Validated {
-    admits: fn(&str) -> bool,
-    judge: Box<dyn Judge>,
-    pending: Pending<Op>,
-    processes: Processes,
-}
-
-impl Judge for Validated {
-    fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
-        if !(self.admits)(&event.f) {
+    let (mut pending, mut processes) = (Pending::default(), Processes::default());
+    adapted(judge, move |event| {
+        if !admits(&event.f) {
             return Err(Foreign::new(event, "is no operation of this workload").into());
         }
         let (index, process, time) = (event.index, event.process, event.time);
         let malformed = |source| Unjudgeable::Malformed { index, source };
         if event.kind == EventKind::Invoke {
-            self.pending.invoke(process, Op::from_event(event)?);
-            self.processes.invoke(process, time, 0).map_err(malformed)?;
+            pending.invoke(process, Op::from_event(event)?);
+            processes.invoke(process, time, 0).map_err(malformed)?;
         } else {
-            let op = self.pending.complete(event)?;
+            let op = pending.complete(event)?;
             let is_info = event.kind == EventKind::Info;
-            let state = self.processes.complete(process, time, is_info);
+            let state = processes.complete(process, time, is_info);
             state.map_err(malformed)?;
             if event.kind == EventKind::Ok {
                 Ret::from_event(&op, event)?;
             }
         }
-        self.judge.see(line, event)
-    }
-
-    fn finish(self: Box<Self>, effort: &Effort) -> Judgement {
-        self.judge.finish(effort)
-    }
+        Ok(Cow::Borrowed(event))
+    })
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use ordeal_checker::history::{Process, Time};
+    use ordeal_checker::history::{Event, Process, Time};
 
     use serde_json::json;
 

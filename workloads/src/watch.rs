@@ -1,11 +1,11 @@
 //! Whoever watches a register sees every change of it, once and in one order.
 
+use crate::adapter::normalized;
 use crate::check::{Axis, Check, Property};
 use crate::durability::lists::LIST_DURABILITY;
 use crate::finding::{Conclusion, anomaly};
 use crate::form::RequestForm;
 use crate::load::{Load, Requests};
-use crate::normalization::normalized;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::pairing::{Operation, OperationJudge, paired};
@@ -172,7 +172,7 @@ fn as_list(event: &Event) -> Cow<'_, Event> {
 }
 
 /// Do all see the changes in one order, which is that of the writes?
-const CHANGE_ORDER: Property = Property(Axis::Consistency, paired::<WatchJudge>);
+const CHANGE_ORDER: Property = Property(Axis::Consistency, || paired(WatchJudge::default()));
 
 #[derive(Default)]
 struct WatchJudge {

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 /// Looks for acknowledged elements that the final reads have lost.
 pub(crate) const LIST_DURABILITY: Property =
-    Property(Axis::Durability, paired::<ListDurabilityJudge>);
+    Property(Axis::Durability, || paired(ListDurabilityJudge::default()));
 
 /// What was appended to one list, and what its final reads have: of a long run, in few bytes.
 #[derive(Default)]

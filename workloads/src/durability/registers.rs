@@ -32,7 +32,7 @@ use writes::{FinalRead, LostWrite, OvertakenWrites, RegisterWrites};
 
 /// Looks for acknowledged writes that the final reads have lost.
 pub(crate) const REGISTER_DURABILITY: Property = Property(Axis::Durability, || {
-    validated(|_| true, paired::<RegisterDurabilityJudge>())
+    validated(|_| true, paired(RegisterDurabilityJudge::default()))
 });
 
 /// The writes and final reads of every register, as far as the history was seen.

@@ -13,9 +13,9 @@ mod monotonic;
 mod unknown;
 
 use super::{Acknowledgement, Acknowledgers, were};
-use crate::check::{Axis, Check, Judge};
+use crate::check::{Axis, Check, property};
 use crate::finding::Conclusion;
-use crate::pairing::{Operation, OperationJudge, Paired, Pairing};
+use crate::pairing::{Operation, OperationJudge, paired};
 use crate::window::FREE;
 use explain::TRIES_IN_ALL;
 use ordeal_checker::history::{Event, Time};
@@ -37,23 +37,19 @@ pub(crate) struct SumDurability {
     pub(crate) reads: fn(&Event, &Value) -> Vec<(String, i64)>,
 }
 
-impl Check for SumDurability {
-    fn axis(&self) -> Axis {
-        Axis::Durability
-    }
-
-    fn begin(&self) -> Box<dyn Judge> {
-        let judge = SumDurabilityJudge {
-            check: *self,
-            acknowledgers: Acknowledgers::default(),
-            indices: BTreeMap::new(),
-            sums: Vec::new(),
-            changes: Vec::new(),
-            unknown: UnknownTotals::default(),
-            final_reads: Vec::new(),
-        };
-        let pairing = Pairing::default();
-        Box::new(Paired { pairing, judge })
+impl SumDurability {
+    pub(crate) fn check(self) -> Box<dyn Check> {
+        property(Axis::Durability, move || {
+            paired(SumDurabilityJudge {
+                check: self,
+                acknowledgers: Acknowledgers::default(),
+                indices: BTreeMap::new(),
+                sums: Vec::new(),
+                changes: Vec::new(),
+                unknown: UnknownTotals::default(),
+                final_reads: Vec::new(),
+            })
+        })
     }
 }
 

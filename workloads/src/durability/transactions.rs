@@ -9,8 +9,9 @@ use crate::request::steps_in;
 use ordeal_checker::verdict::Finding;
 
 /// Looks for acknowledged writes of transactions that the final reads have lost.
-pub(crate) const TXN_REGISTER_DURABILITY: Property =
-    Property(Axis::Durability, paired::<TxnRegisterDurabilityJudge>);
+pub(crate) const TXN_REGISTER_DURABILITY: Property = Property(Axis::Durability, || {
+    paired(TxnRegisterDurabilityJudge::default())
+});
 
 #[derive(Default)]
 struct TxnRegisterDurabilityJudge {

@@ -1,35 +1,24 @@
 //! Is there one order of all operations that respects time and that each register could have?
 
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Property, Unjudgeable};
+use crate::adapter::adapted;
+use crate::check::{Axis, Check, Property};
 use crate::model_check::ModelCheck;
 use crate::operation::{Foreign, Key, Op, Ret};
-use ordeal_checker::history::{Event, EventKind};
+use ordeal_checker::history::EventKind;
 use ordeal_checker::judge::ModelName;
 use ordeal_checker::model::{Keyed, RegisterOp, RegisterRet};
+use std::borrow::Cow;
 
 /// Linearizability, register by register.
 pub(crate) const LINEARIZABLE: Property = Property(Axis::Consistency, || {
-    let judge = ModelCheck::of(ModelName::Register).begin();
-    Box::new(LinearizabilityJudge { judge })
-});
-
-struct LinearizabilityJudge {
-    judge: Box<dyn Judge>,
-}
-
-impl Judge for LinearizabilityJudge {
-    fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
+    adapted(ModelCheck::of(ModelName::Register).begin(), |event| {
         if event.kind == EventKind::Invoke {
             let op = register_op(&Op::from_event(event)?);
             op.ok_or_else(|| Foreign::new(event, "is no operation of this workload"))?;
         }
-        self.judge.see(line, event)
-    }
-
-    fn finish(self: Box<Self>, effort: &Effort) -> Judgement {
-        self.judge.finish(effort)
-    }
-}
+        Ok(Cow::Borrowed(event))
+    })
+});
 
 pub(super) fn register_op(op: &Op) -> Option<Keyed<Key, RegisterOp>> {
     Some(match op {
@@ -58,6 +47,7 @@ pub(super) fn register_ret(ret: &Ret) -> Option<RegisterRet> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::check::{Effort, Judgement};
     use crate::validation::tests::events;
     use ordeal_checker::history::EventKind::{Invoke, Ok};
     use ordeal_checker::verdict::Validity;

@@ -3,7 +3,7 @@
 use crate::check::{Axis, Judge, Property};
 use crate::durability::{Acknowledgers, attempt};
 use crate::operation::Op;
-use crate::pairing::{Operation, OperationJudge, Paired, Pairing};
+use crate::pairing::{Operation, OperationJudge, paired};
 use crate::validation::validated;
 use ordeal_checker::anomaly::lost_write::{self, Add, SetRead};
 use ordeal_checker::verdict::{Finding, Validity};
@@ -65,9 +65,7 @@ fn judge(select: fn(Finding) -> Finding) -> Box<dyn Judge> {
         acknowledgers: Acknowledgers::default(),
         select,
     };
-    let pairing = Pairing::default();
-    let admits = |f: &str| matches!(f, "add" | "read-set");
-    validated(admits, Box::new(Paired { pairing, judge }))
+    validated(|f| matches!(f, "add" | "read-set"), paired(judge))
 }
 
 impl OperationJudge for SetJudge {
