@@ -1,7 +1,7 @@
 //! Several workloads at once, each on objects of its own: one run asks more than one question.
 
 use crate::catalogue::WorkloadName;
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable, Watch};
+use crate::check::{Check, Effort, Judge, Judgement, Unjudgeable, Watch, property};
 use crate::load::{Load, Requests};
 use crate::mix::Mix;
 use crate::operation::{Foreign, Key};
@@ -180,14 +180,11 @@ impl MixedLoad {
         Some((&*self.loads[place], self.parts[place].name.as_str()))
     }
 
-    fn filter<S>(&self, place: usize, inner: S) -> PartFilter<S> {
+    fn filter(&self, place: usize) -> PartFilter {
         PartFilter {
-            tracker: PartTracker {
-                parts: self.parts.clone(),
-                pending: Pending::default(),
-            },
+            parts: self.parts.clone(),
             place,
-            inner,
+            pending: Pending::default(),
         }
     }
 }
@@ -241,14 +238,15 @@ impl Load for MixedLoad {
     fn watch(&self) -> Option<Box<dyn Watch>> {
         let mut loads = self.loads.iter().enumerate();
         let (place, watch) = loads.find_map(|(place, load)| Some((place, load.watch()?)))?;
-        Some(Box::new(self.filter(place, watch)))
+        let filter = self.filter(place);
+        Some(Box::new(PartWatch { filter, watch }))
     }
 
     fn checks(&self) -> Vec<Box<dyn Check>> {
         let loads = self.loads.iter().enumerate();
         let checks = loads.flat_map(|(place, load)| {
             let checks = load.checks().into_iter();
-            checks.map(move |check| Box::new(self.filter(place, check)) as Box<dyn Check>)
+            checks.map(move |check| part_check(self.filter(place), check))
         });
         checks.collect()
     }
@@ -312,53 +310,47 @@ impl Requests for MixedRequests {
     }
 }
 
-/// Tells which part each event belongs to: a completion, to that of its invocation.
+/// Picks the events of one part: a completion belongs to the part of its invocation.
 #[derive(Clone)]
-struct PartTracker {
+struct PartFilter {
     parts: Arc<[MixPart]>,
+    /// That of the part among all.
+    place: usize,
     pending: Pending<usize>,
 }
 
-impl PartTracker {
-    fn see(&mut self, event: &Event) -> Result<usize, Unjudgeable> {
+impl PartFilter {
+    /// Whether the next event is one of its part.
+    fn admits(&mut self, event: &Event) -> Result<bool, Unjudgeable> {
         let foreign = || {
             let why = "is no operation of this mix, or on a key of another workload: where two \
                        have requests of one name, each has keys of its own";
             Foreign::new(event, why)
         };
         if event.kind != EventKind::Invoke {
-            return Ok(self.pending.complete(event)?);
+            return Ok(self.pending.complete(event)? == self.place);
         }
         let place = part_asked(&self.parts, event).ok_or_else(foreign)?;
         self.pending.invoke(event.process, place);
-        Ok(place)
+        Ok(place == self.place)
+    }
+
+    /// These words, after the name of the part.
+    fn named(&self, words: &str) -> String {
+        format!("{}: {words}", self.parts[self.place].name)
     }
 }
 
-/// A check, judge or watch that is shown the events of one part alone.
-struct PartFilter<S> {
-    tracker: PartTracker,
-    /// That of the part among all.
-    place: usize,
-    inner: S,
-}
-
-impl Check for PartFilter<Box<dyn Check>> {
-    fn axis(&self) -> Axis {
-        self.inner.axis()
-    }
-
-    fn begin(&self) -> Box<dyn Judge> {
+/// That check, shown the events of one part alone.
+fn part_check(filter: PartFilter, check: Box<dyn Check>) -> Box<dyn Check> {
+    property(check.axis(), move || {
         Box::new(PartJudge {
-            filter: PartFilter {
-                tracker: self.tracker.clone(),
-                place: self.place,
-                inner: self.inner.begin(),
-            },
+            filter: filter.clone(),
+            judge: check.begin(),
             of_part: RequestCount::default(),
             of_all: RequestCount::default(),
         })
-    }
+    })
 }
 
 /// Fewer requests than this of a part that is not the first may all have been of one kind.
@@ -368,7 +360,8 @@ const REQUESTS_MIN: u64 = 20;
 const LUCKLESS_MAX: u64 = 10;
 
 struct PartJudge {
-    filter: PartFilter<Box<dyn Judge>>,
+    filter: PartFilter,
+    judge: Box<dyn Judge>,
     of_part: RequestCount,
     of_all: RequestCount,
 }
@@ -392,9 +385,7 @@ impl RequestCount {
 impl PartJudge {
     /// Whether so little was asked for that nothing may have come of it by chance.
     fn is_hardly_asked(&self) -> bool {
-        let Self {
-            of_part, of_all, ..
-        } = self;
+        let (of_part, of_all) = (&self.of_part, &self.of_all);
         let is_chance = of_part.invoked * of_all.ok <= LUCKLESS_MAX * of_all.invoked;
         of_part.invoked < REQUESTS_MIN && (of_part.ok > 0 || is_chance)
     }
@@ -403,49 +394,46 @@ impl PartJudge {
 impl Judge for PartJudge {
     fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
         self.of_all.see(event);
-        if self.filter.tracker.see(event)? != self.filter.place {
+        if !self.filter.admits(event)? {
             return Ok(());
         }
         self.of_part.see(event);
-        self.filter.inner.see(line, event)
+        self.judge.see(line, event)
     }
 
     fn finish(self: Box<Self>, effort: &Effort) -> Judgement {
         let is_hardly_asked = self.is_hardly_asked();
-        let PartFilter {
-            tracker,
-            place,
-            inner,
-        } = self.filter;
-        let name = tracker.parts[place].name;
-        let mut judgement = inner.finish(effort);
+        let mut judgement = self.judge.finish(effort);
         let finding = &mut judgement.finding;
-        finding.summary = format!("{name}: {}", finding.summary);
         // What was hardly asked for leaves the verdict to the others.
-        if finding.validity == Validity::Unknown && is_hardly_asked && place > 0 {
+        if finding.validity == Validity::Unknown && is_hardly_asked && self.filter.place > 0 {
             finding.validity = Validity::Valid;
-            finding.summary = format!("{name}: too few requests to tell");
+            finding.summary = "too few requests to tell".to_owned();
         }
+        finding.summary = self.filter.named(&finding.summary);
         judgement
     }
 }
 
-impl Watch for PartFilter<Box<dyn Watch>> {
+struct PartWatch {
+    filter: PartFilter,
+    watch: Box<dyn Watch>,
+}
+
+impl Watch for PartWatch {
     fn see(&mut self, event: &Event) -> Result<Option<String>, Unjudgeable> {
-        match self.tracker.see(event)? == self.place {
-            true => {
-                let name = self.tracker.parts[self.place].name;
-                let seen = self.inner.see(event)?;
-                Ok(seen.map(|words| format!("{name}: {words}")))
-            }
-            false => Ok(None),
+        if !self.filter.admits(event)? {
+            return Ok(None);
         }
+        let violation = self.watch.see(event)?;
+        Ok(violation.map(|words| self.filter.named(&words)))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::check::Axis;
     use crate::samples::history;
 
     /// What is said of the locks beside registers that are served, where each of so many requests
