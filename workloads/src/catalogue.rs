@@ -8,7 +8,6 @@ use crate::load::Load;
 use crate::operation::{Key, Kind};
 use crate::request::{Request, misspelt, steps_in};
 use crate::spec::{Share, WorkloadSpec};
-use crate::typed_workload::Name;
 use crate::window::Windows;
 use ordeal_checker::history::Event;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -218,15 +217,6 @@ impl WorkloadName {
     /// Its place in the list.
     pub(crate) fn place(self) -> u64 {
         self.0 as u64
-    }
-}
-
-impl From<Name> for WorkloadName {
-    fn from(name: Name) -> Self {
-        match name {
-            Name::Register => WorkloadName::REGISTER,
-            Name::Set => WorkloadName::SET,
-        }
     }
 }
 

@@ -5,7 +5,7 @@
 //! *expect what you saw last*, and the worker fills that in: the stream of intents depends on the
 //! seed alone, the operations on the seed and on what the target answered.
 
-use crate::operation::{Key, Kind, Op, Ret};
+use crate::operation::{Key, Op, Ret};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -27,14 +27,6 @@ pub enum Intent {
 }
 
 impl Intent {
-    /// What the operation will do to its object.
-    pub fn kind(&self) -> Kind {
-        match self {
-            Intent::Op(op) => op.kind(),
-            Intent::CasSeen { .. } => Kind::Write,
-        }
-    }
-
     /// The operation, given what this worker has seen.
     pub fn with(self, seen: &LastValues) -> Op {
         match self {

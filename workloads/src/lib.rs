@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_register_is_read_and_written_all_the_while_and_a_set_is_read_in_the_end_only() {
-        let kinds = |name| workload(name, 10).kinds();
+        let kinds = |name: Name| WorkloadName::from(name).load(10).kinds();
         assert_eq!(kinds(Name::Register), [Kind::Read, Kind::Write].into());
         assert_eq!(kinds(Name::Set), [Kind::Write].into());
     }

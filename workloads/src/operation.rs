@@ -117,11 +117,6 @@ impl Op {
         self.kind() == Kind::Read
     }
 
-    /// True where its answer grows with all that was ever written, and so does the time it takes.
-    pub fn is_whole_read(&self) -> bool {
-        matches!(self, Op::ReadSet)
-    }
-
     /// Its argument in a history.
     pub fn argument(&self) -> Value {
         match self {

@@ -88,8 +88,11 @@ impl Load for RegisterLoad {
         Intents::of(intents(self.0, seed, worker), self.0.longest)
     }
 
+    /// Reads of the keys that the others are at; of four, one is of a key that they left long ago,
+    /// which must still hold what it held then.
     fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
-        Some(Intents::of(read_intents(self.0, seed, worker), 0))
+        let mut window = self.0.begin(seed, "register reads", worker);
+        Some(Box::new(move || read(window.advance().any_key())))
     }
 
     fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
@@ -186,9 +189,10 @@ impl Register {
     /// As many keys as keep their histories short: two workers share one, and five are in use at
     /// the least.
     pub fn for_workers(workers: u32) -> Self {
+        let windows = Windows::for_workers(workers);
         Register {
-            keys: u64::from(workers / 2).max(5),
-            operations_per_window: 40,
+            keys: windows.keys,
+            operations_per_window: windows.length,
         }
     }
 
@@ -212,10 +216,6 @@ impl Workload for Register {
 
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         intents(self.windows(), seed, worker)
-    }
-
-    fn reader(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
-        Some(read_intents(self.windows(), seed, worker))
     }
 
     /// Every key that was used, so that the end of each history is looked at too.
@@ -250,16 +250,6 @@ fn intents(windows: Windows, seed: u64, worker: u32) -> Box<dyn Generator> {
             }),
             _ => Intent::CasSeen { key, new: values() },
         }
-    }))
-}
-
-/// Reads of the keys that the others are at; of four, one is of a key that they left long ago,
-/// which must still hold what it held then.
-fn read_intents(windows: Windows, seed: u64, worker: u32) -> Box<dyn Generator> {
-    let mut window = windows.begin(seed, "register reads", worker);
-    Box::new(repeat_with(move || {
-        let key = window.advance().any_key();
-        Intent::Op(Op::Read { key })
     }))
 }
 
@@ -300,10 +290,11 @@ mod tests {
 
     #[test]
     fn a_reader_reads_what_others_are_at_and_what_they_have_left() {
-        let mut reader = Register::for_workers(10).reader(1, 12).unwrap();
+        let load = RegisterLoad(Register::for_workers(10).windows());
+        let mut reader = load.reads(1, 12).unwrap();
         let mut old = 0;
         for place in 0..400_u64 {
-            let Intent::Op(Op::Read { key }) = reader.next_intent() else {
+            let Some(Op::Read { key }) = reader.next_request().op() else {
                 panic!("a reader only reads")
             };
             let first = place / 40 * 5;

@@ -1,15 +1,13 @@
 //! Workloads in the words of [`Op`]: registers and a set alone.
 
+use crate::catalogue::WorkloadName;
 use crate::check::{Check, Watch};
 use crate::intent::Generator;
-use crate::operation::{Key, Kind, Op};
+use crate::operation::{Key, Op};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
-
-/// So many operations of a stream have every kind among them.
-const FIRST: usize = 100;
 
 /// What clients do, and what must then hold.
 pub trait Workload: Send + Sync {
@@ -18,20 +16,6 @@ pub trait Workload: Send + Sync {
 
     /// The endless stream of operations of one worker: the same for the same seed and worker.
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator>;
-
-    /// The stream of a worker that only reads, beside others that write; `None` where nothing is
-    /// read before the end.
-    fn reader(&self, _seed: u64, _worker: u32) -> Option<Box<dyn Generator>> {
-        None
-    }
-
-    /// The kinds of operations that clients ask for all the while: a run without a success of each
-    /// shows little. Told from the beginning of a stream, unless the workload says otherwise.
-    fn kinds(&self) -> BTreeSet<Kind> {
-        let mut stream = self.generator(0, 0);
-        let first = std::iter::repeat_with(|| stream.next_intent().kind());
-        first.take(FIRST).collect()
-    }
 
     /// What to read once the cluster has recovered, of every node.
     ///
@@ -66,19 +50,20 @@ impl Name {
 
     /// The name on the command line and in a plan.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Name::Register => "register",
-            Name::Set => "set",
-        }
+        WorkloadName::from(self).as_str()
     }
 
     /// What it does and what it finds, in one line.
     pub fn summary(self) -> &'static str {
-        match self {
-            Name::Register => {
-                "reads, unique writes and compare-and-set on independent keys; linearizable?"
-            }
-            Name::Set => "unique elements are added, every node is read at the end; any lost?",
+        WorkloadName::from(self).spec().summary
+    }
+}
+
+impl From<Name> for WorkloadName {
+    fn from(name: Name) -> Self {
+        match name {
+            Name::Register => WorkloadName::REGISTER,
+            Name::Set => WorkloadName::SET,
         }
     }
 }
