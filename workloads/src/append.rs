@@ -3,18 +3,15 @@
 
 use crate::check::Check;
 use crate::durability::lists::LIST_DURABILITY;
-use crate::load::{Load, Requests};
 use crate::model_check::ModelCheck;
-use crate::observable_write::{self, ObservableWrite};
+use crate::observable_write;
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
-use crate::steps::{self, last_reads, line};
-use crate::window::{FREE, Windows};
-use crate::worker::{PROBER, unique};
+use crate::steps::{self, TransactionLoad, line};
+use crate::window::FREE;
 use ordeal_checker::judge::ModelName;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 
 pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "append",
@@ -50,63 +47,38 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
             ]
         },
     },
-    begin: |windows| Box::new(AppendLoad(windows)),
+    begin: |windows| {
+        Box::new(TransactionLoad {
+            windows,
+            write: "append",
+            probed: Key(FREE + 10),
+            shows: |list, element| match list {
+                Value::Null => Some(false),
+                list => observable_write::has(list, element),
+            },
+            examples,
+            checks,
+        })
+    },
 };
 
-struct AppendLoad(Windows);
+fn examples() -> Vec<(Request, Value)> {
+    let key = Key(FREE + 11);
+    let two = vec![json!(["append", key, 6]), read(key)];
+    let seen = |list: Value| json!(["r", key, list]);
+    vec![
+        (transaction([read(key)]), json!([seen(json!(null))])),
+        (transaction(two.clone()), json!([two[0], seen(json!([6]))])),
+        (
+            transaction(two.clone()),
+            json!([two[0], seen(json!([6, 6]))]),
+        ),
+    ]
+}
 
-impl Load for AppendLoad {
-    fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
-        steps::requests("append", self.0, seed, worker)
-    }
-
-    fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
-        Some(steps::reads(self.0, seed, worker))
-    }
-
-    fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
-        last_reads(used)
-    }
-
-    fn probes(&self, count: u64) -> [Request; 2] {
-        let key = Key(FREE + 10);
-        let append = json!(["append", key, unique(PROBER, count)]);
-        [transaction([append]), transaction([read(key)])]
-    }
-
-    fn examples(&self) -> Vec<(Request, Value)> {
-        let key = Key(FREE + 11);
-        let two = vec![json!(["append", key, 6]), read(key)];
-        let seen = |list: Value| json!(["r", key, list]);
-        vec![
-            (transaction([read(key)]), json!([seen(json!(null))])),
-            (transaction(two.clone()), json!([two[0], seen(json!([6]))])),
-            (
-                transaction(two.clone()),
-                json!([two[0], seen(json!([6, 6]))]),
-            ),
-        ]
-    }
-
-    fn observable_writes(&self, count: u64) -> Vec<ObservableWrite> {
-        let (key, value) = (observable_write::key(count), observable_write::value(count));
-        let append = transaction([json!(["append", key, value])]);
-        let has_it = move |_: &[Value], seen: &Value| match &seen[0][2] {
-            Value::Null => Some(false),
-            list => observable_write::has(list, value),
-        };
-        let seen = transaction([read(key)]);
-        vec![ObservableWrite::new([], append, seen, has_it)]
-    }
-
-    fn serve(&self, held: &mut Value, request: &Request) -> Option<Value> {
-        steps::serve(held, request)
-    }
-
-    fn checks(&self) -> Vec<Box<dyn Check>> {
-        vec![
-            Box::new(ModelCheck::of(ModelName::ListAppend)),
-            Box::new(LIST_DURABILITY),
-        ]
-    }
+fn checks() -> Vec<Box<dyn Check>> {
+    vec![
+        Box::new(ModelCheck::of(ModelName::ListAppend)),
+        Box::new(LIST_DURABILITY),
+    ]
 }

@@ -1,12 +1,14 @@
 //! Transactions of a few steps, each on another object, of which about half change it.
 
+use crate::check::Check;
 use crate::form::RequestForm;
-use crate::load::Requests;
+use crate::load::{Load, Requests};
+use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
 use crate::samples::SampleOperation;
 use crate::window::Windows;
-use crate::worker::unique_values;
+use crate::worker::{PROBER, unique, unique_values};
 use rand::RngExt;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -16,33 +18,77 @@ const STEPS_MAX: usize = 4;
 /// So many objects are read at once in the end.
 const READ_AT_ONCE: usize = 10;
 
-/// One worker's transactions; `write` is the step that changes an object: `append` or `w`.
-pub(crate) fn requests(
-    write: &'static str,
-    windows: Windows,
-    seed: u64,
-    worker: u32,
-) -> Box<dyn Requests> {
-    let (mut window, mut values) = (windows.begin(seed, write, worker), unique_values(worker));
-    Box::new(move || {
-        let count = window.advance().rng.random_range(1..=STEPS_MAX);
-        let keys: BTreeSet<Key> = (0..count).map(|_| window.key()).collect();
-        let step = |key| match window.rng.random_ratio(1, 2) {
-            true => read(key),
-            false => json!([write, key, values()]),
-        };
-        transaction(keys.into_iter().map(step))
-    })
+/// A workload of such transactions: `append` and `txn` differ only in this.
+pub(crate) struct TransactionLoad {
+    pub(crate) windows: Windows,
+    /// The step that changes an object: `append` or `w`.
+    pub(crate) write: &'static str,
+    /// The object with which the harness looks whether a node serves.
+    pub(crate) probed: Key,
+    /// Whether the result of a read shows a written value; nothing where it does not tell.
+    pub(crate) shows: fn(&Value, i64) -> Option<bool>,
+    pub(crate) examples: fn() -> Vec<(Request, Value)>,
+    pub(crate) checks: fn() -> Vec<Box<dyn Check>>,
 }
 
-/// Transactions that only read, also what was left long ago.
-pub(crate) fn reads(windows: Windows, seed: u64, worker: u32) -> Box<dyn Requests> {
-    let mut window = windows.begin(seed, "transactions that read", worker);
-    Box::new(move || {
-        let count = window.advance().rng.random_range(1..STEPS_MAX);
-        let keys: BTreeSet<Key> = (0..count).map(|_| window.any_key()).collect();
-        transaction(keys.into_iter().map(read))
-    })
+impl TransactionLoad {
+    /// A transaction that writes the value, and one that reads its object.
+    fn write_and_read(&self, key: Key, value: i64) -> [Request; 2] {
+        [json!([self.write, key, value]), read(key)].map(|step| transaction([step]))
+    }
+}
+
+impl Load for TransactionLoad {
+    fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
+        let (write, mut values) = (self.write, unique_values(worker));
+        let mut window = self.windows.begin(seed, write, worker);
+        Box::new(move || {
+            let count = window.advance().rng.random_range(1..=STEPS_MAX);
+            let keys: BTreeSet<Key> = (0..count).map(|_| window.key()).collect();
+            let step = |key| match window.rng.random_ratio(1, 2) {
+                true => read(key),
+                false => json!([write, key, values()]),
+            };
+            transaction(keys.into_iter().map(step))
+        })
+    }
+
+    /// Transactions that only read, also what was left long ago.
+    fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
+        let mut window = self.windows.begin(seed, "transactions that read", worker);
+        Some(Box::new(move || {
+            let count = window.advance().rng.random_range(1..STEPS_MAX);
+            let keys: BTreeSet<Key> = (0..count).map(|_| window.any_key()).collect();
+            transaction(keys.into_iter().map(read))
+        }))
+    }
+
+    fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
+        last_reads(used)
+    }
+
+    fn probes(&self, count: u64) -> [Request; 2] {
+        self.write_and_read(self.probed, unique(PROBER, count))
+    }
+
+    fn examples(&self) -> Vec<(Request, Value)> {
+        (self.examples)()
+    }
+
+    fn observable_writes(&self, count: u64) -> Vec<ObservableWrite> {
+        let (value, shows) = (observable_write::value(count), self.shows);
+        let [write, read] = self.write_and_read(observable_write::key(count), value);
+        let is_there = move |_: &[Value], steps: &Value| shows(&steps[0][2], value);
+        vec![ObservableWrite::new([], write, read, is_there)]
+    }
+
+    fn serve(&self, held: &mut Value, request: &Request) -> Option<Value> {
+        serve(held, request)
+    }
+
+    fn checks(&self) -> Vec<Box<dyn Check>> {
+        (self.checks)()
+    }
 }
 
 /// What transactions do to the objects that a system holds: all of their steps at once.

@@ -4,18 +4,14 @@
 use crate::check::Check;
 use crate::durability::transactions::TXN_REGISTER_DURABILITY;
 use crate::form::RequestForm;
-use crate::load::{Load, Requests};
 use crate::model_check::ModelCheck;
-use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
-use crate::steps::{self, last_reads, line};
-use crate::window::{FREE, Windows};
-use crate::worker::{PROBER, unique};
+use crate::steps::{self, TransactionLoad, line};
+use crate::window::FREE;
 use ordeal_checker::judge::ModelName;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 
 pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "txn",
@@ -44,7 +40,16 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
             ]
         },
     },
-    begin: |windows| Box::new(TxnLoad(windows)),
+    begin: |windows| {
+        Box::new(TransactionLoad {
+            windows,
+            write: "w",
+            probed: Key(FREE + 20),
+            shows: |held, value| Some(*held == value),
+            examples,
+            checks,
+        })
+    },
 };
 
 pub(crate) const FORM: RequestForm = steps::form(
@@ -52,57 +57,23 @@ pub(crate) const FORM: RequestForm = steps::form(
     "the same with registers: `[[\"w\",3,17],[\"r\",4,9]]`",
 );
 
-struct TxnLoad(Windows);
+fn examples() -> Vec<(Request, Value)> {
+    let (one, other) = (Key(FREE + 21), Key(FREE + 22));
+    let both = vec![json!(["w", one, 6]), json!(["w", other, 7])];
+    let seen = json!([["r", one, 6], ["r", other, 7]]);
+    vec![
+        (transaction([read(one)]), json!([["r", one, null]])),
+        (transaction(both.clone()), json!(both)),
+        (transaction([read(one), read(other)]), seen),
+    ]
+}
 
-impl Load for TxnLoad {
-    fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
-        steps::requests("w", self.0, seed, worker)
-    }
-
-    fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
-        Some(steps::reads(self.0, seed, worker))
-    }
-
-    fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
-        last_reads(used)
-    }
-
-    fn probes(&self, count: u64) -> [Request; 2] {
-        let key = Key(FREE + 20);
-        let write = json!(["w", key, unique(PROBER, count)]);
-        [transaction([write]), transaction([read(key)])]
-    }
-
-    fn examples(&self) -> Vec<(Request, Value)> {
-        let (one, other) = (Key(FREE + 21), Key(FREE + 22));
-        let both = vec![json!(["w", one, 6]), json!(["w", other, 7])];
-        let seen = json!([["r", one, 6], ["r", other, 7]]);
-        vec![
-            (transaction([read(one)]), json!([["r", one, null]])),
-            (transaction(both.clone()), json!(both)),
-            (transaction([read(one), read(other)]), seen),
-        ]
-    }
-
-    fn observable_writes(&self, count: u64) -> Vec<ObservableWrite> {
-        let (key, value) = (observable_write::key(count), observable_write::value(count));
-        let write = transaction([json!(["w", key, value])]);
-        let is_it = move |_: &[Value], seen: &Value| Some(seen[0][2] == value);
-        let seen = transaction([read(key)]);
-        vec![ObservableWrite::new([], write, seen, is_it)]
-    }
-
-    fn serve(&self, held: &mut Value, request: &Request) -> Option<Value> {
-        steps::serve(held, request)
-    }
-
-    fn checks(&self) -> Vec<Box<dyn Check>> {
-        vec![
-            Box::new(ModelCheck {
-                initial: "nil",
-                ..ModelCheck::of(ModelName::RwRegister)
-            }),
-            Box::new(TXN_REGISTER_DURABILITY),
-        ]
-    }
+fn checks() -> Vec<Box<dyn Check>> {
+    vec![
+        Box::new(ModelCheck {
+            initial: "nil",
+            ..ModelCheck::of(ModelName::RwRegister)
+        }),
+        Box::new(TXN_REGISTER_DURABILITY),
+    ]
 }
