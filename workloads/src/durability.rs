@@ -7,7 +7,7 @@ pub(crate) mod sums;
 pub(crate) mod transactions;
 
 use crate::pairing::Operation;
-use ordeal_checker::anomaly::lost_write::{Add, AddOutcome};
+use ordeal_checker::anomaly::lost_write::{Add, AddOutcome, SetRead};
 use ordeal_checker::history::{Process, Time};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -92,6 +92,20 @@ pub(crate) fn attempt(element: i64, operation: &Operation, known: &mut Acknowled
         invoked: operation.invocation.time,
         outcome,
         event: operation.invocation.index,
+    }
+}
+
+/// That operation as a read of a set or a list, without what it has seen.
+pub(crate) fn attempted_read(operation: &Operation) -> SetRead {
+    let invocation = &operation.invocation;
+    SetRead {
+        node: invocation.node.as_deref().map(Arc::from),
+        process: invocation.process,
+        invoked: invocation.time,
+        returned: operation.completion.as_ref().map(|event| event.time),
+        elements: None,
+        is_final: operation.is_final(),
+        event: invocation.index,
     }
 }
 

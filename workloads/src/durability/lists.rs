@@ -1,7 +1,7 @@
 //! Lists that transactions append to: an element that was acknowledged, and is not in a final read
 //! of its list, is lost.
 
-use super::{Acknowledgers, attempt, were};
+use super::{Acknowledgers, attempt, attempted_read, were};
 use crate::check::{Axis, Property};
 use crate::finding::Conclusion;
 use crate::operation::Key;
@@ -9,7 +9,6 @@ use crate::pairing::{Operation, OperationJudge, paired};
 use crate::request::steps_in;
 use crate::window::FREE;
 use ordeal_checker::anomaly::lost_write::{self, Add, AddOutcome, SetRead};
-use ordeal_checker::history::{Process, Time};
 use ordeal_checker::verdict::{Anomaly, Finding};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -23,17 +22,8 @@ pub(crate) const LIST_DURABILITY: Property =
 #[derive(Default)]
 struct List {
     appends: Vec<Add>,
-    reads: Vec<ListRead>,
-}
-
-/// A read that ends a run. What several have seen alike is there once.
-struct ListRead {
-    node: Option<Arc<str>>,
-    process: Process,
-    invoked: Time,
-    returned: Time,
-    event: u64,
-    elements: Arc<[i64]>,
+    /// Each with its elements beside it, so that reads that have seen the same can share them.
+    reads: Vec<(SetRead, Arc<[i64]>)>,
 }
 
 #[derive(Default)]
@@ -66,19 +56,12 @@ impl OperationJudge for ListDurabilityJudge {
             };
             let elements = elements.iter().filter_map(Value::as_i64);
             let list = self.lists.entry(key).or_default();
-            let last = list.reads.last().map(|read| &read.elements);
+            let last = list.reads.last().map(|(_, elements)| elements);
             let elements = match last.filter(|last| last.iter().copied().eq(elements.clone())) {
                 Some(same) => same.clone(),
                 None => elements.collect(),
             };
-            list.reads.push(ListRead {
-                node: invocation.node.as_deref().map(Arc::from),
-                process: invocation.process,
-                invoked: invocation.time,
-                returned: completion.time,
-                event: invocation.index,
-                elements,
-            });
+            list.reads.push((attempted_read(operation), elements));
         }
     }
 
@@ -122,25 +105,13 @@ impl OperationJudge for ListDurabilityJudge {
 
 impl List {
     fn lost(&self) -> impl Iterator<Item = Anomaly> {
-        let reads: Vec<SetRead> = self.reads.iter().map(SetRead::from).collect();
-        let anomalies = lost_write::check(&self.appends, &reads)
-            .anomalies
-            .into_iter();
+        let reads = self.reads.iter().map(|(read, elements)| SetRead {
+            elements: Some(elements.to_vec()),
+            ..read.clone()
+        });
+        let finding = lost_write::check(&self.appends, &Vec::from_iter(reads));
+        let anomalies = finding.anomalies.into_iter();
         anomalies.filter(|one| one.kind == "lost_write")
-    }
-}
-
-impl From<&ListRead> for SetRead {
-    fn from(read: &ListRead) -> Self {
-        SetRead {
-            node: read.node.clone(),
-            process: read.process,
-            invoked: read.invoked,
-            returned: Some(read.returned),
-            elements: Some(read.elements.to_vec()),
-            is_final: true,
-            event: read.event,
-        }
     }
 }
 

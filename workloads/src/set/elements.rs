@@ -1,7 +1,7 @@
 //! The two questions about a set: is anything lost, and is anything in it that cannot be?
 
 use crate::check::{Axis, Judge, Property};
-use crate::durability::{Acknowledgers, attempt};
+use crate::durability::{Acknowledgers, attempt, attempted_read};
 use crate::operation::Op;
 use crate::pairing::{Operation, OperationJudge, paired};
 use crate::validation::validated;
@@ -77,13 +77,8 @@ impl OperationJudge for SetJudge {
         }
         let success = operation.success();
         self.reads.push(SetRead {
-            node: invocation.node.as_deref().map(Into::into),
-            process: invocation.process,
-            invoked: invocation.time,
-            returned: operation.completion.as_ref().map(|event| event.time),
             elements: success.and_then(|event| Vec::deserialize(&event.value).ok()),
-            is_final: operation.is_final(),
-            event: invocation.index,
+            ..attempted_read(operation)
         });
     }
 
