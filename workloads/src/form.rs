@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// A request that a workload makes.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy)]
 pub(crate) struct RequestForm {
     /// Its name in a history.
     pub(crate) f: &'static str,
@@ -34,12 +34,6 @@ pub(crate) struct ResultRule {
     pub(crate) is_met: fn(&Request, &Value) -> bool,
     /// The same in words.
     pub(crate) words: &'static str,
-}
-
-impl PartialEq for ResultRule {
-    fn eq(&self, other: &Self) -> bool {
-        self.words == other.words
-    }
 }
 
 impl RequestForm {

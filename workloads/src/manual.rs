@@ -85,11 +85,13 @@ fn json_lines(history: &[SampleOperation<'_>]) -> String {
 
 /// Every request that a client may hear, with what answers it.
 pub fn protocol() -> String {
+    let printed = |form: &RequestForm| (form.f, form.has_key, form.argument, form.answer);
     let mut rows: Vec<(RequestForm, Vec<String>)> = Vec::new();
     for name in WorkloadName::all() {
         for form in name.spec().requests {
             let name = format!("`{name}`");
-            match rows.iter_mut().find(|(known, _)| known == form) {
+            let mut known = rows.iter_mut();
+            match known.find(|(known, _)| printed(known) == printed(form)) {
                 Some((_, names)) => names.push(name),
                 None => rows.push((*form, vec![name])),
             }

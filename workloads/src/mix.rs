@@ -13,7 +13,7 @@ pub(crate) type Shares = BTreeMap<WorkloadName, u32>;
 
 /// Several workloads at once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "MixFile", into = "MixFile")]
+#[serde(try_from = "MixFile")]
 pub struct Mix(MixFile);
 
 /// A mix as it stands in a file.
@@ -132,12 +132,6 @@ impl TryFrom<MixFile> for Mix {
             }
         }
         Ok(mix)
-    }
-}
-
-impl From<Mix> for MixFile {
-    fn from(mix: Mix) -> Self {
-        mix.0
     }
 }
 

@@ -26,10 +26,8 @@ impl Request {
     /// A request about one of several objects.
     pub fn of(f: &'static str, key: Key, value: impl Into<Value>) -> Self {
         Request {
-            f,
             key: Some(key),
-            value: value.into(),
-            longest: 0,
+            ..Request::whole(f, value)
         }
     }
 
