@@ -1,6 +1,7 @@
 //! What a client can ask and hear, and how it stands in a history file.
 
 use ordeal_checker::history::Event;
+use ordeal_checker::model::{RegisterOp, RegisterRet};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fmt;
@@ -127,6 +128,16 @@ impl Op {
         }
     }
 
+    /// The same for the checker's model of a register; `None` for an operation on the set.
+    pub fn on_register(&self) -> Option<RegisterOp> {
+        match *self {
+            Op::Read { .. } => Some(RegisterOp::Read),
+            Op::Write { value, .. } => Some(RegisterOp::Write(value)),
+            Op::Cas { expect, new, .. } => Some(RegisterOp::Cas { expect, new }),
+            Op::Add { .. } | Op::ReadSet => None,
+        }
+    }
+
     /// The operation that an invocation in a history stands for.
     ///
     /// # Errors
@@ -189,6 +200,16 @@ impl Ret {
             Ret::Written | Ret::Added => Value::Null,
             Ret::Swapped(swapped) => json!(swapped),
             Ret::Elements(elements) => json!(elements),
+        }
+    }
+
+    /// The same for the checker's model of a register; `None` for a result of the set.
+    pub fn of_register(&self) -> Option<RegisterRet> {
+        match *self {
+            Ret::Value(value) => Some(RegisterRet::Value(value)),
+            Ret::Written => Some(RegisterRet::Written),
+            Ret::Swapped(swapped) => Some(RegisterRet::Swapped(swapped)),
+            Ret::Added | Ret::Elements(_) => None,
         }
     }
 

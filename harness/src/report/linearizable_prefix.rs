@@ -191,12 +191,12 @@ fn history(operations: &[&Operation]) -> Option<History<RegisterOp, RegisterRet>
     for one in operations {
         let op = Op::from_event(&one.invocation).ok()?;
         history
-            .invoke(one.process(), one.invoked(), register_op(&op)?)
+            .invoke(one.process(), one.invoked(), op.on_register()?)
             .ok()?;
         if let (Some(event), Some(time)) = (&one.completion, one.completed()) {
             let reason = || Reason(String::new());
             let outcome = match one.ending() {
-                Ending::Ok => Outcome::Ok(register_ret(&Ret::from_event(&op, event).ok()?)?),
+                Ending::Ok => Outcome::Ok(Ret::from_event(&op, event).ok()?.of_register()?),
                 Ending::Fail => Outcome::Fail(reason()),
                 Ending::Info => Outcome::Info(reason()),
             };
@@ -204,24 +204,6 @@ fn history(operations: &[&Operation]) -> Option<History<RegisterOp, RegisterRet>
         }
     }
     Some(history.finish())
-}
-
-fn register_op(op: &Op) -> Option<RegisterOp> {
-    Some(match *op {
-        Op::Read { .. } => RegisterOp::Read,
-        Op::Write { value, .. } => RegisterOp::Write(value),
-        Op::Cas { expect, new, .. } => RegisterOp::Cas { expect, new },
-        Op::Add { .. } | Op::ReadSet => return None,
-    })
-}
-
-fn register_ret(ret: &Ret) -> Option<RegisterRet> {
-    Some(match *ret {
-        Ret::Value(value) => RegisterRet::Value(value),
-        Ret::Written => RegisterRet::Written,
-        Ret::Swapped(swapped) => RegisterRet::Swapped(swapped),
-        Ret::Added | Ret::Elements(_) => return None,
-    })
 }
 
 #[cfg(test)]

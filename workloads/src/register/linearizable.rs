@@ -3,51 +3,27 @@
 use crate::adapter::adapted;
 use crate::check::{Axis, Check, Property};
 use crate::model_check::ModelCheck;
-use crate::operation::{Foreign, Key, Op, Ret};
+use crate::operation::{Foreign, Op};
 use ordeal_checker::history::EventKind;
 use ordeal_checker::judge::ModelName;
-use ordeal_checker::model::{Keyed, RegisterOp, RegisterRet};
 use std::borrow::Cow;
 
 /// Linearizability, register by register.
 pub(crate) const LINEARIZABLE: Property = Property(Axis::Consistency, || {
     adapted(ModelCheck::of(ModelName::Register).begin(), |event| {
         if event.kind == EventKind::Invoke {
-            let op = register_op(&Op::from_event(event)?);
+            let op = Op::from_event(event)?.on_register();
             op.ok_or_else(|| Foreign::new(event, "is no operation of this workload"))?;
         }
         Ok(Cow::Borrowed(event))
     })
 });
 
-pub(super) fn register_op(op: &Op) -> Option<Keyed<Key, RegisterOp>> {
-    Some(match op {
-        Op::Read { key } => Keyed::new(*key, RegisterOp::Read),
-        Op::Write { key, value } => Keyed::new(*key, RegisterOp::Write(*value)),
-        Op::Cas { key, expect, new } => Keyed::new(
-            *key,
-            RegisterOp::Cas {
-                expect: *expect,
-                new: *new,
-            },
-        ),
-        Op::Add { .. } | Op::ReadSet => return None,
-    })
-}
-
-pub(super) fn register_ret(ret: &Ret) -> Option<RegisterRet> {
-    Some(match ret {
-        Ret::Value(value) => RegisterRet::Value(*value),
-        Ret::Written => RegisterRet::Written,
-        Ret::Swapped(swapped) => RegisterRet::Swapped(*swapped),
-        Ret::Added | Ret::Elements(_) => return None,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::check::{Effort, Judgement};
+    use crate::operation::Key;
     use crate::validation::tests::events;
     use ordeal_checker::history::EventKind::{Invoke, Ok};
     use ordeal_checker::verdict::Validity;

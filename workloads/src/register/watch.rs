@@ -3,14 +3,13 @@
 //! Workers take the time before they take an event down, so that events come nearly in the order of
 //! time. Each is held back until one comes that is [`SLACK`] younger.
 
-use super::linearizable::{register_op, register_ret};
 use crate::check::{Unjudgeable, Watch};
 use crate::operation::{Foreign, Key, Op, Ret};
 use crate::pairing::Pending;
 use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{Event, EventKind, Outcome, Reason, Time};
 use ordeal_checker::linearizability::{Linearizability, Monitor};
-use ordeal_checker::model::{CasRegister, PerKey};
+use ordeal_checker::model::{CasRegister, Keyed, PerKey};
 use std::collections::BTreeMap;
 
 /// How much later than it happened an event may come, in nanoseconds.
@@ -47,17 +46,18 @@ impl LinearizabilityWatch {
         let foreign = || Foreign::new(event, "is no operation of this workload");
         if event.kind == EventKind::Invoke {
             let op = Op::from_event(event)?;
-            let asks = register_op(&op).ok_or_else(foreign)?;
+            let (key, asks) = op.key().zip(op.on_register()).ok_or_else(foreign)?;
             self.pending.invoke(event.process, op);
             self.monitor
-                .invoke(event.process, event.time, asks)
+                .invoke(event.process, event.time, Keyed::new(key, asks))
                 .map_err(unwatched)?;
             return Ok(());
         }
         let op = self.pending.complete(event)?;
         let outcome = match event.kind {
             EventKind::Ok => {
-                Outcome::Ok(register_ret(&Ret::from_event(&op, event)?).ok_or_else(foreign)?)
+                let ret = Ret::from_event(&op, event)?.of_register();
+                Outcome::Ok(ret.ok_or_else(foreign)?)
             }
             EventKind::Fail => Outcome::Fail(Reason::default()),
             EventKind::Info | EventKind::Invoke => Outcome::Info(Reason::default()),
