@@ -34,12 +34,11 @@ impl Acknowledgement {
     /// Of an operation that is known to have happened.
     pub(crate) fn of(operation: &Operation, known: &mut Acknowledgers) -> Option<Self> {
         let (invocation, completion) = (&operation.invocation, operation.success()?);
-        let node = completion.node.as_deref().or(invocation.node.as_deref());
         Some(Acknowledgement {
             process: invocation.process,
             index: invocation.index,
             at: completion.time,
-            by: known.intern(node, completion.term),
+            by: known.intern(operation.node(), completion.term),
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::check::{Effort, Judge, Judgement, Unjudgeable};
 use crate::operation::Foreign;
-use ordeal_checker::history::{Event, EventKind, Process};
+use ordeal_checker::history::{Event, EventKind, Process, Time};
 use ordeal_checker::verdict::Finding;
 use std::collections::BTreeMap;
 
@@ -45,6 +45,31 @@ pub struct Operation {
     pub invocation: Event,
     /// What its client heard; nothing where it was still waiting at the end.
     pub completion: Option<Event>,
+}
+
+/// How an operation ended, as far as its client knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Ending {
+    /// It happened.
+    Ok,
+    /// It did not happen, and never will.
+    Fail,
+    /// Nobody knows; also where it was never completed.
+    Info,
+}
+
+impl Ending {
+    /// All of them, in their order.
+    pub const ALL: [Ending; 3] = [Ending::Ok, Ending::Fail, Ending::Info];
+
+    /// As a history writes it.
+    pub fn word(self) -> &'static str {
+        match self {
+            Ending::Ok => "ok",
+            Ending::Fail => "fail",
+            Ending::Info => "info",
+        }
+    }
 }
 
 /// Pairs each completion with its invocation; holds the operations that are pending.
@@ -93,13 +118,59 @@ impl Operation {
 
     /// True where it certainly did not happen.
     pub fn has_failed(&self) -> bool {
-        let completion = self.completion.as_ref();
-        completion.is_some_and(|event| event.kind == EventKind::Fail)
+        self.ending() == Ending::Fail
     }
 
     /// True for what ends a run: it was asked once the cluster had recovered.
     pub fn is_final(&self) -> bool {
-        self.invocation.phase.as_deref() == Some("final")
+        self.phase() == Some("final")
+    }
+
+    /// How it ended, as far as its client knows.
+    pub fn ending(&self) -> Ending {
+        match self.completion.as_ref().map(|event| event.kind) {
+            Some(EventKind::Ok) => Ending::Ok,
+            Some(EventKind::Fail) => Ending::Fail,
+            Some(EventKind::Info | EventKind::Invoke) | None => Ending::Info,
+        }
+    }
+
+    /// Who asked.
+    pub fn process(&self) -> Process {
+        self.invocation.process
+    }
+
+    /// When it was asked.
+    pub fn invoked(&self) -> Time {
+        self.invocation.time
+    }
+
+    /// When its client stopped waiting, if ever; never before it was asked.
+    pub fn completed(&self) -> Option<Time> {
+        let completion = self.completion.as_ref();
+        completion.map(|event| event.time.max(self.invoked()))
+    }
+
+    /// How many nanoseconds its client waited, if it did not wait for ever.
+    pub fn latency(&self) -> Option<u64> {
+        Some(self.completed()?.0 - self.invoked().0)
+    }
+
+    /// Outside the main phase, the name of the phase.
+    pub fn phase(&self) -> Option<&str> {
+        self.invocation.phase.as_deref()
+    }
+
+    /// Who answered, or was asked.
+    pub fn node(&self) -> Option<&str> {
+        let completion = self.completion.as_ref();
+        let answered = completion.and_then(|event| event.node.as_deref());
+        answered.or(self.invocation.node.as_deref())
+    }
+
+    /// In which term it happened, where the target says that.
+    pub fn term(&self) -> Option<u64> {
+        self.completion.as_ref()?.term
     }
 }
 
@@ -142,7 +213,6 @@ impl<J: OperationJudge> Judge for Paired<J> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_checker::history::Time;
     use serde_json::Value;
 
     fn event(index: u64, process: u64, kind: EventKind) -> Event {

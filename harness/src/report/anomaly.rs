@@ -8,13 +8,13 @@ use super::cause::{cause, is_under_fault};
 use super::figure::{count, millis, thousands};
 use super::linearizable_prefix::LinearizablePrefix;
 use super::loss::{LostWriteGroup, losses_table};
-use super::operation::{Ending, OperationExt};
+use super::operation::{completion_text, invocation_text, key_text};
 use super::operation_diagram::{AnomalyRole, DrawnOperation, diagram};
 use super::sentence::{anomalies, heading};
 use super::table::{TableRow, figure, table};
 use maud::{Markup, html};
 use ordeal_checker::verdict::{Anomaly, Validity};
-use ordeal_workloads::pairing::Operation;
+use ordeal_workloads::pairing::{Ending, Operation};
 use std::collections::BTreeSet;
 
 /// How many anomalies are told; `verdict.json` has the others.
@@ -251,7 +251,7 @@ fn look_buttons(operations: &[DrawnOperation<'_>]) -> Markup {
         .max()
         .map_or(first, millis);
     let margin = (last - first).max(10.0);
-    let key = drawn().find_map(Operation::key);
+    let key = drawn().find_map(key_text);
     html! {
         p.look {
             button type="button" hidden data-from=(first - margin) data-to=(last + margin) {
@@ -276,8 +276,8 @@ fn as_table(operations: &[DrawnOperation<'_>]) -> Markup {
             cells: vec![
                 figure(line(operation)),
                 html! { (operation.process()) },
-                html! { (operation.invocation_text()) },
-                html! { (operation.completion_text()) },
+                html! { (invocation_text(operation)) },
+                html! { (completion_text(operation)) },
                 figure(operation.invoked().to_string()),
                 figure(
                     operation

@@ -3,11 +3,11 @@
 
 use super::fault::TimeInterval;
 use super::figure::at;
-use super::operation::{Ending, OperationExt, attributed};
+use super::operation::{attributed, completion_text};
 use super::{FaultStatus, FaultView, RunView};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::{Fault, Shape};
-use ordeal_workloads::pairing::Operation;
+use ordeal_workloads::pairing::{Ending, Operation};
 
 /// Who was elected after a term, and by when that was seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -136,7 +136,7 @@ pub(super) fn cause(run: &RunView<'_>, wrong: &Operation, missed: &Operation) ->
     let answer = format!(
         "it answered {} with “{}”",
         attributed(wrong),
-        wrong.completion_text()
+        completion_text(wrong)
     );
     let acknowledged = match missed.completed() {
         Some(time) if is_ok => format!("had acknowledged {} at {}", attributed(missed), at(time)),

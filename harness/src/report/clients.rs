@@ -6,7 +6,6 @@ use super::anomaly::EXPLAINED_MAX;
 use super::figure::millis;
 use super::lane::Lane;
 use super::loss::{LostWrite, lost_write_invocations};
-use super::operation::OperationExt;
 use super::plot::Series;
 use super::record::Selection;
 use super::sentence::anomalies;
@@ -255,8 +254,9 @@ impl HistoryViewBuilder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::operation::Ending;
+    use crate::report::operation::completion_text;
     use crate::report::sample::{Sample, completion, invocation};
+    use ordeal_workloads::pairing::Ending;
 
     #[test]
     fn a_worker_stays_in_its_lane_when_its_process_retires() {
@@ -285,7 +285,7 @@ mod tests {
         let told = sample.clients().operations;
         assert_eq!(told.len(), 1);
         assert_eq!(told[0].ending(), Ending::Info);
-        assert_eq!(told[0].completion_text(), "never answered");
+        assert_eq!(completion_text(&told[0]), "never answered");
     }
 
     #[test]

@@ -4,10 +4,10 @@
 //! their place, one by one wherever there is room.
 
 use super::clients::HistoryView;
-use super::operation::Ending;
 use super::record::RecordedOperations;
 use super::timeline::row;
 use maud::{Markup, html};
+use ordeal_workloads::pairing::Ending;
 use std::fmt::Write as _;
 
 /// One row for each lane of clients; the witnesses of an anomaly stand out.

@@ -11,7 +11,7 @@
 //! That is found again by the same search, among what was done to the same object.
 
 use super::figure::count;
-use super::operation::{Ending, OperationExt, attributed, timing, with_result};
+use super::operation::{attributed, key_text, timing, with_result};
 use super::table::{TableRow, figure, table};
 use maud::{Markup, html};
 use ordeal_checker::budget::Budget;
@@ -19,7 +19,7 @@ use ordeal_checker::history::{History, HistoryBuilder, OperationId, Outcome, Rea
 use ordeal_checker::linearizability::{Contradiction, Decision, Step, Stuck, Telling, check};
 use ordeal_checker::model::{CasRegister, RegisterOp, RegisterRet};
 use ordeal_checker::verdict::Anomaly;
-use ordeal_workloads::pairing::Operation;
+use ordeal_workloads::pairing::{Ending, Operation};
 use ordeal_workloads::{Op, Ret};
 
 /// An object with more operations is not searched again for the sake of a page.
@@ -59,7 +59,7 @@ impl<'a> LinearizablePrefix<'a> {
         match verdict.keys.into_iter().next()?.decision {
             Decision::Invalid(found) if !found.prefix.stuck.is_empty() => {
                 Some(LinearizablePrefix {
-                    object: witness.key().unwrap_or_else(|| "the object".to_owned()),
+                    object: key_text(witness).unwrap_or_else(|| "the object".to_owned()),
                     operations,
                     found,
                 })
@@ -209,6 +209,7 @@ fn history(operations: &[&Operation]) -> Option<History<RegisterOp, RegisterRet>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::operation::{completion_text, invocation_text};
     use crate::report::sample::{Sample, assert_well_formed};
 
     #[test]
@@ -218,8 +219,8 @@ mod tests {
         let anomaly = &sample.verdict.consistency.findings[0].anomalies[0];
         let order = LinearizablePrefix::of(anomaly, &clients.operations)
             .expect("the register is searched again");
-        assert_eq!(order.impossible().unwrap().completion_text(), "1");
-        assert_eq!(order.writer().unwrap().invocation_text(), "write k3 = 2");
+        assert_eq!(completion_text(order.impossible().unwrap()), "1");
+        assert_eq!(invocation_text(order.writer().unwrap()), "write k3 = 2");
         let page = order.drawn().into_string();
         assert_well_formed(&page);
         let last = page.rfind("<tr").unwrap();

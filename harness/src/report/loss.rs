@@ -5,7 +5,7 @@ use super::RunView;
 use super::cause::{Leader, NodeFault, next_leader, then};
 use super::fault::TimeInterval;
 use super::figure::{at, count, thousands};
-use super::operation::OperationExt;
+use super::operation::invocation_text;
 use super::table::{TableRow, figure, table};
 use crate::verdict::Verdict;
 use maud::{Markup, html};
@@ -34,7 +34,7 @@ impl LostWrite {
     /// The write, unless nobody knows who had it.
     pub(super) fn of(write: &Operation) -> Option<Self> {
         Some(LostWrite {
-            what: write.invocation_text(),
+            what: invocation_text(write),
             node: write.node()?.to_owned(),
             term: write.term(),
             during: (write.invoked(), write.completed()?),

@@ -1,151 +1,64 @@
 //! An operation in words.
 
 use super::figure::{at, length};
-use ordeal_checker::history::{EventKind, Process, Time};
 use ordeal_workloads::Key;
-use ordeal_workloads::pairing::Operation;
+use ordeal_workloads::pairing::{Ending, Operation};
 use ordeal_workloads::request::asked;
 use serde_json::Value;
 
 /// How many characters of a value are told: a set of thousands is no label.
 const VALUE_CHARS_MAX: usize = 60;
 
-/// How an operation ended, as far as its client knows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Ending {
-    Ok,
-    Fail,
-    Info,
+/// What it is done to, where that is one of several: `k3`.
+pub(super) fn key_text(operation: &Operation) -> Option<String> {
+    let key = operation.invocation.key.as_ref()?;
+    Some(match key.as_u64() {
+        Some(key) => Key(key).to_string(),
+        None => brief(key),
+    })
 }
 
-impl Ending {
-    pub(super) const ALL: [Ending; 3] = [Ending::Ok, Ending::Fail, Ending::Info];
-
-    /// The word, which is also its class in the page's style.
-    pub(super) fn word(self) -> &'static str {
-        match self {
-            Ending::Ok => "ok",
-            Ending::Fail => "fail",
-            Ending::Info => "info",
-        }
+/// What was asked: `write k3 = 5`.
+pub(super) fn invocation_text(operation: &Operation) -> String {
+    if let Some(words) = asked(&operation.invocation) {
+        return words;
     }
+    let mut words = operation.invocation.f.clone();
+    if let Some(key) = &operation.invocation.key {
+        words += &format!(" {}", brief(key));
+    }
+    if !operation.invocation.value.is_null() {
+        words += &format!(" {}", brief(&operation.invocation.value));
+    }
+    words
 }
 
-/// What a picture wants to know of an operation.
-pub(super) trait OperationExt {
-    /// How it ended, as far as its client knows.
-    fn ending(&self) -> Ending;
-    /// Who asked.
-    fn process(&self) -> Process;
-    /// When.
-    fn invoked(&self) -> Time;
-    /// When its client stopped waiting, if ever.
-    fn completed(&self) -> Option<Time>;
-    /// How long its client waited, if it did not wait for ever.
-    fn latency(&self) -> Option<u64>;
-    /// Outside the main phase, the name of the phase.
-    fn phase(&self) -> Option<&str>;
-    /// Who answered, or was asked.
-    fn node(&self) -> Option<&str>;
-    /// In which term it happened, where the target says that.
-    fn term(&self) -> Option<u64>;
-    /// What it is done to, where that is one of several: `k3`.
-    fn key(&self) -> Option<String>;
-    /// What was asked: `write k3 = 5`.
-    fn invocation_text(&self) -> String;
-    /// What came of it: `5`, `nil`, `ok`, `fail: NOT_LEADER`, `unknown: TIMEOUT`.
-    fn completion_text(&self) -> String;
-}
-
-impl OperationExt for Operation {
-    fn ending(&self) -> Ending {
-        match self.completion.as_ref().map(|event| event.kind) {
-            Some(EventKind::Ok) => Ending::Ok,
-            Some(EventKind::Fail) => Ending::Fail,
-            Some(EventKind::Info | EventKind::Invoke) | None => Ending::Info,
-        }
-    }
-
-    fn process(&self) -> Process {
-        self.invocation.process
-    }
-
-    fn invoked(&self) -> Time {
-        self.invocation.time
-    }
-
-    fn completed(&self) -> Option<Time> {
-        let completion = self.completion.as_ref();
-        completion.map(|event| event.time.max(self.invocation.time))
-    }
-
-    fn latency(&self) -> Option<u64> {
-        self.completed()
-            .map(|completed| completed.0 - self.invoked().0)
-    }
-
-    fn phase(&self) -> Option<&str> {
-        self.invocation.phase.as_deref()
-    }
-
-    fn node(&self) -> Option<&str> {
-        let completion = self.completion.as_ref();
-        let answered = completion.and_then(|event| event.node.as_deref());
-        answered.or(self.invocation.node.as_deref())
-    }
-
-    fn term(&self) -> Option<u64> {
-        self.completion.as_ref().and_then(|event| event.term)
-    }
-
-    fn key(&self) -> Option<String> {
-        let key = self.invocation.key.as_ref()?;
-        Some(match key.as_u64() {
-            Some(key) => Key(key).to_string(),
-            None => brief(key),
-        })
-    }
-
-    fn invocation_text(&self) -> String {
-        if let Some(words) = asked(&self.invocation) {
-            return words;
-        }
-        let mut words = self.invocation.f.clone();
-        if let Some(key) = &self.invocation.key {
-            words += &format!(" {}", brief(key));
-        }
-        if !self.invocation.value.is_null() {
-            words += &format!(" {}", brief(&self.invocation.value));
-        }
-        words
-    }
-
-    fn completion_text(&self) -> String {
-        let reads = self.invocation.value.is_null();
-        let completion = self.completion.as_ref();
-        let code = completion.and_then(|event| event.error.as_ref());
-        let code = code.map_or(String::new(), |error| format!(": {}", error.code));
-        match (self.ending(), completion.map(|event| &event.value)) {
-            (Ending::Ok, Some(Value::Null)) if reads => "nil".into(),
-            (Ending::Ok, Some(Value::Bool(false))) => "not swapped".into(),
-            (Ending::Ok, Some(Value::Null | Value::Bool(true)) | None) => "ok".into(),
-            (Ending::Ok, Some(value)) if *value == self.invocation.value => "ok".into(),
-            (Ending::Ok, Some(value)) => brief(value),
-            (Ending::Fail, _) => format!("fail{code}"),
-            (Ending::Info, None) => "never answered".into(),
-            (Ending::Info, Some(_)) => format!("unknown{code}"),
-        }
+/// What came of it: `5`, `nil`, `ok`, `fail: NOT_LEADER`, `unknown: TIMEOUT`.
+pub(super) fn completion_text(operation: &Operation) -> String {
+    let reads = operation.invocation.value.is_null();
+    let completion = operation.completion.as_ref();
+    let code = completion.and_then(|event| event.error.as_ref());
+    let code = code.map_or(String::new(), |error| format!(": {}", error.code));
+    match (operation.ending(), completion.map(|event| &event.value)) {
+        (Ending::Ok, Some(Value::Null)) if reads => "nil".into(),
+        (Ending::Ok, Some(Value::Bool(false))) => "not swapped".into(),
+        (Ending::Ok, Some(Value::Null | Value::Bool(true)) | None) => "ok".into(),
+        (Ending::Ok, Some(value)) if *value == operation.invocation.value => "ok".into(),
+        (Ending::Ok, Some(value)) => brief(value),
+        (Ending::Fail, _) => format!("fail{code}"),
+        (Ending::Info, None) => "never answered".into(),
+        (Ending::Info, Some(_)) => format!("unknown{code}"),
     }
 }
 
 /// `p1’s write k3 = 2`.
 pub(super) fn attributed(operation: &Operation) -> String {
-    format!("{}’s {}", operation.process(), operation.invocation_text())
+    format!("{}’s {}", operation.process(), invocation_text(operation))
 }
 
 /// `write k3 = 2 → ok`.
 pub(super) fn with_result(operation: &Operation) -> String {
-    let (invocation, completion) = (operation.invocation_text(), operation.completion_text());
+    let (invocation, completion) = (invocation_text(operation), completion_text(operation));
     format!("{invocation} → {completion}")
 }
 
@@ -179,6 +92,7 @@ fn brief(value: &Value) -> String {
 mod tests {
     use super::*;
     use crate::report::sample::{completion, invocation};
+    use ordeal_checker::history::EventKind;
     use serde_json::json;
 
     #[test]
@@ -192,11 +106,7 @@ mod tests {
                 invocation: asked,
                 completion: Some(answer),
             };
-            format!(
-                "{} → {}",
-                operation.invocation_text(),
-                operation.completion_text()
-            )
+            with_result(&operation)
         };
         assert_eq!(words("write", json!(5), json!(null)), "write k3 = 5 → ok");
         assert_eq!(words("read", json!(null), json!(null)), "read k3 → nil");

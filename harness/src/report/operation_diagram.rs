@@ -7,10 +7,10 @@
 use super::RunView;
 use super::fault::{Band, bands, levels};
 use super::figure::{at, float};
-use super::operation::{Ending, OperationExt, timing, with_result};
+use super::operation::{timing, with_result};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
-use ordeal_workloads::pairing::Operation;
+use ordeal_workloads::pairing::{Ending, Operation};
 use std::collections::BTreeMap;
 
 /// How many operations are drawn.

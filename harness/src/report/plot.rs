@@ -2,11 +2,10 @@
 
 use super::clients::HistoryView;
 use super::figure::{float, length, millis, nice, thousands};
-use super::operation::{Ending, OperationExt};
 use super::timeline::row;
 use crate::latencies::Latencies;
 use maud::{Markup, html};
-use ordeal_workloads::pairing::Operation;
+use ordeal_workloads::pairing::{Ending, Operation};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 

@@ -11,7 +11,7 @@
 
 use super::clients::HistoryView;
 use super::figure::thousands;
-use super::operation::{Ending, OperationExt};
+use super::operation::{completion_text, invocation_text, key_text};
 use crate::printable;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -19,7 +19,7 @@ use flate2::Compression;
 use flate2::write::DeflateEncoder;
 use maud::{Markup, PreEscaped, html};
 use ordeal_checker::history::Time;
-use ordeal_workloads::pairing::Operation;
+use ordeal_workloads::pairing::{Ending, Operation};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -107,8 +107,8 @@ impl RecordedOperations {
     pub(super) fn add(&mut self, operation: &Operation, is_witness: bool) {
         let moment = |time: Time| time.0 / MOMENT_NS;
         let fit = |text: &str| printable::line(text).into_owned();
-        let key = operation.key().map_or(String::new(), |key| fit(&key));
-        let asked = fit(&operation.invocation_text());
+        let key = key_text(operation).map_or(String::new(), |key| fit(&key));
+        let asked = fit(&invocation_text(operation));
         let asked = match key.as_str() {
             "" => asked,
             key => asked.replacen(key, "\t", 1),
@@ -118,7 +118,7 @@ impl RecordedOperations {
             to: operation.completed().map(moment),
             how: operation.ending() as u8 + if is_witness { 4 } else { 0 },
             process: operation.process().0,
-            text: format!("{asked} → {}", fit(&operation.completion_text())),
+            text: format!("{asked} → {}", fit(&completion_text(operation))),
             key,
             responder: (fit(operation.node().unwrap_or_default()), operation.term()),
         });

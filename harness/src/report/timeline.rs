@@ -20,13 +20,13 @@ use super::clock::clock_row;
 use super::fault::{Band, TimeInterval, bands, levels};
 use super::figure::{at, millis, nice};
 use super::lane::client_rows;
-use super::operation::{Ending, OperationExt};
 use super::plot::plot_rows;
 use super::record::record;
 use super::sentence::anomalies;
 use super::{FaultView, RunView};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
+use ordeal_workloads::pairing::Ending;
 
 /// Height of one band of a fault, in pixels.
 const BAND: usize = 20;

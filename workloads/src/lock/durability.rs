@@ -112,8 +112,7 @@ impl LockDurabilityJudge {
             return;
         };
         let key = format!("k{}", key_of(invocation));
-        let node = completion.node.as_deref().or(invocation.node.as_deref());
-        let (node, at) = (node.unwrap_or("a node"), completion.time);
+        let (node, at) = (operation.node().unwrap_or("a node"), completion.time);
         let message = format!(
             "the release of the lock {key} under the name {holder} was {release}, and {node} \
              released it again at {at}: it was held still"
