@@ -57,32 +57,72 @@ impl HistoryView {
         until: Time,
         history: impl Fn() -> Result<I, E>,
     ) -> Result<Self, E> {
-        let anomalies = anomalies(verdict);
-        let events = |(_, _, anomaly): &(_, _, &Anomaly)| anomaly.events.clone();
-        let witnesses: BTreeSet<u64> = anomalies.iter().flat_map(events).collect();
-        let mut statistics = HistoryStatistics {
-            explained: anomalies
-                .iter()
-                .take(EXPLAINED_MAX)
-                .flat_map(events)
-                .collect(),
-            lost_writes: lost_write_invocations(verdict),
-            ..HistoryStatistics::default()
-        };
+        let mut statistics = HistoryStatistics::of(verdict);
         for event in history()? {
             statistics.see(&event?);
         }
-        let mut builder = HistoryViewBuilder::new(statistics, until, witnesses);
+        let mut view = HistoryView::empty(&statistics, until);
         let mut pairing = Pairing::default();
         for event in history()? {
-            let over = pairing.see(event?);
-            over.into_iter()
-                .for_each(|operation| builder.add(operation));
+            if let Some(operation) = pairing.see(event?) {
+                view.add(operation, &statistics);
+            }
         }
-        pairing
-            .into_pending()
-            .for_each(|operation| builder.add(operation));
-        Ok(builder.finish())
+        for operation in pairing.into_pending() {
+            view.add(operation, &statistics);
+        }
+        view.phases
+            .sort_by_key(|(name, begun)| (*begun, name.clone()));
+        view.operations
+            .sort_by_key(|one| (one.invoked(), one.invocation.index));
+        Ok(view)
+    }
+
+    /// With room for a history of these statistics, and no operation yet.
+    fn empty(statistics: &HistoryStatistics, until: Time) -> Self {
+        let (lane_of, lanes) = statistics.lanes();
+        let end = statistics.end.max(until);
+        HistoryView {
+            count: statistics.invocations,
+            end,
+            phases: Vec::new(),
+            lanes: (0..lanes.min(LANES_MAX)).map(|_| Lane::default()).collect(),
+            series: Series::new(span(end)),
+            operations: Vec::new(),
+            lost_writes: Vec::new(),
+            selection: Selection::of(statistics.invocations, statistics.succeeded),
+            lane_of,
+        }
+    }
+
+    /// Draws one more operation.
+    fn add(&mut self, operation: Operation, statistics: &HistoryStatistics) {
+        let (from, phase) = (operation.invoked(), operation.phase().unwrap_or("main"));
+        match self.phases.iter_mut().find(|(name, _)| name == phase) {
+            Some((_, begun)) => *begun = from.min(*begun),
+            None => self.phases.push((phase.to_owned(), from)),
+        }
+        self.series.add(&operation);
+        let (index, span) = (operation.invocation.index, self.span());
+        let is_witness = statistics.witnesses.contains(&index);
+        // Boxes closer than this become one.
+        let gap = match self.are_all_kept() {
+            true => 0.0,
+            false => span / LANE_BOXES_MAX,
+        };
+        let to = operation.completed().map_or(span, millis);
+        let lane = self.lane_of(&operation);
+        let lane = &mut self.lanes[lane];
+        lane.add((millis(from), to), operation.ending(), is_witness, gap);
+        if self.selection.takes(operation.ending(), is_witness) {
+            lane.lines.add(&operation, is_witness);
+        }
+        if statistics.lost_writes.contains(&index) {
+            self.lost_writes.extend(LostWrite::of(&operation));
+        }
+        if self.are_all_kept() || statistics.is_explained(&operation.invocation) {
+            self.operations.push(operation);
+        }
     }
 
     /// How many milliseconds the timeline has: there is a little room at the end, for marks.
@@ -114,7 +154,9 @@ struct HistoryStatistics {
     end: Time,
     /// From its first invocation to its last completion.
     lives: BTreeMap<Process, (Time, Time)>,
-    /// The witnesses of those anomalies that the page explains, …
+    /// The witnesses of all anomalies.
+    witnesses: BTreeSet<u64>,
+    /// Those of the anomalies that the page explains, …
     explained: BTreeSet<u64>,
     /// … and what they were done to.
     objects: BTreeSet<String>,
@@ -123,6 +165,25 @@ struct HistoryStatistics {
 }
 
 impl HistoryStatistics {
+    /// With what the verdict names, and no event yet.
+    fn of(verdict: &Verdict) -> Self {
+        let anomalies = anomalies(verdict);
+        let events = |(_, _, anomaly): &(_, _, &Anomaly)| anomaly.events.clone();
+        let explained = anomalies.iter().take(EXPLAINED_MAX);
+        HistoryStatistics {
+            witnesses: anomalies.iter().flat_map(events).collect(),
+            explained: explained.flat_map(events).collect(),
+            lost_writes: lost_write_invocations(verdict),
+            ..HistoryStatistics::default()
+        }
+    }
+
+    /// Whether the page needs this operation to explain an anomaly.
+    fn is_explained(&self, invocation: &Event) -> bool {
+        self.explained.contains(&invocation.index)
+            || object(invocation).is_some_and(|object| self.objects.contains(&object))
+    }
+
     fn see(&mut self, event: &Event) {
         self.end = self.end.max(event.time);
         self.succeeded += u64::from(event.kind == EventKind::Ok);
@@ -164,91 +225,6 @@ impl HistoryStatistics {
 /// What an operation is done to, where that is one of several.
 fn object(invocation: &Event) -> Option<String> {
     invocation.key.as_ref().map(ToString::to_string)
-}
-
-/// Draws operation after operation.
-struct HistoryViewBuilder {
-    clients: HistoryView,
-    phases: BTreeMap<String, Time>,
-    witnesses: BTreeSet<u64>,
-    statistics: HistoryStatistics,
-    span: f64,
-    /// Boxes closer than this become one.
-    gap: f64,
-}
-
-impl HistoryViewBuilder {
-    fn new(statistics: HistoryStatistics, until: Time, witnesses: BTreeSet<u64>) -> Self {
-        let (lane_of, lanes) = statistics.lanes();
-        let end = statistics.end.max(until);
-        let span = span(end);
-        let clients = HistoryView {
-            count: statistics.invocations,
-            end,
-            phases: Vec::new(),
-            lanes: (0..lanes.min(LANES_MAX)).map(|_| Lane::default()).collect(),
-            series: Series::new(span),
-            operations: Vec::new(),
-            lost_writes: Vec::new(),
-            selection: Selection::of(statistics.invocations, statistics.succeeded),
-            lane_of,
-        };
-        let gap = match clients.are_all_kept() {
-            true => 0.0,
-            false => span / LANE_BOXES_MAX,
-        };
-        HistoryViewBuilder {
-            clients,
-            phases: BTreeMap::new(),
-            witnesses,
-            statistics,
-            span,
-            gap,
-        }
-    }
-
-    fn add(&mut self, operation: Operation) {
-        let (from, phase) = (operation.invoked(), operation.phase().unwrap_or("main"));
-        match self.phases.get_mut(phase) {
-            Some(begun) => *begun = from.min(*begun),
-            None => drop(self.phases.insert(phase.to_owned(), from)),
-        }
-        self.clients.series.add(&operation);
-        let is_witness = self.witnesses.contains(&operation.invocation.index);
-        let lane = self.clients.lane_of(&operation);
-        let to = operation.completed().map_or(self.span, millis);
-        let lane = &mut self.clients.lanes[lane];
-        lane.add((millis(from), to), operation.ending(), is_witness, self.gap);
-        if self.clients.selection.takes(operation.ending(), is_witness) {
-            lane.lines.add(&operation, is_witness);
-        }
-        if self
-            .statistics
-            .lost_writes
-            .contains(&operation.invocation.index)
-        {
-            self.clients.lost_writes.extend(LostWrite::of(&operation));
-        }
-        let is_explained = || {
-            let object = object(&operation.invocation);
-            self.statistics
-                .explained
-                .contains(&operation.invocation.index)
-                || object.is_some_and(|object| self.statistics.objects.contains(&object))
-        };
-        if self.clients.are_all_kept() || is_explained() {
-            self.clients.operations.push(operation);
-        }
-    }
-
-    fn finish(self) -> HistoryView {
-        let mut clients = self.clients;
-        clients.phases = self.phases.into_iter().collect();
-        clients.phases.sort_by_key(|(_, begun)| *begun);
-        let told = &mut clients.operations;
-        told.sort_by_key(|operation| (operation.invoked(), operation.invocation.index));
-        clients
-    }
 }
 
 #[cfg(test)]
