@@ -15,7 +15,7 @@ use super::operation::{attributed, key_text, timing, with_result};
 use super::table::{TableRow, figure, table};
 use maud::{Markup, html};
 use ordeal_checker::budget::Budget;
-use ordeal_checker::history::{History, HistoryBuilder, OperationId, Outcome, Reason};
+use ordeal_checker::history::{History, HistoryBuilder, Outcome, Reason};
 use ordeal_checker::linearizability::{Contradiction, Decision, Step, Stuck, Telling, check};
 use ordeal_checker::model::{CasRegister, RegisterOp, RegisterRet};
 use ordeal_checker::verdict::Anomaly;
@@ -72,17 +72,18 @@ impl<'a> LinearizablePrefix<'a> {
     pub(super) fn impossible(&self) -> Option<&'a Operation> {
         let mut stuck = self.found.prefix.stuck.iter();
         let one = stuck.find(|one| !one.can_follow)?;
-        self.operation(one.telling.operation)
+        Some(self.operation(&one.telling))
     }
 
     /// The last operation that changed what the object held before that.
     pub(super) fn writer(&self) -> Option<&'a Operation> {
         let writer = self.found.prefix.writer.as_ref()?;
-        self.operation(writer.operation)
+        Some(self.operation(writer))
     }
 
-    fn operation(&self, id: OperationId) -> Option<&'a Operation> {
-        self.operations.get(id.0).copied()
+    /// The history that was searched is made of these operations, in this order.
+    fn operation(&self, telling: &Telling) -> &'a Operation {
+        self.operations[telling.operation.0]
     }
 
     /// Step by step, the impossible operation last.
@@ -114,15 +115,11 @@ impl<'a> LinearizablePrefix<'a> {
             div.order { (table(&heads, rows)) }
             @if let Some(late) = &self.found.late {
                 p.note {
-                    (self.phrase(late)) " would have explained it, but was asked for only later."
+                    (attributed(self.operation(late)))
+                    " would have explained it, but was asked for only later."
                 }
             }
         }
-    }
-
-    fn phrase(&self, telling: &Telling) -> String {
-        let operation = self.operation(telling.operation);
-        operation.map_or_else(|| telling.what.clone(), attributed)
     }
 
     fn step(&self, rank: usize, step: &Step) -> TableRow {
@@ -150,24 +147,15 @@ impl<'a> LinearizablePrefix<'a> {
     }
 
     fn row(&self, class: &'static str, rank: Markup, telling: &Telling, last: Markup) -> TableRow {
-        let cells = match self.operation(telling.operation) {
-            Some(one) => vec![
-                rank,
-                html! { strong { (with_result(one)) } },
-                html! { (one.process()) },
-                html! { (place(one)) },
-                figure(timing(one)),
-                last,
-            ],
-            None => vec![
-                rank,
-                html! { (telling.what) },
-                html! {},
-                html! {},
-                html! {},
-                last,
-            ],
-        };
+        let one = self.operation(telling);
+        let cells = vec![
+            rank,
+            html! { strong { (with_result(one)) } },
+            html! { (one.process()) },
+            html! { (place(one)) },
+            figure(timing(one)),
+            last,
+        ];
         TableRow { class, cells }
     }
 }
