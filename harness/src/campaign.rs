@@ -33,4 +33,4 @@ pub(crate) use shard::Shard;
 pub(crate) use shrink::Shrink;
 #[cfg(test)]
 pub(crate) use summary::tests::sample;
-pub(crate) use summary::{Combination, Counts, Group, Summary};
+pub(crate) use summary::{Combination, Group, Summary};

@@ -111,14 +111,18 @@ impl CaseOutcome {
     /// worse one. Of equals it is the shorter run, whoever tells them in which order.
     pub(crate) fn or<'a>(&'a self, other: &'a CaseOutcome) -> &'a CaseOutcome {
         let (one, two) = (self.ended(), other.ended());
-        let length = |outcome: &CaseOutcome| (outcome.took_ms, outcome.operations);
         let is_other = match (self.is_judged(), other.is_judged()) {
             (false, _) => true,
             (true, false) => false,
-            (true, true) if one == two => length(other) < length(self),
+            (true, true) if one == two => other.length() < self.length(),
             (true, true) => one.worse(two) == two,
         };
         if is_other { other } else { self }
+    }
+
+    /// What makes one run shorter than another.
+    pub(super) fn length(&self) -> (u64, u64) {
+        (self.took_ms, self.operations)
     }
 
     /// Which run it is of: with another plan it is another one.

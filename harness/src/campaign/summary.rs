@@ -3,17 +3,14 @@
 use super::matrix::CaseEntry;
 use super::outcome::{CaseOutcome, Signature};
 use crate::verdict::Exit;
-use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// All of it, to be told.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Summary {
     /// How many runs there are to do.
     pub(crate) planned: usize,
-    /// How many of them are done, by what they amount to.
-    pub(crate) counts: Counts,
     /// Runs that look alike: the worst first, then those with the shortest run.
     pub(crate) groups: Vec<Group>,
     /// What was tried, in the campaign's order.
@@ -22,35 +19,17 @@ pub(crate) struct Summary {
     pub(crate) runs: Vec<CaseOutcome>,
 }
 
-/// How many runs ended how.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct Counts {
-    /// Nothing is wrong.
-    pub(crate) valid: usize,
-    /// Consistency or durability is violated.
-    pub(crate) violated: usize,
-    /// The cluster did not serve again.
-    pub(crate) no_progress: usize,
-    /// Too little is known.
-    pub(crate) undecided: usize,
-    /// There is no verdict.
-    pub(crate) failed: usize,
-}
-
 /// Runs that look alike.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Group {
     /// What they have in common.
-    #[serde(rename = "ground")]
     pub(crate) signature: Signature,
-    /// Their exit code.
-    pub(crate) exit: u8,
     /// The shortest first.
     pub(crate) runs: Vec<CaseOutcome>,
 }
 
 /// A target with a workload under a nemesis.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Combination {
     /// What is put on trial.
     pub(crate) target: String,
@@ -58,25 +37,8 @@ pub(crate) struct Combination {
     pub(crate) workload: String,
     /// What is done to it.
     pub(crate) nemesis: String,
-    /// What came of it.
-    pub(crate) counts: Counts,
-}
-
-impl Counts {
-    fn add(&mut self, exit: Exit) {
-        *match exit {
-            Exit::Valid => &mut self.valid,
-            Exit::Violated => &mut self.violated,
-            Exit::NoProgress => &mut self.no_progress,
-            Exit::Undecided | Exit::Interrupted(_) => &mut self.undecided,
-            Exit::Usage | Exit::Harness => &mut self.failed,
-        } += 1;
-    }
-
-    /// Of all kinds.
-    pub(crate) fn all(self) -> usize {
-        self.valid + self.violated + self.no_progress + self.undecided + self.failed
-    }
+    /// How each of its runs ended that is done.
+    pub(crate) exits: Vec<Exit>,
 }
 
 impl Summary {
@@ -87,14 +49,13 @@ impl Summary {
             let known = done.entry(outcome.run()).or_insert(outcome);
             *known = known.or(outcome);
         }
-        let (mut counts, mut rows, mut runs) =
-            (Counts::default(), Vec::<Combination>::new(), Vec::new());
+        let (mut rows, mut runs) = (Vec::<Combination>::new(), Vec::new());
         for case in cases {
             let row = Combination {
                 target: case.target.clone(),
                 workload: case.workload.clone(),
                 nemesis: case.nemesis.clone(),
-                counts: Counts::default(),
+                exits: Vec::new(),
             };
             let is_same = |known: &Combination| {
                 (&known.target, &known.workload, &known.nemesis)
@@ -105,54 +66,51 @@ impl Summary {
                 rows.len() - 1
             });
             if let Some(outcome) = done.get(&case.run()) {
-                counts.add(outcome.ended());
-                rows[place].counts.add(outcome.ended());
+                rows[place].exits.push(outcome.ended());
                 runs.push((*outcome).clone());
             }
         }
         Summary {
             planned: cases.len(),
-            counts,
             groups: groups(&runs),
             rows,
             runs,
         }
     }
 
+    /// How each run ended that is done.
+    pub(crate) fn exits(&self) -> Vec<Exit> {
+        self.runs.iter().map(CaseOutcome::ended).collect()
+    }
+
     /// The worst of all runs.
     pub(crate) fn exit(&self) -> Exit {
-        let exits = self.runs.iter().map(CaseOutcome::ended);
         // Who has done nothing knows nothing.
         let none = match self.runs.is_empty() && self.planned > 0 {
             true => Exit::Undecided,
             false => Exit::Valid,
         };
-        exits.fold(none, Exit::worse)
+        self.exits().into_iter().fold(none, Exit::worse)
     }
 }
 
 /// Puts together what looks alike.
 fn groups(runs: &[CaseOutcome]) -> Vec<Group> {
-    let mut groups: BTreeMap<(u8, &Signature), Vec<&CaseOutcome>> = BTreeMap::new();
+    let mut alike: BTreeMap<(u8, &Signature), Vec<CaseOutcome>> = BTreeMap::new();
     for run in runs {
         if let Some(signature) = &run.signature {
-            groups.entry((run.exit, signature)).or_default().push(run);
+            let same = alike.entry((run.exit, signature)).or_default();
+            same.push(run.clone());
         }
     }
-    let shortest = |run: &&CaseOutcome| (run.took_ms, run.operations);
-    let mut groups: Vec<Group> = groups
-        .into_iter()
-        .map(|((exit, signature), mut runs)| {
-            runs.sort_by_key(shortest);
-            Group {
-                signature: signature.clone(),
-                exit,
-                runs: runs.into_iter().cloned().collect(),
-            }
-        })
-        .collect();
+    let mut groups = Vec::new();
+    for ((_, signature), mut runs) in alike {
+        runs.sort_by_key(CaseOutcome::length);
+        let signature = signature.clone();
+        groups.push(Group { signature, runs });
+    }
     let severity = |group: &Group| group.runs[0].ended().severity();
-    groups.sort_by_key(|group| (Reverse(severity(group)), shortest(&&group.runs[0])));
+    groups.sort_by_key(|group| (Reverse(severity(group)), group.runs[0].length()));
     groups
 }
 
@@ -201,7 +159,7 @@ pub(crate) mod tests {
     fn what_looks_alike_is_told_once_and_its_shortest_run_first() {
         let (cases, outcomes) = sample();
         let summary = Summary::of(&cases, &outcomes);
-        assert_eq!((summary.planned, summary.counts.all()), (6, 5));
+        assert_eq!((summary.planned, summary.runs.len()), (6, 5));
         assert_eq!(summary.exit(), Exit::Violated);
         let told = summary.groups.iter().map(|group| {
             let took = group.runs.iter().map(|run| run.took_ms);
@@ -217,7 +175,7 @@ pub(crate) mod tests {
         let rows = summary
             .rows
             .iter()
-            .map(|row| (row.workload.as_str(), row.counts.all()));
+            .map(|row| (row.workload.as_str(), row.exits.len()));
         assert_eq!(rows.collect::<Vec<_>>(), [("register", 3), ("set", 2)]);
     }
 

@@ -12,8 +12,10 @@ pub(crate) use page::page;
 pub(crate) use text::{line, text};
 
 use super::figure::{count, thousands};
-use crate::campaign::{CaseOutcome, Counts, Group, Summary};
+use super::sentence::title;
+use crate::campaign::{CaseOutcome, Group, Summary};
 use crate::verdict::Exit;
+use std::cmp::Reverse;
 
 /// Everything that is told of a campaign.
 #[derive(Clone, Copy, Debug)]
@@ -40,45 +42,29 @@ fn word(exit: Exit) -> &'static str {
 impl CampaignView<'_> {
     /// All in a word and a sentence.
     fn headline(&self) -> (&'static str, String) {
-        let Summary {
-            planned, counts, ..
-        } = self.summary;
-        let done = match counts.all() == *planned {
-            true => count(*planned as u64, "run"),
-            false => format!(
-                "{} of {}",
-                thousands(counts.all() as u64),
-                count(*planned as u64, "run")
-            ),
+        let (exits, planned) = (self.summary.exits(), self.summary.planned);
+        let all = count(planned as u64, "run");
+        let done = match exits.len() {
+            done if done == planned => all,
+            done => format!("{} of {all}", thousands(done as u64)),
         };
-        let word = match (counts.all(), self.summary.exit()) {
-            (0, _) => "Nothing done",
-            (_, Exit::Valid) => "Valid",
-            (_, Exit::Violated) => "Violated",
-            (_, Exit::NoProgress) => "No progress",
-            (_, Exit::Undecided | Exit::Interrupted(_)) => "Undecided",
-            (_, Exit::Usage | Exit::Harness) => "Failed",
+        let word = match exits.is_empty() {
+            true => "Nothing done",
+            false => title(self.summary.exit()),
         };
-        (word, format!("{done}: {}", in_words(counts)))
+        (word, format!("{done}: {}", in_words(&exits)))
     }
 }
 
-/// `12 valid, 2 violated`.
-fn in_words(counts: &Counts) -> String {
-    let each = [
-        (counts.violated, word(Exit::Violated)),
-        (counts.no_progress, word(Exit::NoProgress)),
-        (counts.failed, word(Exit::Harness)),
-        (counts.undecided, word(Exit::Undecided)),
-        (counts.valid, word(Exit::Valid)),
-    ];
-    let told = each.into_iter().filter(|(count, _)| *count > 0);
-    let told: Vec<String> = told
-        .map(|(count, word)| format!("{} {word}", thousands(count as u64)))
-        .collect();
-    match told.is_empty() {
+/// `2 violated, 12 valid`: the worst first.
+fn in_words(exits: &[Exit]) -> String {
+    let mut exits = exits.to_vec();
+    exits.sort_by_key(|exit| Reverse(exit.severity()));
+    let each = exits.chunk_by(Exit::eq);
+    let each = each.map(|same| format!("{} {}", thousands(same.len() as u64), word(same[0])));
+    match exits.is_empty() {
         true => "none yet".to_owned(),
-        false => told.join(", "),
+        false => each.collect::<Vec<_>>().join(", "),
     }
 }
 
@@ -95,12 +81,11 @@ fn heading(group: &Group) -> String {
 /// Where the report of a run is, seen from the campaign's folder.
 fn report_of(run: &CaseOutcome) -> Option<String> {
     let kept = run.kept.as_ref()?;
-    let is_told = run.ended() != Exit::Harness;
-    Some(
-        kept.join(if is_told { "report.html" } else { "log.txt" })
-            .display()
-            .to_string(),
-    )
+    let file = match run.is_judged() {
+        true => "report.html",
+        false => "log.txt",
+    };
+    Some(kept.join(file).display().to_string())
 }
 
 #[cfg(test)]

@@ -11,16 +11,8 @@ use std::fmt::Write as _;
 /// The verdict as a JUnit report.
 pub(crate) fn junit(run: &RunView<'_>) -> String {
     let verdict = run.verdict;
-    let count = |validity: Validity| {
-        verdict
-            .answers()
-            .filter(|(_, answer)| answer.validity == validity)
-            .count()
-    };
-    let (failures, errors) = (count(Validity::Invalid), count(Validity::Unknown));
     let checking = seconds(verdict.timing.checking_ms);
-    let tests = verdict.answers().count();
-    let totals = format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\"");
+    let totals = counts(verdict.answers().map(|(_, answer)| answer.validity));
     let mut out = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
     let _ = writeln!(out, "<testsuites {totals}>");
     let _ = writeln!(
@@ -68,6 +60,15 @@ fn details(run: &RunView<'_>, axis: &str) -> String {
     }
     let _ = writeln!(text, "reproduce: {}", run.reproduce);
     text
+}
+
+/// The attributes that count the test cases of a suite.
+pub(super) fn counts(cases: impl Iterator<Item = Validity>) -> String {
+    let cases: Vec<Validity> = cases.collect();
+    let count = |validity| cases.iter().filter(|case| **case == validity).count();
+    let (failures, errors) = (count(Validity::Invalid), count(Validity::Unknown));
+    let tests = cases.len();
+    format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\"")
 }
 
 pub(super) fn seconds(ms: u64) -> String {

@@ -20,40 +20,35 @@ pub(super) fn question(axis: &str) -> &'static str {
     }
 }
 
+/// What a run or a campaign amounts to, as the first word of its report.
+pub(super) fn title(exit: Exit) -> &'static str {
+    match exit {
+        Exit::Valid => "Valid",
+        Exit::Violated => "Violated",
+        Exit::NoProgress => "No progress",
+        Exit::Undecided | Exit::Interrupted(_) => "Undecided",
+        Exit::Usage | Exit::Harness => "Failed",
+    }
+}
+
 /// The verdict as one word and one sentence.
 pub(super) fn headline(run: &RunView<'_>) -> (&'static str, &'static str) {
     let verdict = run.verdict;
-    match verdict.exit() {
-        Exit::Valid if run.faults.is_empty() => {
-            ("Valid", "Every promise was kept; no faults were planned.")
-        }
-        Exit::Valid => (
-            "Valid",
-            "Every promise was kept, under faults that really happened.",
-        ),
-        Exit::Violated => match verdict.consistency.validity {
-            Validity::Invalid => ("Violated", "Clients saw what a correct system never shows."),
-            _ if verdict.durability.validity == Validity::Invalid => {
-                ("Violated", "Writes that were acknowledged are gone.")
-            }
-            _ => (
-                "Violated",
-                "The nodes' own records break a rule that must always hold.",
-            ),
+    let sentence = match verdict.exit() {
+        Exit::Valid if run.faults.is_empty() => "Every promise was kept; no faults were planned.",
+        Exit::Valid => "Every promise was kept, under faults that really happened.",
+        Exit::Violated => match (verdict.consistency.validity, verdict.durability.validity) {
+            (Validity::Invalid, _) => "Clients saw what a correct system never shows.",
+            (_, Validity::Invalid) => "Writes that were acknowledged are gone.",
+            _ => "The nodes' own records break a rule that must always hold.",
         },
-        Exit::Undecided if not_asked(verdict).is_some() => (
-            "Undecided",
-            "Nothing was found, but a fault could not be healed: what comes after it is not known.",
-        ),
-        Exit::NoProgress => (
-            "No progress",
-            "The cluster did not serve again in time after the last fault.",
-        ),
-        _ => (
-            "Undecided",
-            "Nothing was found, but too little was shown to call it right.",
-        ),
-    }
+        Exit::Undecided if not_asked(verdict).is_some() => {
+            "Nothing was found, but a fault could not be healed: what comes after it is not known."
+        }
+        Exit::NoProgress => "The cluster did not serve again in time after the last fault.",
+        _ => "Nothing was found, but too little was shown to call it right.",
+    };
+    (title(verdict.exit()), sentence)
 }
 
 /// How an anomaly is called in a heading: `Not linearizable: k9`, `Lost write: 44003`.

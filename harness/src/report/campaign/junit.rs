@@ -2,22 +2,15 @@
 //! errors.
 
 use super::{CampaignView, report_of, word};
-use crate::report::junit::{escaped, seconds, testcase};
+use crate::report::junit::{counts, escaped, seconds, testcase};
 use std::fmt::Write as _;
 
 /// The campaign as a JUnit report.
 pub(crate) fn junit(view: &CampaignView<'_>) -> String {
-    let (counts, runs) = (view.summary.counts, &view.summary.runs);
-    let (failures, errors) = (
-        counts.violated + counts.no_progress,
-        counts.undecided + counts.failed,
-    );
+    let runs = &view.summary.runs;
+    let counts = counts(runs.iter().map(|run| run.ended().validity()));
     let time: u64 = runs.iter().map(|run| run.took_ms).sum();
-    let totals = format!(
-        "tests=\"{}\" failures=\"{failures}\" errors=\"{errors}\" time=\"{}\"",
-        runs.len(),
-        seconds(time)
-    );
+    let totals = format!("{counts} time=\"{}\"", seconds(time));
     let name = escaped(view.name);
     let mut out = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
     let _ = write!(

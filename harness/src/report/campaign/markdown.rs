@@ -41,7 +41,7 @@ pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
     for row in &view.summary.rows {
         let [target, workload, nemesis] =
             [&row.target, &row.workload, &row.nemesis].map(|name| escaped(name));
-        let counts = in_words(&row.counts);
+        let counts = in_words(&row.exits);
         let _ = writeln!(out, "| {target} | {workload} | {nemesis} | {counts} |");
     }
     out

@@ -66,7 +66,7 @@ fn rows_table(rows: &[Combination]) -> Markup {
             html! { (row.target) },
             html! { (row.workload) },
             html! { (row.nemesis) },
-            html! { (in_words(&row.counts)) },
+            html! { (in_words(&row.exits)) },
         ])
     });
     table(&heads, lines)
