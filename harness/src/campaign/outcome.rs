@@ -1,15 +1,19 @@
 //! What one run of a campaign came to: a line of its journal.
 
 use super::matrix::CaseEntry;
-use crate::evidence::{Evidence, StoredRun};
+use crate::evidence::{Evidence, NodeDeath, StoredRun};
 use crate::run::unplanned_deaths;
 use crate::store::HistoryError;
-use crate::verdict::{Exit, Verdict};
+use crate::verdict::{AxisVerdict, Exit, Verdict};
 use ordeal_checker::history::Time;
 use ordeal_checker::verdict::{Anomaly, Validity};
 use ordeal_nemesis::injector::FaultRecord;
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 use std::path::PathBuf;
+
+/// The check that finds nodes that ended on their own.
+const UNPLANNED_DEATHS: &str = "unplanned_deaths";
 
 /// What came of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -148,13 +152,10 @@ impl Signature {
 /// # Errors
 /// If the history cannot be read.
 pub(crate) fn violated_at(verdict: &Verdict, evidence: &Evidence) -> Result<Time, HistoryError> {
-    let anomaly = decisive_finding(verdict).and_then(|worst| worst.anomaly);
-    let events = anomaly.map_or(&[][..], |anomaly| &anomaly.events);
-    let at = last_of(events, evidence)?;
-    let died = anomaly.filter(|anomaly| anomaly.kind == "unplanned_death");
-    // The first anomaly is of the first of them.
-    let died = died.and_then(|_| unplanned_deaths(evidence).first().map(|death| death.time));
-    Ok(at.or(died).unwrap_or(evidence.record.phases.last_heal))
+    match decisive_finding(verdict) {
+        Some(finding) => finding.time(evidence),
+        None => Ok(evidence.record.phases.last_heal),
+    }
 }
 
 /// The finding that counts most.
@@ -169,26 +170,19 @@ struct DecisiveFinding<'a> {
 /// What convicts the target comes first, then what leaves it undecided; within these, the axes have
 /// their order.
 fn decisive_finding(verdict: &Verdict) -> Option<DecisiveFinding<'_>> {
-    let convicts = |(axis, validity): (&str, Validity)| match (axis, validity) {
+    let rank = |(axis, answer): &(&str, &AxisVerdict)| match (*axis, answer.validity) {
         (_, Validity::Valid) | ("trace", Validity::Unknown) => 0,
         ("coverage", _) | (_, Validity::Unknown) => 1,
         ("progress", Validity::Invalid) => 2,
         (_, Validity::Invalid) => 3,
     };
-    let answers: Vec<_> = verdict.answers().collect();
-    let rank = |answer: &&(&'static str, &crate::verdict::AxisVerdict)| {
-        convicts((answer.0, answer.1.validity))
-    };
+    let wrong = verdict.answers().filter(|answer| rank(answer) > 0);
     // Of equals the first one counts.
-    let &(axis, answer) = answers
-        .iter()
-        .rev()
-        .max_by_key(rank)
-        .filter(|it| rank(it) > 0)?;
+    let (axis, answer) = wrong.min_by_key(|answer| Reverse(rank(answer)))?;
     let findings = answer.findings.iter();
     let findings = findings.filter(|finding| finding.validity == answer.validity);
     // That a node which has crashed does not serve is only what follows from it.
-    let finding = findings.min_by_key(|finding| finding.check != "unplanned_deaths");
+    let finding = findings.min_by_key(|finding| finding.check != UNPLANNED_DEATHS);
     Some(DecisiveFinding {
         axis,
         check: finding.map_or("", |finding| &finding.check),
@@ -201,23 +195,19 @@ fn decisive_finding(verdict: &Verdict) -> Option<DecisiveFinding<'_>> {
 impl DecisiveFinding<'_> {
     fn signature(&self, evidence: &Evidence) -> Result<Signature, HistoryError> {
         let kind = self.anomaly.map_or(self.check, |anomaly| &anomaly.kind);
-        let cause = match self.anomaly {
+        let cause = match self.death(evidence) {
             _ if self.validity == Validity::Unknown || self.axis == "coverage" => {
                 // What follows explains it, and differs.
                 let clause = self.says.split([':', ';']).next();
                 masked(clause.unwrap_or_default())
             }
-            Some(anomaly) if kind == "unplanned_death" => {
-                let words = anomaly.message.rsplit_once("; ");
-                masked(words.map_or(anomaly.message.as_str(), |(_, words)| words))
-            }
-            _ if self.axis == "trace" => String::new(),
-            anomaly => {
-                let events = anomaly.map_or(&[][..], |anomaly| &anomaly.events);
-                let at = last_of(events, evidence)?;
-                let heal = evidence.record.phases.last_heal;
-                cause(&evidence.record.faults, at.unwrap_or(heal))
-            }
+            Some(NodeDeath { death, .. }) => match (&death.panic, death.last_words()) {
+                (Some(panic), _) => masked(&format!("it panicked: {panic}")),
+                (None, Some(line)) => masked(&format!("its last words: {line}")),
+                (None, None) => "it said nothing".to_owned(),
+            },
+            None if self.axis == "trace" => String::new(),
+            None => cause(&evidence.record.faults, self.time(evidence)?),
         };
         Ok(Signature {
             axis: self.axis.to_owned(),
@@ -225,20 +215,26 @@ impl DecisiveFinding<'_> {
             cause,
         })
     }
-}
 
-/// When the last of these operations was begun.
-fn last_of(events: &[u64], evidence: &Evidence) -> Result<Option<Time>, HistoryError> {
-    let Some(last) = events.iter().max() else {
-        return Ok(None);
-    };
-    for event in evidence.history.events()? {
-        let event = event?;
-        if event.index == *last {
-            return Ok(Some(event.time));
-        }
+    /// The end of a node, where that is what was found: the first anomaly is of the first death.
+    fn death<'e>(&self, evidence: &'e Evidence) -> Option<&'e NodeDeath> {
+        let first = unplanned_deaths(evidence).first().copied();
+        first.filter(|_| self.check == UNPLANNED_DEATHS)
     }
-    Ok(None)
+
+    /// See [`violated_at`].
+    fn time(&self, evidence: &Evidence) -> Result<Time, HistoryError> {
+        if let Some(last) = self.anomaly.and_then(|anomaly| anomaly.events.iter().max()) {
+            for event in evidence.history.events()? {
+                let event = event?;
+                if event.index == *last {
+                    return Ok(event.time);
+                }
+            }
+        }
+        let died = self.death(evidence).map(|death| death.time);
+        Ok(died.unwrap_or(evidence.record.phases.last_heal))
+    }
 }
 
 /// The class of the fault that began last before that time.
@@ -312,7 +308,7 @@ mod tests {
         let death = serde_json::json!({
             "time": 3_000_000_000_u64, "node": "n2",
             "pid": 9, "status": "exit status: 65",
-            "log_tail": ["/cases/a-1-0fe3/runs/a-1/nodes/n2/data/7.wal is corrupt"],
+            "log_tail": ["/cases/a-1-0fe3/runs/a-1/nodes/n2/data/7.wal is corrupt; giving up"],
         });
         opened.evidence.record.deaths = vec![serde_json::from_value(death).unwrap()];
         let (load, effort) = (opened.evidence.plan.load(), Default::default());
@@ -322,7 +318,8 @@ mod tests {
         verdict.progress.findings[0].validity = Validity::Invalid;
         let signature = Signature::of(&verdict, &opened.evidence).unwrap().unwrap();
         assert_eq!(signature.kind, "unplanned_death");
-        assert_eq!(signature.cause, "its last words: n#/data/#.wal is corrupt");
+        let words = "its last words: n#/data/#.wal is corrupt; giving up";
+        assert_eq!(signature.cause, words);
         let at = violated_at(&verdict, &opened.evidence).unwrap();
         assert_eq!(at, Time(3_000_000_000));
     }
