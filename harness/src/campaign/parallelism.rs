@@ -11,11 +11,13 @@ const FULL_ABOVE: f64 = 0.7;
 
 /// How many runs go on at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Parallelism {
-    /// So many, whatever becomes of them.
-    Fixed(u16),
-    /// So many now, and no more than that.
-    Measured(u16, u16),
+pub(crate) struct Parallelism {
+    /// How many now, …
+    pub(super) jobs: u16,
+    /// … never fewer than this, …
+    least: u16,
+    /// … and never more than this.
+    pub(super) most: u16,
 }
 
 impl Parallelism {
@@ -25,37 +27,26 @@ impl Parallelism {
         // Nodes mostly wait, for disks and for each other.
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let most = u16::try_from(processors.saturating_mul(2)).unwrap_or(u16::MAX);
-        jobs.map_or(Parallelism::Measured(1, most), Parallelism::Fixed)
-    }
-
-    /// How many now.
-    pub(crate) fn jobs(self) -> u16 {
-        match self {
-            Parallelism::Fixed(jobs) | Parallelism::Measured(jobs, _) => jobs,
-        }
-    }
-
-    /// How many there may ever be.
-    pub(crate) fn most(self) -> u16 {
-        match self {
-            Parallelism::Fixed(jobs) => jobs,
-            Parallelism::Measured(_, most) => most,
+        let (least, most) = jobs.map_or((1, most), |jobs| (jobs, jobs));
+        Parallelism {
+            jobs: least,
+            least,
+            most,
         }
     }
 
     /// The same after a run with that strain; 1 is too much.
     #[must_use]
     pub(crate) fn after(self, strain: f64) -> Self {
-        let Parallelism::Measured(jobs, most) = self else {
-            return self;
-        };
+        let jobs = self.jobs;
         let jobs = match strain {
             strain if strain < ROOM_BELOW => jobs.saturating_add(1),
             strain if strain < FULL_ABOVE => jobs,
             strain if strain < 1.0 => jobs - 1,
             _ => jobs / 2,
         };
-        Parallelism::Measured(jobs.clamp(1, most), most)
+        let jobs = jobs.clamp(self.least, self.most);
+        Parallelism { jobs, ..self }
     }
 }
 
@@ -66,12 +57,12 @@ mod tests {
     #[test]
     fn there_are_more_while_nobody_waits_and_fewer_before_it_does_harm() {
         let jobs = |strains: &[f64]| {
-            let parallelism = strains
-                .iter()
-                .fold(Parallelism::Measured(1, 8), |parallelism, one| {
-                    parallelism.after(*one)
-                });
-            parallelism.jobs()
+            let first = Parallelism {
+                jobs: 1,
+                least: 1,
+                most: 8,
+            };
+            strains.iter().copied().fold(first, Parallelism::after).jobs
         };
         assert_eq!(jobs(&[]), 1);
         assert_eq!(jobs(&[0.1, 0.1, 0.2]), 4);
@@ -80,6 +71,6 @@ mod tests {
         assert_eq!(jobs(&[0.1, 0.1, 0.9]), 2);
         assert_eq!(jobs(&[0.1, 0.1, 0.1, 3.0]), 2);
         assert_eq!(jobs(&[9.0, 9.0]), 1);
-        assert_eq!(Parallelism::Fixed(5).after(9.0).jobs(), 5);
+        assert_eq!(Parallelism::new(Some(5)).after(9.0).jobs, 5);
     }
 }

@@ -91,7 +91,7 @@ impl RunPool {
     ) -> Result<(), E> {
         // That others were ended before says nothing of these. A signal is known by itself.
         self.is_ended.store(false, Relaxed);
-        let most = usize::from(parallelism.most()).min(open.len());
+        let most = usize::from(parallelism.most).min(open.len());
         let queue = Mutex::new(Queue {
             open: open.into(),
             running: 0,
@@ -102,7 +102,7 @@ impl RunPool {
         let next = || -> Option<T> {
             let waits = |queue: &mut Queue<T, E>| {
                 // Who runs may yet want it done again.
-                let is_full = queue.running >= queue.parallelism.jobs();
+                let is_full = queue.running >= queue.parallelism.jobs;
                 let is_idle = queue.open.is_empty() && queue.running > 0;
                 !self.is_over() && queue.failure.is_none() && (is_full || is_idle)
             };
@@ -123,9 +123,9 @@ impl RunPool {
                 match done {
                     Err(failure) => queue.failure = queue.failure.take().or(Some(failure)),
                     Ok(done) => {
-                        queue.parallelism = done
-                            .strain
-                            .map_or(queue.parallelism, |it| queue.parallelism.after(it));
+                        if let Some(strain) = done.strain {
+                            queue.parallelism = queue.parallelism.after(strain);
+                        }
                         let again = done.again.filter(|_| !self.has_ended());
                         queue.open.extend(again);
                         if done.is_last {
@@ -224,7 +224,7 @@ mod tests {
                 ..JobResult::default()
             })
         };
-        pool.work((0..20).collect(), Parallelism::Fixed(3), work)
+        pool.work((0..20).collect(), Parallelism::new(Some(3)), work)
             .unwrap();
         let mut done = done.into_inner();
         done.sort_unstable();
@@ -245,7 +245,7 @@ mod tests {
         };
         let pool = RunPool::new(None);
         assert_eq!(
-            pool.work((0..9).collect(), Parallelism::Fixed(1), work),
+            pool.work((0..9).collect(), Parallelism::new(Some(1)), work),
             Err("no")
         );
         assert_eq!(count.swap(0, Relaxed), 3);
@@ -256,11 +256,11 @@ mod tests {
                 ..JobResult::default()
             })
         };
-        pool.work((0..9).collect(), Parallelism::Fixed(1), last)
+        pool.work((0..9).collect(), Parallelism::new(Some(1)), last)
             .unwrap();
         assert_eq!(count.swap(0, Relaxed), 5);
         let late = RunPool::new(Some(Instant::now()));
-        late.work((0..9).collect(), Parallelism::Fixed(2), last)
+        late.work((0..9).collect(), Parallelism::new(Some(2)), last)
             .unwrap();
         assert_eq!(count.into_inner(), 0);
     }
@@ -286,13 +286,14 @@ mod tests {
                 ..JobResult::default()
             })
         };
-        pool.work(vec![1, 2], Parallelism::Fixed(2), work).unwrap();
+        pool.work(vec![1, 2], Parallelism::new(Some(2)), work)
+            .unwrap();
         assert_eq!(done.into_inner(), [(1, true), (2, false)]);
         // Others may follow.
         let next = |_| {
             assert!(!pool.has_ended() && begins());
             Ok::<_, ()>(JobResult::default())
         };
-        pool.work(vec![1], Parallelism::Fixed(1), next).unwrap();
+        pool.work(vec![1], Parallelism::new(Some(1)), next).unwrap();
     }
 }

@@ -137,7 +137,7 @@ mod tests {
                 kind: String::new(),
                 cause: String::new(),
             },
-            parallelism: Parallelism::Fixed(1),
+            parallelism: Parallelism::new(Some(1)),
         };
         let once = |number| match number {
             4 => Err(Failure::harness("no room")),

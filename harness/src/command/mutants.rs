@@ -185,7 +185,7 @@ impl<'a> MutantRunner<'a> {
                 self.journal.path().display()
             ));
         }
-        let parallelism = Parallelism::Fixed(self.args.jobs);
+        let parallelism = Parallelism::new(Some(self.args.jobs));
         let work = || self.pool.work(open, parallelism, |run| self.run(&run));
         let worked = self.pool.listening(work);
         worked.map_err(campaign::not_started)??;
