@@ -10,7 +10,6 @@ use ordeal_workloads::seed;
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -230,9 +229,8 @@ impl Campaign {
         draft.workload = workload.or(draft.workload);
         draft.nemesis = nemesis.or(draft.nemesis);
         draft.read_files()?;
-        match defect {
-            Some(defect) if defect != NONE => draft.defects = Some(vec![defect]),
-            _ => {}
+        if let Some(defect) = defect.filter(|defect| defect != NONE) {
+            draft.defects = Some(vec![defect]);
         }
         Ok(draft)
     }
@@ -242,19 +240,11 @@ impl Campaign {
 fn once(cases: Vec<Case>) -> Result<Vec<Case>, Failure> {
     let (mut plans, mut different) = (BTreeMap::new(), Vec::new());
     for case in cases {
-        let CaseEntry {
-            case: name,
-            plan,
-            target,
-            ..
-        } = &case.entry;
-        match plans.entry(name.clone()) {
-            Entry::Vacant(free) => {
-                free.insert(plan.clone());
-                different.push(case);
-            }
-            Entry::Occupied(known) if known.get() == plan => {}
-            Entry::Occupied(_) => {
+        let (name, plan, target) = (&case.entry.case, &case.entry.plan, &case.entry.target);
+        match plans.insert(name.clone(), plan.clone()) {
+            None => different.push(case),
+            Some(known) if known == *plan => {}
+            Some(_) => {
                 return Err(Failure::usage(format!(
                     "two different runs are called {name}: two of `targets` are {target} both; \
                      give one of them another `name` in its target.toml"
@@ -266,12 +256,8 @@ fn once(cases: Vec<Case>) -> Result<Vec<Case>, Failure> {
 }
 
 fn name_of(choice: &CaseChoice<'_>, seed: u64) -> String {
-    let names = choice.iter().flatten().map(|name| name.as_str());
-    let names: Vec<&str> = names.collect();
-    match names.is_empty() {
-        true => format!("seed {seed}"),
-        false => format!("{} seed {seed}", names.join(" ")),
-    }
+    let names = choice.iter().flatten().map(|name| format!("{name} "));
+    format!("{}seed {seed}", names.collect::<String>())
 }
 
 impl Case {

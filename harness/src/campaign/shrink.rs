@@ -35,10 +35,10 @@ pub(crate) enum Reduction {
     Earlier,
     /// Faults last half as long.
     Shorter,
-    /// Nobody but the usual workers.
-    Usual,
+    /// No patient workers and no readers.
+    NoExtraWorkers,
     /// Half of the workers.
-    Fewer,
+    HalfOfWorkers,
     /// So many nodes.
     Nodes(u16),
 }
@@ -53,8 +53,8 @@ impl fmt::Display for Reduction {
             Reduction::Without(count, _) => write!(f, "{count} faults less"),
             Reduction::Earlier => f.write_str("no pauses between faults"),
             Reduction::Shorter => f.write_str("faults half as long"),
-            Reduction::Usual => f.write_str("no patient workers and readers"),
-            Reduction::Fewer => f.write_str("half of the workers"),
+            Reduction::NoExtraWorkers => f.write_str("no patient workers and readers"),
+            Reduction::HalfOfWorkers => f.write_str("half of the workers"),
             Reduction::Nodes(count) => write!(f, "{count} nodes"),
         }
     }
@@ -73,19 +73,15 @@ impl Shrink {
     pub(crate) fn of(plan: Plan, before: &[u32]) -> Self {
         let last = |count: usize| before[before.len().saturating_sub(count)..].to_vec();
         let count = plan.schedule.faults.len();
-        let mut open = VecDeque::from([
+        let open = VecDeque::from([
             Reduction::Stop,
             Reduction::Only(last(1)),
             Reduction::Only(last(2)),
-        ]);
-        open.extend([
             Reduction::Without(count.div_ceil(2), 0),
             Reduction::Earlier,
             Reduction::Shorter,
-        ]);
-        open.extend([
-            Reduction::Usual,
-            Reduction::Fewer,
+            Reduction::NoExtraWorkers,
+            Reduction::HalfOfWorkers,
             Reduction::Nodes(3),
             Reduction::Nodes(2),
         ]);
@@ -164,7 +160,7 @@ impl Shrink {
                 // All further runs are short then.
                 Some(Reduction::Earlier)
             }
-            (Reduction::Fewer | Reduction::Shorter, true) => Some(one.clone()),
+            (Reduction::HalfOfWorkers | Reduction::Shorter, true) => Some(one.clone()),
             (Reduction::Without(size, at), _) => {
                 // What was there is gone, and the next ones are in its place.
                 let at = if is_held { *at } else { at + size };
@@ -212,14 +208,14 @@ fn smaller(plan: &Plan, one: &Reduction) -> Option<Plan> {
                 .filter(is_long)
                 .for_each(|fault| fault.for_ms /= 2);
         }
-        Reduction::Usual => {
+        Reduction::NoExtraWorkers => {
             let workers = plan.concurrency + plan.patient + plan.readers;
             plan.rate = (plan.rate * plan.concurrency)
                 .div_ceil(workers.max(1))
                 .max(1);
             (plan.patient, plan.readers) = (0, 0);
         }
-        Reduction::Fewer => {
+        Reduction::HalfOfWorkers => {
             let fewer = plan.concurrency.div_ceil(2);
             plan.rate = (plan.rate * fewer).div_ceil(plan.concurrency).max(1);
             plan.concurrency = fewer;
