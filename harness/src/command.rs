@@ -17,17 +17,37 @@ mod serve;
 mod source;
 mod target;
 
-pub(crate) use campaign::{campaign, many};
-pub(crate) use check::check;
-pub(crate) use clean::clean;
-pub(crate) use doctor::doctor;
-pub(crate) use export::export;
-pub(crate) use list::list;
-pub(crate) use manual::{completions, man};
-pub(crate) use merge::merge;
-pub(crate) use mutants::mutants;
-pub(crate) use replay::{replay, shrink};
-pub(crate) use report::report;
-pub(crate) use run::{run, scenario};
-pub(crate) use serve::serve;
-pub(crate) use target::target;
+use crate::args::Command;
+use crate::failure::Failure;
+use crate::target::Targets;
+use crate::target::system::launch;
+use std::process::ExitCode;
+
+/// Does what the command line says.
+pub(crate) fn execute(command: Command, targets: &Targets) -> ExitCode {
+    let exit = match command {
+        Command::Run(args) => match args.runs {
+            None => Ok(run::run(&args, targets)),
+            Some(runs) => campaign::many(&args, runs, targets),
+        },
+        Command::Campaign(args) => campaign::campaign(&args, targets),
+        Command::Replay(args) => replay::replay(&args),
+        Command::Shrink(args) => replay::shrink(&args, targets),
+        Command::Merge(args) => merge::merge(&args),
+        Command::Scenario(args) => Ok(run::scenario(&args, targets)),
+        Command::Mutants(args) => mutants::mutants(&args, targets),
+        Command::Doctor => Ok(doctor::doctor()),
+        Command::Target(command) => Ok(target::target(&command, targets)),
+        Command::Check(args) => Ok(check::check(&args)),
+        Command::Report(args) => Ok(report::report(&args)),
+        Command::Serve(args) => serve::serve(&args),
+        Command::Export(args) => export::export(&args),
+        Command::Clean(args) => Ok(clean::clean(&args)),
+        Command::List => Ok(list::list(targets)),
+        Command::Completions(args) => Ok(manual::completions(&args, targets)),
+        Command::Man(args) => manual::man(&args),
+        Command::Node(args) => return target_node::run(args),
+        Command::Launch(args) => return launch(&args.json),
+    };
+    exit.unwrap_or_else(Failure::report).code().into()
+}

@@ -26,7 +26,7 @@ mod store;
 pub mod target;
 mod verdict;
 
-use args::{Cli, Command};
+use args::Cli;
 use clap::Parser;
 use clap::error::ErrorKind;
 use failure::Failure;
@@ -47,31 +47,7 @@ pub fn main_with(targets: &Targets) -> ExitCode {
     if let Err(unknown) = command.complete(targets) {
         return Failure::from(unknown).report().code().into();
     }
-    let exit = match command {
-        Command::Run(args) => match args.runs {
-            None => Ok(command::run(&args, targets)),
-            Some(runs) => command::many(&args, runs, targets),
-        },
-        Command::Campaign(args) => command::campaign(&args, targets),
-        Command::Replay(args) => command::replay(&args),
-        Command::Shrink(args) => command::shrink(&args, targets),
-        Command::Merge(args) => command::merge(&args),
-        Command::Scenario(args) => Ok(command::scenario(&args, targets)),
-        Command::Mutants(args) => command::mutants(&args, targets),
-        Command::Doctor => Ok(command::doctor()),
-        Command::Target(command) => Ok(command::target(&command, targets)),
-        Command::Check(args) => Ok(command::check(&args)),
-        Command::Report(args) => Ok(command::report(&args)),
-        Command::Serve(args) => command::serve(&args),
-        Command::Export(args) => command::export(&args),
-        Command::Clean(args) => Ok(command::clean(&args)),
-        Command::List => Ok(command::list(targets)),
-        Command::Completions(args) => Ok(command::completions(&args, targets)),
-        Command::Man(args) => command::man(&args),
-        Command::Node(args) => return target_node::run(args),
-        Command::Launch(args) => return target::system::launch(&args.json),
-    };
-    exit.unwrap_or_else(Failure::report).code().into()
+    command::execute(command, targets)
 }
 
 /// Tells what clap has to say: help that was asked for, or what is wrong with the command line.
