@@ -10,7 +10,7 @@ use ordeal_nemesis::doctor::{Row, Setting, examine_all, settings};
 use ordeal_nemesis::network::Backend;
 use ordeal_nemesis::sandbox;
 use std::path::Path;
-use std::{fmt, fs, process};
+use std::{fs, process};
 
 /// Prints the table, and whether `ordeal run` works here as it is; undecided where it does not.
 pub(crate) fn doctor() -> Exit {
@@ -20,7 +20,7 @@ pub(crate) fn doctor() -> Exit {
         Err(error) => {
             let table = table("NO   no namespaces are to be had here", &settings, &[]);
             let why = "no fault can be injected without a sandbox".to_owned();
-            let told = format!("{table}{}", DefaultRun::Fails(why));
+            let told = format!("{table}{}", last_line(&Err(why)));
             let exit = end(print(&told), Exit::Harness);
             say(format_args!("ordeal: {error}"));
             return exit;
@@ -33,58 +33,35 @@ pub(crate) fn doctor() -> Exit {
     } else {
         ("yes  as root", Vec::new())
     };
-    let usual = DefaultRun::of(&rows);
-    let printed = print(&format!("{}{usual}", table(who, &settings, &rows)));
-    let exit = match usual {
-        DefaultRun::Works(_) => Exit::Valid,
-        DefaultRun::Fails(_) => Exit::Undecided,
-    };
+    let usual = default_run(&rows);
+    let printed = print(&(table(who, &settings, &rows) + &last_line(&usual)));
+    let exit = usual.map_or(Exit::Undecided, |_| Exit::Valid);
     end(printed, exit)
 }
 
-/// What becomes of a run without any flags here.
-#[derive(Debug, PartialEq, Eq)]
-enum DefaultRun {
-    /// It works, and leaves these out.
-    Works(Vec<FaultClass>),
-    /// It is refused, and why.
-    Fails(String),
-}
-
-impl DefaultRun {
-    /// Asks the plan of such a run what it makes of what is missing, as the run itself does.
-    fn of(rows: &[Row]) -> Self {
-        let plan = Draft::default().validate(&Targets::default(), || 0);
-        let mut plan = match plan {
-            Ok(plan) => plan,
-            Err(error) => return DefaultRun::Fails(error.to_string()),
-        };
-        let is_had = |class: &FaultClass| {
-            let mut rows = rows.iter().filter(|row| row.fault == *class);
-            class.is_offered_by_target() || rows.any(Row::is_available)
-        };
-        let mut left_out = Vec::new();
-        loop {
-            let mut needed = plan.classes().into_keys();
-            let Some(class) = needed.find(|class| !is_had(class)) else {
-                break;
-            };
-            let missing: Vec<&Row> = rows.iter().filter(|row| row.fault == class).collect();
-            match plan.do_without(&missing) {
-                Ok(true) if !missing.is_empty() => left_out.push(class),
-                Ok(_) => {
-                    return DefaultRun::Fails(format!(
-                        "it needs {class}, which fails as told above"
-                    ));
-                }
-                Err(error) => return DefaultRun::Fails(error.to_string()),
-            }
+/// The classes of faults that a run without any flags leaves out here: its plan is asked what it
+/// makes of what is missing, as the run itself does.
+///
+/// # Errors
+/// Why such a run is refused.
+fn default_run(rows: &[Row]) -> Result<Vec<FaultClass>, String> {
+    let plan = Draft::default().validate(&Targets::default(), || 0);
+    let mut plan = plan.map_err(|error| error.to_string())?;
+    let is_had = |class: &FaultClass| {
+        let mut rows = rows.iter().filter(|row| row.fault == *class);
+        class.is_offered_by_target() || rows.any(Row::is_available)
+    };
+    let mut left_out = Vec::new();
+    while let Some(class) = plan.classes().into_keys().find(|class| !is_had(class)) {
+        let missing: Vec<&Row> = rows.iter().filter(|row| row.fault == class).collect();
+        let is_drawn_again = plan.do_without(&missing);
+        if !is_drawn_again.map_err(|error| error.to_string())? || missing.is_empty() {
+            return Err(format!("it needs {class}, which fails as told above"));
         }
-        match try_results(Path::new(".")) {
-            Ok(()) => DefaultRun::Works(left_out),
-            Err(why) => DefaultRun::Fails(why),
-        }
+        left_out.push(class);
     }
+    try_results(Path::new("."))?;
+    Ok(left_out)
 }
 
 /// Makes something where a run without flags that is begun in this folder leaves its evidence.
@@ -107,24 +84,16 @@ fn try_results(folder: &Path) -> Result<(), String> {
         })
 }
 
-impl fmt::Display for DefaultRun {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            DefaultRun::Works(left_out) if left_out.is_empty() => {
-                writeln!(f, "run        yes  `ordeal run` works here")
-            }
-            DefaultRun::Works(left_out) => {
-                let left_out: Vec<String> = left_out.iter().map(ToString::to_string).collect();
-                let left_out = left_out.join(" and ");
-                writeln!(
-                    f,
-                    "run        yes  `ordeal run` works here, without {left_out}"
-                )
-            }
-            DefaultRun::Fails(why) => {
-                writeln!(f, "run        NO   `ordeal run` does not work here: {why}")
-            }
+/// What is said of the [`default_run`].
+fn last_line(run: &Result<Vec<FaultClass>, String>) -> String {
+    let works = "run        yes  `ordeal run` works here";
+    match run {
+        Ok(left_out) if left_out.is_empty() => format!("{works}\n"),
+        Ok(left_out) => {
+            let left_out: Vec<String> = left_out.iter().map(ToString::to_string).collect();
+            format!("{works}, without {}\n", left_out.join(" and "))
         }
+        Err(why) => format!("run        NO   `ordeal run` does not work here: {why}\n"),
     }
 }
 
@@ -137,38 +106,24 @@ fn table(sandbox: &str, settings: &[Setting], rows: &[Row]) -> String {
         });
     }
     for row in rows {
-        text.push_str(&format!("{}\n", RowText(row)));
+        text.push_str(&format!("{}\n", row_text(row)));
     }
     text
 }
 
 /// A row as it stands in the table, and in the refusal of a plan that needs it.
-pub(super) struct RowText<'a>(pub(super) &'a Row);
-
-impl fmt::Display for RowText<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Row {
-            mechanism,
-            probe,
-            result,
-            backend,
-            ..
-        } = self.0;
-        let (answer, seen) = match result {
-            Ok(seen) => ("yes", seen),
-            Err(why) => ("NO", why),
-        };
-        // The switch can do all of its class; iptables is told effect by effect.
-        let (subject, of) = match backend {
-            Some(Backend::Iptables) => ("iptables".to_owned(), self.0.subject() + ": "),
-            _ => (self.0.subject(), String::new()),
-        };
-        write!(
-            f,
-            "{subject:<10} {answer:<3}  {of}{mechanism}\n{:16}tried: {probe}\n{:16}{seen}",
-            "", ""
-        )
-    }
+pub(super) fn row_text(row: &Row) -> String {
+    let (answer, seen) = match &row.result {
+        Ok(seen) => ("yes", seen),
+        Err(why) => ("NO", why),
+    };
+    // The switch can do all of its class; iptables is told effect by effect.
+    let (subject, of) = match row.backend {
+        Some(Backend::Iptables) => ("iptables".to_owned(), row.subject() + ": "),
+        _ => (row.subject(), String::new()),
+    };
+    let (mechanism, probe, margin) = (row.mechanism, &row.probe, " ".repeat(16));
+    format!("{subject:<10} {answer:<3}  {of}{mechanism}\n{margin}tried: {probe}\n{margin}{seen}")
 }
 
 #[cfg(test)]
@@ -206,7 +161,7 @@ mod tests {
                 true => row(class, Err("no such thing")),
                 false => row(class, Ok("seen")),
             });
-            DefaultRun::of(&rows).to_string()
+            last_line(&default_run(&rows))
         };
         let works = "run        yes  `ordeal run` works here";
         assert_eq!(here(&[]), format!("{works}\n"));
@@ -236,10 +191,7 @@ mod tests {
             .into_iter()
             .filter(|class| *class != FaultClass::Disk);
         let rows = others.map(|class| row(class, Ok("seen"))).chain(filtered);
-        assert_eq!(
-            DefaultRun::of(&rows.collect::<Vec<_>>()),
-            DefaultRun::Works(Vec::new())
-        );
+        assert_eq!(default_run(&rows.collect::<Vec<_>>()), Ok(Vec::new()));
     }
 
     #[test]
@@ -252,7 +204,7 @@ mod tests {
             probe: "kill a process".into(),
             result: Err("no TUN; `sudo modprobe tun`".into()),
         };
-        let told = RowText(&row).to_string();
+        let told = row_text(&row);
         let lines: Vec<&str> = told.lines().map(str::trim).collect();
         assert_eq!(
             lines,

@@ -1,6 +1,6 @@
 //! `ordeal run`: one run, from the plan to the verdict.
 
-use super::doctor::RowText;
+use super::doctor::row_text;
 use super::run_report::{publish, rerun};
 use crate::args::{RunArgs, ScenarioArgs};
 use crate::clock::RunClock;
@@ -262,10 +262,7 @@ fn choose_means(
             return Ok((network.backend, disks.map(|choice| choice.backend)));
         }
         if !is_drawn || !plan.do_without(&missing)? {
-            let missing: Vec<String> = missing
-                .into_iter()
-                .map(|row| RowText(row).to_string())
-                .collect();
+            let missing: Vec<String> = missing.into_iter().map(row_text).collect();
             return Err(Failure::usage(format!(
                 "this plan cannot be run here; `ordeal doctor` tells what can\n{}",
                 missing.join("\n")
