@@ -14,7 +14,6 @@ use crate::printable;
 use crate::store::{PROCESSES_FILE, ProcessIdentity, RunProcesses, abandoned, hold, node_data};
 use crate::verdict::Exit;
 use ordeal_nemesis::sandbox::kill_init;
-use std::fmt;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,74 +21,71 @@ use std::path::{Path, PathBuf};
 /// Removes what is left of the runs in the results folder, and says what.
 pub(crate) fn clean(args: &CleanArgs) -> Exit {
     let (runs, checks) = (args.results.join("runs"), abandoned());
+    let shown = printable::path(&runs);
     let mut folders: Vec<PathBuf> = match fs::read_dir(&runs) {
         Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            say(format_args!(
-                "there are no runs in {}",
-                printable::path(&runs)
-            ));
+            say(format_args!("there are no runs in {shown}"));
             if checks.is_empty() {
                 return Exit::Valid;
             }
             Vec::new()
         }
         Err(error) => {
-            let runs = printable::path(&runs);
-            say(format_args!("ordeal: cannot read {runs}: {error}"));
+            say(format_args!("ordeal: cannot read {shown}: {error}"));
             return Exit::Usage;
         }
     };
     folders.sort();
-    let mut tally = RemovalCounts {
+    let mut remover = Remover {
         is_dry: args.dry_run,
-        ..RemovalCounts::default()
+        ..Remover::default()
     };
     for folder in &folders {
         match orphaned_resources(folder) {
-            Ok(left) => left.iter().for_each(|one| tally.remove(one)),
-            Err(why) => tally.fails(&why),
+            Ok(left) => left.iter().for_each(|one| one.remove(&mut remover)),
+            Err(why) => remover.fails(&why),
         }
     }
     for check in checks {
-        tally.remove(&OrphanedResource::Folder(check));
+        OrphanedResource::Folder(check).remove(&mut remover);
     }
-    let (removed, failed) = (tally.removed, tally.failed);
-    match tally.is_dry {
+    let (removed, failed) = (remover.removed, remover.failed);
+    match remover.is_dry {
         true => say(format_args!("{removed} would be removed")),
         false => say(format_args!("{removed} removed, {failed} could not be")),
     }
     if args.runs && runs.exists() {
-        retention::prune(&runs, &folders, args, &mut tally);
+        retention::prune(&runs, &folders, args, &mut remover);
     }
-    match tally.failed {
+    match remover.failed {
         0 => Exit::Valid,
         _ => Exit::Harness,
     }
 }
 
-/// What was done, and whether anything is to be done at all.
+/// Removes things, or only says that it would, and counts them.
 #[derive(Default)]
-struct RemovalCounts {
+struct Remover {
     is_dry: bool,
     removed: usize,
     failed: usize,
 }
 
-impl RemovalCounts {
-    fn remove(&mut self, left: &OrphanedResource) {
-        if self.is_dry {
-            self.removed += 1;
-            say(format_args!("would remove {left}"));
-            return;
+impl Remover {
+    /// Removes something, unless this is a dry run, and says so; whether it is gone, or would be.
+    /// `remove` answers `false` where it leaves that to somebody else.
+    fn remove(&mut self, what: &str, remove: impl FnOnce() -> io::Result<bool>) -> bool {
+        let removed = if self.is_dry { Ok(true) } else { remove() };
+        match &removed {
+            Ok(false) => {}
+            Ok(true) if self.is_dry => say(format_args!("would remove {what}")),
+            Ok(true) => say(format_args!("removed {what}")),
+            Err(error) => self.fails(&format!("cannot remove {what}: {error}")),
         }
-        match left.remove() {
-            Ok(()) => {
-                self.removed += 1;
-                say(format_args!("removed {left}"));
-            }
-            Err(error) => self.fails(&format!("cannot remove {left}: {error}")),
-        }
+        let is_removed = removed.unwrap_or(false);
+        self.removed += usize::from(is_removed);
+        is_removed
     }
 
     fn fails(&mut self, why: &str) {
@@ -108,23 +104,17 @@ enum OrphanedResource {
 }
 
 impl OrphanedResource {
-    fn remove(&self) -> io::Result<()> {
-        match self {
-            OrphanedResource::Init(pid) => kill_init(*pid).map_err(io::Error::other),
-            OrphanedResource::Link(path) => fs::remove_file(path),
-            OrphanedResource::Folder(path) => fs::remove_dir_all(path),
-        }
-    }
-}
-
-impl fmt::Display for OrphanedResource {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            OrphanedResource::Init(pid) => write!(f, "process {pid} and all of its pid namespace"),
-            OrphanedResource::Link(path) | OrphanedResource::Folder(path) => {
-                f.write_str(&printable::path(path))
-            }
-        }
+    fn remove(&self, remover: &mut Remover) {
+        let what = match self {
+            Self::Init(pid) => format!("process {pid} and all of its pid namespace"),
+            Self::Link(path) | Self::Folder(path) => printable::path(path),
+        };
+        let remove = || match self {
+            Self::Init(pid) => kill_init(*pid).map_err(io::Error::other),
+            Self::Link(path) => fs::remove_file(path),
+            Self::Folder(path) => fs::remove_dir_all(path),
+        };
+        remover.remove(&what, || remove().map(|()| true));
     }
 }
 
@@ -142,24 +132,15 @@ fn orphaned_resources(folder: &Path) -> Result<Vec<OrphanedResource>, String> {
         let rest = is_free.then(|| OrphanedResource::Folder(folder.to_owned()));
         return Ok(rest.into_iter().collect());
     }
-    let processes = match RunProcesses::of(folder) {
-        Ok(Some(processes)) => processes,
+    let unread = |error| format!("{}: {error}", printable::path(&folder.join(PROCESSES_FILE)));
+    let Some(processes) = RunProcesses::of(folder).map_err(unread)? else {
         // No record: an earlier version's run, or nothing of ours. It is left alone.
-        Ok(None) => return Ok(Vec::new()),
-        Err(error) => {
-            return Err(format!(
-                "{}: {error}",
-                printable::path(&folder.join(PROCESSES_FILE))
-            ));
-        }
+        return Ok(Vec::new());
     };
     if is_going_on(&processes) {
         return Ok(Vec::new());
     }
-    let mut left: Vec<OrphanedResource> = init_of(&processes)
-        .map(OrphanedResource::Init)
-        .into_iter()
-        .collect();
+    let mut left = Vec::from_iter(init_of(&processes).map(OrphanedResource::Init));
     let is_elsewhere = left.is_empty() && hold(folder).is_ok_and(|held| held.is_none());
     // The nodes' data of a run that was not judged, which a run that ends removes. Its evidence
     // stays.

@@ -1,7 +1,7 @@
 //! Thins out old runs: the last ones stay, and those that found a violation.
 
 use super::super::check::counted;
-use super::{RemovalCounts, is_going_on};
+use super::{Remover, is_going_on};
 use crate::args::CleanArgs;
 use crate::console::say;
 use crate::evidence::is_finished;
@@ -29,7 +29,7 @@ enum RunState {
 
 /// Removes runs until only those are left that are to be kept, and says which, and how much room
 /// that gave.
-pub(super) fn prune(runs: &Path, folders: &[PathBuf], args: &CleanArgs, tally: &mut RemovalCounts) {
+pub(super) fn prune(runs: &Path, folders: &[PathBuf], args: &CleanArgs, remover: &mut Remover) {
     let all: Vec<&PathBuf> = folders.iter().filter(|folder| is_run(folder)).collect();
     let states: Vec<RunState> = all.iter().map(|run| state(run)).collect();
     let goes = to_remove(&states, args.keep, args.violated);
@@ -37,25 +37,17 @@ pub(super) fn prune(runs: &Path, folders: &[PathBuf], args: &CleanArgs, tally: &
     for (run, _) in all.iter().zip(goes).filter(|(_, goes)| *goes) {
         let bytes: u64 = files(run).iter().map(|file| file.bytes).sum();
         let told = format!("{} ({})", printable::path(run), size(bytes));
-        match if tally.is_dry { Ok(true) } else { remove(run) } {
-            // Somebody else removes it, or has just begun to look into it.
-            Ok(false) => continue,
-            Ok(true) if tally.is_dry => say(format_args!("would remove {told}")),
-            Ok(true) => say(format_args!("removed {told}")),
-            Err(error) => {
-                tally.fails(&format!("cannot remove {told}: {error}"));
-                continue;
-            }
+        if remover.remove(&told, || remove(run)) {
+            removed += 1;
+            room += bytes;
         }
-        removed += 1;
-        room += bytes;
     }
-    if !tally.is_dry
+    if !remover.is_dry
         && let Err(error) = settle_latest(runs)
     {
-        tally.fails(&format!("cannot point `latest` at the last run: {error}"));
+        remover.fails(&format!("cannot point `latest` at the last run: {error}"));
     }
-    let verb = if tally.is_dry { "would be " } else { "" };
+    let verb = if remover.is_dry { "would be " } else { "" };
     let (kept, removed) = (all.len() - removed, counted(removed, "run"));
     let room = size(room);
     say(format_args!("{removed} {verb}removed, {room}; {kept} kept"));
@@ -137,6 +129,7 @@ fn is_sound(verdict: &Path) -> Option<bool> {
 fn remove(run: &Path) -> io::Result<bool> {
     // Held to the end, so that nobody else begins with it.
     let Some(_held) = hold(run)? else {
+        // Somebody else removes it, or has just begun to look into it.
         return Ok(false);
     };
     let name = run.file_name().unwrap_or_default().to_string_lossy();
