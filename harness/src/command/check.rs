@@ -55,21 +55,18 @@ struct CheckedFile {
     words: Option<String>,
 }
 
-/// A file that could not.
-#[derive(Serialize)]
-struct RefusedFile {
-    path: PathBuf,
-    error: String,
-    #[serde(skip)]
-    exit: Exit,
-}
-
 /// One file's line in the JSON and in the summary.
 #[derive(Serialize)]
 #[serde(untagged)]
 enum FileOutcome {
     Judged(Box<CheckedFile>),
-    Refused(RefusedFile),
+    /// It could not be judged.
+    Refused {
+        path: PathBuf,
+        error: String,
+        #[serde(skip)]
+        exit: Exit,
+    },
 }
 
 impl From<NotJudged> for Failure {
@@ -110,11 +107,11 @@ pub(crate) fn check(args: &CheckArgs) -> Exit {
     for path in &args.files {
         let outcome = match judge_one(path, args) {
             Ok(judged) => FileOutcome::Judged(Box::new(judged)),
-            Err(failure) => FileOutcome::Refused(RefusedFile {
+            Err(failure) => FileOutcome::Refused {
                 path: path.clone(),
                 error: failure.to_string(),
                 exit: failure.report(),
-            }),
+            },
         };
         if !args.json {
             printed = printed.and_then(|()| print(&outcome.to_text(args.explain)));

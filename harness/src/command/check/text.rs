@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 impl FileOutcome {
     pub(super) fn exit(&self) -> Exit {
         match self {
-            FileOutcome::Refused(refused) => refused.exit,
+            FileOutcome::Refused { exit, .. } => *exit,
             FileOutcome::Judged(judged) => match (&judged.verdict, judged.validity) {
                 (Some(verdict), _) => verdict.ends_with(),
                 (None, Validity::Valid) => Exit::Valid,
@@ -22,7 +22,7 @@ impl FileOutcome {
     /// For a terminal; what is wrong with a refused file has been said already.
     pub(super) fn to_text(&self, explain: bool) -> String {
         match self {
-            FileOutcome::Refused(_) => String::new(),
+            FileOutcome::Refused { .. } => String::new(),
             FileOutcome::Judged(judged) => judged.to_text(explain),
         }
     }
@@ -64,13 +64,8 @@ impl CheckedFile {
             self.format,
             counted(self.events, "event"),
         );
-        if let Some(line) = self.torn_line {
-            let _ = writeln!(text, "  {}", torn(line));
-        }
-        if let Some(note) = self.note {
-            let _ = writeln!(text, "  {note}");
-        }
-        for note in &self.notes {
+        let (torn, note) = (self.torn_line.map(torn), self.note.map(str::to_owned));
+        for note in torn.iter().chain(&note).chain(&self.notes) {
             let _ = writeln!(text, "  {}", printable::line(note));
         }
         for finding in &self.findings {
@@ -98,18 +93,14 @@ pub(super) fn table(outcomes: &[FileOutcome]) -> String {
     let mut text = String::from("\n");
     for outcome in outcomes {
         let (path, torn) = match outcome {
-            FileOutcome::Refused(refused) => (&refused.path, None),
+            FileOutcome::Refused { path, .. } => (path, None),
             FileOutcome::Judged(judged) => (&judged.path, judged.torn_line),
         };
         let torn = torn.map_or(String::new(), |line| {
             format!(" (without line {line}, cut off)")
         });
-        let _ = writeln!(
-            text,
-            "{:<8} {}{torn}",
-            outcome.word(),
-            printable::path(path)
-        );
+        let (word, path) = (outcome.word(), printable::path(path));
+        let _ = writeln!(text, "{word:<8} {path}{torn}");
     }
     let count = |word: &str| {
         let alike = outcomes.iter().filter(|outcome| outcome.word() == word);
