@@ -21,7 +21,7 @@ use crate::target::{DefectNotes, Targets};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::verdict::Validity;
 use serde::{Deserialize, Serialize};
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 /// What came of one run; a line of the journal.
@@ -119,13 +119,12 @@ fn measured(
     let is_asked =
         |name: &str| args.defects.is_empty() || args.defects.iter().any(|asked| asked == name);
     let defects = all.into_iter().filter(|(name, _)| is_asked(name));
-    let defects: Vec<Mutant> = defects
-        .map(|(name, summary)| Mutant {
-            name,
-            summary,
-            notes: target.defect_notes(name),
-        })
-        .collect();
+    let mutant = |(name, summary)| Mutant {
+        name,
+        summary,
+        notes: target.defect_notes(name),
+    };
+    let defects: Vec<Mutant> = defects.map(mutant).collect();
     let seeds = args.first_seed..args.first_seed.saturating_add(args.seeds);
     let seeded = defects.iter().map(|mutant| Some(mutant.name));
     let mut runs = Vec::new();
@@ -135,7 +134,17 @@ fn measured(
             runs.push(MutantRun { defect, seed });
         }
     }
-    let runner = MutantRunner::new(args, targets)?;
+    let folder = args.results.join("mutants");
+    let _held = campaign::claim(&folder)?;
+    let path = args.results.join("mutants.jsonl");
+    let runner = MutantRunner {
+        args,
+        targets,
+        time_ms: args.time.as_millis(),
+        folder,
+        pool: RunPool::new(None),
+        journal: Journal::open(path.clone()).map_err(Failure::writing(&path))?,
+    };
     runner.work(&runs)?;
     let mut outcomes = runner.journal.done();
     outcomes.retain(|outcome| runs.iter().any(|run| outcome.is_of(run, runner.time_ms)));
@@ -149,28 +158,11 @@ struct MutantRunner<'a> {
     time_ms: u64,
     /// Where the runs are; nobody else does any there.
     folder: PathBuf,
-    _held: File,
     pool: RunPool,
     journal: Journal<MutantOutcome>,
 }
 
-impl<'a> MutantRunner<'a> {
-    fn new(args: &'a MutantsArgs, targets: &'a Targets) -> Result<Self, Failure> {
-        let folder = args.results.join("mutants");
-        let held = campaign::claim(&folder)?;
-        let path = args.results.join("mutants.jsonl");
-        let journal = Journal::open(path.clone());
-        Ok(MutantRunner {
-            args,
-            targets,
-            time_ms: args.time.as_millis(),
-            folder,
-            _held: held,
-            pool: RunPool::new(None),
-            journal: journal.map_err(Failure::writing(&path))?,
-        })
-    }
-
+impl MutantRunner<'_> {
     /// Does all runs that are not done yet, several at once; the first failure ends it.
     fn work(&self, runs: &[MutantRun]) -> Result<(), Failure> {
         let done = self.journal.done();
