@@ -109,11 +109,12 @@ pub(super) fn proven(faults: &[FaultView]) -> String {
     each.collect::<Vec<_>>().join(", ")
 }
 
-/// `4,210 ok, 112 fail, 31 info`.
+/// `4,210 ok, 112 fail, 31 info; 2,002 ok while a fault was installed`.
 pub(super) fn outcomes(verdict: &Verdict) -> String {
     let counts = &verdict.operations;
     let [ok, fail, info] = [counts.ok, counts.fail, counts.info].map(thousands);
-    format!("{ok} ok, {fail} fail, {info} info")
+    let under_faults = thousands(counts.ok_during_faults);
+    format!("{ok} ok, {fail} fail, {info} info; {under_faults} ok while a fault was installed")
 }
 
 /// How the cluster came back after the last fault.

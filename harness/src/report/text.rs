@@ -18,43 +18,26 @@ const INDENT: usize = 16;
 pub(crate) fn text(run: &RunView<'_>) -> String {
     let verdict = run.verdict;
     let (word, sentence) = headline(run);
-    let mut out = String::new();
-    let exit = verdict.ends_with().code();
-    paragraph(
-        &mut out,
-        "verdict",
-        &format!("{}: {sentence} (exit {exit})", word.to_uppercase()),
-    );
+    let (word, exit) = (word.to_uppercase(), verdict.ends_with().code());
+    let mut out = paragraph("verdict", &format!("{word}: {sentence} (exit {exit})"));
     if let Some(defects) = defects(verdict) {
-        paragraph(&mut out, "defects", &defects);
+        out += &paragraph("defects", &defects);
     }
     if let Some(why) = &verdict.interrupted {
-        paragraph(&mut out, "interrupted", why);
+        out += &paragraph("interrupted", why);
     }
     out.push('\n');
     for (axis, answer) in verdict.answers() {
-        paragraph(
-            &mut out,
-            axis,
-            &format!("{:<9} {}", answer.validity, answer.summary),
-        );
+        out += &paragraph(axis, &format!("{:<9} {}", answer.validity, answer.summary));
     }
     write_anomalies(&mut out, run);
     out.push('\n');
-    paragraph(
-        &mut out,
-        "operations",
-        &format!(
-            "{}; {} ok while a fault was installed",
-            outcomes(verdict),
-            thousands(verdict.operations.ok_during_faults)
-        ),
-    );
-    match run.faults {
-        [] => paragraph(&mut out, "faults", "none planned"),
-        faults => paragraph(&mut out, "faults proven", &proven(faults)),
-    }
-    paragraph(&mut out, "recovery", &recovery(run));
+    out += &paragraph("operations", &outcomes(verdict));
+    out += &match run.faults {
+        [] => paragraph("faults", "none planned"),
+        faults => paragraph("faults proven", &proven(faults)),
+    };
+    out += &paragraph("recovery", &recovery(run));
     out.push('\n');
     // Paths and commands are never wrapped: they are there to be copied.
     let mut line = |name: &str, words: &str| {
@@ -64,10 +47,8 @@ pub(crate) fn text(run: &RunView<'_>) -> String {
     line("report", &format!("{folder}/report.html"));
     let mut findings = verdict.consistency.findings.iter();
     if findings.any(|one| one.check == "linearizability" && one.validity == Validity::Invalid) {
-        line(
-            "explain",
-            &format!("{} check {folder} --explain", run.program),
-        );
+        let program = run.program;
+        line("explain", &format!("{program} check {folder} --explain"));
     }
     line("reproduce", run.reproduce);
     out
@@ -77,18 +58,17 @@ fn write_anomalies(out: &mut String, run: &RunView<'_>) {
     let all = anomalies(run.verdict);
     for (number, explained) in (1..).zip(explained(run, ANOMALIES_MAX)) {
         out.push('\n');
-        paragraph(out, &format!("anomaly {number}"), &explained.title());
+        *out += &paragraph(&format!("anomaly {number}"), &explained.title());
         if let Some(background) = explained.background() {
-            paragraph(out, "", &background);
+            *out += &paragraph("", &background);
         }
         for line in explained.anomaly.message.lines() {
-            paragraph(out, "", line);
+            *out += &paragraph("", line);
         }
     }
     if all.len() > ANOMALIES_MAX {
         let more = thousands((all.len() - ANOMALIES_MAX) as u64);
-        paragraph(
-            out,
+        *out += &paragraph(
             "",
             &format!("… and {more} more in the report and verdict.json"),
         );
@@ -96,7 +76,8 @@ fn write_anomalies(out: &mut String, run: &RunView<'_>) {
 }
 
 /// A name in the margin, and beside it words, wrapped.
-fn paragraph(out: &mut String, name: &str, words: &str) {
+fn paragraph(name: &str, words: &str) -> String {
+    let mut out = String::new();
     let words = printable::line(words);
     let mut line = format!("{name:<width$}", width = INDENT - 1);
     let mut filled = line.chars().count();
@@ -111,7 +92,7 @@ fn paragraph(out: &mut String, name: &str, words: &str) {
         line.push_str(word);
         filled += 1 + width;
     }
-    let _ = writeln!(out, "{}", line.trim_end());
+    out + line.trim_end() + "\n"
 }
 
 #[cfg(test)]
