@@ -30,9 +30,8 @@ pub(super) fn clock_row(readings: &[ClockReading], span: f64) -> Markup {
     });
     let (low, high) = (low.floor(), high.ceil().max(low.floor() + 1.0));
     let height = |ns: i64| HEIGHT * (high - decades(ns)) / (high - low);
-    let levels: Vec<(f64, String)> = LEVELS_NS
-        .iter()
-        .flat_map(|ns| [*ns, -ns])
+    let levels: Vec<(f64, String)> = (1..=STEPS)
+        .flat_map(|step| [step_ns(step), -step_ns(step)])
         .chain([0])
         .map(|ns| (height(ns), level(ns)))
         .filter(|(at, _)| (-0.1..=HEIGHT + 0.1).contains(at))
@@ -56,18 +55,13 @@ pub(super) fn clock_row(readings: &[ClockReading], span: f64) -> Markup {
     plot(span, &legend, &levels, &shapes)
 }
 
-/// Where the scale has a word: powers of ten from 10 ms on, each a step of the scale.
-const LEVELS_NS: [i64; 9] = [
-    90_000_000,
-    990_000_000,
-    9_990_000_000,
-    99_990_000_000,
-    999_990_000_000,
-    9_999_990_000_000,
-    99_999_990_000_000,
-    999_999_990_000_000,
-    9_999_999_990_000_000,
-];
+/// So many steps of the scale have a word, on either side of 0.
+const STEPS: u32 = 9;
+
+/// Where that step of the scale is: the inverse of [`decades`].
+fn step_ns(step: u32) -> i64 {
+    10_000_000 * (10_i64.pow(step) - 1)
+}
 
 /// Steps of the scale, with its sign: 1 at 90 ms, 2 at 990 ms, and so on.
 #[expect(clippy::cast_precision_loss, reason = "a drawing, not a sum")]

@@ -4,13 +4,14 @@
 //! it again. Scripts add zoom, search and tooltips: what went wrong stands
 //! there without them.
 
+use super::RunView;
 use super::anomaly::{EXPLAINED_MAX, anomalies_section, explained, lead};
 use super::fault::count_proven;
+use super::figure::{length_ms, thousands};
 use super::loss::lost_write_groups;
 use super::sentence::{defects, headline, question, story};
 use super::table::{TableRow, facts_section, faults_section, nodes_section, steps_section, table};
 use super::timeline::timeline_section;
-use super::{RunView, figure};
 use crate::printable;
 use crate::verdict::AxisVerdict;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -158,27 +159,13 @@ fn tiles(run: &RunView<'_>) -> Markup {
     let counts = &run.verdict.operations;
     let proven = count_proven(run.faults);
     let recovery = run.verdict.timing.recovery_ms;
-    let tiles = [
-        (
-            figure::thousands(counts.ok),
-            format!("of {} operations ok", figure::thousands(counts.total())),
-        ),
-        (
-            figure::thousands(counts.ok_during_faults),
-            "of them under faults".to_owned(),
-        ),
-        (
-            proven.to_string(),
-            format!("of {} faults proven", run.faults.len()),
-        ),
-        (
-            recovery.map_or("–".into(), figure::length_ms),
-            "to recovery".to_owned(),
-        ),
-    ];
+    let [ok, all] = [counts.ok, counts.total()].map(thousands);
     html! {
         ul.tiles {
-            @for (number, words) in tiles { li { strong { (number) } " " (words) } }
+            li { strong { (ok) } " of " (all) " operations ok" }
+            li { strong { (thousands(counts.ok_during_faults)) } " of them under faults" }
+            li { strong { (proven) } " of " (run.faults.len()) " faults proven" }
+            li { strong { (recovery.map_or("–".into(), length_ms)) } " to recovery" }
         }
     }
 }
@@ -186,9 +173,7 @@ fn tiles(run: &RunView<'_>) -> Markup {
 /// `states 1,204 · keys 3`.
 fn statistics(finding: &Finding) -> String {
     let each = finding.statistics.iter().map(|(name, value)| {
-        let value = value
-            .as_u64()
-            .map_or_else(|| value.to_string(), figure::thousands);
+        let value = value.as_u64().map_or_else(|| value.to_string(), thousands);
         format!("{} {value}", name.replace('_', " "))
     });
     each.collect::<Vec<_>>().join(" · ")

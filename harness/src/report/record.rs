@@ -124,11 +124,14 @@ impl RecordedOperations {
         });
     }
 
-    /// As columns; each place stands once in a list that all lanes share.
-    fn columns(&self, responders: &mut Responders) -> Value {
+    /// As columns; responders stand as numbers, which all lanes share.
+    fn columns<'a>(&'a self, responders: &mut BTreeMap<&'a Responder, usize>) -> Value {
         let mut lines: Vec<&RecordedOperation> = self.0.iter().collect();
         lines.sort_by_key(|line| line.from);
-        let responder = lines.iter().map(|line| responders.number(&line.responder));
+        let responder = lines.iter().map(|line| {
+            let next = responders.len();
+            *responders.entry(&line.responder).or_insert(next)
+        });
         let responder: Vec<usize> = responder.collect();
         let mut last = 0;
         // From one beginning to the next there is seldom more than the operation itself.
@@ -154,26 +157,6 @@ impl RecordedOperations {
 /// Who answered, and in which term.
 type Responder = (String, Option<u64>);
 
-/// Each of them once, by number.
-#[derive(Default)]
-struct Responders(BTreeMap<Responder, usize>);
-
-impl Responders {
-    fn number(&mut self, responder: &Responder) -> usize {
-        let next = self.0.len();
-        *self.0.entry(responder.clone()).or_insert(next)
-    }
-
-    fn in_order(&self) -> Vec<&Responder> {
-        let mut responders: Vec<_> = self.0.iter().collect();
-        responders.sort_by_key(|(_, number)| **number);
-        responders
-            .into_iter()
-            .map(|(responder, _)| responder)
-            .collect()
-    }
-}
-
 /// A moment is far below 2^63.
 fn signed(moment: u64) -> i64 {
     i64::try_from(moment).unwrap_or(i64::MAX)
@@ -181,12 +164,14 @@ fn signed(moment: u64) -> i64 {
 
 /// All that the page's script reads; without scripts nobody misses it.
 pub(super) fn record(clients: &HistoryView) -> Markup {
-    let mut responders = Responders::default();
+    let mut responders = BTreeMap::new();
     let lanes = clients.lanes.iter();
     let lanes: Vec<Value> = lanes
         .map(|lane| lane.lines.columns(&mut responders))
         .collect();
-    let packed = packed(&json!({ "lanes": lanes, "places": responders.in_order() }));
+    let mut places: Vec<&Responder> = responders.keys().copied().collect();
+    places.sort_by_key(|responder| responders[responder]);
+    let packed = packed(&json!({ "lanes": lanes, "places": places }));
     let record = json!({ "operations": packed, "series": clients.series.to_json() });
     // Within a script only `<` could end it.
     let record = record.to_string().replace('<', "\\u003c");
