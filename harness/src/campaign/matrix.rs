@@ -175,6 +175,11 @@ impl Campaign {
                 "`run.{key}` and `{other}` both say what every run has; leave one of them out"
             ))
         };
+        if self.jobs == Some(0) {
+            return Err(Failure::usage(
+                "with `jobs = 0` no run would begin; say 1 or more",
+            ));
+        }
         if run.seed.is_some() {
             return Err(twice("seed", "first_seed"));
         }
@@ -388,6 +393,7 @@ mod tests {
                 "seeds = 9000000000000000000\nworkloads = [\"set\", \"register\"]",
                 "1 to",
             ),
+            ("seeds = 1\njobs = 0", "no run would begin"),
             ("seeds = 1\nseed = 1", "unknown field `seed`"),
             (
                 "seeds = 1\nnemeses = [\"bad luck\"]",
