@@ -7,7 +7,7 @@ pub(crate) mod sums;
 pub(crate) mod transactions;
 
 use crate::pairing::Operation;
-use ordeal_checker::anomaly::lost_write::{Add, AddOutcome};
+use ordeal_checker::anomaly::lost_write::{Add, AddOutcome, SetRead};
 use ordeal_checker::history::{Process, Time};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -34,12 +34,11 @@ impl Acknowledgement {
     /// Of an operation that is known to have happened.
     pub(crate) fn of(operation: &Operation, known: &mut Acknowledgers) -> Option<Self> {
         let (invocation, completion) = (&operation.invocation, operation.success()?);
-        let node = completion.node.as_deref().or(invocation.node.as_deref());
         Some(Acknowledgement {
             process: invocation.process,
             index: invocation.index,
             at: completion.time,
-            by: known.intern(node, completion.term),
+            by: known.intern(operation.node(), completion.term),
         })
     }
 }
@@ -92,6 +91,20 @@ pub(crate) fn attempt(element: i64, operation: &Operation, known: &mut Acknowled
         invoked: operation.invocation.time,
         outcome,
         event: operation.invocation.index,
+    }
+}
+
+/// That operation as a read of a set or a list, without what it has seen.
+pub(crate) fn attempted_read(operation: &Operation) -> SetRead {
+    let invocation = &operation.invocation;
+    SetRead {
+        node: invocation.node.as_deref().map(Arc::from),
+        process: invocation.process,
+        invoked: invocation.time,
+        returned: operation.completion.as_ref().map(|event| event.time),
+        elements: None,
+        is_final: operation.is_final(),
+        event: invocation.index,
     }
 }
 

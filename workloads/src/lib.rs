@@ -11,7 +11,7 @@
 //!
 //! ```text
 //!   operation, intent, request     what clients ask
-//!   check, durability              what must hold, judged by the events
+//!   check, finding, durability     what must hold, judged by the events
 //!   load, spec                     what a workload is, and what it says of itself
 //!   register, set, …               the workloads
 //!   catalogue, manual              what follows from all of them
@@ -45,16 +45,17 @@ workloads! {
     mod mixed;
 }
 
+mod adapter;
 pub mod catalogue;
 pub mod check;
 mod durability;
+mod finding;
 mod form;
 pub mod intent;
 pub mod load;
 pub mod manual;
 pub mod mix;
 mod model_check;
-mod normalization;
 mod observable_write;
 pub mod operation;
 pub mod pairing;
@@ -102,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_register_is_read_and_written_all_the_while_and_a_set_is_read_in_the_end_only() {
-        let kinds = |name| workload(name, 10).kinds();
+        let kinds = |name: Name| WorkloadName::from(name).load(10).kinds();
         assert_eq!(kinds(Name::Register), [Kind::Read, Kind::Write].into());
         assert_eq!(kinds(Name::Set), [Kind::Write].into());
     }

@@ -1,6 +1,7 @@
 //! What a client can ask and hear, and how it stands in a history file.
 
 use ordeal_checker::history::Event;
+use ordeal_checker::model::{RegisterOp, RegisterRet};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fmt;
@@ -117,11 +118,6 @@ impl Op {
         self.kind() == Kind::Read
     }
 
-    /// True where its answer grows with all that was ever written, and so does the time it takes.
-    pub fn is_whole_read(&self) -> bool {
-        matches!(self, Op::ReadSet)
-    }
-
     /// Its argument in a history.
     pub fn argument(&self) -> Value {
         match self {
@@ -129,6 +125,16 @@ impl Op {
             Op::Write { value, .. } => json!(value),
             Op::Cas { expect, new, .. } => json!([expect, new]),
             Op::Add { element } => json!(element),
+        }
+    }
+
+    /// The same for the checker's model of a register; `None` for an operation on the set.
+    pub fn on_register(&self) -> Option<RegisterOp> {
+        match *self {
+            Op::Read { .. } => Some(RegisterOp::Read),
+            Op::Write { value, .. } => Some(RegisterOp::Write(value)),
+            Op::Cas { expect, new, .. } => Some(RegisterOp::Cas { expect, new }),
+            Op::Add { .. } | Op::ReadSet => None,
         }
     }
 
@@ -194,6 +200,16 @@ impl Ret {
             Ret::Written | Ret::Added => Value::Null,
             Ret::Swapped(swapped) => json!(swapped),
             Ret::Elements(elements) => json!(elements),
+        }
+    }
+
+    /// The same for the checker's model of a register; `None` for a result of the set.
+    pub fn of_register(&self) -> Option<RegisterRet> {
+        match *self {
+            Ret::Value(value) => Some(RegisterRet::Value(value)),
+            Ret::Written => Some(RegisterRet::Written),
+            Ret::Swapped(swapped) => Some(RegisterRet::Swapped(swapped)),
+            Ret::Added | Ret::Elements(_) => None,
         }
     }
 

@@ -10,7 +10,6 @@ use ordeal_workloads::seed;
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -176,6 +175,11 @@ impl Campaign {
                 "`run.{key}` and `{other}` both say what every run has; leave one of them out"
             ))
         };
+        if self.jobs == Some(0) {
+            return Err(Failure::usage(
+                "with `jobs = 0` no run would begin; say 1 or more",
+            ));
+        }
         if run.seed.is_some() {
             return Err(twice("seed", "first_seed"));
         }
@@ -230,9 +234,8 @@ impl Campaign {
         draft.workload = workload.or(draft.workload);
         draft.nemesis = nemesis.or(draft.nemesis);
         draft.read_files()?;
-        match defect {
-            Some(defect) if defect != NONE => draft.defects = Some(vec![defect]),
-            _ => {}
+        if let Some(defect) = defect.filter(|defect| defect != NONE) {
+            draft.defects = Some(vec![defect]);
         }
         Ok(draft)
     }
@@ -242,19 +245,11 @@ impl Campaign {
 fn once(cases: Vec<Case>) -> Result<Vec<Case>, Failure> {
     let (mut plans, mut different) = (BTreeMap::new(), Vec::new());
     for case in cases {
-        let CaseEntry {
-            case: name,
-            plan,
-            target,
-            ..
-        } = &case.entry;
-        match plans.entry(name.clone()) {
-            Entry::Vacant(free) => {
-                free.insert(plan.clone());
-                different.push(case);
-            }
-            Entry::Occupied(known) if known.get() == plan => {}
-            Entry::Occupied(_) => {
+        let (name, plan, target) = (&case.entry.case, &case.entry.plan, &case.entry.target);
+        match plans.insert(name.clone(), plan.clone()) {
+            None => different.push(case),
+            Some(known) if known == *plan => {}
+            Some(_) => {
                 return Err(Failure::usage(format!(
                     "two different runs are called {name}: two of `targets` are {target} both; \
                      give one of them another `name` in its target.toml"
@@ -266,12 +261,8 @@ fn once(cases: Vec<Case>) -> Result<Vec<Case>, Failure> {
 }
 
 fn name_of(choice: &CaseChoice<'_>, seed: u64) -> String {
-    let names = choice.iter().flatten().map(|name| name.as_str());
-    let names: Vec<&str> = names.collect();
-    match names.is_empty() {
-        true => format!("seed {seed}"),
-        false => format!("{} seed {seed}", names.join(" ")),
-    }
+    let names = choice.iter().flatten().map(|name| format!("{name} "));
+    format!("{}seed {seed}", names.collect::<String>())
 }
 
 impl Case {
@@ -402,6 +393,7 @@ mod tests {
                 "seeds = 9000000000000000000\nworkloads = [\"set\", \"register\"]",
                 "1 to",
             ),
+            ("seeds = 1\njobs = 0", "no run would begin"),
             ("seeds = 1\nseed = 1", "unknown field `seed`"),
             (
                 "seeds = 1\nnemeses = [\"bad luck\"]",

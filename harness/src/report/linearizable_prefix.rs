@@ -11,15 +11,15 @@
 //! That is found again by the same search, among what was done to the same object.
 
 use super::figure::count;
-use super::operation::{Ending, OperationExt, attributed, timing, with_result};
+use super::operation::{attributed, key_text, timing, with_result};
 use super::table::{TableRow, figure, table};
 use maud::{Markup, html};
 use ordeal_checker::budget::Budget;
-use ordeal_checker::history::{History, HistoryBuilder, OperationId, Outcome, Reason};
+use ordeal_checker::history::{History, HistoryBuilder, Outcome, Reason};
 use ordeal_checker::linearizability::{Contradiction, Decision, Step, Stuck, Telling, check};
 use ordeal_checker::model::{CasRegister, RegisterOp, RegisterRet};
 use ordeal_checker::verdict::Anomaly;
-use ordeal_workloads::pairing::Operation;
+use ordeal_workloads::pairing::{Ending, Operation};
 use ordeal_workloads::{Op, Ret};
 
 /// An object with more operations is not searched again for the sake of a page.
@@ -59,7 +59,7 @@ impl<'a> LinearizablePrefix<'a> {
         match verdict.keys.into_iter().next()?.decision {
             Decision::Invalid(found) if !found.prefix.stuck.is_empty() => {
                 Some(LinearizablePrefix {
-                    object: witness.key().unwrap_or_else(|| "the object".to_owned()),
+                    object: key_text(witness).unwrap_or_else(|| "the object".to_owned()),
                     operations,
                     found,
                 })
@@ -72,17 +72,18 @@ impl<'a> LinearizablePrefix<'a> {
     pub(super) fn impossible(&self) -> Option<&'a Operation> {
         let mut stuck = self.found.prefix.stuck.iter();
         let one = stuck.find(|one| !one.can_follow)?;
-        self.operation(one.telling.operation)
+        Some(self.operation(&one.telling))
     }
 
     /// The last operation that changed what the object held before that.
     pub(super) fn writer(&self) -> Option<&'a Operation> {
         let writer = self.found.prefix.writer.as_ref()?;
-        self.operation(writer.operation)
+        Some(self.operation(writer))
     }
 
-    fn operation(&self, id: OperationId) -> Option<&'a Operation> {
-        self.operations.get(id.0).copied()
+    /// The history that was searched is made of these operations, in this order.
+    fn operation(&self, telling: &Telling) -> &'a Operation {
+        self.operations[telling.operation.0]
     }
 
     /// Step by step, the impossible operation last.
@@ -114,15 +115,11 @@ impl<'a> LinearizablePrefix<'a> {
             div.order { (table(&heads, rows)) }
             @if let Some(late) = &self.found.late {
                 p.note {
-                    (self.phrase(late)) " would have explained it, but was asked for only later."
+                    (attributed(self.operation(late)))
+                    " would have explained it, but was asked for only later."
                 }
             }
         }
-    }
-
-    fn phrase(&self, telling: &Telling) -> String {
-        let operation = self.operation(telling.operation);
-        operation.map_or_else(|| telling.what.clone(), attributed)
     }
 
     fn step(&self, rank: usize, step: &Step) -> TableRow {
@@ -150,24 +147,15 @@ impl<'a> LinearizablePrefix<'a> {
     }
 
     fn row(&self, class: &'static str, rank: Markup, telling: &Telling, last: Markup) -> TableRow {
-        let cells = match self.operation(telling.operation) {
-            Some(one) => vec![
-                rank,
-                html! { strong { (with_result(one)) } },
-                html! { (one.process()) },
-                html! { (place(one)) },
-                figure(timing(one)),
-                last,
-            ],
-            None => vec![
-                rank,
-                html! { (telling.what) },
-                html! {},
-                html! {},
-                html! {},
-                last,
-            ],
-        };
+        let one = self.operation(telling);
+        let cells = vec![
+            rank,
+            html! { strong { (with_result(one)) } },
+            html! { (one.process()) },
+            html! { (place(one)) },
+            figure(timing(one)),
+            last,
+        ];
         TableRow { class, cells }
     }
 }
@@ -191,12 +179,12 @@ fn history(operations: &[&Operation]) -> Option<History<RegisterOp, RegisterRet>
     for one in operations {
         let op = Op::from_event(&one.invocation).ok()?;
         history
-            .invoke(one.process(), one.invoked(), register_op(&op)?)
+            .invoke(one.process(), one.invoked(), op.on_register()?)
             .ok()?;
         if let (Some(event), Some(time)) = (&one.completion, one.completed()) {
             let reason = || Reason(String::new());
             let outcome = match one.ending() {
-                Ending::Ok => Outcome::Ok(register_ret(&Ret::from_event(&op, event).ok()?)?),
+                Ending::Ok => Outcome::Ok(Ret::from_event(&op, event).ok()?.of_register()?),
                 Ending::Fail => Outcome::Fail(reason()),
                 Ending::Info => Outcome::Info(reason()),
             };
@@ -206,27 +194,10 @@ fn history(operations: &[&Operation]) -> Option<History<RegisterOp, RegisterRet>
     Some(history.finish())
 }
 
-fn register_op(op: &Op) -> Option<RegisterOp> {
-    Some(match *op {
-        Op::Read { .. } => RegisterOp::Read,
-        Op::Write { value, .. } => RegisterOp::Write(value),
-        Op::Cas { expect, new, .. } => RegisterOp::Cas { expect, new },
-        Op::Add { .. } | Op::ReadSet => return None,
-    })
-}
-
-fn register_ret(ret: &Ret) -> Option<RegisterRet> {
-    Some(match *ret {
-        Ret::Value(value) => RegisterRet::Value(value),
-        Ret::Written => RegisterRet::Written,
-        Ret::Swapped(swapped) => RegisterRet::Swapped(swapped),
-        Ret::Added | Ret::Elements(_) => return None,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::operation::{completion_text, invocation_text};
     use crate::report::sample::{Sample, assert_well_formed};
 
     #[test]
@@ -236,8 +207,8 @@ mod tests {
         let anomaly = &sample.verdict.consistency.findings[0].anomalies[0];
         let order = LinearizablePrefix::of(anomaly, &clients.operations)
             .expect("the register is searched again");
-        assert_eq!(order.impossible().unwrap().completion_text(), "1");
-        assert_eq!(order.writer().unwrap().invocation_text(), "write k3 = 2");
+        assert_eq!(completion_text(order.impossible().unwrap()), "1");
+        assert_eq!(invocation_text(order.writer().unwrap()), "write k3 = 2");
         let page = order.drawn().into_string();
         assert_well_formed(&page);
         let last = page.rfind("<tr").unwrap();

@@ -1,38 +1,29 @@
 //! Lists that transactions append to: an element that was acknowledged, and is not in a final read
 //! of its list, is lost.
 
-use super::{Acknowledgers, attempt, were};
+use super::{Acknowledgers, attempt, attempted_read, were};
 use crate::check::{Axis, Property};
+use crate::finding::Conclusion;
 use crate::operation::Key;
 use crate::pairing::{Operation, OperationJudge, paired};
 use crate::request::steps_in;
 use crate::window::FREE;
 use ordeal_checker::anomaly::lost_write::{self, Add, AddOutcome, SetRead};
-use ordeal_checker::history::{Process, Time};
-use ordeal_checker::verdict::{Anomaly, Finding, Validity};
-use serde_json::{Value, json};
+use ordeal_checker::verdict::{Anomaly, Finding};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Looks for acknowledged elements that the final reads have lost.
 pub(crate) const LIST_DURABILITY: Property =
-    Property(Axis::Durability, paired::<ListDurabilityJudge>);
+    Property(Axis::Durability, || paired(ListDurabilityJudge::default()));
 
 /// What was appended to one list, and what its final reads have: of a long run, in few bytes.
 #[derive(Default)]
 struct List {
     appends: Vec<Add>,
-    reads: Vec<ListRead>,
-}
-
-/// A read that ends a run. What several have seen alike is there once.
-struct ListRead {
-    node: Option<Arc<str>>,
-    process: Process,
-    invoked: Time,
-    returned: Time,
-    event: u64,
-    elements: Arc<[i64]>,
+    /// Each with its elements beside it, so that reads that have seen the same can share them.
+    reads: Vec<(SetRead, Arc<[i64]>)>,
 }
 
 #[derive(Default)]
@@ -65,19 +56,12 @@ impl OperationJudge for ListDurabilityJudge {
             };
             let elements = elements.iter().filter_map(Value::as_i64);
             let list = self.lists.entry(key).or_default();
-            let last = list.reads.last().map(|read| &read.elements);
+            let last = list.reads.last().map(|(_, elements)| elements);
             let elements = match last.filter(|last| last.iter().copied().eq(elements.clone())) {
                 Some(same) => same.clone(),
                 None => elements.collect(),
             };
-            list.reads.push(ListRead {
-                node: invocation.node.as_deref().map(Arc::from),
-                process: invocation.process,
-                invoked: invocation.time,
-                returned: completion.time,
-                event: invocation.index,
-                elements,
-            });
+            list.reads.push((attempted_read(operation), elements));
         }
     }
 
@@ -99,61 +83,35 @@ impl OperationJudge for ListDurabilityJudge {
                 ..one
             }));
         }
-        let (validity, summary) = match (lost.len(), acknowledged) {
-            (0, 0) => (
-                Validity::Unknown,
-                "no list was appended to and then read at the end".to_owned(),
-            ),
-            (0, _) if unread > 0 => (
-                Validity::Unknown,
-                format!(
-                    "{} appended to and not read at the end; the others lost no element",
-                    were(unread, "list")
-                ),
-            ),
-            (0, _) => (
-                Validity::Valid,
-                format!("none of {acknowledged} acknowledged elements of {read} lists is lost"),
-            ),
-            (count, _) => (
-                Validity::Invalid,
-                format!("{count} of {acknowledged} acknowledged elements are lost"),
-            ),
+        let doubt = match (acknowledged, unread) {
+            (0, _) => Some("no list was appended to and then read at the end".to_owned()),
+            (_, 0) => None,
+            _ => Some(format!(
+                "{} appended to and not read at the end; the others lost no element",
+                were(unread, "list")
+            )),
         };
-        Finding {
-            check: "lost_writes".into(),
-            validity,
-            summary,
-            anomalies: lost,
-            statistics: BTreeMap::from([
-                ("acknowledged".to_owned(), json!(acknowledged)),
-                ("lists_read".to_owned(), json!(read)),
-            ]),
-        }
+        let count = lost.len();
+        let conclusion = Conclusion {
+            check: "lost_writes",
+            invalid: format!("{count} of {acknowledged} acknowledged elements are lost"),
+            doubt,
+            valid: format!("none of {acknowledged} acknowledged elements of {read} lists is lost"),
+            statistics: &[("acknowledged", acknowledged), ("lists_read", read)],
+        };
+        conclusion.with(lost)
     }
 }
 
 impl List {
     fn lost(&self) -> impl Iterator<Item = Anomaly> {
-        let reads: Vec<SetRead> = self.reads.iter().map(SetRead::from).collect();
-        let anomalies = lost_write::check(&self.appends, &reads)
-            .anomalies
-            .into_iter();
+        let reads = self.reads.iter().map(|(read, elements)| SetRead {
+            elements: Some(elements.to_vec()),
+            ..read.clone()
+        });
+        let finding = lost_write::check(&self.appends, &Vec::from_iter(reads));
+        let anomalies = finding.anomalies.into_iter();
         anomalies.filter(|one| one.kind == "lost_write")
-    }
-}
-
-impl From<&ListRead> for SetRead {
-    fn from(read: &ListRead) -> Self {
-        SetRead {
-            node: read.node.clone(),
-            process: read.process,
-            invoked: read.invoked,
-            returned: Some(read.returned),
-            elements: Some(read.elements.to_vec()),
-            is_final: true,
-            event: read.event,
-        }
     }
 }
 
@@ -164,6 +122,8 @@ mod tests {
     use crate::check::Effort;
     use crate::request::{read, transaction};
     use crate::samples::history;
+    use ordeal_checker::verdict::Validity;
+    use serde_json::json;
 
     /// Two elements are appended, the second one perhaps, and the list is read at the end.
     fn judged(second: Option<Value>, last: Value) -> Finding {
