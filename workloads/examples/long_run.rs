@@ -123,7 +123,7 @@ impl<W: Write> Run<'_, W> {
         };
         let answer = self.load.serve(&mut self.held, &request);
         let is_lost =
-            self.events.is_multiple_of(UNKNOWN) && !request.is_read() && request.f != "dequeue";
+            self.events.is_multiple_of(UNKNOWN) && !request.is_read() && !request.takes_one();
         let why = Reason::default();
         let (kind, outcome) = match answer {
             _ if is_lost => (EventKind::Info, Outcome::Info(why)),

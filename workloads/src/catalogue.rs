@@ -44,6 +44,12 @@ pub fn kind_of(f: &str, value: &Value) -> Kind {
     form.map_or(Kind::Write, |form| form.kind)
 }
 
+/// Whether that result says that there was nothing to take, as of an empty queue: the operation
+/// has only read then.
+pub fn found_nothing(f: &str, result: &Value) -> bool {
+    forms().any(|form| form.f == f && (form.found_nothing)(result))
+}
+
 /// What the workload that makes a request says of it.
 impl Request {
     /// What an invocation asks, where a workload asks for such a thing.
@@ -73,6 +79,12 @@ impl Request {
     /// True where its answer grows with all that was ever written, and so does the time it takes.
     pub fn is_whole_read(&self) -> bool {
         self.form().is_some_and(|form| form.is_whole_read)
+    }
+
+    /// True where it takes one element and answers with it, or with `null`: a client that hears no
+    /// answer may have looked first, and know which it was.
+    pub fn takes_one(&self) -> bool {
+        found_nothing(self.f, &Value::Null)
     }
 
     /// True where its answer may be any text, which stands for no number.
@@ -268,6 +280,20 @@ impl<'de> Deserialize<'de> for WorkloadName {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_take_that_finds_nothing_is_told_by_its_result() {
+        use serde_json::json;
+        for (f, nothing, something) in [
+            ("dequeue", json!(null), json!(5)),
+            ("drain", json!([]), json!([5])),
+            ("release", json!(false), json!(null)),
+        ] {
+            assert!(found_nothing(f, &nothing) && !found_nothing(f, &something));
+            assert_eq!(Request::whole(f, ()).takes_one(), f == "dequeue");
+        }
+        assert!(!found_nothing("enqueue", &Value::Null));
+    }
 
     #[test]
     fn requests_of_one_name_are_of_one_kind_in_all_workloads() {

@@ -26,6 +26,8 @@ pub(crate) struct RequestForm {
     pub(crate) may_be_declined: bool,
     /// Whether its answer grows with all that was ever written, and so does the time it takes.
     pub(crate) is_whole_read: bool,
+    /// Whether a result says that there was nothing to take, so that nothing was written.
+    pub(crate) found_nothing: fn(&Value) -> bool,
 }
 
 /// What a result has to be.
@@ -53,6 +55,7 @@ impl RequestForm {
             is_any_text: false,
             may_be_declined: false,
             is_whole_read: false,
+            found_nothing: |_| false,
         }
     }
 
@@ -72,6 +75,14 @@ impl RequestForm {
     pub(crate) const fn of_key(self) -> Self {
         RequestForm {
             has_key: true,
+            ..self
+        }
+    }
+
+    /// The same that takes something away, and writes nothing where its result is such a one.
+    pub(crate) const fn takes_unless(self, found_nothing: fn(&Value) -> bool) -> Self {
+        RequestForm {
+            found_nothing,
             ..self
         }
     }

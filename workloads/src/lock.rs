@@ -56,6 +56,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
             "`null`, or `false` where that holder does not have it",
         )
         .of_key()
+        .takes_unless(|result| *result == false)
         .wants(
             |_, result| result.is_null() || result.is_boolean(),
             "release answers null, or false where it was not held",

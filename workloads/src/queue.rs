@@ -32,7 +32,8 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
             "null",
             "an element, or `null` where it is empty. Who looks first, and knows what it was to \
              take, says so where nobody knows whether it did: `{\"info\":\"why\",\"taken\":5}`",
-        ),
+        )
+        .takes_unless(Value::is_null),
         RequestForm {
             is_whole_read: true,
             ..RequestForm::write(
@@ -40,6 +41,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
                 "null",
                 "a list of all that was left; `taken` is a list, too",
             )
+            .takes_unless(|result| result.as_array().is_some_and(Vec::is_empty))
             .wants(
                 |_, result| result.is_array(),
                 "drain answers a list of all that was left",

@@ -206,10 +206,10 @@ impl<'a> Run<'a> {
         let end = match (request.is_read(), &answer) {
             (true, _) | (_, Some(Err(()))) => EventKind::Fail,
             // A client that looked first knows what it wanted to take, if there was anything.
-            (_, None | Some(Ok(Value::Null))) if request.f == "dequeue" => EventKind::Fail,
+            (_, None | Some(Ok(Value::Null))) if request.takes_one() => EventKind::Fail,
             _ => EventKind::Info,
         };
-        let taken = Some(&answer).filter(|_| request.f == "dequeue" && end == EventKind::Info);
+        let taken = Some(&answer).filter(|_| request.takes_one() && end == EventKind::Info);
         let taken = taken.and_then(|answer| answer.clone()?.ok());
         self.record(end, process, &request, taken.unwrap_or_default());
         let why = Reason::default();

@@ -1,8 +1,8 @@
 //! What coverage wants to know of an operation.
 
-use ordeal_checker::history::{Event, EventKind};
+use ordeal_checker::history::EventKind;
 use ordeal_workloads::Kind;
-use ordeal_workloads::catalogue::kind_of;
+use ordeal_workloads::catalogue::{found_nothing, kind_of};
 use ordeal_workloads::pairing::Operation;
 use target_node::protocol::ErrorCode;
 
@@ -21,19 +21,8 @@ pub(super) struct TimedRequest {
     pub(super) is_main: bool,
 }
 
-/// Whether somebody wanted to take something, and there was nothing: nothing was written then.
-fn found_nothing(answer: &Event) -> bool {
-    let is_empty = answer.value.as_array().is_some_and(Vec::is_empty);
-    match answer.f.as_str() {
-        "dequeue" => answer.value.is_null(),
-        "drain" => is_empty,
-        "release" => answer.value == false,
-        _ => false,
-    }
-}
-
-/// Whether that is why it failed, as where another client holds the lock: unless the failure names
-/// another reason.
+/// Whether it failed because of what is there, as where another client holds the lock: unless the
+/// failure names another reason.
 fn is_declined(operation: &Operation) -> bool {
     let completion = operation.completion.as_ref();
     let error = completion.and_then(|answer| answer.error.as_ref());
@@ -49,8 +38,9 @@ impl TimedRequest {
     /// Of an operation; one without an answer lasts until `end`.
     pub(super) fn of(operation: &Operation, end: u64) -> Self {
         let (asked, answer) = (&operation.invocation, &operation.completion);
+        let success = operation.success();
         TimedRequest {
-            kind: match operation.success().is_some_and(found_nothing) {
+            kind: match success.is_some_and(|answer| found_nothing(&answer.f, &answer.value)) {
                 true => Kind::Read,
                 false => kind_of(&asked.f, &asked.value),
             },
