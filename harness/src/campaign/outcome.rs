@@ -201,11 +201,7 @@ impl DecisiveFinding<'_> {
                 let clause = self.says.split([':', ';']).next();
                 masked(clause.unwrap_or_default())
             }
-            Some(NodeDeath { death, .. }) => match (&death.panic, death.last_words()) {
-                (Some(panic), _) => masked(&format!("it panicked: {panic}")),
-                (None, Some(line)) => masked(&format!("its last words: {line}")),
-                (None, None) => "it said nothing".to_owned(),
-            },
+            Some(death) => masked(&death.last_output()),
             None if self.axis == "trace" => String::new(),
             None => cause(&evidence.record.faults, self.time(evidence)?),
         };

@@ -88,6 +88,17 @@ pub(crate) struct NodeDeath {
     pub(crate) death: Death,
 }
 
+impl NodeDeath {
+    /// What its log ends with: its panic, or else its last line.
+    pub(crate) fn last_output(&self) -> String {
+        match (&self.death.panic, self.death.last_words()) {
+            (Some(panic), _) => format!("it panicked: {panic}"),
+            (None, Some(line)) => format!("its last words: {line}"),
+            (None, None) => "it said nothing".to_owned(),
+        }
+    }
+}
+
 /// What a node said of itself, to its observer and in its log. It explains, and decides nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeStatus {

@@ -120,11 +120,7 @@ fn deaths(deaths: &[&NodeDeath]) -> Option<Finding> {
     }
     let anomaly = |node_death: &&NodeDeath| {
         let NodeDeath { time, death } = node_death;
-        let words = match (&death.panic, death.last_words()) {
-            (Some(panic), _) => format!("it panicked: {panic}"),
-            (None, Some(line)) => format!("its last words: {line}"),
-            (None, None) => "it said nothing".to_owned(),
-        };
+        let words = node_death.last_output();
         let (node, status) = (death.node, &death.status);
         let message = format!("{node} ended on its own at {time} ({status}); {words}");
         new_anomaly("unplanned_death", message)
