@@ -208,6 +208,19 @@ mod tests {
     }
 
     #[test]
+    fn the_timeline_links_only_to_anomalies_that_the_page_has() {
+        let mut sample = Sample::violated();
+        let anomalies = &mut sample.verdict.consistency.findings[0].anomalies;
+        anomalies.resize(EXPLAINED_MAX + 1, anomalies[0].clone());
+        // One without witnesses has a box, and no mark.
+        anomalies[0].events.clear();
+        let page = sample.render(html);
+        let has = |attribute: &str, number| page.contains(&format!("{attribute}{number}\""));
+        assert!(has("href=\"#anomaly-", EXPLAINED_MAX) && has("id=\"anomaly-", EXPLAINED_MAX));
+        assert!(!has("href=\"#anomaly-", EXPLAINED_MAX + 1));
+    }
+
+    #[test]
     fn every_verdict_has_its_headline_and_all_four_axes() {
         for (validity, word) in [
             (Validity::Valid, "Valid"),

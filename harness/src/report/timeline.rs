@@ -196,6 +196,8 @@ fn anomaly_row(run: &RunView<'_>) -> Markup {
     let all = anomalies(run.verdict);
     let marks = all
         .iter()
+        // Only these have a box to link to.
+        .take(super::anomaly::EXPLAINED_MAX)
         .enumerate()
         .filter_map(|(number, (_, _, anomaly))| {
             let witnesses = events_of(anomaly, &run.clients.operations);
@@ -204,7 +206,7 @@ fn anomaly_row(run: &RunView<'_>) -> Markup {
                 .map(|operation| operation.completed().unwrap_or(operation.invoked()));
             Some((number + 1, anomaly, last.max()?))
         });
-    let marks: Vec<_> = marks.take(super::anomaly::EXPLAINED_MAX).collect();
+    let marks: Vec<_> = marks.collect();
     if marks.is_empty() {
         return html! {};
     }
