@@ -5,8 +5,6 @@ use std::collections::VecDeque;
 use serde::{Deserialize, Serialize};
 
 use super::{Mark, Model};
-use SequenceOp::{Put, Take};
-use SequenceRet::{Done, Taken};
 
 /// First in, first out; empty at first.
 #[derive(Clone, Copy, Debug, Default)]
@@ -45,13 +43,82 @@ pub enum QueueStep {
     Empty,
 }
 
+fn step(
+    state: &VecDeque<i64>,
+    op: SequenceOp,
+    ret: Option<&SequenceRet>,
+    take: fn(&mut VecDeque<i64>) -> Option<i64>,
+) -> Option<VecDeque<i64>> {
+    let mut next = state.clone();
+    match (op, ret) {
+        (SequenceOp::Put(value), None | Some(SequenceRet::Done)) => next.push_back(value),
+        (SequenceOp::Take, None) => {
+            take(&mut next);
+        }
+        (SequenceOp::Take, Some(SequenceRet::Taken(taken))) if take(&mut next) == *taken => {}
+        _ => return None,
+    }
+    Some(next)
+}
+
+/// What comes out went in before.
+fn marks(op: SequenceOp, ret: Option<&SequenceRet>, say: &mut dyn FnMut(Mark)) {
+    match (op, ret) {
+        (SequenceOp::Put(value), _) => say(Mark::Left(0, value)),
+        (SequenceOp::Take, Some(SequenceRet::Taken(Some(value)))) => say(Mark::Seen(0, *value)),
+        (SequenceOp::Take, _) => {}
+    }
+}
+
+fn in_words(op: SequenceOp, ret: Option<&SequenceRet>, [put, take]: [&str; 2]) -> String {
+    match (op, ret) {
+        (SequenceOp::Put(value), Some(_)) => format!("{put} {value}"),
+        (SequenceOp::Put(value), None) => format!("{put} {value} (result unknown)"),
+        (SequenceOp::Take, Some(SequenceRet::Taken(Some(value)))) => format!("{take} → {value}"),
+        (SequenceOp::Take, Some(SequenceRet::Taken(None))) => format!("{take} → nothing"),
+        (SequenceOp::Take, _) => format!("{take} (result unknown)"),
+    }
+}
+
+/// All of it; where that leaves a choice, also what comes out next.
+fn state_in_words(state: &VecDeque<i64>, take: fn(&mut VecDeque<i64>) -> Option<i64>) -> String {
+    let values: Vec<String> = state.iter().map(i64::to_string).collect();
+    let values = values.join(" ");
+    match (state.len(), take(&mut state.clone())) {
+        (0, _) | (_, None) => "nothing".to_owned(),
+        (1, _) => format!("[{values}]"),
+        (_, Some(next)) => format!("[{values}], of which {next} comes out next"),
+    }
+}
+
+fn instead(
+    state: &VecDeque<i64>,
+    op: SequenceOp,
+    take: fn(&mut VecDeque<i64>) -> Option<i64>,
+) -> Option<String> {
+    let next = || match take(&mut state.clone()) {
+        Some(next) => format!("return {next}"),
+        None => "find nothing".to_owned(),
+    };
+    (op == SequenceOp::Take).then(next)
+}
+
 fn as_queue(op: SequenceOp, ret: Option<&SequenceRet>) -> Option<QueueStep> {
     match (op, ret) {
-        (Put(value), None | Some(Done)) => Some(QueueStep::Put(value)),
-        (Take, Some(Taken(None))) => Some(QueueStep::Empty),
-        (Take, Some(Taken(Some(value)))) => Some(QueueStep::Taken(*value)),
+        (SequenceOp::Put(value), None | Some(SequenceRet::Done)) => Some(QueueStep::Put(value)),
+        (SequenceOp::Take, Some(SequenceRet::Taken(None))) => Some(QueueStep::Empty),
+        (SequenceOp::Take, Some(SequenceRet::Taken(Some(value)))) => Some(QueueStep::Taken(*value)),
         _ => None,
     }
+}
+
+/// What nobody is known to have taken may never have gone in, nor been taken. What is only perhaps
+/// taken away must have been put there by somebody who certainly did.
+fn helps(op: SequenceOp, known: &[(&SequenceOp, &SequenceRet)]) -> bool {
+    known.iter().any(|(other, ret)| match (op, other) {
+        (SequenceOp::Put(value), _) => **ret == SequenceRet::Taken(Some(value)),
+        (SequenceOp::Take, other) => matches!(other, SequenceOp::Put(_)),
+    })
 }
 
 /// Queue and stack differ in the end that is taken from, and in their words.
@@ -73,68 +140,37 @@ macro_rules! sequence {
                 op: &SequenceOp,
                 ret: Option<&SequenceRet>,
             ) -> Option<VecDeque<i64>> {
-                let mut next = state.clone();
-                match (op, ret) {
-                    (Put(value), None | Some(Done)) => next.push_back(*value),
-                    (Take, None) => _ = $take(&mut next),
-                    (Take, Some(Taken(taken))) if $take(&mut next) == *taken => {}
-                    _ => return None,
-                }
-                Some(next)
+                step(state, *op, ret, $take)
             }
 
             fn key(&self, _: &SequenceOp) {}
 
             fn is_read(&self, op: &SequenceOp, ret: Option<&SequenceRet>) -> bool {
-                *op == Take && ret == Some(&Taken(None))
+                *op == SequenceOp::Take && ret == Some(&SequenceRet::Taken(None))
             }
 
             fn as_queue(&self, op: &SequenceOp, ret: Option<&SequenceRet>) -> Option<QueueStep> {
                 $as_queue(*op, ret)
             }
 
-            /// What comes out went in before.
             fn marks(&self, op: &SequenceOp, ret: Option<&SequenceRet>, say: &mut dyn FnMut(Mark)) {
-                match (op, ret) {
-                    (Put(value), _) => say(Mark::Left(0, *value)),
-                    (Take, Some(Taken(Some(value)))) => say(Mark::Seen(0, *value)),
-                    (Take, _) => {}
-                }
+                marks(*op, ret, say);
             }
 
             fn state_bytes(&self, state: &VecDeque<i64>) -> usize {
                 size_of::<i64>() * state.capacity()
             }
 
-            /// What nobody is known to have taken may never have gone in, nor been taken. What is
-            /// only perhaps taken away must have been put there by somebody who certainly did.
             fn helps(&self, op: &SequenceOp, known: &[(&SequenceOp, &SequenceRet)]) -> bool {
-                known.iter().any(|(other, ret)| match op {
-                    Put(value) => **ret == Taken(Some(*value)),
-                    Take => matches!(other, Put(_)),
-                })
+                helps(*op, known)
             }
 
             fn describe(&self, op: &SequenceOp, ret: Option<&SequenceRet>) -> String {
-                let [put, take] = $words;
-                match (op, ret) {
-                    (Put(value), Some(_)) => format!("{put} {value}"),
-                    (Put(value), None) => format!("{put} {value} (result unknown)"),
-                    (Take, Some(Taken(Some(value)))) => format!("{take} → {value}"),
-                    (Take, Some(Taken(None))) => format!("{take} → nothing"),
-                    (Take, _) => format!("{take} (result unknown)"),
-                }
+                in_words(*op, ret, $words)
             }
 
-            /// All of it; where that leaves a choice, also what comes out next.
             fn describe_state(&self, state: &VecDeque<i64>) -> String {
-                let values: Vec<String> = state.iter().map(i64::to_string).collect();
-                let values = values.join(" ");
-                match (state.len(), $take(&mut state.clone())) {
-                    (_, None) => "nothing".to_owned(),
-                    (1, _) => format!("[{values}]"),
-                    (_, Some(next)) => format!("[{values}], of which {next} comes out next"),
-                }
+                state_in_words(state, $take)
             }
 
             fn describe_instead(
@@ -143,10 +179,7 @@ macro_rules! sequence {
                 op: &SequenceOp,
                 _: Option<&SequenceRet>,
             ) -> Option<String> {
-                (*op == Take).then(|| match $take(&mut state.clone()) {
-                    Some(next) => format!("return {next}"),
-                    None => "find nothing".to_owned(),
-                })
+                instead(state, *op, $take)
             }
         }
     };

@@ -12,12 +12,10 @@ use crate::verdict::{Exit, Verdict};
 use maud::{Markup, PreEscaped, html};
 use ordeal_checker::verdict::Validity;
 use serde::Deserialize;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// More runs than these are told by their number.
 const RUNS_MAX: usize = 500;
-/// The columns that are filtered by a choice among the values that runs have.
-const CHOICES: [&str; 5] = ["verdict", "target", "workload", "nemesis", "defect"];
 const OWN_STYLE: &str = include_str!("run_list.css");
 
 /// A run in the list.
@@ -55,19 +53,6 @@ impl ListedRun {
         }
     }
 
-    /// What it has in the column of that name: several defects, and without a verdict nothing.
-    fn values(&self, column: &str) -> Vec<String> {
-        match (column, &self.verdict) {
-            ("verdict", _) => vec![self.word().to_owned()],
-            ("target", Some(verdict)) => vec![verdict.target.clone()],
-            ("workload", Some(verdict)) => vec![verdict.workload.clone()],
-            ("nemesis", Some(verdict)) => vec![verdict.nemesis.clone()],
-            ("defect", Some(verdict)) => verdict.defects.clone(),
-            ("seed", Some(verdict)) => vec![verdict.seed.to_string()],
-            _ => Vec::new(),
-        }
-    }
-
     fn validity(&self) -> Validity {
         self.exit().map_or(Validity::Unknown, Exit::validity)
     }
@@ -85,27 +70,50 @@ impl ListedRun {
     }
 }
 
-/// Which runs are asked for: a value by column, and under `text` a part of any fact, like a version
-/// or a commit, or of the run's name. What is empty is not asked.
-#[derive(Debug, Default, Deserialize)]
-#[serde(transparent)]
-pub(crate) struct Filter(BTreeMap<String, String>);
+/// Which runs are asked for; what is empty is not asked.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Filter {
+    pub(crate) verdict: String,
+    pub(crate) target: String,
+    pub(crate) workload: String,
+    pub(crate) nemesis: String,
+    pub(crate) defect: String,
+    pub(crate) seed: String,
+    /// A part of any fact, like a version or a commit, or of the run's name.
+    pub(crate) text: String,
+}
 
 impl Filter {
-    fn asked(&self, name: &str) -> &str {
-        self.0.get(name).map_or("", String::as_str)
-    }
-
     fn takes(&self, run: &ListedRun) -> bool {
-        let fits = |column: &str| match self.asked(column) {
-            "" => true,
-            asked => run.values(column).iter().any(|value| value == asked),
+        let is = |asked: &str, found: &str| asked.is_empty() || asked == found;
+        let has = |text: &str| text.to_lowercase().contains(&self.text.to_lowercase());
+        let is_told = || {
+            run.facts
+                .iter()
+                .any(|(name, value)| has(name) || has(value))
         };
-        let part = self.asked("text").to_lowercase();
-        let has = |text: &str| text.to_lowercase().contains(&part);
-        let is_fact = |(name, value): &(String, String)| has(name) || has(value);
-        let has_text = has(&run.id) || has(run.says()) || run.facts.iter().any(is_fact);
-        CHOICES.into_iter().all(fits) && fits("seed") && has_text
+        let is_texted = self.text.is_empty() || has(&run.id) || has(run.says()) || is_told();
+        let Some(verdict) = &run.verdict else {
+            let others = [
+                &self.target,
+                &self.workload,
+                &self.nemesis,
+                &self.defect,
+                &self.seed,
+            ];
+            return is(&self.verdict, "none")
+                && others.iter().all(|one| one.is_empty())
+                && is_texted;
+        };
+        let has_defect = verdict.defects.contains(&self.defect);
+        is(&self.verdict, run.word())
+            && is(&self.target, &verdict.target)
+            && is(&self.workload, &verdict.workload)
+            && is(&self.nemesis, &verdict.nemesis)
+            && is(&self.seed, &verdict.seed.to_string())
+            && (self.defect.is_empty() || has_defect)
+            && is_texted
     }
 }
 
@@ -117,13 +125,17 @@ fn paged(title: &str, body: &Markup) -> String {
 /// Every run that the filter takes.
 pub(crate) fn run_list_page(runs: &[ListedRun], campaigns: &[String], filter: &Filter) -> String {
     let taken: Vec<&ListedRun> = runs.iter().filter(|run| filter.takes(run)).collect();
-    let is_violated = |run: &&&ListedRun| run.validity() == Validity::Invalid;
-    let violated = taken.iter().filter(is_violated).count();
-    let all = count(runs.len() as u64, "run");
-    let told = match taken.len() {
-        _ if runs.is_empty() => "No runs yet: ordeal run makes one.".to_owned(),
-        some if some == runs.len() => format!("{all}, {violated} violated"),
-        some => format!("{some} of {all}, {violated} violated"),
+    let violated = taken
+        .iter()
+        .filter(|run| run.validity() == Validity::Invalid)
+        .count();
+    let told = match (taken.len(), runs.len()) {
+        (_, 0) => "No runs yet: ordeal run makes one.".to_owned(),
+        (some, all) if some == all => format!("{}, {violated} violated", count(all as u64, "run")),
+        (some, all) => format!(
+            "{some} of {}, {violated} violated",
+            count(all as u64, "run")
+        ),
     };
     let body = html! {
         header {
@@ -155,23 +167,36 @@ pub(crate) fn run_list_page(runs: &[ListedRun], campaigns: &[String], filter: &F
 
 /// One choice of what there is for each column.
 fn filters(runs: &[ListedRun], filter: &Filter) -> Markup {
-    let known = |column: &str| -> BTreeSet<String> {
-        runs.iter().flat_map(|run| run.values(column)).collect()
-    };
+    let verdicts = || runs.iter().filter_map(|run| run.verdict.as_ref());
+    let of = |part: fn(&Verdict) -> &str| -> BTreeSet<&str> { verdicts().map(part).collect() };
+    let defects = verdicts().flat_map(|verdict| verdict.defects.iter().map(String::as_str));
+    let choices = [
+        (
+            "verdict",
+            &filter.verdict,
+            runs.iter().map(ListedRun::word).collect(),
+        ),
+        ("target", &filter.target, of(|verdict| &verdict.target)),
+        (
+            "workload",
+            &filter.workload,
+            of(|verdict| &verdict.workload),
+        ),
+        ("nemesis", &filter.nemesis, of(|verdict| &verdict.nemesis)),
+        ("defect", &filter.defect, defects.collect()),
+    ];
     html! {
         form.filters action="/" method="get" {
-            @for name in CHOICES {
+            @for (name, chosen, known) in choices {
                 label { (name) " "
                     select name=(name) {
                         option value="" { "any" }
-                        @for one in known(name) {
-                            option value=(one) selected[one == filter.asked(name)] { (one) }
-                        }
+                        @for one in known { option value=(one) selected[one == chosen] { (one) } }
                     }
                 }
             }
-            label { "seed " input name="seed" size="8" value=(filter.asked("seed")); }
-            label { "version, commit or text " input name="text" value=(filter.asked("text")); }
+            label { "seed " input name="seed" size="8" value=(filter.seed); }
+            label { "version, commit or text " input name="text" value=(filter.text); }
             button type="submit" { "Filter" }
             a href="/" { "all" }
         }
@@ -191,21 +216,20 @@ fn list(runs: &[&ListedRun]) -> Markup {
         "says",
     ];
     let lines = runs.iter().take(RUNS_MAX).map(|run| {
-        let cell = |column: &str| run.values(column).concat();
-        let succeeded = run.verdict.as_ref().map(|verdict| verdict.operations.ok);
+        let verdict = run.verdict.as_ref();
+        let told = |part: fn(&Verdict) -> String| verdict.map_or(String::new(), part);
         let compare = format!("compare {}", run.name());
+        let defects = verdict.iter().flat_map(|verdict| &verdict.defects);
         TableRow::from(vec![
             html! { input type="checkbox" name="run" value=(run.id) aria-label=(compare); },
             html! { (title(run)) br; a.note href={ "/archive/" (encoded(&run.id)) } { "archive" } },
             html! { span.answer.(run.validity()) { (run.word()) } },
-            html! {
-                (cell("target"))
-                @for defect in run.values("defect") { br; code { (defect) } }
-            },
-            html! { (cell("workload")) },
-            html! { (cell("nemesis")) },
-            figure(cell("seed")),
-            figure(succeeded.map_or(String::new(), thousands)),
+            html! { (told(|verdict| verdict.target.clone()))
+            @for defect in defects { br; code { (defect) } } },
+            html! { (told(|verdict| verdict.workload.clone())) },
+            html! { (told(|verdict| verdict.nemesis.clone())) },
+            figure(told(|verdict| verdict.seed.to_string())),
+            figure(told(|verdict| thousands(verdict.operations.ok))),
             html! { (run.says()) },
         ])
     });
@@ -259,11 +283,23 @@ mod tests {
                 .map(ListedRun::name)
                 .collect()
         };
-        let only = |name: &str, value: &str| Filter([(name.into(), value.into())].into());
-        assert_eq!(taken(Filter::default()), ["2026-1", "2026-2"]);
-        assert_eq!(taken(only("seed", "2")), ["2026-2"]);
-        assert_eq!(taken(only("text", "A1B2")), ["2026-1"]);
-        assert_eq!(taken(only("verdict", "none")), [""; 0]);
+        let all = Filter::default;
+        assert_eq!(taken(all()), ["2026-1", "2026-2"]);
+        let seed = Filter {
+            seed: "2".into(),
+            ..all()
+        };
+        assert_eq!(taken(seed), ["2026-2"]);
+        let text = Filter {
+            text: "A1B2".into(),
+            ..all()
+        };
+        assert_eq!(taken(text), ["2026-1"]);
+        let none = Filter {
+            verdict: "none".into(),
+            ..all()
+        };
+        assert_eq!(taken(none), [""; 0]);
     }
 
     #[test]

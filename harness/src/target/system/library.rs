@@ -1,22 +1,29 @@
 //! Systems that are described already: a folder each in `harness/systems`.
 
 use super::Description;
-use super::description::FILE;
+use std::collections::BTreeMap;
 
-/// The name and the text of a file.
-type File = (&'static str, &'static str);
+/// A description, and the texts of its files by name.
+struct ReadyMade {
+    name: &'static str,
+    toml: &'static str,
+    files: &'static [(&'static str, &'static str)],
+}
 
-/// The name of a system with its files, `target.toml` first.
 macro_rules! ready_made {
     ($name:literal: $($file:literal),+) => {
-        ($name, &[
-            (FILE, include_str!(concat!("../../../systems/", $name, "/target.toml"))),
-            $(($file, include_str!(concat!("../../../systems/", $name, "/", $file)))),+
-        ])
+        ReadyMade {
+            name: $name,
+            toml: include_str!(concat!("../../../systems/", $name, "/target.toml")),
+            files: &[$((
+                $file,
+                include_str!(concat!("../../../systems/", $name, "/", $file)),
+            )),+],
+        }
     };
 }
 
-const ALL: [(&str, &[File]); 5] = [
+const ALL: [ReadyMade; 5] = [
     ready_made!("etcd": "client.py"),
     ready_made!("redis": "client.py", "prepare.sh"),
     ready_made!("nats": "client.py", "sync-default.conf", "sync-always.conf"),
@@ -26,23 +33,27 @@ const ALL: [(&str, &[File]); 5] = [
 
 /// What they are called.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-    ALL.iter().map(|(name, _)| *name)
+    ALL.iter().map(|system| system.name)
 }
 
 /// The system of that name, if there is one.
 pub(crate) fn get(name: &str) -> Option<Description> {
-    let mut files = files(name).into_iter();
-    let (_, toml) = files.next()?;
-    let mut description = Description::parse(toml).expect("a test reads each of them");
-    let texts = files.map(|(name, text)| (name.to_owned(), text.to_owned()));
-    description.texts = texts.collect();
+    let system = ALL.iter().find(|system| system.name == name)?;
+    let mut description = Description::parse(system.toml).expect("a test reads each of them");
+    let files = system.files.iter();
+    let texts: BTreeMap<String, String> = files
+        .map(|(name, text)| ((*name).to_owned(), (*text).to_owned()))
+        .collect();
+    description.texts = texts;
     Some(description)
 }
 
 /// The files of that system as they are to be written, its description first.
-pub(crate) fn files(name: &str) -> Vec<File> {
-    let system = ALL.iter().find(|(known, _)| *known == name);
-    system.map_or(Vec::new(), |(_, files)| files.to_vec())
+pub(crate) fn files(name: &str) -> Vec<(&'static str, &'static str)> {
+    let system = ALL.iter().find(|system| system.name == name);
+    system.map_or(Vec::new(), |system| {
+        [&[(super::description::FILE, system.toml)], system.files].concat()
+    })
 }
 
 #[cfg(test)]
