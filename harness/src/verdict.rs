@@ -67,6 +67,7 @@ pub(crate) struct AxisVerdict {
 
 impl AxisVerdict {
     /// The axis as its findings have it; unknown where there are none.
+    /// Only consistency and durability can be without findings, which are the workload's.
     pub(crate) fn of(findings: Vec<Finding>) -> Self {
         let worst = findings.iter().map(|finding| finding.validity).max();
         let alike = findings.iter().filter(|one| Some(one.validity) == worst);

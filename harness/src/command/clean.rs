@@ -43,12 +43,12 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
     };
     for folder in &folders {
         match orphaned_resources(folder) {
-            Ok(left) => left.iter().for_each(|one| one.remove(&mut remover)),
+            Ok(left) => left.iter().for_each(|one| remover.remove_orphan(one)),
             Err(why) => remover.fails(&why),
         }
     }
     for check in checks {
-        OrphanedResource::Folder(check).remove(&mut remover);
+        remover.remove_orphan(&OrphanedResource::Folder(check));
     }
     let (removed, failed) = (remover.removed, remover.failed);
     match remover.is_dry {
@@ -74,9 +74,9 @@ struct Remover {
 
 impl Remover {
     /// Removes something, unless this is a dry run, and says so; whether it is gone, or would be.
-    /// `remove` answers `false` where it leaves that to somebody else.
-    fn remove(&mut self, what: &str, remove: impl FnOnce() -> io::Result<bool>) -> bool {
-        let removed = if self.is_dry { Ok(true) } else { remove() };
+    /// `action` answers `false` where it leaves that to somebody else.
+    fn remove(&mut self, what: &str, action: impl FnOnce() -> io::Result<bool>) -> bool {
+        let removed = if self.is_dry { Ok(true) } else { action() };
         match &removed {
             Ok(false) => {}
             Ok(true) if self.is_dry => say(format_args!("would remove {what}")),
@@ -86,6 +86,10 @@ impl Remover {
         let is_removed = removed.unwrap_or(false);
         self.removed += usize::from(is_removed);
         is_removed
+    }
+
+    fn remove_orphan(&mut self, orphan: &OrphanedResource) {
+        self.remove(&orphan.in_words(), || orphan.destroy().map(|()| true));
     }
 
     fn fails(&mut self, why: &str) {
@@ -104,17 +108,19 @@ enum OrphanedResource {
 }
 
 impl OrphanedResource {
-    fn remove(&self, remover: &mut Remover) {
-        let what = match self {
+    fn in_words(&self) -> String {
+        match self {
             Self::Init(pid) => format!("process {pid} and all of its pid namespace"),
             Self::Link(path) | Self::Folder(path) => printable::path(path),
-        };
-        let remove = || match self {
+        }
+    }
+
+    fn destroy(&self) -> io::Result<()> {
+        match self {
             Self::Init(pid) => kill_init(*pid).map_err(io::Error::other),
             Self::Link(path) => fs::remove_file(path),
             Self::Folder(path) => fs::remove_dir_all(path),
-        };
-        remover.remove(&what, || remove().map(|()| true));
+        }
     }
 }
 

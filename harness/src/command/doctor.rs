@@ -54,8 +54,10 @@ fn default_run(rows: &[Row]) -> Result<Vec<FaultClass>, String> {
     let mut left_out = Vec::new();
     while let Some(class) = plan.classes().into_keys().find(|class| !is_had(class)) {
         let missing: Vec<&Row> = rows.iter().filter(|row| row.fault == class).collect();
-        let is_drawn_again = plan.do_without(&missing);
-        if !is_drawn_again.map_err(|error| error.to_string())? || missing.is_empty() {
+        let is_drawn_again = plan
+            .do_without(&missing)
+            .map_err(|error| error.to_string())?;
+        if !is_drawn_again || missing.is_empty() {
             return Err(format!("it needs {class}, which fails as told above"));
         }
         left_out.push(class);

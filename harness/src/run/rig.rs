@@ -201,7 +201,10 @@ impl Rig {
                 scope.spawn(move || drop(self.processes.stop(node, STOP_WITHIN)));
             }
         });
-        Ok(self.disks.as_ref().map_or(Ok(()), |disks| disks.unload())?)
+        if let Some(disks) = &self.disks {
+            disks.unload()?;
+        }
+        Ok(())
     }
 }
 

@@ -294,7 +294,7 @@ impl RaftClient {
     ) -> Completion {
         match self.post(&format!("kv/{path}"), request).await.map(done) {
             Err(completion) => completion,
-            Ok(None) => no_answer(),
+            Ok(None) => Completion::info("UNEXPECTED_ANSWER", NO_ANSWER),
             Ok(Some((ret, meta))) => Completion {
                 term: Some(meta.term),
                 log_index: Some(meta.index),
@@ -318,6 +318,8 @@ impl RaftClient {
     }
 }
 
+const NO_ANSWER: &str = "200 with a body that is no answer";
+
 /// Sends a request once. Any response but `200 OK` is the completion that it amounts to.
 async fn send(request: RequestBuilder) -> Result<Response, Completion> {
     let response = request.send().await.map_err(|error| unanswered(&error))?;
@@ -331,7 +333,7 @@ async fn send(request: RequestBuilder) -> Result<Response, Completion> {
 async fn answer<A: DeserializeOwned>(request: RequestBuilder) -> Result<A, Completion> {
     let body = send(request).await?.json().await;
     body.map_err(|error| match error.is_decode() {
-        true => no_answer(),
+        true => Completion::info("UNEXPECTED_ANSWER", format!("{NO_ANSWER}: {error}")),
         false => unanswered(&error),
     })
 }
@@ -342,10 +344,6 @@ fn reason(completion: Completion) -> String {
         Outcome::Fail(why) | Outcome::Info(why) => why.0,
         Outcome::Ok(_) => String::new(),
     }
-}
-
-fn no_answer() -> Completion {
-    Completion::info("UNEXPECTED_ANSWER", "200 with a body that is no answer")
 }
 
 /// The node answered with an error: it says itself whether that is definite.

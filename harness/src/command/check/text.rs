@@ -64,8 +64,9 @@ impl CheckedFile {
             self.format,
             counted(self.events, "event"),
         );
-        let (torn, note) = (self.torn_line.map(torn), self.note.map(str::to_owned));
-        for note in torn.iter().chain(&note).chain(&self.notes) {
+        let mut notes = Vec::from_iter(self.torn_line.map(torn));
+        notes.extend(self.note.map(str::to_owned));
+        for note in notes.iter().chain(&self.notes) {
             let _ = writeln!(text, "  {}", printable::line(note));
         }
         for finding in &self.findings {

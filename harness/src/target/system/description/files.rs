@@ -218,7 +218,7 @@ fn filled(name: &str, chosen: &BTreeMap<&str, &str>) -> String {
         Some(value) => Ok((*value).to_owned()),
         None => Ok(format!("{{{place}}}")),
     };
-    // It was cut out of a text, perhaps between two braces.
+    // A brace that names nothing is told by the check of the text that the name is from.
     template::try_fill(name, value).unwrap_or_else(|_| name.to_owned())
 }
 
