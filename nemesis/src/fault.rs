@@ -210,7 +210,8 @@ impl FaultClass {
         matches!(self, Self::PowerLoss | Self::Disk | Self::Damage)
     }
 
-    /// Whether it is the target that must offer it, and not the machine.
+    /// Whether it is the target that must offer it, and not the machine: an order to its nodes.
+    /// Just those classes have no probe in the table, since `ordeal doctor` cannot try them.
     pub fn is_offered_by_target(self) -> bool {
         self.probe().is_none()
     }

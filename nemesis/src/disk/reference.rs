@@ -388,10 +388,8 @@ fn a_strict_directory_forgets_names_that_were_not_synced() {
 #[test]
 fn a_file_without_a_name_is_kept_only_as_long_as_somebody_needs_it() {
     let mut volume = empty(Directories::Journalled);
-    let name = OsStr::new("a");
-    let number = volume
-        .make(ROOT, name, NewInode::File, Attributes::default())
-        .unwrap();
+    let (name, by) = (OsStr::new("a"), Attributes::default());
+    let number = volume.make(ROOT, name, NewInode::File, by).unwrap();
     volume.look_up(number);
     volume.sync(number, false).unwrap();
     volume.unlink(ROOT, name, Duration::ZERO).unwrap();

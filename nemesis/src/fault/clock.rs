@@ -98,11 +98,13 @@ fn skew(text: &str) -> Option<Skew> {
 
 /// `+288s`, `-11ms`: with a sign, and not nothing.
 fn offset_ns(text: &str) -> Option<i64> {
-    let read = |(unit, unit_ms): (&str, i64)| {
-        let most = OFFSET_MS_MAX / unit_ms;
-        Some(number(text, unit, -most..=most)? * unit_ms * MS)
+    let (unit, unit_ms) = if text.ends_with("ms") {
+        ("ms", 1)
+    } else {
+        ("s", 1000)
     };
-    let ns = [("ms", 1), ("s", 1000)].into_iter().find_map(read)?;
+    let most = OFFSET_MS_MAX / unit_ms;
+    let ns = number(text, unit, -most..=most)? * unit_ms * MS;
     (ns != 0 && text.starts_with(['+', '-'])).then_some(ns)
 }
 

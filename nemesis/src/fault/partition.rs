@@ -203,11 +203,12 @@ fn edges(text: &str) -> Result<Grudge, NotationError> {
     const FORM: &str = "cut n1 -> n2 n3, n4 | clients";
     let mut grudge = Grudge::default();
     for term in text.split(',') {
-        let both = term.contains('|');
-        if both == term.contains("->") {
-            return Err(NotationError::Form(FORM));
-        }
-        let [from, to] = sides::<Endpoint>(term, if both { "|" } else { "->" }, FORM)?;
+        let (sign, both) = match (term.contains("->"), term.contains('|')) {
+            (true, false) => ("->", false),
+            (false, true) => ("|", true),
+            _ => return Err(NotationError::Form(FORM)),
+        };
+        let [from, to] = sides::<Endpoint>(term, sign, FORM)?;
         let there = product(&from, &to);
         let back = product(&from, &to).map(Edge::reversed).filter(|_| both);
         grudge = grudge.union(there.chain(back).collect());

@@ -160,8 +160,8 @@ impl Network for Iptables {
 
     fn heal(&self, cut: CutId) -> Result<Dropped, NetworkError> {
         let mut faults = lock(&self.faults);
-        faults.cut(cut)?;
-        let fault = self.withdraw(&mut faults, cut.0)?;
+        let id = faults.cut(cut)?.id;
+        let fault = self.withdraw(&mut faults, id)?;
         fault.healed(fault.dropped(&fault.counted))
     }
 
@@ -190,8 +190,8 @@ impl Network for Iptables {
 
     fn unshape(&self, shaping: ShapingId) -> Result<Shaped, NetworkError> {
         let mut faults = lock(&self.faults);
-        faults.shaping(shaping)?;
-        let fault = self.withdraw(&mut faults, shaping.0)?;
+        let id = faults.shaping(shaping)?.id;
+        let fault = self.withdraw(&mut faults, id)?;
         fault.healed(fault.shaped(&fault.counted))
     }
 

@@ -179,9 +179,10 @@ impl BoundNames {
     }
 
     fn name_fault(&mut self, name: Option<&str>) -> Result<(), String> {
-        match name.filter(|name| !self.faults.insert((*name).to_owned())) {
-            Some(name) => Err(format!("there is another fault of the name `{name}`")),
-            None => Ok(()),
+        let Some(name) = name else { return Ok(()) };
+        match self.faults.insert(name.to_owned()) {
+            true => Ok(()),
+            false => Err(format!("there is another fault of the name `{name}`")),
         }
     }
 

@@ -39,7 +39,7 @@ pub(super) struct ScriptedFault<'a> {
     text: &'a Template,
     /// By which name it is healed.
     name: Option<&'a str>,
-    /// Whether the step says `for` how long.
+    /// Whether it ends by itself: the step says `for` how long, or it leaves nothing to heal.
     is_timed: bool,
     at_ms: u64,
     /// `u64::MAX` until a step heals it, unless it ends by itself.

@@ -107,6 +107,7 @@ impl Filesystem for FuseServer {
     ) {
         // Data directories hold files; pipes, sockets and devices are elsewhere.
         if ![0, libc::S_IFREG].contains(&(mode & libc::S_IFMT)) {
+            // A mount from before a power loss says that it is dead, whatever is asked.
             return reply_entry(self.state().and(Err(Errno::EPERM)), reply);
         }
         let with = new_attributes(request, mode);

@@ -168,10 +168,8 @@ impl Iptables {
         });
         let there = done.iter().filter(|(_, (is_there, _))| *is_there);
         let there = there.map(|(site, _)| *site).collect();
-        (
-            there,
-            done.into_values().rev().try_for_each(|(_, added)| added),
-        )
+        let mut errors = done.into_values().filter_map(|(_, added)| added.err());
+        (there, errors.next_back().map_or(Ok(()), Err))
     }
 
     /// Makes a fault's queues. Returns where some of them may be now, and whether all are.
