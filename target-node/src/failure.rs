@@ -11,38 +11,45 @@ pub(crate) struct Standing {
     pub(crate) leader: Option<NodeId>,
 }
 
+/// Whether an error proves that the request was not applied, and never will be.
+enum Certainty {
+    Definite,
+    Indefinite,
+}
+
 impl ErrorCode {
     /// Whether it is definite, and its HTTP status.
-    const fn row(self) -> (bool, StatusCode) {
+    const fn row(self) -> (Certainty, StatusCode) {
+        use Certainty::{Definite, Indefinite};
         match self {
-            Self::Invalid => (true, StatusCode::BAD_REQUEST),
-            Self::TooLarge => (true, StatusCode::PAYLOAD_TOO_LARGE),
-            Self::NotLeader => (true, StatusCode::MISDIRECTED_REQUEST),
-            Self::NoLeader => (true, StatusCode::SERVICE_UNAVAILABLE),
-            Self::Overloaded => (true, StatusCode::SERVICE_UNAVAILABLE),
-            Self::Starting => (true, StatusCode::SERVICE_UNAVAILABLE),
-            Self::NoQuorum => (true, StatusCode::SERVICE_UNAVAILABLE),
-            Self::Unsupported => (true, StatusCode::NOT_IMPLEMENTED),
-            Self::Learner => (true, StatusCode::CONFLICT),
-            Self::TransferInProgress => (true, StatusCode::SERVICE_UNAVAILABLE),
-            Self::NotMember => (true, StatusCode::MISDIRECTED_REQUEST),
-            Self::ConfchangePending => (true, StatusCode::CONFLICT),
-            Self::ConfchangeNotReady => (true, StatusCode::CONFLICT),
-            Self::Superseded => (true, StatusCode::CONFLICT),
-            Self::SessionUnknown => (true, StatusCode::GONE),
-            Self::SeqTooOld => (true, StatusCode::CONFLICT),
-            Self::Timeout => (false, StatusCode::GATEWAY_TIMEOUT),
-            Self::LeadershipLost => (false, StatusCode::SERVICE_UNAVAILABLE),
-            Self::ShuttingDown => (false, StatusCode::SERVICE_UNAVAILABLE),
-            Self::ForwardFailed => (false, StatusCode::BAD_GATEWAY),
-            Self::Internal => (false, StatusCode::INTERNAL_SERVER_ERROR),
+            Self::Invalid => (Definite, StatusCode::BAD_REQUEST),
+            Self::TooLarge => (Definite, StatusCode::PAYLOAD_TOO_LARGE),
+            Self::NotLeader => (Definite, StatusCode::MISDIRECTED_REQUEST),
+            Self::NoLeader => (Definite, StatusCode::SERVICE_UNAVAILABLE),
+            Self::Overloaded => (Definite, StatusCode::SERVICE_UNAVAILABLE),
+            Self::Starting => (Definite, StatusCode::SERVICE_UNAVAILABLE),
+            Self::NoQuorum => (Definite, StatusCode::SERVICE_UNAVAILABLE),
+            Self::Unsupported => (Definite, StatusCode::NOT_IMPLEMENTED),
+            Self::Learner => (Definite, StatusCode::CONFLICT),
+            Self::TransferInProgress => (Definite, StatusCode::SERVICE_UNAVAILABLE),
+            Self::NotMember => (Definite, StatusCode::MISDIRECTED_REQUEST),
+            Self::ConfchangePending => (Definite, StatusCode::CONFLICT),
+            Self::ConfchangeNotReady => (Definite, StatusCode::CONFLICT),
+            Self::Superseded => (Definite, StatusCode::CONFLICT),
+            Self::SessionUnknown => (Definite, StatusCode::GONE),
+            Self::SeqTooOld => (Definite, StatusCode::CONFLICT),
+            Self::Timeout => (Indefinite, StatusCode::GATEWAY_TIMEOUT),
+            Self::LeadershipLost => (Indefinite, StatusCode::SERVICE_UNAVAILABLE),
+            Self::ShuttingDown => (Indefinite, StatusCode::SERVICE_UNAVAILABLE),
+            Self::ForwardFailed => (Indefinite, StatusCode::BAD_GATEWAY),
+            Self::Internal => (Indefinite, StatusCode::INTERNAL_SERVER_ERROR),
         }
     }
 
     /// True where a node says this only of a request that was not applied and never will be.
     #[must_use]
     pub const fn is_definite(self) -> bool {
-        self.row().0
+        matches!(self.row(), (Certainty::Definite, _))
     }
 
     /// The HTTP status that goes with it. Clients decide by `definite`, never by the status.

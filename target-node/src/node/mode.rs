@@ -54,7 +54,6 @@ impl Core {
     pub(super) fn start(
         self,
         parts: Parts,
-
         stop: watch::Receiver<bool>,
     ) -> JoinHandle<Result<(), DriverError>> {
         match self {

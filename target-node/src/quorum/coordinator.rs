@@ -191,6 +191,7 @@ impl Quorum {
             asked.phase = Phase::Store { register, stored };
         }
         self.end_if_stored(operation);
+        // Nobody is asked where that has ended it.
         self.ask_silent(operation);
     }
 

@@ -38,7 +38,10 @@ impl Quorum {
 
     /// True where a majority of each half has the property.
     pub(super) fn has(&self, property: impl Fn(NodeId) -> bool) -> bool {
-        self.agreed(|id| u64::from(property(id))) > 0
+        let count = |half: &BTreeSet<NodeId>| half.iter().filter(|&&id| property(id)).count();
+        self.halves
+            .iter()
+            .all(|half| count(half) >= threshold(half.len()))
     }
 
     /// How an election stands: lost in one half is lost. Votes of strangers do not count.

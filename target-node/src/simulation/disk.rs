@@ -149,26 +149,34 @@ fn size(batch: &Batch) -> usize {
 
 /// Does what the records of a batch say, in the order of the log, for as long as some are `left`.
 fn take(state: &mut Recovered, batch: Batch, left: &mut usize) {
-    let mut next = || {
+    let mut has_room = || {
         let is_left = *left > 0;
         *left = left.saturating_sub(1);
         is_left
     };
-    if let Some(hard_state) = batch.hard_state.filter(|_| next()) {
+    if let Some(hard_state) = batch.hard_state
+        && has_room()
+    {
         state.hard_state = hard_state;
     }
-    if let Some(first) = batch.truncate_from.filter(|_| next()) {
+    if let Some(first) = batch.truncate_from
+        && has_room()
+    {
         state.entries.retain(|entry| entry.id.index < first);
     }
-    if let Some(snapshot) = batch.snapshot.filter(|_| next()) {
+    if let Some(snapshot) = batch.snapshot
+        && has_room()
+    {
         if batch.drops_log {
             (state.base, state.entries) = (snapshot.last, Vec::new());
         }
         state.snapshot = Some(snapshot);
     }
-    state
-        .entries
-        .extend(batch.append.into_iter().take_while(|_| next()));
+    for entry in batch.append {
+        if has_room() {
+            state.entries.push(entry);
+        }
+    }
 }
 
 #[cfg(test)]
