@@ -160,7 +160,8 @@ fn is_ours(text: &str) -> bool {
 
 impl fmt::Display for Format {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(Format::ALL[*self as usize].0)
+        let row = Format::ALL.iter().find(|(_, format)| format == self);
+        f.pad(row.expect("each has a row").0)
     }
 }
 

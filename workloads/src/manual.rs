@@ -85,7 +85,15 @@ fn json_lines(history: &[SampleOperation<'_>]) -> String {
 
 /// Every request that a client may hear, with what answers it.
 pub fn protocol() -> String {
-    let printed = |form: &RequestForm| (form.f, form.has_key, form.argument, form.answer);
+    let printed = |form: &RequestForm| {
+        (
+            form.f,
+            form.has_key,
+            form.argument,
+            form.answer,
+            form.is_whole_read,
+        )
+    };
     let mut rows: Vec<(RequestForm, Vec<String>)> = Vec::new();
     for name in WorkloadName::all() {
         for form in name.spec().requests {

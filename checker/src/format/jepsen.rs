@@ -69,7 +69,8 @@ impl Reader {
         let kind = match fields.kind {
             Some(Ok(kind)) => kind,
             _ if who.is_nemesis() => return Ok(None),
-            wrong => return Err(KIND.refuses(wrong.and_then(Result::err).as_ref())),
+            Some(Err(unknown)) => return Err(KIND.refuses(Some(&unknown))),
+            None => return Err(KIND.refuses(None)),
         };
         let Some(process) = self.clients.process(who, kind, is_steps(&fields.value))? else {
             return Ok(None);

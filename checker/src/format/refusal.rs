@@ -2,33 +2,46 @@
 
 use serde_json::{Map, Value};
 
-/// The name of a field, what it has to be in words, and whether a value is that.
-pub(super) struct FieldRule(&'static str, &'static str, fn(&Value) -> bool);
+/// What a field has to be.
+pub(super) struct FieldRule {
+    name: &'static str,
+    /// In words.
+    expected: &'static str,
+    fits: fn(&Value) -> bool,
+}
+
+const fn field(name: &'static str, expected: &'static str, fits: fn(&Value) -> bool) -> FieldRule {
+    FieldRule {
+        name,
+        expected,
+        fits,
+    }
+}
 
 const NUMBER: &str = "a whole number from 0";
 const KINDS: &str = "\"invoke\", \"ok\", \"fail\" or \"info\"";
 const NANOSECONDS: &str = "nanoseconds as a whole number from 0";
 
-pub(super) const PROCESS: FieldRule = FieldRule("process", NUMBER, Value::is_u64);
-pub(super) const KIND: FieldRule = FieldRule("type", KINDS, is_kind);
-pub(super) const TIME: FieldRule = FieldRule("time", NANOSECONDS, Value::is_u64);
+pub(super) const PROCESS: FieldRule = field("process", NUMBER, Value::is_u64);
+pub(super) const KIND: FieldRule = field("type", KINDS, is_kind);
+pub(super) const TIME: FieldRule = field("time", NANOSECONDS, Value::is_u64);
 
 /// What an [`Event`](crate::history::Event) demands.
 const NEEDED: [FieldRule; 5] = [
-    FieldRule("index", NUMBER, Value::is_u64),
+    field("index", NUMBER, Value::is_u64),
     PROCESS,
     KIND,
-    FieldRule("f", "the name of an operation", Value::is_string),
+    field("f", "the name of an operation", Value::is_string),
     TIME,
 ];
 
 /// What may be missing in it, or null.
 const OPTIONAL: [FieldRule; 5] = [
-    FieldRule("node", "a name", Value::is_string),
-    FieldRule("term", NUMBER, Value::is_u64),
-    FieldRule("log_index", NUMBER, Value::is_u64),
-    FieldRule("phase", "a name", Value::is_string),
-    FieldRule("error", "an object of \"code\" and \"message\"", is_error),
+    field("node", "a name", Value::is_string),
+    field("term", NUMBER, Value::is_u64),
+    field("log_index", NUMBER, Value::is_u64),
+    field("phase", "a name", Value::is_string),
+    field("error", "an object of \"code\" and \"message\"", is_error),
 ];
 
 fn is_kind(value: &Value) -> bool {
@@ -68,7 +81,7 @@ pub(super) fn no_json(error: &serde_json::Error) -> String {
 impl FieldRule {
     /// What is wrong with that value, or with its absence.
     pub(super) fn refuses(&self, found: Option<&Value>) -> String {
-        let FieldRule(name, expected, _) = self;
+        let FieldRule { name, expected, .. } = self;
         match found {
             None => format!("no field {name:?}: expected {expected}"),
             Some(value) => {
@@ -81,12 +94,11 @@ impl FieldRule {
 
 /// The first field that is not as it has to be.
 fn of_fields(object: &Map<String, Value>) -> Option<String> {
-    let is_there =
-        |FieldRule(name, ..): &&FieldRule| object.get(*name).is_some_and(|value| !value.is_null());
+    let is_there = |rule: &&FieldRule| object.get(rule.name).is_some_and(|value| !value.is_null());
     let mut rules = NEEDED.iter().chain(OPTIONAL.iter().filter(is_there));
-    rules.find_map(|rule @ FieldRule(name, _, fits)| {
-        let found = object.get(*name);
-        (!found.is_some_and(fits)).then(|| rule.refuses(found))
+    rules.find_map(|rule| {
+        let found = object.get(rule.name);
+        (!found.is_some_and(rule.fits)).then(|| rule.refuses(found))
     })
 }
 

@@ -1,5 +1,5 @@
 //! What a [`Model`] needs to judge files: how its operations are read from events, and how its
-//! objects get a first value. One file for each file of [`crate::model`].
+//! objects get a first value. One file for each kind of object.
 
 mod append;
 mod counter;

@@ -1,5 +1,7 @@
 //! What is found of several objects, each under a key of its own, as one finding.
 
+use serde_json::Value;
+
 use crate::verdict::Finding;
 
 /// One finding of all objects: what the worst of them says, and all that is wrong.
@@ -15,8 +17,11 @@ pub(super) fn merged(findings: Vec<(String, Finding)>) -> Option<Finding> {
     let mut all = findings.next()?;
     for finding in findings {
         all.anomalies.extend(finding.anomalies);
-        // All the statistics that a check has: how many there are of each kind.
-        let counts = finding.statistics["violations"].as_object();
+        // The one statistic that a check has: how many there are of each kind.
+        let counts = finding
+            .statistics
+            .get("violations")
+            .and_then(Value::as_object);
         let sums = all.statistics.entry("violations".to_owned()).or_default();
         for (kind, count) in counts.into_iter().flatten() {
             sums[kind] = (sums[kind].as_u64().unwrap_or(0) + count.as_u64().unwrap_or(0)).into();

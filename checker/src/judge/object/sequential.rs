@@ -29,11 +29,11 @@ const SHARES: u64 = 16;
 const TOLD_MAX: usize = 8;
 
 /// An operation, the number of its key, and where it stands.
-type OnKey<M> = (
-    Operation<<M as Model>::Op, <M as Model>::Ret>,
-    u32,
-    SourceSpan,
-);
+struct OnKey<M: Model> {
+    operation: Operation<M::Op, M::Ret>,
+    key: u32,
+    span: SourceSpan,
+}
 
 /// The verdict, where `judged` is that on linearizability, and `firsts` says which first values
 /// would make that right.
@@ -124,15 +124,20 @@ fn search<M: FileModel>(
         let operations = packed.operations(OrderBy::Position, Vec::new());
         let operations = object.by_client(operations).into_iter();
         let spans = packed.spans(OrderBy::Position, 0);
-        all.extend(operations.zip(spans).map(|(one, span)| (one, number, span)));
+        all.extend(operations.zip(spans).map(|(operation, span)| OnKey {
+            operation,
+            key: number,
+            span,
+        }));
     }
-    all.sort_indirectly(|(.., span)| span.begin.event);
-    for (rank, (operation, ..)) in all.iter_mut().enumerate() {
+    all.sort_indirectly(|one| one.span.begin.event);
+    for (rank, OnKey { operation, .. }) in all.iter_mut().enumerate() {
         operation.renumber(OperationId(rank));
     }
-    let operations = all
-        .iter()
-        .map(|&(ref operation, object, _)| ObjectOperation { object, operation });
+    let operations = all.iter().map(|one| ObjectOperation {
+        object: one.key,
+        operation: &one.operation,
+    });
     let operations: Vec<_> = operations.collect();
     (decide(&object.model, &operations, begin, budget), all)
 }
@@ -148,13 +153,15 @@ fn report_stuck<M: Model>(
     let mut is_done = vec![false; some.len()];
     prefix.iter().for_each(|id| is_done[id.0] = true);
     let mut stuck: BTreeMap<Process, usize> = BTreeMap::new();
-    for (at, (operation, ..)) in some.iter().enumerate() {
+    for (at, OnKey { operation, .. }) in some.iter().enumerate() {
         if operation.outcome().ok().is_some() && !is_done[at] {
             stuck.entry(operation.process()).or_insert(at);
         }
     }
     let told = stuck.values().take(TOLD_MAX).map(|at| {
-        let (operation, _, span) = &some[*at];
+        let OnKey {
+            operation, span, ..
+        } = &some[*at];
         let what = object
             .model
             .describe(operation.op(), operation.outcome().ok());
@@ -174,7 +181,7 @@ fn report_stuck<M: Model>(
         "{what} is not sequentially consistent ({} operations)",
         some.len()
     );
-    let spans = || stuck.values().map(|at| some[*at].2.begin);
+    let spans = || stuck.values().map(|at| some[*at].span.begin);
     finding.anomalies = vec![Anomaly {
         kind: "nonsequential".to_owned(),
         key,

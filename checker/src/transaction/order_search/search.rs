@@ -123,7 +123,10 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
             if self.order.len() == self.positions.len() {
                 return Ok(None);
             }
-            let cycle = self.learn().err().filter(|_| !self.choose_again());
+            let cycle = match self.learn() {
+                Err(_) if self.choose_again() => None,
+                learned => learned.err(),
+            };
             if !self.effort.visit() {
                 return Err(BudgetSpent);
             }
