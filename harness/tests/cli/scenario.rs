@@ -59,6 +59,7 @@ fn a_scenario_ends_with_the_exit_code_that_it_announces() {
 /// The manual's table: a scenario, its outcome, its counterpart, and the outcome of that.
 fn counterparts() -> Vec<[&'static str; 4]> {
     let lines = include_str!("../../../docs/scenarios.md").lines();
+    let lines = lines.skip_while(|line| !line.starts_with("| scenario |"));
     let rows = lines.filter(|line| line.starts_with("| `s")).map(|row| {
         let cells = row.trim_matches('|').split('|');
         let cells: Vec<_> = cells.map(|cell| cell.trim_matches([' ', '`'])).collect();
