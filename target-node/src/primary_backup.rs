@@ -54,9 +54,9 @@ use thiserror::Error;
 pub use config::{Acknowledge, Config, ConfigError};
 pub use message::{Body, Message};
 
+use crate::raft::chunks::PartialSnapshot;
 use crate::raft::log::Log;
 use crate::raft::read_round::LocalReads;
-use crate::raft::snapshot::PartialSnapshot;
 use crate::raft::{
     BatchId, Entry, Event, HardState, Index, LogId, Members, NodeId, Opaque, Output, Payload,
     ProposeError, Recovered, Term,

@@ -27,6 +27,7 @@
 
 mod breach;
 mod change;
+pub(crate) mod chunks;
 mod commit;
 mod config;
 pub(crate) mod durability;
@@ -45,7 +46,7 @@ mod read;
 pub(crate) mod read_round;
 mod replication;
 mod role;
-pub(crate) mod snapshot;
+mod snapshot;
 mod timer;
 mod transfer;
 mod unsound;
@@ -71,13 +72,13 @@ pub use snapshot::{Recovered, Snapshot};
 pub use transfer::TransferError;
 
 use crate::defect::SeededDefect;
+use chunks::PartialSnapshot;
 use log::Log;
 use membership::Membership;
 use monitor::{Input, Monitor};
 use quorum::Quorum;
 use read_round::LocalReads;
 use role::State;
-use snapshot::PartialSnapshot;
 use timer::ElectionTimer;
 
 /// One node's part in the consensus.

@@ -11,7 +11,7 @@
 
 use super::PrimaryBackup;
 use super::message::Body;
-use crate::raft::snapshot::PartialSnapshot;
+use crate::raft::chunks::PartialSnapshot;
 use crate::raft::{Entry, Event, Index, LogId, Members, Opaque, Snapshot};
 
 impl PrimaryBackup {

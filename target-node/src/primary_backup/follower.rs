@@ -4,6 +4,7 @@
 //! meanwhile travels together in the next.
 
 use super::message::Body;
+use crate::raft::chunks::SnapshotSender;
 use crate::raft::{Index, LogId, Snapshot};
 
 /// A primary's view of one backup.
@@ -19,13 +20,7 @@ pub(super) struct Follower {
     in_flight: Option<u32>,
     /// It needs the whole state, in a snapshot of this epoch.
     pub(super) is_diverged: bool,
-    sending: Option<Sending>,
-}
-
-#[derive(Debug)]
-struct Sending {
-    snapshot: Snapshot,
-    offset: usize,
+    sending: Option<SnapshotSender>,
 }
 
 impl Follower {
@@ -46,6 +41,9 @@ impl Follower {
             *ticks += 1;
             if *ticks >= resend_ticks {
                 self.in_flight = None;
+                if let Some(sending) = &mut self.sending {
+                    sending.rewind();
+                }
             }
         }
     }
@@ -89,13 +87,10 @@ impl Follower {
         self.is_diverged = true;
     }
 
-    /// Begins with a snapshot, unless one is on its way: a newer one does not take its place, or a
-    /// slow backup would never have a whole one.
+    /// Begins with a snapshot, unless one is on its way.
     pub(super) fn begin_snapshot(&mut self, snapshot: &Snapshot) {
-        self.sending.get_or_insert_with(|| Sending {
-            snapshot: snapshot.clone(),
-            offset: 0,
-        });
+        self.sending
+            .get_or_insert_with(|| SnapshotSender::new(snapshot.clone()));
     }
 
     /// The next part of the snapshot on its way, where there is one and no part waits for its
@@ -106,24 +101,51 @@ impl Follower {
         }
         let sending = self.sending.as_ref()?;
         self.in_flight = Some(0);
-        let state = sending.snapshot.state.as_bytes();
-        let end = state.len().min(sending.offset + bytes_max);
+        let (chunk, offset) = sending.chunk(bytes_max);
         Some(Body::Snapshot {
             last: sending.snapshot.last,
-            total: state.len() as u64,
-            offset: sending.offset as u64,
-            chunk: state[sending.offset..end].into(),
+            total: sending.total(),
+            offset,
+            chunk,
         })
     }
 
     pub(super) fn received(&mut self, last: LogId, received: u64) {
-        let Some(sending) = &mut self.sending else {
-            return;
-        };
-        let received = usize::try_from(received).unwrap_or(usize::MAX);
-        if sending.snapshot.last == last && received <= sending.snapshot.state.as_bytes().len() {
-            sending.offset = received;
+        if let Some(sending) = &mut self.sending
+            && sending.acknowledge(last, received)
+        {
             self.in_flight = None;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::{Members, Opaque};
+
+    #[test]
+    fn an_answer_that_comes_twice_brings_no_second_chunk() {
+        let last = LogId::new(1, 9);
+        let mut follower = Follower::new(9);
+        follower.begin_snapshot(&Snapshot {
+            last,
+            members: Members::default(),
+            state: Opaque::from(&b"abcdef"[..]),
+        });
+        let send = |follower: &mut Follower| match follower.chunk(2)? {
+            Body::Snapshot { offset, .. } => Some(offset),
+            other => panic!("{other:?}"),
+        };
+        assert_eq!(send(&mut follower), Some(0));
+        follower.received(last, 2);
+        assert_eq!(send(&mut follower), Some(2));
+        follower.received(last, 2);
+        assert_eq!(send(&mut follower), None);
+        // A backup that has begun anew gets the first chunk once the time is up.
+        follower.received(last, 0);
+        assert_eq!(send(&mut follower), None);
+        follower.tick(1);
+        assert_eq!(send(&mut follower), Some(0));
     }
 }

@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-use super::entry::{Index, LogId, Opaque};
+use super::chunks::SnapshotSender;
+use super::entry::{Index, LogId};
 use super::message::Body;
 use super::snapshot::Snapshot;
 
@@ -41,13 +42,8 @@ enum SendState {
     },
     /// The follower needs entries that are gone: a snapshot is on its way, a chunk at a time.
     Snapshot {
-        /// The snapshot, also where the leader has taken a newer one meanwhile.
-        snapshot: Snapshot,
-        /// How many bytes the follower has.
-        offset: u64,
-        /// How many it said last that it has: fewer where it has begun anew, or where the answer
-        /// is an old one.
-        acknowledged: u64,
+        /// How far it is.
+        sender: SnapshotSender,
         /// A chunk is under way.
         awaits_response: bool,
     },
@@ -127,7 +123,7 @@ impl Progress {
         self.match_index = self.match_index.max(matched);
         match &mut self.state {
             SendState::Probe { .. } if is_late => {}
-            SendState::Snapshot { snapshot, .. } if matched < snapshot.last.index => {}
+            SendState::Snapshot { sender, .. } if matched < sender.snapshot.last.index => {}
             SendState::Probe { .. } | SendState::Snapshot { .. } => {
                 self.next_index = self.match_index + 1;
                 self.state = SendState::Replicate {
@@ -173,9 +169,7 @@ impl Progress {
     /// From now on a snapshot is sent.
     pub(super) fn begin_snapshot(&mut self, snapshot: Snapshot) {
         self.state = SendState::Snapshot {
-            snapshot,
-            offset: 0,
-            acknowledged: 0,
+            sender: SnapshotSender::new(snapshot),
             awaits_response: false,
         };
     }
@@ -183,50 +177,33 @@ impl Progress {
     /// The next chunk, which counts as under way from now on; none where no snapshot is sent.
     pub(super) fn take_chunk(&mut self, bytes_max: usize) -> Option<Body> {
         let SendState::Snapshot {
-            snapshot,
-            offset,
+            sender,
             awaits_response,
-            ..
         } = &mut self.state
         else {
             return None;
         };
         *awaits_response = true;
-        let bytes = snapshot.state.as_bytes();
-        let rest = usize::try_from(*offset)
-            .ok()
-            .and_then(|offset| bytes.get(offset..));
-        let rest = rest.expect("a follower has no more than there is");
+        let (chunk, offset) = sender.chunk(bytes_max);
         Some(Body::Snapshot {
-            last: snapshot.last,
-            members: snapshot.members.clone(),
-            total: bytes.len() as u64,
-            offset: *offset,
-            chunk: Opaque::from(&rest[..rest.len().min(bytes_max)]),
+            last: sender.snapshot.last,
+            members: sender.snapshot.members.clone(),
+            total: sender.total(),
+            offset,
+            chunk,
         })
     }
 
     /// The follower has so much of a snapshot. One that has all of it answers once more, when it
     /// is durable.
-    ///
-    /// Only news is answered with the next chunk. If every answer were, each chunk that is sent
-    /// again, and each message that comes twice, would add one more to those under way for the rest
-    /// of the transfer (the sorcerer's apprentice of TFTP, RFC 1123 section 4.2.3.1).
     pub(super) fn received(&mut self, last: LogId, received: u64) {
         if let SendState::Snapshot {
-            snapshot,
-            offset,
-            acknowledged,
+            sender,
             awaits_response,
         } = &mut self.state
-            && snapshot.last == last
-            && received <= snapshot.state.as_bytes().len() as u64
+            && sender.acknowledge(last, received)
         {
-            *acknowledged = received;
-            if received > *offset {
-                *offset = received;
-                *awaits_response = false;
-            }
+            *awaits_response = false;
         }
     }
 
@@ -244,12 +221,10 @@ impl Progress {
         match &mut self.state {
             SendState::Probe { awaits_response } => *awaits_response = false,
             SendState::Snapshot {
-                offset,
-                acknowledged,
+                sender,
                 awaits_response,
-                ..
             } => {
-                *offset = *acknowledged;
+                sender.rewind();
                 *awaits_response = false;
             }
             SendState::Replicate { in_flight } => {
@@ -265,6 +240,7 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::raft::Opaque;
 
     #[test]
     fn a_probe_waits_for_its_answer_and_then_the_pipeline_opens() {

@@ -16,11 +16,11 @@
 //! | the snapshot's last entry in its log | learns that it is committed; its log stays |
 //! | neither | drops its whole log, and takes the state |
 
-use std::mem;
 use std::num::NonZeroUsize;
 
 use super::Raft;
-use super::entry::{Entry, HardState, Index, LogId, NodeId, Opaque, Term};
+use super::chunks::PartialSnapshot;
+use super::entry::{Entry, HardState, Index, LogId, NodeId, Opaque};
 use super::members::Members;
 use super::message::{AppendOutcome, Body};
 use super::output::Event;
@@ -67,38 +67,6 @@ impl Recovered {
             .ok()
             .and_then(|place| self.entries.get(place));
         entry.is_some_and(|entry| entry.id == id)
-    }
-}
-
-/// A snapshot that has come in part.
-#[derive(Debug, Default)]
-pub(crate) struct PartialSnapshot {
-    /// Whose leader sends it, and the last entry in it.
-    name: (Term, LogId),
-    bytes: Vec<u8>,
-}
-
-impl PartialSnapshot {
-    /// Goes on with that snapshot, or begins anew where it was another; how many bytes are there.
-    pub(crate) fn resume(&mut self, term: Term, last: LogId) -> u64 {
-        if self.name != (term, last) {
-            *self = Self {
-                name: (term, last),
-                bytes: Vec::new(),
-            };
-        }
-        self.bytes.len() as u64
-    }
-
-    /// Puts a chunk at the end; how many bytes are there then.
-    pub(crate) fn push(&mut self, chunk: &Opaque) -> u64 {
-        self.bytes.extend_from_slice(chunk.as_bytes());
-        self.bytes.len() as u64
-    }
-
-    /// All that has come; nothing is left.
-    pub(crate) fn take(&mut self) -> Opaque {
-        Opaque::from(mem::take(self).bytes)
     }
 }
 
