@@ -72,7 +72,7 @@ use std::sync::Arc;
 use trial::Trial;
 
 /// What a run needs besides its plan.
-pub(crate) struct Setting {
+pub(crate) struct RunSetting {
     /// What is put on trial.
     pub(crate) target: Arc<dyn Target>,
     /// What clients do.
@@ -99,11 +99,11 @@ pub(crate) struct Setting {
 ///
 /// # Errors
 /// Only if the harness failed: whatever the target does is evidence.
-pub(crate) async fn run(plan: Plan, setting: &Setting) -> Result<Evidence, RunError> {
+pub(crate) async fn run(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> {
     guard::while_writable(setting, phases(plan, setting)).await
 }
 
-async fn phases(plan: Plan, setting: &Setting) -> Result<Evidence, RunError> {
+async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> {
     let recordings = Recordings::start(&setting.folder, &plan)?;
     let mut trial = Trial::start(plan, setting, &recordings)?;
     let phases = async {

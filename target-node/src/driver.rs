@@ -51,7 +51,7 @@ mod write;
 use tokio::sync::{oneshot, watch};
 
 use crate::failpoint::Site;
-use crate::failure::Standing;
+use crate::failure::TermAndLeader;
 use crate::machine::{Applied, Machine, Proposal};
 use crate::peer::Parcel;
 use crate::protocol::{
@@ -211,8 +211,8 @@ impl<C: ReplicatedLog> EventLoop for Driver<C> {
         self.parts.outbox.persisted(batch);
     }
 
-    fn standing(&self) -> Standing {
-        Standing {
+    fn term_and_leader(&self) -> TermAndLeader {
+        TermAndLeader {
             term: self.core.term(),
             leader: self.core.leader(),
         }

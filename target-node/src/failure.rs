@@ -6,7 +6,7 @@ use crate::protocol::{ErrorCode, ErrorInfo, LeaderHint, NodeId, Stage};
 
 /// What a node knows of the cluster when it answers.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Standing {
+pub(crate) struct TermAndLeader {
     pub(crate) term: u64,
     pub(crate) leader: Option<NodeId>,
 }
@@ -58,7 +58,7 @@ impl ErrorCode {
     }
 }
 
-impl Standing {
+impl TermAndLeader {
     /// An error that is as definite as its code.
     pub(crate) fn error(
         self,

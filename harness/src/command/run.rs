@@ -8,7 +8,7 @@ use crate::console::{end, print, say};
 use crate::evidence::{Evidence, RECORD_FILE, Rerun};
 use crate::failure::Failure;
 use crate::plan::{self, Plan, PlanError};
-use crate::run::{self, FirstViolation, Interrupt, RunError, Setting, on_signals};
+use crate::run::{self, FirstViolation, Interrupt, RunError, RunSetting, on_signals};
 use crate::store::{PROCESSES_FILE, ProcessIdentity, RunFolder, RunProcesses, StoreError};
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
@@ -205,7 +205,7 @@ pub(super) fn set_up(
     clock: RunClock,
     targets: &Targets,
     enter: impl FnOnce() -> Result<Sandbox, SandboxError>,
-) -> Result<Setting, Failure> {
+) -> Result<RunSetting, Failure> {
     let target = plan.on_trial(targets);
     if let Some(why) = target.unavailable() {
         let why = format!("target {} cannot be tried here: {why}", plan.target);
@@ -223,7 +223,7 @@ pub(super) fn set_up(
         copied.map_err(folder.fails("copy the target's programs to", folder.path()))?;
     }
     folder.write("plan.toml", plan.to_toml().as_bytes())?;
-    Ok(Setting {
+    Ok(RunSetting {
         target,
         workload: plan.load().into(),
         folder,
@@ -285,7 +285,7 @@ fn listen(interrupt: &Interrupt) -> io::Result<()> {
 }
 
 /// Runs the plan. One that was interrupted before it began leaves nothing to look into.
-async fn run_plan(plan: Plan, setting: &Setting, keep_data: bool) -> Result<Evidence, Failure> {
+async fn run_plan(plan: Plan, setting: &RunSetting, keep_data: bool) -> Result<Evidence, Failure> {
     let error = match run::run(plan, setting).await {
         Ok(evidence) => return Ok(evidence),
         Err(error) => error,
@@ -305,7 +305,7 @@ async fn run_plan(plan: Plan, setting: &Setting, keep_data: bool) -> Result<Evid
 /// Beside the verdict: whether `course.json` could be written.
 fn judged(
     evidence: &mut Evidence,
-    setting: &Setting,
+    setting: &RunSetting,
 ) -> Result<(Verdict, Result<(), StoreError>), Failure> {
     let store = |evidence: &Evidence| {
         setting

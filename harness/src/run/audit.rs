@@ -1,6 +1,6 @@
 //! Holds the nodes' own records against them, while they write them.
 
-use super::Setting;
+use super::RunSetting;
 use crate::plan::Plan;
 use ordeal_checker::verdict::Finding;
 use ordeal_nemesis::planner::atlas;
@@ -25,7 +25,7 @@ pub(super) struct Audit {
 
 impl Audit {
     /// The nodes of this target write into this folder from now on.
-    pub(super) fn start(setting: &Setting, plan: &Plan) -> Self {
+    pub(super) fn start(setting: &RunSetting, plan: &Plan) -> Self {
         let auditor = setting.target.auditor(setting.folder.path());
         let violation = setting.violation.clone();
         let stops = plan.stop_on_violation && proves(plan);

@@ -1,7 +1,7 @@
 //! Ends a run as soon as its evidence cannot be written: what clients see then is lost, and nodes
 //! that find no room for their data would be blamed for it.
 
-use super::Setting;
+use super::RunSetting;
 use super::error::RunError;
 use crate::store::{RunFolder, StoreError};
 use ordeal_nemesis::disk::DiskBackend;
@@ -23,7 +23,7 @@ const ROOM_DOUBTFUL: u64 = 64 << 20;
 /// # Errors
 /// Its own, and what cannot be written.
 pub(super) async fn while_writable<T>(
-    setting: &Setting,
+    setting: &RunSetting,
     run: impl Future<Output = Result<T, RunError>>,
 ) -> Result<T, RunError> {
     let alarm = setting.folder.alarm();

@@ -4,7 +4,7 @@
 mod broken;
 mod relay;
 
-use super::Setting;
+use super::RunSetting;
 use super::error::RunError;
 use super::recording::Recordings;
 use super::trial::Trial;
@@ -36,7 +36,7 @@ pub(crate) struct InspectionResult {
 /// If the cluster does not serve, or no client can be made.
 pub(crate) async fn inspect(
     plan: Plan,
-    setting: &Setting,
+    setting: &RunSetting,
     tell: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), RunError> {
     let recordings = Recordings::start(&setting.folder, &plan)?;

@@ -4,7 +4,7 @@
 //! aiming and for the eye; no verdict rests on it. Where the plan asks for it, it also plays the
 //! operator of a target whose leaders are promoted from outside ([`ClusterView::is_successor`]).
 
-use super::Setting;
+use super::RunSetting;
 use super::error::RunError;
 use super::namespace::spawn_inside;
 use super::recorder::{Recorder, Recording};
@@ -211,7 +211,7 @@ impl ClusterObservers {
     /// If a thread or a client cannot be made.
     pub(super) fn start(
         rig: &Rig,
-        setting: &Setting,
+        setting: &RunSetting,
         plan: &Plan,
         cluster: &Arc<ClusterView>,
         recordings: &Recordings,

@@ -1,6 +1,6 @@
 //! The cluster under trial: its network and its processes.
 
-use super::Setting;
+use super::RunSetting;
 use super::administration::Administration;
 use super::backoff;
 use super::error::RunError;
@@ -51,7 +51,11 @@ pub(super) struct Rig {
 
 impl Rig {
     /// Makes the network and starts every node; `live` tells of every death as it happens.
-    pub(super) fn start(plan: &Plan, setting: &Setting, live: Arc<Live>) -> Result<Self, RunError> {
+    pub(super) fn start(
+        plan: &Plan,
+        setting: &RunSetting,
+        live: Arc<Live>,
+    ) -> Result<Self, RunError> {
         let network: Arc<dyn Network> = setting
             .backend
             .create(&setting.sandbox, plan.processes(), plan.tcp_backoff)?
@@ -108,7 +112,7 @@ impl Rig {
 
     /// What is to be known of the machine, of the target, and of the means by which faults are
     /// injected here.
-    pub(super) fn facts(&self, plan: &Plan, setting: &Setting) -> Vec<(String, String)> {
+    pub(super) fn facts(&self, plan: &Plan, setting: &RunSetting) -> Vec<(String, String)> {
         let target = &setting.target;
         let kernel = fs::read_to_string("/proc/sys/kernel/osrelease");
         let kernel = kernel.map_or("unknown".to_owned(), |text| text.trim().to_owned());
@@ -214,7 +218,7 @@ type FaultyDisks = (Option<Arc<dyn Disks>>, Option<Prepare>);
 /// The disks under the nodes' data, if the plan has a fault that makes them ill.
 fn disks(
     plan: &Plan,
-    setting: &Setting,
+    setting: &RunSetting,
     clocks: Option<&Arc<VdsoClocks>>,
 ) -> Result<FaultyDisks, RunError> {
     let Some(means) = setting.disks else {
@@ -250,7 +254,7 @@ fn clocks(plan: &Plan) -> Option<Arc<VdsoClocks>> {
 
 fn commands(
     plan: &Plan,
-    setting: &Setting,
+    setting: &RunSetting,
     addresses: &[Ipv4Addr],
 ) -> Result<BTreeMap<Node, NodeCommand>, RunError> {
     let cluster = setting.folder.name();

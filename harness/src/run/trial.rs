@@ -7,7 +7,7 @@ mod after_heal;
 mod first_write;
 mod main_phase;
 
-use super::Setting;
+use super::RunSetting;
 use super::audit::Audit;
 use super::error::RunError;
 use super::live::Live;
@@ -31,7 +31,7 @@ use tokio::task::JoinSet;
 /// A run between its first process and its last.
 pub(super) struct Trial<'a> {
     plan: Plan,
-    setting: &'a Setting,
+    setting: &'a RunSetting,
     rig: Rig,
     observers: ClusterObservers,
     /// What they see.
@@ -60,7 +60,7 @@ impl<'a> Trial<'a> {
     /// If anything of it cannot be started.
     pub(super) fn start(
         plan: Plan,
-        setting: &'a Setting,
+        setting: &'a RunSetting,
         recordings: &Recordings,
     ) -> Result<Self, RunError> {
         let load_monitor = LoadMonitor::start(setting.clock);
@@ -159,7 +159,12 @@ impl<'a> Trial<'a> {
 }
 
 /// What all clients of the run share.
-fn context(plan: &Plan, setting: &Setting, rig: &Rig, recorder: HistoryRecorder) -> WorkerContext {
+fn context(
+    plan: &Plan,
+    setting: &RunSetting,
+    rig: &Rig,
+    recorder: HistoryRecorder,
+) -> WorkerContext {
     WorkerContext {
         target: setting.target.clone(),
         nodes: rig.client_addresses.clone(),

@@ -2,10 +2,10 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use crate::failure::Standing;
+use crate::failure::TermAndLeader;
 use crate::raft::{Index, NodeId, Term};
 
-/// The present standing, for those who answer without the driver.
+/// The present term and leader, for those who answer without the driver.
 #[derive(Debug, Default)]
 pub(crate) struct Beacon {
     /// There is a driver, with all that the disk holds.
@@ -26,10 +26,10 @@ impl Beacon {
         self.has_started.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn standing(&self) -> Standing {
+    pub(crate) fn term_and_leader(&self) -> TermAndLeader {
         let leader = self.leader.load(Ordering::Relaxed);
         let term = self.term.load(Ordering::Relaxed);
-        Standing {
+        TermAndLeader {
             term,
             leader: (leader != 0).then_some(leader),
         }

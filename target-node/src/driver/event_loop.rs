@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::{Clock, DriverError, Parts, Request, RuleOrder};
-use crate::failure::Standing;
+use crate::failure::TermAndLeader;
 use crate::peer::{Parcel, PeerEvent};
 use crate::protocol::{ErrorCode, ErrorInfo, NetRuleState};
 use crate::raft::{BatchId, NodeId};
@@ -49,8 +49,8 @@ pub(super) trait EventLoop {
     fn carry_out(&mut self) -> Result<(), DriverError>;
 
     /// The term and the leader, where there are such.
-    fn standing(&self) -> Standing {
-        Standing::default()
+    fn term_and_leader(&self) -> TermAndLeader {
+        TermAndLeader::default()
     }
 
     /// Something happened on the links.
@@ -79,7 +79,7 @@ pub(super) trait EventLoop {
 
     /// The definite error for a read, or for what was appended nowhere.
     fn refusal(&self, code: ErrorCode, why: impl ToString) -> ErrorInfo {
-        self.standing().read_error(code, why.to_string())
+        self.term_and_leader().read_error(code, why.to_string())
     }
 }
 

@@ -142,16 +142,16 @@ impl<C: ReplicatedLog> Driver<C> {
     }
 
     fn forward_failed(&self, message: &str) -> ErrorInfo {
-        self.standing()
+        self.term_and_leader()
             .error(ErrorCode::ForwardFailed, Stage::Unknown, message)
     }
 
     pub(super) fn abandon_forwards(&mut self) {
         for forwarded in mem::take(&mut self.forwards.waiting).into_values() {
             let message = "the node is stopping";
-            let error = self
-                .standing()
-                .error(ErrorCode::ShuttingDown, Stage::Unknown, message);
+            let error =
+                self.term_and_leader()
+                    .error(ErrorCode::ShuttingDown, Stage::Unknown, message);
             let _ = forwarded.reply.send(Err(error));
         }
     }

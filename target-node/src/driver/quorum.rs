@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use super::event_loop::{self, EventLoop};
 use super::{DriverError, Parts, ReadRequest, Reply, Request};
 use crate::failpoint::Site;
-use crate::failure::Standing;
+use crate::failure::TermAndLeader;
 use crate::machine::{Applied, Command, Outcome, Proposal, apply_alone};
 use crate::peer::Parcel;
 use crate::protocol::{Consistency, ErrorCode, ErrorInfo, GetResponse, Meta, Stage, Status};
@@ -187,13 +187,13 @@ impl QuorumDriver {
     }
 
     fn fail(&self, pending: PendingOperation, code: ErrorCode, stage: Stage, message: &str) {
-        let standing = Standing::default();
+        let known = TermAndLeader::default();
         match pending {
             PendingOperation::Read(reply) => {
-                let _ = reply.send(Err(standing.read_error(code, message)));
+                let _ = reply.send(Err(known.read_error(code, message)));
             }
             PendingOperation::Write { reply, .. } => {
-                let _ = reply.send(Err(standing.error(code, stage, message)));
+                let _ = reply.send(Err(known.error(code, stage, message)));
             }
         }
     }
@@ -238,7 +238,7 @@ fn unsupported() -> ErrorInfo {
     let message = "a leaderless quorum has registers only: no sessions, no transactions, no \
                    state of all keys, no log in common, no members to change, nobody to promote";
     let code = ErrorCode::Unsupported;
-    Standing::default().error(code, Stage::PreAppend, message)
+    TermAndLeader::default().error(code, Stage::PreAppend, message)
 }
 
 /// What a register holds, and its version's counter; none where it is deleted.

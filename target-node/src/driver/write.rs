@@ -135,8 +135,8 @@ impl<C: ReplicatedLog> Driver<C> {
                 }
                 self.trace_reply(clients::DENIAL, own);
                 let message = format!("{} was committed in the place of {own}", entry.id);
-                let standing = self.standing();
-                let proof = standing.error(ErrorCode::Superseded, Stage::PostAppend, message);
+                let known = self.term_and_leader();
+                let proof = known.error(ErrorCode::Superseded, Stage::PostAppend, message);
                 self.complete(reply_to, Err(proof));
             }
             (Some(CommitOutcome::Committed(..)), None) => {
@@ -167,7 +167,7 @@ impl<C: ReplicatedLog> Driver<C> {
             true => (ErrorCode::NotLeader, Stage::PreAppend),
             false => (ErrorCode::LeadershipLost, Stage::PostAppend),
         };
-        let loss = self.standing().error(code, stage, message);
+        let loss = self.term_and_leader().error(code, stage, message);
         if loss.definite {
             self.trace_reply(clients::DENIAL, own);
         }
@@ -176,9 +176,9 @@ impl<C: ReplicatedLog> Driver<C> {
 
     pub(super) fn abandon_writes(&mut self) {
         let message = "the node is stopping";
-        let standing = self.standing();
+        let known = self.term_and_leader();
         for (reply_to, own) in self.writes.waiters.take_all() {
-            let error = standing.error(ErrorCode::ShuttingDown, Stage::PostAppend, message);
+            let error = known.error(ErrorCode::ShuttingDown, Stage::PostAppend, message);
             let lies = self.carries(SeededDefect::ShutdownErrorLies);
             let definite = error.definite || lies;
             if definite {

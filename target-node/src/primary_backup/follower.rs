@@ -61,12 +61,12 @@ impl Follower {
         self.commit_sent = commit;
     }
 
-    pub(super) fn accepted(&mut self, matched: Index) {
+    pub(super) fn accepted(&mut self, match_index: Index) {
         self.in_flight = None;
         self.is_diverged = false;
         self.sending
-            .take_if(|sending| sending.snapshot.last.index <= matched);
-        self.match_index = self.match_index.max(matched);
+            .take_if(|sending| sending.snapshot.last.index <= match_index);
+        self.match_index = self.match_index.max(match_index);
         self.next_index = self.match_index + 1;
     }
 

@@ -117,13 +117,13 @@ impl Progress {
         }
     }
 
-    /// The follower accepted an append up to `matched`.
-    pub(super) fn accepted(&mut self, matched: Index) {
-        let is_late = matched < self.match_index;
-        self.match_index = self.match_index.max(matched);
+    /// The follower accepted an append up to `match_index`.
+    pub(super) fn accepted(&mut self, match_index: Index) {
+        let is_late = match_index < self.match_index;
+        self.match_index = self.match_index.max(match_index);
         match &mut self.state {
             SendState::Probe { .. } if is_late => {}
-            SendState::Snapshot { sender, .. } if matched < sender.snapshot.last.index => {}
+            SendState::Snapshot { sender, .. } if match_index < sender.snapshot.last.index => {}
             SendState::Probe { .. } | SendState::Snapshot { .. } => {
                 self.next_index = self.match_index + 1;
                 self.state = SendState::Replicate {

@@ -121,7 +121,7 @@ impl Gateway {
         session: Option<SessionTurn>,
     ) -> Result<(Meta, Outcome), Failure> {
         let splits = self.defects.carries(SeededDefect::TransactionSplit)
-            && self.beacon.standing().leader != Some(self.node);
+            && self.beacon.term_and_leader().leader != Some(self.node);
         match command {
             Command::Transaction { guards, then, .. }
                 if splits && guards.is_empty() && then.len() > 1 =>
@@ -170,8 +170,8 @@ impl Gateway {
         let (reply, answer) = oneshot::channel();
         self.submit(Request::Write { proposal, reply })?;
         let unknown = |code, message: &str| {
-            let standing = self.beacon.standing();
-            self.failure(standing.error(code, Stage::Unknown, message))
+            let known = self.beacon.term_and_leader();
+            self.failure(known.error(code, Stage::Unknown, message))
         };
         let applied = match timeout(REQUEST_TIMEOUT, answer).await {
             Ok(Ok(result)) => result.map_err(|error| self.failure(error))?,
@@ -203,9 +203,9 @@ impl Gateway {
         applied: Applied,
         session: Option<SessionTurn>,
     ) -> Result<(Meta, Outcome), Failure> {
-        let standing = self.beacon.standing();
-        let leader = standing.leader;
-        let refused = |code, message: String| standing.error(code, Stage::Applied, message);
+        let known = self.beacon.term_and_leader();
+        let leader = known.leader;
+        let refused = |code, message: String| known.error(code, Stage::Applied, message);
         // An earlier attempt may have been applied while the session was known.
         let forgotten = |code, message| ErrorInfo {
             definite: !session.is_some_and(|turn| turn.retry),
@@ -301,12 +301,12 @@ impl Gateway {
     }
 
     pub(super) fn error(&self, code: ErrorCode, message: impl Into<String>) -> Failure {
-        let standing = self.beacon.standing();
-        self.failure(standing.error(code, Stage::PreAppend, message))
+        let known = self.beacon.term_and_leader();
+        self.failure(known.error(code, Stage::PreAppend, message))
     }
 
     pub(super) fn read_error(&self, code: ErrorCode, message: &str) -> Failure {
-        self.failure(self.beacon.standing().read_error(code, message))
+        self.failure(self.beacon.term_and_leader().read_error(code, message))
     }
 
     /// The command was applied, and came to something that such a command cannot come to.
@@ -314,11 +314,11 @@ impl Gateway {
         if meta.session_dup {
             let message = "this number of the session stands for another request, which was \
                            applied before; number each request anew";
-            let standing = self.beacon.standing();
-            return self.failure(standing.error(ErrorCode::Invalid, Stage::Applied, message));
+            let known = self.beacon.term_and_leader();
+            return self.failure(known.error(ErrorCode::Invalid, Stage::Applied, message));
         }
         let message = format!("the command came to {outcome:?}");
-        let standing = self.beacon.standing();
-        self.failure(standing.error(ErrorCode::Internal, Stage::Applied, message))
+        let known = self.beacon.term_and_leader();
+        self.failure(known.error(ErrorCode::Internal, Stage::Applied, message))
     }
 }

@@ -86,7 +86,7 @@ struct View {
     /// Up to where the log was checked, and what stood there.
     checked: LogId,
     /// What a leader counted on each node.
-    matched: Vec<Index>,
+    match_indexes: Vec<Index>,
     /// The last entry that the state machine has taken.
     applied: Index,
 }
@@ -137,7 +137,7 @@ impl Invariants {
             }
         }
         if now.role == Role::Leader {
-            self.check_matched(raft, disks)?;
+            self.check_match_indexes(raft, disks)?;
         }
         Ok(())
     }
@@ -161,7 +161,7 @@ impl Invariants {
             let detail = format!("nodes {first} and {id} lead term {term}");
             return broken(Invariant::ElectionSafety, detail);
         }
-        self.views[place(id)].matched.clear();
+        self.views[place(id)].match_indexes.clear();
         self.log.compare(raft, raft.base())?;
         self.log.check_completeness(raft)
     }
@@ -229,26 +229,26 @@ impl Invariants {
 
     /// What a leader counts on a node is on that node's disk, as the leader has it; unless the node
     /// has gone on to a later term, whose leader may have replaced it.
-    fn check_matched(&mut self, raft: &Raft, disks: &Synced<'_>) -> Result<(), Broken> {
+    fn check_match_indexes(&mut self, raft: &Raft, disks: &Synced<'_>) -> Result<(), Broken> {
         let count = self.views.len();
         let view = &mut self.views[place(raft.id())];
-        view.matched.resize(count, 0);
-        for (peer, known) in (1..).zip(&mut view.matched) {
-            let Some((matched, ..)) = raft.progress(peer) else {
+        view.match_indexes.resize(count, 0);
+        for (peer, known) in (1..).zip(&mut view.match_indexes) {
+            let Some((match_index, ..)) = raft.progress(peer) else {
                 *known = 0;
                 continue;
             };
-            if matched == *known {
+            if match_index == *known {
                 continue;
             }
-            *known = matched;
+            *known = match_index;
             let disk = disks(peer);
-            let entry = raft.entries(matched, matched).first();
+            let entry = raft.entries(match_index, match_index).first();
             let has_it = entry.is_none_or(|entry| disk.holds(entry.id));
-            let is_there = matched <= raft.last().index && matched <= disk.last().index;
+            let is_there = match_index <= raft.last().index && match_index <= disk.last().index;
             if disk.hard_state.term <= raft.term() && !(has_it && is_there) {
                 let detail = format!(
-                    "leader {} of term {} counts {matched} on node {peer}, which has up to {}",
+                    "leader {} of term {} counts {match_index} on node {peer}, which has up to {}",
                     raft.id(),
                     raft.term(),
                     disk.last(),

@@ -34,8 +34,8 @@ pub(in crate::judge) struct TotalQueue {
 
 #[derive(Default)]
 struct ElementCounts {
-    asked: usize,
-    refused: usize,
+    invoked: usize,
+    failed: usize,
     /// Who was told that it is in, and where.
     acknowledged: Vec<(Process, u64)>,
     out: usize,
@@ -57,11 +57,11 @@ impl TotalQueue {
     fn dequeued(&mut self, process: Process, event: u64, element: &Value) {
         let it = self.element(element);
         it.out += 1;
-        if it.asked > it.refused {
+        if it.invoked > it.failed {
             it.taken = it.taken.or(Some((process, event)));
             return;
         }
-        let why = match it.asked {
+        let why = match it.invoked {
             0 => "nobody had put it in",
             _ => FAILED,
         };
@@ -74,7 +74,7 @@ impl TotalQueue {
     fn find_refused(&mut self) {
         let refused = self.elements.iter().filter_map(|(name, element)| {
             let (process, event) = element.taken?;
-            (element.asked <= element.refused).then_some((event, process, name))
+            (element.invoked <= element.failed).then_some((event, process, name))
         });
         let mut refused: Vec<_> = refused.collect();
         refused.sort_unstable();
@@ -89,7 +89,7 @@ impl TotalQueue {
 impl Check for TotalQueue {
     fn invoke(&mut self, event: &Event) -> Result<(), InputError> {
         match event.f.as_str() {
-            "enqueue" => self.element(&event.value).asked += 1,
+            "enqueue" => self.element(&event.value).invoked += 1,
             "dequeue" | "drain" => {}
             other => return Err(unknown(other, "enqueue, dequeue or drain")),
         }
@@ -97,14 +97,14 @@ impl Check for TotalQueue {
     }
 
     fn complete(&mut self, operation: &CompletedOperation<'_>) -> Result<(), InputError> {
-        let (asked, answer) = (&operation.invocation.value, &operation.completion.value);
+        let (argument, answer) = (&operation.invocation.value, &operation.completion.value);
         let (process, began) = (operation.invocation.process, operation.began);
         match (operation.invocation.f.as_str(), operation.completion.kind) {
             ("enqueue", EventKind::Ok) => {
-                let counts = self.element(asked);
+                let counts = self.element(argument);
                 counts.acknowledged.push((process, operation.ended));
             }
-            ("enqueue", EventKind::Fail) => self.element(asked).refused += 1,
+            ("enqueue", EventKind::Fail) => self.element(argument).failed += 1,
             ("dequeue", EventKind::Ok) if !answer.is_null() => {
                 self.dequeued(process, began, answer);
             }
@@ -133,7 +133,7 @@ impl Check for TotalQueue {
         let wrong = || format!("begins with a list of what is in it ([1 2]), not {value}");
         for element in value.as_array().ok_or_else(wrong)? {
             let counts = self.element(element);
-            counts.asked += 1;
+            counts.invoked += 1;
             counts.acknowledged.push((Process::FIRST, 0));
         }
         Ok(())
@@ -144,7 +144,7 @@ impl Check for TotalQueue {
         let (mut lost, mut left, mut again, mut all) = (Vec::new(), 0, 0, 0);
         for (name, element) in &self.elements {
             all += element.acknowledged.len();
-            again += element.out.saturating_sub(element.asked);
+            again += element.out.saturating_sub(element.invoked);
             let out = element.out + element.perhaps_out;
             let missing = element.acknowledged.len().saturating_sub(out);
             let was_in = |(_, at): &&(Process, u64)| self.drained.is_some_and(|drain| *at < drain);

@@ -253,7 +253,7 @@ pub(super) struct OvertakenWrites(BTreeMap<u64, Vec<SuccessorRead>>);
 /// A final read of what has followed a write.
 struct SuccessorRead {
     read: u64,
-    asked: Time,
+    invoked: Time,
     /// By when that was there.
     since: TimeBound,
 }
@@ -279,7 +279,7 @@ impl OvertakenWrites {
                 let others = others.filter(|read| read.seen.is_some_and(|seen| seen != *value));
                 followed.extend(others.map(|read| SuccessorRead {
                     read: read.index,
-                    asked: read.invoked,
+                    invoked: read.invoked,
                     since: register.held(read.seen).since,
                 }));
             }
@@ -290,7 +290,8 @@ impl OvertakenWrites {
     /// By when a write had happened that this read shows.
     fn since(&self, write: u64, read: &FinalRead) -> TimeBound {
         let followed = self.0.get(&write).into_iter().flatten();
-        let then = followed.filter(|other| other.read == read.index || other.asked > read.returned);
+        let then =
+            followed.filter(|other| other.read == read.index || other.invoked > read.returned);
         then.map(|other| other.since)
             .min()
             .unwrap_or(TimeBound::Unknown)
