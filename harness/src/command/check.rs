@@ -194,6 +194,8 @@ struct RunWorkload {
     name: WorkloadName,
     load: Box<dyn Load>,
     is_guessed: bool,
+    /// Why the plan beside the history did not say it, where there is one.
+    unreadable_plan: Option<String>,
 }
 
 impl RunWorkload {
@@ -203,16 +205,24 @@ impl RunWorkload {
         if args.asks_for_model() || args.workload.is_none() && !is_of_a_run(history, args)? {
             return Ok(None);
         }
-        let plan = Plan::stored(&history.with_file_name("plan.toml")).ok();
-        if let Some(plan) = plan
+        let path = history.with_file_name("plan.toml");
+        let plan = Plan::stored(&path);
+        if let Ok(plan) = &plan
             && args.workload.is_none_or(|name| name == plan.workload)
         {
             return Ok(Some(RunWorkload {
                 name: plan.workload,
                 load: plan.load(),
                 is_guessed: false,
+                unreadable_plan: None,
             }));
         }
+        let error = plan.err().filter(|_| path.exists());
+        let unreadable_plan = error.map(|error| {
+            let error = error.to_string();
+            let cause = error.lines().next().unwrap_or_default();
+            format!("judged without the plan beside it: {cause}")
+        });
         let name = match args.workload {
             Some(name) => Some(name),
             None => guessed_by_operations(history)?,
@@ -221,6 +231,7 @@ impl RunWorkload {
             name,
             load: name.load(WORKERS),
             is_guessed: args.workload.is_none(),
+            unreadable_plan,
         }))
     }
 }
@@ -312,6 +323,7 @@ fn judge_run(
     let findings: Vec<Finding> = judgements.into_iter().map(|told| told.finding).collect();
     Ok(CheckedFile {
         note: without_verdict(path),
+        notes: Vec::from_iter(workload.unreadable_plan.clone()),
         guessed: Vec::from_iter(workload.is_guessed.then_some("workload")),
         torn_line,
         explanation,

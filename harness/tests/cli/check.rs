@@ -273,6 +273,20 @@ fn a_runs_own_history_gets_the_checks_of_its_workload() {
 }
 
 #[test]
+fn a_plan_that_cannot_be_read_is_told_where_the_workload_is_guessed() {
+    let files = Files::new();
+    let history = files.put("run/history.jsonl", run_of_registers(2001));
+    assert!(!stdout(&check(&[&history])).contains("plan"));
+    files.put("run/plan.toml", "nodes = ");
+    let words = [
+        "workload guessed",
+        "without the plan beside it",
+        "plan.toml",
+    ];
+    ends(&[&history], 0, &words);
+}
+
+#[test]
 fn a_long_run_of_a_set_is_known_by_its_first_operation() {
     let files = Files::new();
     let (mut text, none) = (String::new(), json!(null));
