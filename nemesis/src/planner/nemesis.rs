@@ -180,8 +180,8 @@ nemeses! {
 
     // Choices of many.
     Mixed "mixed" = select(|_, pool, _| pool == Pool::Mixed),
-        "kills, pauses, cuts of every shape, power losses and failing disks, overlapping, and \
-         elections by order in between";
+        "kills, pauses, cuts, power losses and failing disks, overlapping; orders in between; \
+         from 20 s on also resets and wrong clocks";
     Swarm "swarm" = survivable(),
         "a random choice of all that can be survived, as hard and as fast as drawn";
     FlipFlop "flip-flop" = survivable(),
