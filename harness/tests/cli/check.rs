@@ -8,14 +8,14 @@ use std::path::PathBuf;
 use std::process::Output;
 use tempfile::TempDir;
 
-const GOOD: &str = "\
+pub(crate) const GOOD: &str = "\
 {:process 1, :type :invoke, :f :write, :value 1}
 {:process 1, :type :ok, :f :write, :value 1}
 {:process 2, :type :invoke, :f :read, :value nil}
 {:process 2, :type :ok, :f :read, :value 1}
 ";
 
-const BAD: &str = "\
+pub(crate) const BAD: &str = "\
 {:process 1, :type :invoke, :f :write, :value 1}
 {:process 1, :type :ok, :f :write, :value 1}
 {:process 1, :type :invoke, :f :write, :value 2}
@@ -25,14 +25,14 @@ const BAD: &str = "\
 ";
 
 /// A folder of files to judge.
-struct Files(TempDir);
+pub(crate) struct Files(TempDir);
 
 impl Files {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Files(tempfile::tempdir().unwrap())
     }
 
-    fn put(&self, name: &str, text: impl AsRef<[u8]>) -> String {
+    pub(crate) fn put(&self, name: &str, text: impl AsRef<[u8]>) -> String {
         let path: PathBuf = self.0.path().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, text).unwrap();
@@ -46,7 +46,7 @@ fn check(args: &[&str]) -> Output {
     output
 }
 
-fn ends(args: &[&str], code: i32, words: &[&str]) {
+pub(crate) fn ends(args: &[&str], code: i32, words: &[&str]) {
     let output = check(args);
     let said = stdout(&output) + &stderr(&output);
     assert_eq!(output.status.code(), Some(code), "{args:?}: {said}");
@@ -79,7 +79,7 @@ fn line(index: u64, who: u64, kind: &str, f: &str, value: &Value, phase: Option<
 }
 
 /// Two acknowledged writes and a final read of `seen`.
-fn run_of_registers(seen: i64) -> String {
+pub(crate) fn run_of_registers(seen: i64) -> String {
     let nil = Value::Null;
     [
         line(0, 1, "invoke", "write", &json!(1001), Some("warm-up")),
@@ -93,7 +93,7 @@ fn run_of_registers(seen: i64) -> String {
 }
 
 /// Two acknowledged elements and a final read.
-fn run_of_a_set(seen: &Value) -> String {
+pub(crate) fn run_of_a_set(seen: &Value) -> String {
     let nil = Value::Null;
     [
         line(0, 1, "invoke", "add", &json!(1001), Some("warm-up")),
@@ -442,83 +442,6 @@ fn a_torn_last_line_is_left_out_and_said() {
     let only = files.put("only/history.jsonl", &lost[..60]);
     let words = "line 1: the file ends within this line";
     ends(&["--workload", "register", &only], 64, &[words]);
-}
-
-fn export(args: &[&str]) -> Output {
-    let output = ordeal(&[&["export"], args].concat()).output().unwrap();
-    assert!(!stderr(&output).contains("panicked"), "{}", stderr(&output));
-    output
-}
-
-#[test]
-fn an_export_gets_the_verdict_of_what_it_was_made_from() {
-    let files = Files::new();
-    let run = run_of_a_set(&json!([1001]));
-    let registers = run_of_registers(1001);
-    let console = "INFO  jepsen.util - 1\t:invoke\t:write\t3\n\
-                   INFO  jepsen.util - 1\t:ok\t:write\t3\n";
-    let transactions = r#"[{"process":1,"type":"invoke","value":[["append",1,2]]},
-                           {"process":1,"type":"ok","value":[["append",1,2]]}]"#;
-    for (name, text, code) in [
-        ("good.edn", GOOD, 0),
-        ("bad.edn", BAD, 1),
-        ("set.jsonl", &run, 1),
-        ("registers/history.jsonl", &registers, 1),
-        ("etcd.log", console, 0),
-        ("txn.json", transactions, 0),
-    ] {
-        let from = files.put(name, text);
-        let folder = PathBuf::from(&from).parent().unwrap().display().to_string();
-        let from = if name.contains('/') { folder } else { from };
-        let output = export(&[&from]);
-        let end = (output.status.code(), stderr(&output));
-        assert_eq!(end, (Some(0), String::new()));
-        let edn = files.put(&format!("{name}.edn"), &output.stdout);
-        ends(&[&from], code, &[]);
-        ends(&[&edn], code, &["read as edn"]);
-        // What is exported again is the same.
-        assert_eq!(stdout(&export(&[&edn])), stdout(&output), "{name}");
-    }
-    let told = stdout(&export(&[&files.put("again.jsonl", &registers)]));
-    let first = "{:index 0, :process 1, :type :invoke, :f :write, :value [1 1001], :time 0, \
-                 :node \"n1\", :phase \"warm-up\"}\n";
-    assert!(told.starts_with(first), "{told}");
-}
-
-#[test]
-fn what_cannot_be_exported_is_refused_with_the_place() {
-    let files = Files::new();
-    let output = export(&[&files.put("torn.edn", &BAD[..BAD.len() - 4])]);
-    assert_eq!(output.status.code(), Some(0));
-    assert_eq!(stdout(&output).lines().count(), 5);
-    let said = stderr(&output);
-    assert!(said.contains("line 6, the last, is cut off"), "{said}");
-    let half = "[{:process 1, :type :invoke, :f :read}\n{:process";
-    for (name, text, words) in [
-        ("half.edn", half, "line 2: the file ends"),
-        ("noise", "\0", "cannot tell the format"),
-        (
-            "nemesis.edn",
-            "[{:process :nemesis, :type :info}]",
-            "nothing to export",
-        ),
-    ] {
-        let output = export(&[&files.put(name, text)]);
-        assert_eq!(output.status.code(), Some(64), "{name}");
-        let said = stderr(&output);
-        assert!(said.contains(words), "{name}: {said}");
-    }
-    assert_eq!(export(&["/nowhere/at.all"]).status.code(), Some(64));
-    assert_eq!(export(&["--format", "edn"]).status.code(), Some(64));
-    let full = fs::OpenOptions::new()
-        .write(true)
-        .open("/dev/full")
-        .unwrap();
-    let good = files.put("good.edn", GOOD);
-    let output = ordeal(&["export", &good]).stdout(full).output().unwrap();
-    assert_eq!(output.status.code(), Some(70));
-    let said = stderr(&output);
-    assert!(said.contains("cannot write the export"), "{said}");
 }
 
 #[test]

@@ -14,6 +14,7 @@ mod clean;
 mod documented;
 mod ending;
 mod evidence;
+mod export;
 mod foreign;
 mod level;
 mod lever;
