@@ -130,9 +130,10 @@ fn main() -> Result<ExitCode, MonitorError> {
     for is_fresh in [true, false] {
         let (verdict, stopped_early) = watch(&Register::new(is_fresh))?;
         let finding = verdict.finding();
-        let when = match stopped_early {
-            true => "told at once",
-            false => "at the end",
+        let when = if stopped_early {
+            "told at once"
+        } else {
+            "at the end"
         };
         println!("{} ({when}): {}", finding.validity, finding.summary);
         println!("{}", verdict.explain().unwrap_or_default());

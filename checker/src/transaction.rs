@@ -277,9 +277,10 @@ fn undecided(
     if let Some(first) = ambiguous.next() {
         let (count, name) = (1 + ambiguous.count(), first.name);
         let all = objects.all.len();
-        let or_first = match first.is_first_open() {
-            true => ", or once that was there at first",
-            false => "",
+        let or_first = if first.is_first_open() {
+            ", or once that was there at first"
+        } else {
+            ""
         };
         reasons.push(format!(
             "{count} of {all} {what} are not judged, the first of them {name}: a value was written \

@@ -79,9 +79,10 @@ impl From<HistoryError> for Failure {
 /// A folder for results that cannot be used is bad usage, unless its disk is full.
 impl From<StoreError> for Failure {
     fn from(error: StoreError) -> Self {
-        match error.is_full() {
-            true => Failure::harness(error),
-            false => Failure::usage(error),
+        if error.is_full() {
+            Failure::harness(error)
+        } else {
+            Failure::usage(error)
         }
     }
 }

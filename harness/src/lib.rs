@@ -58,13 +58,11 @@ fn untried(error: &clap::Error) -> Exit {
     );
     // It repeats what was typed, or what a shell made of a file's name.
     let is_fit = |word: OsString| printable::is_fit(&word.to_string_lossy());
-    match std::env::args_os().all(is_fit) {
+    if std::env::args_os().all(is_fit) {
         // In colours, where the terminal has them; if it cannot be printed there is nobody to tell.
-        true => drop(error.print()),
-        false => console::say(error.render().to_string().trim_end()),
+        drop(error.print())
+    } else {
+        console::say(error.render().to_string().trim_end())
     }
-    match is_asked {
-        true => Exit::Valid,
-        false => Exit::Usage,
-    }
+    if is_asked { Exit::Valid } else { Exit::Usage }
 }

@@ -38,9 +38,10 @@ impl fmt::Display for UnknownName {
         if !likely.is_empty() {
             write!(f, " (did you mean {likely}?)")?;
         }
-        match self.known.is_empty() {
-            true => write!(f, "; there is none"),
-            false => write!(f, "; there are: {}", self.known.join(", ")),
+        if self.known.is_empty() {
+            write!(f, "; there is none")
+        } else {
+            write!(f, "; there are: {}", self.known.join(", "))
         }
     }
 }
@@ -52,9 +53,10 @@ impl UnknownName {
             kind,
             word: word.to_owned(),
             is_beginning: !begun.is_empty(),
-            likely: match begun.is_empty() {
-                true => owned(&like(word, known)),
-                false => owned(begun),
+            likely: if begun.is_empty() {
+                owned(&like(word, known))
+            } else {
+                owned(begun)
             },
             known: owned(known),
         }
@@ -101,9 +103,10 @@ fn like<'a>(word: &str, known: &[&'a str]) -> Vec<&'a str> {
     let word = word.to_lowercase().replace('_', "-");
     let likeness = |name: &str| {
         let name = name.to_lowercase().replace('_', "-");
-        match word.len() > 2 && name.contains(&word) {
-            true => 1.0,
-            false => strsim::normalized_damerau_levenshtein(&word, &name),
+        if word.len() > 2 && name.contains(&word) {
+            1.0
+        } else {
+            strsim::normalized_damerau_levenshtein(&word, &name)
         }
     };
     let scored = known.iter().map(|name| (likeness(name), *name));

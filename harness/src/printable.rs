@@ -25,9 +25,10 @@ pub(crate) fn block(text: &str) -> Cow<'_, str> {
             out.push('\n');
         }
         for sign in part.chars() {
-            match is_obeyed(sign) {
-                true => out.push_str(&format!("\\u{:04x}", u32::from(sign))),
-                false => out.push(sign),
+            if is_obeyed(sign) {
+                out.push_str(&format!("\\u{:04x}", u32::from(sign)))
+            } else {
+                out.push(sign)
             }
         }
     }

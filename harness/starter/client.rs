@@ -13,9 +13,10 @@ use std::time::Duration;
 fn member<'a>(line: &'a str, name: &str) -> &'a str {
     let start = line.find(&format!("\"{name}\":")).map(|at| at + name.len() + 3);
     let rest = &line[start.expect("every request has it")..];
-    let end = match rest.starts_with('[') {
-        true => rest.find(']').map(|end| end + 1),
-        false => rest.find([',', '}']),
+    let end = if rest.starts_with('[') {
+rest.find(']').map(|end| end + 1)
+} else {
+rest.find([',', '}'])
     };
     rest[..end.unwrap_or(rest.len())].trim_matches('"')
 }

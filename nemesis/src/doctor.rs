@@ -112,9 +112,10 @@ fn examine_effects(
             backend: is_of_network.then_some(Backend::Switch),
             effects: Vec::new(),
             mechanism: probe.mechanism,
-            probe: match is_of_packets {
-                true => packets::probes(effects),
-                false => probe.description.to_owned(),
+            probe: if is_of_packets {
+                packets::probes(effects)
+            } else {
+                probe.description.to_owned()
             },
             result,
         }

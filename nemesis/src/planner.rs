@@ -182,9 +182,10 @@ impl<'a> ScheduleBuilder<'a> {
         // A lie is worth nothing once it is over: it comes first and stays.
         queue.sort_by_key(|one| one.duration != DurationRule::Throughout);
         let expendable = atlas::expendable(spec);
-        let unsyncable = match generators.iter().any(Generator::takes_power) {
-            true => expendable.clone(),
-            false => Node::first(spec.nodes).collect(),
+        let unsyncable = if generators.iter().any(Generator::takes_power) {
+            expendable.clone()
+        } else {
+            Node::first(spec.nodes).collect()
         };
         Self {
             spec,
@@ -226,9 +227,10 @@ impl<'a> ScheduleBuilder<'a> {
                 continue;
             };
             self.add(&generator, at_ms, end_ms);
-            let interval_ms = match self.is_succession {
-                true => SUCCESSION_MS,
-                false => soonest..=latest,
+            let interval_ms = if self.is_succession {
+                SUCCESSION_MS
+            } else {
+                soonest..=latest
             };
             at_ms = at_ms.saturating_add(self.rng.random_range(interval_ms));
         }

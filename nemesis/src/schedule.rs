@@ -242,9 +242,10 @@ pub(crate) fn missing(fault: &Fault, count: u16) -> BTreeSet<Node> {
         Fault::Member(member) => member.asked == Addressee::Leader,
         fault => fault.hits_processes(),
     };
-    match is_missing {
-        true => fault.possible_targets(count),
-        false => BTreeSet::new(),
+    if is_missing {
+        fault.possible_targets(count)
+    } else {
+        BTreeSet::new()
     }
 }
 

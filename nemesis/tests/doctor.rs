@@ -201,9 +201,10 @@ fn assert_tells_of_backoff(row: &Row) {
     assert_eq!(row.fault, FaultClass::Partition);
     let seen = row.result.as_ref().unwrap();
     let can = std::path::Path::new("/proc/sys/net/ipv4/tcp_rto_max_ms").exists();
-    let says = match can {
-        true => "bounded to 1000 ms; ",
-        false => "does not bound it",
+    let says = if can {
+        "bounded to 1000 ms; "
+    } else {
+        "does not bound it"
     };
     assert!(
         seen.contains(says) && seen.contains(" ms after the heal"),

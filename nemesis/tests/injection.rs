@@ -223,9 +223,10 @@ impl Observer for Cluster {
     }
 
     fn serves_since(&self, node: Node, pid: u32, _: Instant) -> bool {
-        match self.is_wrapped {
-            true => self.answers(node).is_some_and(|answers| answers != pid),
-            false => self.serving(node, pid),
+        if self.is_wrapped {
+            self.answers(node).is_some_and(|answers| answers != pid)
+        } else {
+            self.serving(node, pid)
         }
     }
 }

@@ -416,9 +416,10 @@ fn addresses(id: NodeId, peers: Vec<Peer>) -> Result<BTreeMap<NodeId, String>, A
             return Err(ArgsError::AddressTwice(*one, *other, address.clone()));
         }
     }
-    match addresses.contains_key(&id) {
-        true => Ok(addresses),
-        false => Err(ArgsError::NoOwnPeer(id)),
+    if addresses.contains_key(&id) {
+        Ok(addresses)
+    } else {
+        Err(ArgsError::NoOwnPeer(id))
     }
 }
 

@@ -24,9 +24,10 @@ pub(crate) fn fit(text: &str) -> String {
     };
     let mut fit = String::with_capacity(text.len());
     for sign in text.chars() {
-        match is_obeyed(sign) {
-            true => fit.push_str(&format!("\\u{:04x}", u32::from(sign))),
-            false => fit.push(sign),
+        if is_obeyed(sign) {
+            fit.push_str(&format!("\\u{:04x}", u32::from(sign)))
+        } else {
+            fit.push(sign)
         }
     }
     fit

@@ -100,9 +100,10 @@ pub(crate) struct Failpoints {
 impl Failpoints {
     /// The node comes by a place that stands for a system call.
     pub(crate) fn hit(&self, site: Site) -> io::Result<()> {
-        match self.is_armed.load(Ordering::Relaxed) {
-            true => self.act(site),
-            false => Ok(()),
+        if self.is_armed.load(Ordering::Relaxed) {
+            self.act(site)
+        } else {
+            Ok(())
         }
     }
 

@@ -318,9 +318,10 @@ impl PrimaryBackup {
     }
 
     fn say(&mut self, to: NodeId, body: Body) {
-        let queue = match body.is_promise() {
-            true => &mut self.output.send_durable,
-            false => &mut self.output.send_now,
+        let queue = if body.is_promise() {
+            &mut self.output.send_durable
+        } else {
+            &mut self.output.send_now
         };
         queue.push(Message {
             from: self.config.id,

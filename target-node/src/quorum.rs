@@ -161,9 +161,10 @@ impl Quorum {
         let is_promise = message.body.is_promise();
         let barrier = self.durability.last_batch() + u64::from(!self.appended.is_empty());
         if to != self.config.id {
-            let queue = match is_promise {
-                true => &mut self.output.send_durable,
-                false => &mut self.output.send_now,
+            let queue = if is_promise {
+                &mut self.output.send_durable
+            } else {
+                &mut self.output.send_now
             };
             queue.push(message);
         } else if is_promise && !self.durability.has(barrier) {

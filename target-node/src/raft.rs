@@ -372,9 +372,10 @@ impl Raft {
     }
 
     fn say(&mut self, to: NodeId, body: Body) {
-        let queue = match body.is_promise() && !self.is_hasty(&body) {
-            true => &mut self.output.send_durable,
-            false => &mut self.output.send_now,
+        let queue = if body.is_promise() && !self.is_hasty(&body) {
+            &mut self.output.send_durable
+        } else {
+            &mut self.output.send_now
         };
         queue.push(Message {
             from: self.config.id,

@@ -47,9 +47,12 @@ fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
         .unwrap()
         .map(|entry| entry.unwrap().path());
     entries
-        .flat_map(|path| match path.is_dir() {
-            true => contents(&path),
-            false => BTreeMap::from([(path.clone(), fs::read(&path).unwrap())]),
+        .flat_map(|path| {
+            if path.is_dir() {
+                contents(&path)
+            } else {
+                BTreeMap::from([(path.clone(), fs::read(&path).unwrap())])
+            }
         })
         .collect()
 }

@@ -161,12 +161,11 @@ impl WorkloadName {
     /// What it does and what it finds, in one line.
     pub fn summary(self) -> String {
         let summary = self.spec().summary;
-        match self.is_mix() {
-            true => {
-                let [always, served] = [names(self.parts()), names(Self::optional_parts())];
-                format!("{summary}: {always}; and {served} where served")
-            }
-            false => summary.to_owned(),
+        if self.is_mix() {
+            let [always, served] = [names(self.parts()), names(Self::optional_parts())];
+            format!("{summary}: {always}; and {served} where served")
+        } else {
+            summary.to_owned()
         }
     }
 

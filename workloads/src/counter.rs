@@ -65,9 +65,10 @@ impl Load for CounterLoad {
         let mut window = self.0.begin(seed, "counter", worker);
         Box::new(move || {
             let key = window.advance().key();
-            match window.rng.random_ratio(1, 3) {
-                true => read(key),
-                false => Request::of("add", key, window.rng.random_range(1..=DELTA_MAX)),
+            if window.rng.random_ratio(1, 3) {
+                read(key)
+            } else {
+                Request::of("add", key, window.rng.random_range(1..=DELTA_MAX))
             }
         })
     }

@@ -82,9 +82,10 @@ pub enum BadMix {
 }
 
 fn within(name: &'static str, value: u64, bounds: &RangeInclusive<u64>) -> Result<(), BadMix> {
-    match bounds.contains(&value) {
-        true => Ok(()),
-        false => Err(BadMix::Bounds(name, *bounds.start(), *bounds.end())),
+    if bounds.contains(&value) {
+        Ok(())
+    } else {
+        Err(BadMix::Bounds(name, *bounds.start(), *bounds.end()))
     }
 }
 
@@ -163,12 +164,13 @@ impl Mix {
 
     /// One after another; one without an end where it is always the same.
     pub(crate) fn phases(&self) -> Vec<Phase> {
-        match self.0.phases.is_empty() {
-            false => self.0.phases.clone(),
-            true => vec![Phase {
+        if self.0.phases.is_empty() {
+            vec![Phase {
                 requests: *REQUESTS.end(),
                 shares: self.0.shares.clone(),
-            }],
+            }]
+        } else {
+            self.0.phases.clone()
         }
     }
 

@@ -55,9 +55,10 @@ impl ModelJudge {
     /// Transactions are about all keys at once: there is as much to search as there are of them.
     fn budget(&self, effort: &Effort) -> Budget {
         let is_of_all = [ModelName::ListAppend, ModelName::RwRegister];
-        let times = match is_of_all.contains(&self.check.model) {
-            true => 1 + self.events / EVENTS_OF_A_KEY,
-            false => 1,
+        let times = if is_of_all.contains(&self.check.model) {
+            1 + self.events / EVENTS_OF_A_KEY
+        } else {
+            1
         };
         Budget {
             states_max: effort.states_max.saturating_mul(times.into()),

@@ -87,12 +87,15 @@ impl Load for QueueLoad {
     fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
         let mut rng = seed::derive(seed, "queue", u64::from(worker));
         let (mut values, longest) = (unique_values(worker), self.0.longest);
-        Box::new(move || match rng.random_ratio(6, 11) {
-            true => Request::whole("dequeue", Value::Null),
-            false => Request {
-                longest,
-                ..Request::whole("enqueue", values())
-            },
+        Box::new(move || {
+            if rng.random_ratio(6, 11) {
+                Request::whole("dequeue", Value::Null)
+            } else {
+                Request {
+                    longest,
+                    ..Request::whole("enqueue", values())
+                }
+            }
         })
     }
 

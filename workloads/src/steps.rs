@@ -45,9 +45,12 @@ impl Load for TransactionLoad {
         Box::new(move || {
             let count = window.advance().rng.random_range(1..=STEPS_MAX);
             let keys: BTreeSet<Key> = (0..count).map(|_| window.key()).collect();
-            let step = |key| match window.rng.random_ratio(1, 2) {
-                true => read(key),
-                false => json!([write, key, values()]),
+            let step = |key| {
+                if window.rng.random_ratio(1, 2) {
+                    read(key)
+                } else {
+                    json!([write, key, values()])
+                }
             };
             transaction(keys.into_iter().map(step))
         })
@@ -122,9 +125,12 @@ pub(crate) const fn form(argument: &'static str, answer: &'static str) -> Reques
 /// A transaction of a history, whose reads have seen that.
 pub(crate) fn line(process: u64, done: Value, phase: &'static str) -> SampleOperation<'static> {
     let steps = done.as_array().into_iter().flatten();
-    let asked = transaction(steps.map(|step| match step[0] == "r" {
-        true => json!(["r", step[1], null]),
-        false => step.clone(),
+    let asked = transaction(steps.map(|step| {
+        if step[0] == "r" {
+            json!(["r", step[1], null])
+        } else {
+            step.clone()
+        }
     }));
     (process, asked, Some(done), phase)
 }

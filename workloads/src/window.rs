@@ -102,9 +102,10 @@ impl KeyWindow {
     /// The same, or in one case of four a key that everybody left long ago.
     pub(crate) fn any_key(&mut self) -> Key {
         let left = self.windows.first..self.first;
-        match self.rng.random_ratio(1, 4) && !left.is_empty() {
-            true => Key(self.rng.random_range(left)),
-            false => self.key(),
+        if self.rng.random_ratio(1, 4) && !left.is_empty() {
+            Key(self.rng.random_range(left))
+        } else {
+            self.key()
         }
     }
 }

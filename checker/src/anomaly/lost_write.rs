@@ -119,9 +119,10 @@ impl CompleteRead<'_> {
 
     fn name(&self) -> String {
         let (process, invoked) = (self.read.process, self.read.invoked);
-        let kind = match self.read.is_final {
-            true => "final read",
-            false => "read",
+        let kind = if self.read.is_final {
+            "final read"
+        } else {
+            "read"
         };
         match &self.read.node {
             Some(node) => format!("the {kind} of {node} at {invoked}"),

@@ -92,9 +92,12 @@ impl ClientNumbers {
     }
 
     fn named(&mut self, name: &str, kind: EventKind, of: &str) -> Result<Option<u64>, String> {
-        let told = || match name.is_empty() {
-            true => UNNAMED.to_owned(),
-            false => format!("{name:?}"),
+        let told = || {
+            if name.is_empty() {
+                UNNAMED.to_owned()
+            } else {
+                format!("{name:?}")
+            }
         };
         let is_waiting = self.named.get(name).is_some_and(|known| known.is_waiting);
         match (kind, is_waiting) {

@@ -67,9 +67,10 @@ impl<R: BufRead> ConsoleEvents<R> {
             return Err(error.torn_if(true));
         }
         if !is_operation(said) {
-            return match is_bare && !self.has_reason {
-                true => Err(FormatError::new(number, NO_OPERATION)),
-                false => Ok(Some((number, None))),
+            return if is_bare && !self.has_reason {
+                Err(FormatError::new(number, NO_OPERATION))
+            } else {
+                Ok(Some((number, None)))
             };
         }
         let event = operation(said, reader);
@@ -183,9 +184,10 @@ fn operation(text: &str, reader: &mut Reader) -> Result<Option<Event>, String> {
         return Ok(None);
     }
     let rest = rest.trim_end();
-    let (value, reason) = match rest.is_empty() {
-        true => (Value::Null, ""),
-        false => edn::parse_first(rest)?,
+    let (value, reason) = if rest.is_empty() {
+        (Value::Null, "")
+    } else {
+        edn::parse_first(rest)?
     };
     let fields = &mut reader.fields;
     if !fields.put_word(Field::Process, process.as_bytes()) {

@@ -73,9 +73,10 @@ impl<R: BufRead> JsonlEvents<R> {
             return Err(FormatError::new(number, "expected an object"));
         };
         let is_torn = error.is_eof() && !line.is_ended;
-        let what = match is_torn {
-            true => "the file ends within this line".to_owned(),
-            false => refusal(line.text, &error),
+        let what = if is_torn {
+            "the file ends within this line".to_owned()
+        } else {
+            refusal(line.text, &error)
         };
         Err(FormatError::new(number, what).torn_if(is_torn))
     }

@@ -38,9 +38,10 @@ impl Reading {
         mut input: R,
         format: Option<Format>,
     ) -> io::Result<Option<Reading>> {
-        match is_plain(input.fill_buf()?) {
-            true => Reading::of_text(input, format),
-            false => Reading::of_text(decoded(Box::new(input))?, format),
+        if is_plain(input.fill_buf()?) {
+            Reading::of_text(input, format)
+        } else {
+            Reading::of_text(decoded(Box::new(input))?, format)
         }
     }
 

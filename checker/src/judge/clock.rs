@@ -116,9 +116,10 @@ impl FileClock {
 
     /// What has to be known of the order before anybody relies on the answer.
     pub(super) fn note(&self, set_back: Option<SetBack>) -> Option<String> {
-        let by = match self.is_indexed {
-            true => "the order of :index counts",
-            false => "the order of the lines counts",
+        let by = if self.is_indexed {
+            "the order of :index counts"
+        } else {
+            "the order of the lines counts"
         };
         if let Some(line) = self.untimed.filter(|_| self.is_timed) {
             return Some(format!(

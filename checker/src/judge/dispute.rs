@@ -21,9 +21,10 @@ pub(super) fn agreed(by_index: Judged, by_times: Judged) -> Judged {
         "{index} by :index, {times} by the times, and those contradict each other: leave out the \
          times, or number the events as they happened"
     );
-    match index > times {
-        true => undecided(by_index, "By :index ", &why),
-        false => undecided(by_times, "By the times ", &why),
+    if index > times {
+        undecided(by_index, "By :index ", &why)
+    } else {
+        undecided(by_times, "By the times ", &why)
     }
 }
 

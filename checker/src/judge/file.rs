@@ -208,9 +208,10 @@ impl LookAhead {
             // What is read in the end may tell, as of a set or a counter.
             None => self.read_until(lines, |ahead| guess(ahead.all()))?,
         };
-        Ok(match question.only_subjects {
-            true => model.and_then(Subject::of).map(ModelName::from),
-            false => model,
+        Ok(if question.only_subjects {
+            model.and_then(Subject::of).map(ModelName::from)
+        } else {
+            model
         })
     }
 

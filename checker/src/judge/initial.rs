@@ -226,9 +226,10 @@ fn held(kind: Kind, value: &Value) -> Result<Elements, InputError> {
         (Kind::ListAppend, value) => {
             let elements = integers(value)?;
             let different: BTreeSet<&i64> = elements.iter().collect();
-            match different.len() == elements.len() {
-                true => Ok(elements.into_iter().collect()),
-                false => Err(format!("begins with different elements, not {value}")),
+            if different.len() == elements.len() {
+                Ok(elements.into_iter().collect())
+            } else {
+                Err(format!("begins with different elements, not {value}"))
             }
         }
     }

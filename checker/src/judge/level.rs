@@ -55,8 +55,9 @@ impl fmt::Display for Level {
 pub(super) fn levels_of(model: ModelName) -> String {
     let names = Level::ALL.iter().filter(|(_, level)| level.fits(model));
     let names: Vec<&str> = names.map(|(name, _)| *name).collect();
-    match names.is_empty() {
-        true => "it has no levels, so leave --level out".to_owned(),
-        false => format!("say {}", names.join(", ")),
+    if names.is_empty() {
+        "it has no levels, so leave --level out".to_owned()
+    } else {
+        format!("say {}", names.join(", "))
     }
 }

@@ -167,9 +167,10 @@ impl<M: FileModel> ObjectSink<M> {
             let what = format!("answers {again}, and {op} was asked");
             return Err(file.values.restored_text(what));
         }
-        match event.key.is_none() && !asked.key.is_empty() {
-            true => M::ret_without_key(op, event).map(Some),
-            false => M::ret(op, event).map(Some),
+        if event.key.is_none() && !asked.key.is_empty() {
+            M::ret_without_key(op, event).map(Some)
+        } else {
+            M::ret(op, event).map(Some)
         }
     }
 

@@ -69,9 +69,10 @@ impl SourceFile {
 
     /// `line 3` for each witness of an anomaly; indices where lines are shared.
     fn places(&self, anomaly: &Anomaly) -> Vec<String> {
-        let (noun, numbers) = match self.has_lines {
-            true => ("line", &anomaly.lines),
-            false => ("index", &anomaly.events),
+        let (noun, numbers) = if self.has_lines {
+            ("line", &anomaly.lines)
+        } else {
+            ("index", &anomaly.events)
         };
         numbers.iter().map(|at| format!("{noun} {at}")).collect()
     }
@@ -86,9 +87,10 @@ impl SourceFile {
     /// Where the witnesses of an anomaly stand, as a line of its own.
     pub(super) fn refer(&self, anomaly: &Anomaly) -> String {
         let each = self.places(anomaly);
-        match each.is_empty() {
-            true => String::new(),
-            false => format!("\nSee {}.", each.join(" and ")),
+        if each.is_empty() {
+            String::new()
+        } else {
+            format!("\nSee {}.", each.join(" and "))
         }
     }
 

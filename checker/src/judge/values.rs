@@ -133,9 +133,10 @@ impl Values {
     }
 
     fn replace(&mut self, value: &mut Value, is_each: bool) {
-        match is_each {
-            true => self.replace_each(value),
-            false => self.replace_one(value),
+        if is_each {
+            self.replace_each(value)
+        } else {
+            self.replace_one(value)
         }
     }
 

@@ -182,9 +182,10 @@ impl CompactFrontier {
             .partition_point(|live| ret(live.index) < ret(index));
         let class = classes.of[index as usize];
         let is_read = classes.is_read[class as usize];
-        let reads = match is_read {
-            true => self.fits_in(index, class, classes),
-            false => 0,
+        let reads = if is_read {
+            self.fits_in(index, class, classes)
+        } else {
+            0
         };
         let (earlier, later) = self.live.split_at_mut(at);
         let same = earlier.iter().filter(|live| live.class == class);

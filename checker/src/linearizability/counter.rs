@@ -115,9 +115,10 @@ impl Past {
         if missing < 0 {
             return Some(Vec::new());
         }
-        let by_adds = match self.sure > missing {
-            true => enough(adds_since(0), missing),
-            false => None,
+        let by_adds = if self.sure > missing {
+            enough(adds_since(0), missing)
+        } else {
+            None
         };
         let highest = self.highest.filter(|read| read.seen > missing);
         let by_highest = highest.map(|read| vec![read.index]);

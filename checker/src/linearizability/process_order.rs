@@ -168,9 +168,10 @@ impl<'p> ProcessOrderSearch<'p> {
                         deepest: self.deepest,
                     };
                 }
-                alternatives = match self.is_new(here) {
-                    true => self.next(here),
-                    false => Vec::new(),
+                alternatives = if self.is_new(here) {
+                    self.next(here)
+                } else {
+                    Vec::new()
                 };
             } else {
                 let Some(frame) = self.stack.pop() else {

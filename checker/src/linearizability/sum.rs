@@ -54,9 +54,12 @@ pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> Option<Answer>
     let steps = steps(problem)?;
     let slots = super::class::slots(problem);
     // Open operations have slots of their own, so that theirs count them.
-    let has_room = |(index, slot): (u32, &u32)| match problem.is_open(index) {
-        true => *slot < OPEN_MAX,
-        false => *slot < LIVE_MAX,
+    let has_room = |(index, slot): (u32, &u32)| {
+        if problem.is_open(index) {
+            *slot < OPEN_MAX
+        } else {
+            *slot < LIVE_MAX
+        }
     };
     if !(0..).zip(&slots).all(has_room) {
         return None;

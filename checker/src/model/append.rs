@@ -87,9 +87,10 @@ impl Model for AppendString {
             // Those that begin with it come right after it.
             let after = values.partition_point(|value| *value < state.as_str());
             let begun = values.get(after);
-            match begun.is_some_and(|value| value.starts_with(&state)) {
-                true => state,
-                false => other.clone(),
+            if begun.is_some_and(|value| value.starts_with(&state)) {
+                state
+            } else {
+                other.clone()
             }
         }))
     }

@@ -215,9 +215,12 @@ pub(super) fn register_marks(
     left: Option<i64>,
     has_result: bool,
 ) -> impl Iterator<Item = Mark> {
-    let found = found.map(|value| match has_result {
-        true => Mark::Seen(0, value),
-        false => Mark::Needed(0, value),
+    let found = found.map(|value| {
+        if has_result {
+            Mark::Seen(0, value)
+        } else {
+            Mark::Needed(0, value)
+        }
     });
     found.into_iter().chain(left.map(|new| Mark::Left(0, new)))
 }

@@ -62,9 +62,10 @@ impl Model for BinarySemaphore {
     }
 
     fn describe_state(&self, is_held: &bool) -> String {
-        match is_held {
-            true => "one client as its holder".to_owned(),
-            false => "no client".to_owned(),
+        if is_held {
+            "one client as its holder".to_owned()
+        } else {
+            "no client".to_owned()
         }
     }
 

@@ -206,22 +206,25 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
         // Whoever is not known to have committed need not be in order at the weakest level.
         let is_known = |index: &u32| self.objects.log.outcome(*index) == OutcomeKind::Ok;
         let is_weak = kind == "G0" && violations.is_dirty() | !indices.iter().all(is_known);
-        let level = match is_weak {
-            true => Level::ReadCommitted,
-            false => Level::ruled_out_by(&kind),
+        let level = if is_weak {
+            Level::ReadCommitted
+        } else {
+            Level::ruled_out_by(&kind)
         };
         violations.push_at(&kind, level, || (indices, describe(self.objects, &cycle)));
     }
 
     /// The shortest cycle that there is effort to find, of the strongest kind.
     fn shortest(&mut self, component: &[u32], allowed: Reasons) -> Cycle {
-        let mut starts = match allowed.meets(Reasons::UNSEEN) {
-            true => self.readers(component),
-            false => Vec::new(),
+        let mut starts = if allowed.meets(Reasons::UNSEEN) {
+            self.readers(component)
+        } else {
+            Vec::new()
         };
-        let first = match starts.is_empty() {
-            true => allowed,
-            false => Reasons::UNSEEN,
+        let first = if starts.is_empty() {
+            allowed
+        } else {
+            Reasons::UNSEEN
         };
         // In a component that was not named by its edges there may be no `rw`.
         if starts.is_empty() {
@@ -289,9 +292,12 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
                 why.meets(Reasons::UNSEEN) && self.component[*to as usize] == self.components
             });
             // Behind a gate they are in order.
-            let oldest = within.filter_map(|(to, _)| match self.graph.is_transaction(to) {
-                true => Some(to),
-                false => self.graph.after(to).next().map(|(first, _)| first),
+            let oldest = within.filter_map(|(to, _)| {
+                if self.graph.is_transaction(to) {
+                    Some(to)
+                } else {
+                    self.graph.after(to).next().map(|(first, _)| first)
+                }
             });
             oldest.min()
         };
@@ -343,9 +349,10 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
                     continue;
                 }
                 self.reach(to, node, why, length);
-                match is_transaction {
-                    true => queue.push_back(to),
-                    false => queue.push_front(to),
+                if is_transaction {
+                    queue.push_back(to)
+                } else {
+                    queue.push_front(to)
                 }
             }
         }

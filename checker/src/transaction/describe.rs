@@ -56,9 +56,10 @@ pub(super) fn title(kind: &str) -> String {
 /// `[1, 2]`; of a long list how much there is, and its end.
 pub(super) fn in_brackets(elements: &Elements) -> String {
     let length = elements.len();
-    let left_out = match length > ELEMENTS_MAX {
-        true => length - ELEMENTS_MAX / 2,
-        false => 0,
+    let left_out = if length > ELEMENTS_MAX {
+        length - ELEMENTS_MAX / 2
+    } else {
+        0
     };
     let mut words: Vec<String> = Vec::new();
     if left_out > 0 {
@@ -75,9 +76,10 @@ pub(super) fn or_nil(value: Option<i64>) -> String {
 
 /// ` (0.012000 s)`; nothing where the times of the log are those of no clock.
 pub(super) fn when(log: &TransactionLog, time: Time) -> String {
-    match log.has_clock {
-        true => format!(" ({time})"),
-        false => String::new(),
+    if log.has_clock {
+        format!(" ({time})")
+    } else {
+        String::new()
     }
 }
 

@@ -201,9 +201,10 @@ impl<'g> IntoNeighborsDirected for Subgraph<'g> {
             Direction::Outgoing => &self.graph.forward,
             Direction::Incoming => &self.graph.backward,
         };
-        let (nodes, reasons) = match self.effort.tick() {
-            true => (rows.neighbors_slice(node), rows.edges_slice(node)),
-            false => (&[][..], &[][..]),
+        let (nodes, reasons) = if self.effort.tick() {
+            (rows.neighbors_slice(node), rows.edges_slice(node))
+        } else {
+            (&[][..], &[][..])
         };
         Neighbors {
             view: self,

@@ -90,9 +90,10 @@ impl LevelBounds {
         if self.broken.is_some_and(|broken| broken <= level) {
             return Validity::Invalid;
         }
-        match self.holds.is_some_and(|holds| holds >= level) {
-            true => Validity::Valid,
-            false => Validity::Unknown,
+        if self.holds.is_some_and(|holds| holds >= level) {
+            Validity::Valid
+        } else {
+            Validity::Unknown
         }
     }
 }

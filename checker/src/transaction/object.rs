@@ -273,9 +273,10 @@ impl<'h> ObjectHistory<'h> {
         let appended = in_brackets(&Elements::from(written));
         // What others did meanwhile may be seen where reads need not be of one moment.
         let is_own_there = written.iter().all(|own| seen.iter().any(|one| one == *own));
-        let level = match is_own_there {
-            true => Level::SnapshotIsolation,
-            false => Level::ReadUncommitted,
+        let level = if is_own_there {
+            Level::SnapshotIsolation
+        } else {
+            Level::ReadUncommitted
         };
         let did = match before.as_ref().map(in_brackets) {
             None => format!("appended {appended} to"),

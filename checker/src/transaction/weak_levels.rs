@@ -74,9 +74,10 @@ fn odd_read(
 
 /// A read of that write, whose transaction failed (G1a) or else wrote more there (G1b).
 fn dirty_read(object: &ObjectHistory<'_>, write: u32, reader: u32) -> LevelViolation {
-    let (kind, why) = match object.has_failed(write) {
-        true => ("G1a", "T1 failed"),
-        false => ("G1b", "T1 wrote more there itself"),
+    let (kind, why) = if object.has_failed(write) {
+        ("G1a", "T1 failed")
+    } else {
+        ("G1b", "T1 wrote more there itself")
     };
     let message = format!("T2 read the {} of T1, and {why}", object.value(write));
     (kind, vec![object.writer(write), reader], message)
@@ -184,9 +185,10 @@ impl<'h> WeakLevelCheck<'h> {
     }
 
     fn cycle_violation(&self, indices: Vec<u32>) -> LevelViolation {
-        let (kind, why) = match self.is_committed() {
-            true => ("G1c", "read or overwrote what the one before had written"),
-            false => ("G0", "overwrote what the one before had written"),
+        let (kind, why) = if self.is_committed() {
+            ("G1c", "read or overwrote what the one before had written")
+        } else {
+            ("G0", "overwrote what the one before had written")
         };
         let message = format!("Each of them {why}, and the first what the last had");
         (kind, indices, message)

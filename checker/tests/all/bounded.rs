@@ -70,9 +70,10 @@ fn wrong_at_last(values: i64, unknown: &[u64]) -> History<SequenceOp, SequenceRe
             _ => (SequenceOp::Take, SequenceRet::Taken(held.pop_front())),
         };
         builder.invoke(Process(at), Time(2 * at), op).unwrap();
-        let outcome = match unknown.contains(&at) {
-            true => Outcome::Info(Reason::default()),
-            false => Outcome::Ok(ret),
+        let outcome = if unknown.contains(&at) {
+            Outcome::Info(Reason::default())
+        } else {
+            Outcome::Ok(ret)
         };
         let end = Time(2 * at + 1);
         builder.complete(Process(at), end, outcome).unwrap();

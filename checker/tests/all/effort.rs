@@ -367,9 +367,12 @@ fn a_queue_with_a_dequeue_that_never_returned_takes_no_search() {
     let queue = ConcurrentLoad {
         model: FifoQueue,
         operations: 300,
-        ask: |random, begun| match random.chance(2) || begun == 100 {
-            true => SequenceOp::Take,
-            false => SequenceOp::Put(i64::try_from(begun).unwrap()),
+        ask: |random, begun| {
+            if random.chance(2) || begun == 100 {
+                SequenceOp::Take
+            } else {
+                SequenceOp::Put(i64::try_from(begun).unwrap())
+            }
         },
         answer: |state, op| match op {
             SequenceOp::Take => SequenceRet::Taken(state.front().copied()),

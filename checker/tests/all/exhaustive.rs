@@ -121,9 +121,10 @@ fn agrees(seed: u64) -> Validity {
     let model = PerKey::<u8, CasRegister>::default();
     let verdict = check(&model, &history, &Budget::default());
     let whole = check(&Registers, &history, &Budget::default());
-    let expected = match exhaustive(&Registers, &history) {
-        true => Validity::Valid,
-        false => Validity::Invalid,
+    let expected = if exhaustive(&Registers, &history) {
+        Validity::Valid
+    } else {
+        Validity::Invalid
     };
     assert_eq!(verdict.validity(), expected, "seed {seed}: {history:?}");
     assert_eq!(

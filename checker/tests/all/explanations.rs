@@ -71,9 +71,10 @@ where
                 continue;
             }
             let (is_known, is_timed) = (facts.known.contains(&id), facts.timed.contains(&id));
-            let invoked = match is_known || is_timed {
-                true => operation.invoked(),
-                false => Time(0),
+            let invoked = if is_known || is_timed {
+                operation.invoked()
+            } else {
+                Time(0)
             };
             // Each under a process of its own, so that any of them may be forgotten.
             let process = Process(id.0 as u64);
@@ -165,9 +166,10 @@ where
             let is_known = step.is_needed && returned.is_some_and(|at| at <= contradiction.until);
             let ret = operation.outcome().ok().filter(|_| is_known);
             let what = self.model.describe(operation.op(), ret);
-            match is_known {
-                true => assert_eq!(step.telling.what, what, "{of}"),
-                false => assert!(what.starts_with(&step.telling.what), "{of}: {text}"),
+            if is_known {
+                assert_eq!(step.telling.what, what, "{of}")
+            } else {
+                assert!(what.starts_with(&step.telling.what), "{of}: {text}")
             }
             let next = self.model.step(&state, operation.op(), ret);
             let next = next.unwrap_or_else(|| panic!("{of}: step {} is none: {text}", rank + 1));

@@ -21,9 +21,10 @@ fn judged(transactions: &[&str], initial: &str) -> (Validity, String) {
         events.push(format!("{process} {end} txn {steps}"));
     }
     let events: Vec<&str> = events.iter().map(String::as_str).collect();
-    let model = match transactions.concat().contains(":append") {
-        true => ModelName::ListAppend,
-        false => ModelName::RwRegister,
+    let model = if transactions.concat().contains(":append") {
+        ModelName::ListAppend
+    } else {
+        ModelName::RwRegister
     };
     let answer = answer(edn(&events).as_bytes(), Some(model), initial).unwrap();
     (answer.finding.validity, said(&answer))

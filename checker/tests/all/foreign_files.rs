@@ -101,9 +101,12 @@ fn with(events: &[&str], more: &[&str]) -> String {
 fn utf16(text: &str, is_big: bool, has_mark: bool) -> Vec<u8> {
     let mark = has_mark.then_some(0xFEFF);
     let units = mark.into_iter().chain(text.encode_utf16());
-    let bytes = units.flat_map(|unit| match is_big {
-        true => unit.to_be_bytes(),
-        false => unit.to_le_bytes(),
+    let bytes = units.flat_map(|unit| {
+        if is_big {
+            unit.to_be_bytes()
+        } else {
+            unit.to_le_bytes()
+        }
     });
     bytes.collect()
 }

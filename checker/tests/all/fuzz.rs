@@ -45,9 +45,12 @@ fn kept() -> Vec<Vec<u8>> {
 
 fn utf16(text: &str, is_big: bool) -> Vec<u8> {
     let units = text.encode_utf16();
-    let bytes = units.flat_map(|unit| match is_big {
-        true => unit.to_be_bytes(),
-        false => unit.to_le_bytes(),
+    let bytes = units.flat_map(|unit| {
+        if is_big {
+            unit.to_be_bytes()
+        } else {
+            unit.to_le_bytes()
+        }
     });
     bytes.collect()
 }

@@ -181,9 +181,10 @@ fn compare(kind: Kind) {
                 keeps,
                 "seed {seed}, {level}: {verdict:#?} of {history:#?}"
             );
-            match keeps {
-                true => counts.valid += 1,
-                false => counts.invalid += 1,
+            if keeps {
+                counts.valid += 1
+            } else {
+                counts.invalid += 1
             }
         }
     }

@@ -31,9 +31,10 @@ impl Visit for VerdictCounts {
             let history = random_history(generator, seed);
             let is_right = exhaustive(&generator.model, &history);
             let verdict = check(&generator.model, &history, &Budget::default());
-            let expected = match is_right {
-                true => Validity::Valid,
-                false => Validity::Invalid,
+            let expected = if is_right {
+                Validity::Valid
+            } else {
+                Validity::Invalid
             };
             assert_eq!(verdict.validity(), expected, "seed {seed}: {history:?}");
             for key in &verdict.keys {

@@ -133,9 +133,10 @@ where
     let actions = events(operations).into_iter().map(|(place, is_return)| {
         let operation = operations[place];
         let both = (operation.op().clone(), operation.outcome().ok().cloned());
-        let action = match is_return {
-            true => Action::Response(both),
-            false => Action::Call(both),
+        let action = if is_return {
+            Action::Response(both)
+        } else {
+            Action::Call(both)
         };
         (place, action)
     });

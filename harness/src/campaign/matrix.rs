@@ -196,11 +196,12 @@ impl Campaign {
         }
         let sizes = rows.map(|row| row.len().max(1) as u64);
         let count = sizes.into_iter().fold(self.seeds, u64::saturating_mul);
-        match (1..=CASES_MAX).contains(&count) {
-            true => Ok(()),
-            false => Err(Failure::usage(format!(
+        if (1..=CASES_MAX).contains(&count) {
+            Ok(())
+        } else {
+            Err(Failure::usage(format!(
                 "a campaign has 1 to {CASES_MAX} runs, and this one {count}; change `seeds`"
-            ))),
+            )))
         }
     }
 

@@ -41,9 +41,10 @@ impl Rate {
     pub(crate) fn reaches(self, percent: u8, times: u32) -> Option<bool> {
         let needed = (times * u32::from(percent)).div_ceil(100).max(1);
         let misses = self.runs - self.hits;
-        match self.hits >= needed {
-            true => Some(true),
-            false => (misses > times.saturating_sub(needed)).then_some(false),
+        if self.hits >= needed {
+            Some(true)
+        } else {
+            (misses > times.saturating_sub(needed)).then_some(false)
         }
     }
 }

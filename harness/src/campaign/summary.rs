@@ -86,9 +86,10 @@ impl Summary {
     /// The worst of all runs.
     pub(crate) fn exit(&self) -> Exit {
         // Who has done nothing knows nothing.
-        let none = match self.runs.is_empty() && self.planned > 0 {
-            true => Exit::Undecided,
-            false => Exit::Valid,
+        let none = if self.runs.is_empty() && self.planned > 0 {
+            Exit::Undecided
+        } else {
+            Exit::Valid
         };
         self.exits().into_iter().fold(none, Exit::worse)
     }

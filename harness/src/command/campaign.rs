@@ -35,12 +35,11 @@ const ATTEMPTS_MAX: u32 = 3;
 
 /// Does the campaign of a file, or goes on with one.
 pub(crate) fn campaign(args: &CampaignArgs, targets: &Targets) -> Result<Exit, Failure> {
-    let (file, folder) = match args.file.is_dir() {
-        true => (args.file.join(FILE), args.file.clone()),
-        false => {
-            let name = args.file.file_stem().unwrap_or_default();
-            (args.file.clone(), args.results.join("campaigns").join(name))
-        }
+    let (file, folder) = if args.file.is_dir() {
+        (args.file.join(FILE), args.file.clone())
+    } else {
+        let name = args.file.file_stem().unwrap_or_default();
+        (args.file.clone(), args.results.join("campaigns").join(name))
     };
     let campaign = Campaign::read(&file)?;
     let shard = part(&args.campaign)?;

@@ -51,9 +51,10 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
         remover.remove_orphan(&OrphanedResource::Folder(check));
     }
     let (removed, failed) = (remover.removed, remover.failed);
-    match remover.is_dry {
-        true => say(format_args!("{removed} would be removed")),
-        false => say(format_args!("{removed} removed, {failed} could not be")),
+    if remover.is_dry {
+        say(format_args!("{removed} would be removed"))
+    } else {
+        say(format_args!("{removed} removed, {failed} could not be"))
     }
     if args.runs && runs.exists() {
         retention::prune(&runs, &folders, args, &mut remover);

@@ -69,9 +69,10 @@ fn default_run(rows: &[Row]) -> Result<Vec<FaultClass>, String> {
 /// Makes something where a run without flags that is begun in this folder leaves its evidence.
 fn try_results(folder: &Path) -> Result<(), String> {
     let results = folder.join(RESULTS);
-    let here = match results.exists() {
-        true => results,
-        false => folder.to_owned(),
+    let here = if results.exists() {
+        results
+    } else {
+        folder.to_owned()
     };
     let probe = here.join(format!(".doctor-{}", process::id()));
     fs::create_dir(&probe)
@@ -159,9 +160,12 @@ mod tests {
     #[test]
     fn the_last_line_says_what_becomes_of_a_run_without_flags() {
         let here = |missing: &[FaultClass]| {
-            let rows = FaultClass::ALL.map(|class| match missing.contains(&class) {
-                true => row(class, Err("no such thing")),
-                false => row(class, Ok("seen")),
+            let rows = FaultClass::ALL.map(|class| {
+                if missing.contains(&class) {
+                    row(class, Err("no such thing"))
+                } else {
+                    row(class, Ok("seen"))
+                }
             });
             last_line(&default_run(&rows))
         };

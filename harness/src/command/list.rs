@@ -42,9 +42,10 @@ fn all(targets: &Targets) -> String {
     for target in targets.iter() {
         let orders = target.orders(&[]).into_iter();
         let orders: Vec<String> = orders.map(|kind| kind.to_string()).collect();
-        let takes = match orders.is_empty() {
-            true => "none: no fault can be about its members, leaders or logs".to_owned(),
-            false => orders.join(", "),
+        let takes = if orders.is_empty() {
+            "none: no fault can be about its members, leaders or logs".to_owned()
+        } else {
+            orders.join(", ")
         };
         let title = format!("orders of an administrator that {} takes", target.name());
         out += &section(&title, [("", takes)]);
@@ -107,12 +108,13 @@ mod tests {
         );
         table += &format!("|---|{}\n", "---|".repeat(each.len()));
         for workload in WorkloadName::all() {
-            let cells = each
-                .iter()
-                .map(|(_, served)| match served.contains(&workload) {
-                    true => " yes |",
-                    false => " – |",
-                });
+            let cells = each.iter().map(|(_, served)| {
+                if served.contains(&workload) {
+                    " yes |"
+                } else {
+                    " – |"
+                }
+            });
             table += &format!("| `{workload}` |{}\n", cells.collect::<String>());
         }
         let manual = fs::read_to_string(MANUAL).unwrap();

@@ -33,9 +33,10 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
         }
         let journal = part.join(JOURNAL);
         // A part may have had nothing to do.
-        let done = match journal.exists() {
-            true => lines(&journal).map_err(no_part)?,
-            false => Vec::new(),
+        let done = if journal.exists() {
+            lines(&journal).map_err(no_part)?
+        } else {
+            Vec::new()
         };
         parts.push((part.canonicalize().map_err(no_part)?, done));
     }

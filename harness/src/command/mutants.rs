@@ -65,9 +65,10 @@ struct MutantRun {
 pub(crate) fn mutants(args: &MutantsArgs, targets: &Targets) -> Result<Exit, Failure> {
     let table = tabled(args, targets)?;
     let printed = print(&table.text);
-    Ok(match table.is_enough {
-        true => end(printed, Exit::Valid),
-        false => Exit::Violated,
+    Ok(if table.is_enough {
+        end(printed, Exit::Valid)
+    } else {
+        Exit::Violated
     })
 }
 

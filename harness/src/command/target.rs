@@ -95,9 +95,10 @@ fn new(args: &NewArgs) -> io::Result<String> {
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755))?;
     }
     // A name without a slash is one of the list, and one with a dash in front a flag.
-    let place = match names::is_path(&args.dir.to_string_lossy()) {
-        true => args.dir.clone(),
-        false => Path::new(".").join(&args.dir),
+    let place = if names::is_path(&args.dir.to_string_lossy()) {
+        args.dir.clone()
+    } else {
+        Path::new(".").join(&args.dir)
     };
     let target = quoted(&place.to_string_lossy());
     let build = files.iter().find_map(|(_, text)| build_command(text));

@@ -98,9 +98,12 @@ impl MachineLoad {
 
     /// How near that came to being too much, which is 1.
     pub(crate) fn strain(&self, from: Time, to: Time) -> f64 {
-        let share = |part: Duration, most: f64| match most > 0.0 {
-            true => part.as_secs_f64() / most,
-            false => 0.0,
+        let share = |part: Duration, most: f64| {
+            if most > 0.0 {
+                part.as_secs_f64() / most
+            } else {
+                0.0
+            }
         };
         let time = Duration::from_nanos(to.0.saturating_sub(from.0));
         let late = share(

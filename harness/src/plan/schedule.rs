@@ -72,9 +72,10 @@ pub(super) fn flags(target: &dyn Target, seed: u64, is_drawn: bool) -> Vec<Strin
 
 /// When names become durable: in drawn runs as late as the target is written for.
 pub(super) fn directories(target: &dyn Target, is_drawn: bool) -> Directories {
-    match is_drawn && target.distrusts_disks() {
-        true => Directories::Strict,
-        false => Directories::default(),
+    if is_drawn && target.distrusts_disks() {
+        Directories::Strict
+    } else {
+        Directories::default()
     }
 }
 
@@ -104,13 +105,15 @@ fn draw(plan: &Plan, notices_damage: bool) -> Result<Schedule, PlanError> {
         (schedule, Nemesis::Mixed) => planner::with_everyday_trouble(schedule, &spec),
         (schedule, _) => schedule,
     };
-    let schedule = match plan.orders_between {
-        true => planner::with_orders(schedule, &spec),
-        false => schedule,
+    let schedule = if plan.orders_between {
+        planner::with_orders(schedule, &spec)
+    } else {
+        schedule
     };
-    match notices_damage && plan.nemesis == Nemesis::Mixed {
-        true => checked(plan, planner::with_bit_rot(schedule, &spec)),
-        false => checked(plan, schedule),
+    if notices_damage && plan.nemesis == Nemesis::Mixed {
+        checked(plan, planner::with_bit_rot(schedule, &spec))
+    } else {
+        checked(plan, schedule)
     }
 }
 

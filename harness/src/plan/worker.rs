@@ -106,9 +106,10 @@ impl Requests for Adapted {
     }
 
     fn next_in_words(&mut self) -> String {
-        match self.swaps {
-            true => self.requests.next_in_words(),
-            false => self.next_request().to_string(),
+        if self.swaps {
+            self.requests.next_in_words()
+        } else {
+            self.next_request().to_string()
         }
     }
 }
@@ -121,13 +122,14 @@ impl Worker {
             _ => None,
         };
         let requests = reads.unwrap_or_else(|| load.requests(seed, self.number));
-        match self.swaps && self.has_texts {
-            true => requests,
-            false => Box::new(Adapted {
+        if self.swaps && self.has_texts {
+            requests
+        } else {
+            Box::new(Adapted {
                 requests,
                 swaps: self.swaps,
                 has_texts: self.has_texts,
-            }),
+            })
         }
     }
 

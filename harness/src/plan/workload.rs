@@ -37,9 +37,10 @@ impl Draft {
             Some(mix) => mix.parts().into_iter().find(|part| !served.contains(part)),
             None => (!workload.is_served(&served)).then_some(workload),
         };
-        let target = match served == target.serves() {
-            true => target.name().to_owned(),
-            false => format!("{} with {}", target.name(), flags.join(" ")),
+        let target = if served == target.serves() {
+            target.name().to_owned()
+        } else {
+            format!("{} with {}", target.name(), flags.join(" "))
         };
         match unserved {
             Some(workload) => Err(PlanError::Invalid(format!(

@@ -177,9 +177,10 @@ fn anomaly_box(run: &RunView<'_>, number: usize, told: &ExplainedAnomaly<'_>) ->
     let mut drawn = around(witnesses, &run.clients.operations);
     drawn.extend(witnesses.iter().map(|operation| DrawnOperation {
         operation,
-        role: match told.is_impossible(operation) {
-            true => AnomalyRole::Impossible,
-            false => AnomalyRole::Witness,
+        role: if told.is_impossible(operation) {
+            AnomalyRole::Impossible
+        } else {
+            AnomalyRole::Witness
         },
     }));
     drawn.sort_by_key(|one| (one.operation.invoked(), one.operation.invocation.index));

@@ -48,9 +48,10 @@ impl CampaignView<'_> {
             done if done == planned => all,
             done => format!("{} of {all}", thousands(done as u64)),
         };
-        let word = match exits.is_empty() {
-            true => "Nothing done",
-            false => title(self.summary.exit()),
+        let word = if exits.is_empty() {
+            "Nothing done"
+        } else {
+            title(self.summary.exit())
         };
         (word, format!("{done}: {}", in_words(&exits)))
     }
@@ -62,9 +63,10 @@ fn in_words(exits: &[Exit]) -> String {
     exits.sort_by_key(|exit| Reverse(exit.severity()));
     let each = exits.chunk_by(Exit::eq);
     let each = each.map(|same| format!("{} {}", thousands(same.len() as u64), word(same[0])));
-    match exits.is_empty() {
-        true => "none yet".to_owned(),
-        false => each.collect::<Vec<_>>().join(", "),
+    if exits.is_empty() {
+        "none yet".to_owned()
+    } else {
+        each.collect::<Vec<_>>().join(", ")
     }
 }
 
@@ -81,9 +83,10 @@ fn heading(group: &Group) -> String {
 /// Where the report of a run is, seen from the campaign's folder.
 fn report_of(run: &CaseOutcome) -> Option<String> {
     let kept = run.kept.as_ref()?;
-    let file = match run.is_judged() {
-        true => "report.html",
-        false => "log.txt",
+    let file = if run.is_judged() {
+        "report.html"
+    } else {
+        "log.txt"
     };
     Some(kept.join(file).display().to_string())
 }

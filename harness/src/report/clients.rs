@@ -106,9 +106,10 @@ impl HistoryView {
         let (index, span) = (operation.invocation.index, self.span());
         let is_witness = statistics.witnesses.contains(&index);
         // Boxes closer than this become one.
-        let gap = match self.are_all_kept() {
-            true => 0.0,
-            false => span / LANE_BOXES_MAX,
+        let gap = if self.are_all_kept() {
+            0.0
+        } else {
+            span / LANE_BOXES_MAX
         };
         let to = operation.completed().map_or(span, millis);
         let lane = self.lane_of(&operation);

@@ -89,9 +89,10 @@ impl FaultView {
     pub(super) fn label(&self) -> String {
         let what = self.what.to_string();
         let words: Vec<&str> = what.split(|sign: char| !sign.is_alphanumeric()).collect();
-        match self.nodes.iter().all(|node| words.contains(&node.as_str())) {
-            true => what,
-            false => format!("{what} ({})", self.nodes.join(" ")),
+        if self.nodes.iter().all(|node| words.contains(&node.as_str())) {
+            what
+        } else {
+            format!("{what} ({})", self.nodes.join(" "))
         }
     }
 }

@@ -43,13 +43,12 @@ impl Selection {
     /// Of so many operations, of which so many succeeded.
     pub(super) fn of(all: u64, succeeded: u64) -> Self {
         let others = all.saturating_sub(succeeded);
-        let every = match all <= RECORDED_MAX {
-            true => [1, 1],
-            false => {
-                let other = others.div_ceil(RECORDED_MAX / 2).max(1);
-                let left = RECORDED_MAX - others.div_ceil(other);
-                [succeeded.div_ceil(left).max(1), other]
-            }
+        let every = if all <= RECORDED_MAX {
+            [1, 1]
+        } else {
+            let other = others.div_ceil(RECORDED_MAX / 2).max(1);
+            let left = RECORDED_MAX - others.div_ceil(other);
+            [succeeded.div_ceil(left).max(1), other]
         };
         Selection {
             every,

@@ -238,9 +238,10 @@ fn list(runs: &[&ListedRun]) -> Markup {
 
 /// Its name, with a link to its page where it has one, or to its plan.
 fn title(run: &ListedRun) -> Markup {
-    let file = match run.has_report {
-        true => "report.html",
-        false => "plan.toml",
+    let file = if run.has_report {
+        "report.html"
+    } else {
+        "plan.toml"
     };
     html! { a href={ "/results/" (encoded(&run.id)) "/" (file) } { (run.name()) } }
 }

@@ -72,9 +72,10 @@ async fn try_examples(
         let what = request.to_string();
         tell(InspectionResult { what, result });
     }
-    let leader = match target.tells_leader() {
-        true => "the node says whether it leads",
-        false => "nobody says who leads: in faults about the leader another node stands for it",
+    let leader = if target.tells_leader() {
+        "the node says whether it leads"
+    } else {
+        "nobody says who leads: in faults about the leader another node stands for it"
     };
     tell(InspectionResult {
         what: "look".to_owned(),
@@ -95,13 +96,14 @@ async fn does(
     // The next client is refused if this one said what no client says.
     target.connect(node, WITHIN).await?;
     let is_right = matches!(&outcome, Outcome::Ok(result) if is_as(result, wanted));
-    Ok(match is_right {
-        true => Ok(in_words(&outcome)),
-        false => Err(format!(
+    Ok(if is_right {
+        Ok(in_words(&outcome))
+    } else {
+        Err(format!(
             "{}, where {} is right",
             in_words(&outcome),
             in_words(&Outcome::Ok(wanted.clone()))
-        )),
+        ))
     })
 }
 

@@ -195,9 +195,10 @@ impl Live {
             (phase, _) => phase.to_owned(),
         };
         let (begun, planned) = (state.begun.elapsed(), state.planned);
-        let of = match begun <= planned {
-            true => format!(" │ {} of {} s", begun.as_secs(), planned.as_secs()),
-            false => String::new(),
+        let of = if begun <= planned {
+            format!(" │ {} of {} s", begun.as_secs(), planned.as_secs())
+        } else {
+            String::new()
         };
         Some(format!(
             "{:6.1}s{of} │ ok {:.0} fail {:.0} info {:.0} /s{leader} │ {doing}",

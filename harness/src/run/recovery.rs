@@ -170,9 +170,10 @@ impl Recovery {
             }
             _ => {
                 let ended = |node: &NodeRecovery| node.promptness == Promptness::Ended;
-                let how = match self.nodes.iter().any(ended) {
-                    true => "again: a process that has ended is not waited for".to_owned(),
-                    false => format!("within {bound:?}"),
+                let how = if self.nodes.iter().any(ended) {
+                    "again: a process that has ended is not waited for".to_owned()
+                } else {
+                    format!("within {bound:?}")
                 };
                 (
                     Validity::Invalid,

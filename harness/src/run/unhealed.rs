@@ -60,9 +60,10 @@ pub(super) fn left(records: &[FaultRecord], in_force: &InForce) -> Option<String
     if in_words.is_empty() && !records.iter().any(failed) {
         return None;
     }
-    let seen = match in_words.is_empty() {
-        true => String::new(),
-        false => format!(" (still in force: {})", in_words.join(", ")),
+    let seen = if in_words.is_empty() {
+        String::new()
+    } else {
+        format!(" (still in force: {})", in_words.join(", "))
     };
     Some(match not_healed(records) {
         Some(faults) => format!("{faults} could not be healed{seen}"),

@@ -67,9 +67,10 @@ pub(crate) struct Deadlines {
 impl Deadlines {
     /// That of this request.
     pub(crate) fn of(&self, request: &Request) -> Duration {
-        match request.is_whole_read() {
-            true => self.whole_read,
-            false => self.usual,
+        if request.is_whole_read() {
+            self.whole_read
+        } else {
+            self.usual
         }
     }
 }

@@ -36,9 +36,12 @@ fn excerpt(bytes: &[u8], is_cut: bool, lines_max: usize) -> String {
     let lines: Vec<&str> = text.lines().collect();
     let first = lines.len().saturating_sub(lines_max);
     let shown = lines.iter().enumerate().skip(first);
-    let shown = shown.map(|(number, line)| match is_cut && number == 0 {
-        true => end_of(line),
-        false => beginning_of(line),
+    let shown = shown.map(|(number, line)| {
+        if is_cut && number == 0 {
+            end_of(line)
+        } else {
+            beginning_of(line)
+        }
     });
     shown.collect::<Vec<_>>().join("\n")
 }

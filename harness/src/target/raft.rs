@@ -108,9 +108,10 @@ impl Target for Raft {
         args.extend(trace::flag(node));
         if usize::from(node.members) < node.addresses.len() {
             let voters: Vec<String> = (1..=node.members).map(|id| id.to_string()).collect();
-            args.push(match node.id <= node.members {
-                true => format!("--initial-voters={}", voters.join(",")),
-                false => "--join".to_owned(),
+            args.push(if node.id <= node.members {
+                format!("--initial-voters={}", voters.join(","))
+            } else {
+                "--join".to_owned()
             });
         }
         for (place, peer) in node.addresses.iter().enumerate() {
@@ -332,9 +333,12 @@ async fn send(request: RequestBuilder) -> Result<Response, Completion> {
 /// The same, and reads the body.
 async fn answer<A: DeserializeOwned>(request: RequestBuilder) -> Result<A, Completion> {
     let body = send(request).await?.json().await;
-    body.map_err(|error| match error.is_decode() {
-        true => Completion::info("UNEXPECTED_ANSWER", format!("{NO_ANSWER}: {error}")),
-        false => unanswered(&error),
+    body.map_err(|error| {
+        if error.is_decode() {
+            Completion::info("UNEXPECTED_ANSWER", format!("{NO_ANSWER}: {error}"))
+        } else {
+            unanswered(&error)
+        }
     })
 }
 

@@ -61,10 +61,7 @@ fn circle<'a>(from: &str, to: &'a str, imports: &'a Imports<'_>) -> Vec<&'a str>
     let needed = reached(to, imports).into_iter();
     let all = needed.filter(|module| reached(module, imports).contains(to));
     let all: Vec<&str> = all.collect();
-    match all.contains(&from) {
-        true => all,
-        false => Vec::new(),
-    }
+    if all.contains(&from) { all } else { Vec::new() }
 }
 
 /// The module that a file of the crate is; none for one of tests.

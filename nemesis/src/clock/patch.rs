@@ -177,12 +177,11 @@ fn write(memory: &File, traced: &TracedProcess, at: u64, bytes: &[u8]) -> Result
         return Ok(());
     };
     let pokes = traced.poke(at, 0).is_ok();
-    let how = match pokes {
-        true => {
-            "; this kernel forbids it for /proc/PID/mem: boot it with \
+    let how = if pokes {
+        "; this kernel forbids it for /proc/PID/mem: boot it with \
                  `proc_mem.force_override=always`"
-        }
-        false => "",
+    } else {
+        ""
     };
     Err(format!("its vdso cannot be written: {error}{how}"))
 }

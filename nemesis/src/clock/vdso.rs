@@ -93,9 +93,10 @@ impl<'a> Vdso<'a> {
         }
         let end = end.next_multiple_of(16);
         let free = self.bytes.len().saturating_sub(end);
-        match free >= needed {
-            true => Ok(end),
-            false => Err(VdsoError::NoRoom { free, needed }),
+        if free >= needed {
+            Ok(end)
+        } else {
+            Err(VdsoError::NoRoom { free, needed })
         }
     }
 

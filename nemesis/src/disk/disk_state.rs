@@ -138,9 +138,10 @@ impl DiskState {
         if self.meets(Ailment::WriteError) {
             return Err(Errno::EIO);
         }
-        match self.room_for(bytes) >= bytes {
-            true => Ok(()),
-            false => Err(Errno::ENOSPC),
+        if self.room_for(bytes) >= bytes {
+            Ok(())
+        } else {
+            Err(Errno::ENOSPC)
         }
     }
 
@@ -174,9 +175,10 @@ impl DiskState {
             return Ok(());
         };
         let is_full = |active: &ActiveAilment| active.capacity.is_some_and(|most| most <= length);
-        match self.meet(is_full).is_empty() {
-            true => Ok(()),
-            false => Err(Errno::ENOSPC),
+        if self.meet(is_full).is_empty() {
+            Ok(())
+        } else {
+            Err(Errno::ENOSPC)
         }
     }
 

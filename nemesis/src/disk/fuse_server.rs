@@ -138,9 +138,10 @@ impl FuseServer {
         let bytes = &bytes[..usize::try_from(fits).expect("no more than there are")];
         let lies = state.lies_about_writes();
         let file = state.volume.file_mut(number)?;
-        match lies {
-            true => file.write_in_vain(at, bytes),
-            false => file.write(at, bytes),
+        if lies {
+            file.write_in_vain(at, bytes)
+        } else {
+            file.write(at, bytes)
         }
         let attributes = &mut state.volume.inode_mut(number)?.attributes;
         (attributes.modified, attributes.changed) = (now(), now());
@@ -179,9 +180,10 @@ impl FuseServer {
             } else {
                 powered(&state, power).and_then(|mut state| {
                     // One that failed meanwhile has given up what this one was to write.
-                    match failures(&state) == failed {
-                        true => make_durable(&mut state.volume),
-                        false => Err(Errno::EIO),
+                    if failures(&state) == failed {
+                        make_durable(&mut state.volume)
+                    } else {
+                        Err(Errno::EIO)
                     }
                 })
             };
@@ -197,9 +199,10 @@ impl FuseServer {
         let end = at.checked_add(length).ok_or(Errno::EFBIG)?;
         let there = state.volume.file(number)?.current().len();
         // A file system keeps some room for itself whenever it is asked for any.
-        match mode & PUNCH == PUNCH {
-            true => drop(state.write(0, 0)?),
-            false => state.allocate(end.saturating_sub(there).max(1))?,
+        if mode & PUNCH == PUNCH {
+            drop(state.write(0, 0)?)
+        } else {
+            state.allocate(end.saturating_sub(there).max(1))?
         }
         let file = state.volume.file_mut(number)?;
         if ![0, KEEP_SIZE, PUNCH, ZERO, ZERO | KEEP_SIZE].contains(&mode) {

@@ -51,9 +51,10 @@ pub(super) fn examine(
     }
     let network = in_time(|_| Ok(Iptables::create(inside, 1, &IptablesOptions::default())?));
     let row = |((_, mechanism), effects): (_, Vec<PacketEffect>)| {
-        let (fault, probe) = match effects.is_empty() {
-            true => (FaultClass::Partition, PARTITION.description.to_owned()),
-            false => (FaultClass::Packet, packets::probes(&effects)),
+        let (fault, probe) = if effects.is_empty() {
+            (FaultClass::Partition, PARTITION.description.to_owned())
+        } else {
+            (FaultClass::Packet, packets::probes(&effects))
         };
         Row {
             fault,

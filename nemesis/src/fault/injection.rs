@@ -312,9 +312,10 @@ impl<'a> Injection<'a> {
 
     /// The end of a fault that was given up.
     pub(crate) fn abort(self, abort: Abort) -> FaultRecord {
-        let effect = match abort.is_skipped {
-            true => Effect::Skipped(abort.why),
-            false => Effect::Indeterminate(abort.why),
+        let effect = if abort.is_skipped {
+            Effect::Skipped(abort.why)
+        } else {
+            Effect::Indeterminate(abort.why)
         };
         self.finish(effect, abort.healed)
     }
@@ -327,9 +328,10 @@ impl<'a> Injection<'a> {
         }
         let (step, proof, message) = match &effect {
             Effect::Installed(proof) => {
-                let step = match healed {
-                    true => FaultPhase::Healed,
-                    false => FaultPhase::Indeterminate,
+                let step = if healed {
+                    FaultPhase::Healed
+                } else {
+                    FaultPhase::Indeterminate
                 };
                 let message = self.with_triggers(&proof.to_string());
                 (step, Some(proof.clone()), message)

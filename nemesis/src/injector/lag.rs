@@ -32,9 +32,10 @@ impl Lag {
         let needed_ms = u64::from(next.fault.class() == FaultClass::Damage) * CATCH_UP_MS;
         let calm_ms = next.at_ms.saturating_sub(self.busy_until_ms);
         self.ms = self.ms.saturating_sub(calm_ms.saturating_sub(needed_ms));
-        let until_ms = match next.fault.is_distance() {
-            true => next.at_ms,
-            false => next.heal_ms().saturating_add(needed_ms),
+        let until_ms = if next.fault.is_distance() {
+            next.at_ms
+        } else {
+            next.heal_ms().saturating_add(needed_ms)
         };
         self.busy_until_ms = self.busy_until_ms.max(until_ms);
         next.at_ms.saturating_add(self.ms)

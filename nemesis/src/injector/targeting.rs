@@ -76,9 +76,10 @@ impl<'a> Injection<'a> {
     /// Finds who leads, and the nodes that the fault is done to: none where it is the network's.
     fn resolve_targets(&mut self) -> Result<BTreeSet<Node>, String> {
         let fault = &self.planned.fault;
-        let leaders = match fault.needs_leader() {
-            true => self.find_leaders_within(Duration::MAX),
-            false => Vec::new(),
+        let leaders = if fault.needs_leader() {
+            self.find_leaders_within(Duration::MAX)
+        } else {
+            Vec::new()
         };
         let leader = leaders.first().copied();
         if fault.needs_leader() && leader.is_none() {

@@ -47,9 +47,10 @@ pub fn plan_with_compositions(spec: &PlanSpec) -> Result<Schedule, PlanError> {
     if spec.nemesis != Nemesis::Mixed || spec.time_ms < TIME_MIN_MS {
         return plan(spec);
     }
-    let fifths = match spec.without.contains(&FaultClass::Admin) {
-        true => 3,
-        false => 4,
+    let fifths = if spec.without.contains(&FaultClass::Admin) {
+        3
+    } else {
+        4
     };
     let part_ms = spec.time_ms.min(3 * TIME_MIN_MS) * fifths / 5;
     let part_ms = part_ms.min(spec.time_ms - DRAWN_MIN_MS);
@@ -156,9 +157,10 @@ fn steps(
     let mut names: BTreeMap<&str, Node> = names.chain(ill.map(|ill| ("$ill", ill))).collect();
     names.insert("$spare", Node(spec.nodes + 1));
     let is_odd = spec.seed.wrapping_sub(1) / u64::from(TURNS) % 2 == 1;
-    let steps = match is_odd && spec.nodes >= 5 && !composition.variant.is_empty() {
-        true => composition.variant.iter(),
-        false => composition.steps.iter(),
+    let steps = if is_odd && spec.nodes >= 5 && !composition.variant.is_empty() {
+        composition.variant.iter()
+    } else {
+        composition.steps.iter()
     };
     let named = steps.map(|(after_ms, for_ms, text)| {
         let fill =

@@ -76,9 +76,10 @@ fn stumble(faults: &mut Vec<PlannedFault>, end_ms: u64, rng: &mut ChaCha8Rng) {
     let mut at_ms = rng.random_range(STUMBLES_APART_MS) / 2;
     while at_ms + 2 * STUMBLE_MS.end() <= end_ms {
         let first_ms = rng.random_range(STUMBLE_MS);
-        let second_ms = match rng.random_ratio(1, 2) {
-            true => rng.random_range(STUMBLE_MS),
-            false => OVERLAP_MS,
+        let second_ms = if rng.random_ratio(1, 2) {
+            rng.random_range(STUMBLE_MS)
+        } else {
+            OVERLAP_MS
         };
         let for_ms = first_ms - OVERLAP_MS + second_ms;
         let is_in_the_way = faults.iter().any(|fault| {
@@ -114,9 +115,10 @@ fn stumble(faults: &mut Vec<PlannedFault>, end_ms: u64, rng: &mut ChaCha8Rng) {
 
 /// Restarts a node in order, at the first time after a drawn one that is calm enough.
 fn restart(faults: &mut Vec<PlannedFault>, nodes: u16, end_ms: u64, rng: &mut ChaCha8Rng) {
-    let who = match rng.random_ratio(1, 2) {
-        true => Targets::Leader,
-        false => Targets::one(Node(rng.random_range(1..=nodes))),
+    let who = if rng.random_ratio(1, 2) {
+        Targets::Leader
+    } else {
+        Targets::one(Node(rng.random_range(1..=nodes)))
     };
     let mut at_ms = rng.random_range(0..=end_ms / 2);
     while at_ms + RESTART_MS <= end_ms {

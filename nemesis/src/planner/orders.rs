@@ -51,16 +51,13 @@ pub fn with_orders(schedule: Schedule, spec: &PlanSpec) -> Schedule {
         let is_first = !orders
             .iter()
             .any(|order| matches!(order.fault, Fault::Member(_)));
-        let for_ms = match may_leave && is_calm && (is_first || rng.random_ratio(1, 3)) {
-            true => {
-                orders.push(planned(at_ms, AWAY_MS, leave(spec.nodes, &mut rng)));
-                AWAY_MS
-            }
-            false => {
-                let drawn = order(spec.nodes, &mut rng).into_iter();
-                orders.extend(drawn.map(|order| planned(at_ms, FOR_MS, Fault::Admin(order))));
-                FOR_MS
-            }
+        let for_ms = if may_leave && is_calm && (is_first || rng.random_ratio(1, 3)) {
+            orders.push(planned(at_ms, AWAY_MS, leave(spec.nodes, &mut rng)));
+            AWAY_MS
+        } else {
+            let drawn = order(spec.nodes, &mut rng).into_iter();
+            orders.extend(drawn.map(|order| planned(at_ms, FOR_MS, Fault::Admin(order))));
+            FOR_MS
         };
         at_ms += for_ms + rng.random_range(APART_MS);
     }
@@ -104,9 +101,10 @@ pub(super) fn hinders_leaving(fault: &PlannedFault, at_ms: u64) -> bool {
 /// One member leaves, and joins again.
 fn leave(nodes: u16, rng: &mut ChaCha8Rng) -> Fault {
     let who = Node(rng.random_range(1..=nodes));
-    let who = match rng.random_ratio(1, 3) {
-        true => Targets::Leader,
-        false => Targets::one(who),
+    let who = if rng.random_ratio(1, 3) {
+        Targets::Leader
+    } else {
+        Targets::one(who)
     };
     Fault::Member(MemberFault {
         change: MemberChange::Shrink(who),

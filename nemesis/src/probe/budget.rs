@@ -68,9 +68,10 @@ impl ProbeBudget {
 
     /// What a call of a socket has come to that was to wait so long.
     pub(crate) fn over(&self, what: &str, error: &io::Error) -> ProbeError {
-        match is_late(error) {
-            true => self.timed_out(what),
-            false => ProbeError::Failed(format!("{what}: {error}")),
+        if is_late(error) {
+            self.timed_out(what)
+        } else {
+            ProbeError::Failed(format!("{what}: {error}"))
         }
     }
 
@@ -112,9 +113,10 @@ impl From<DiskError> for ProbeError {
 }
 
 fn probe_error(late: bool, error: &dyn std::error::Error) -> ProbeError {
-    match late {
-        true => ProbeError::TimedOut(error.to_string()),
-        false => ProbeError::Failed(error.to_string()),
+    if late {
+        ProbeError::TimedOut(error.to_string())
+    } else {
+        ProbeError::Failed(error.to_string())
     }
 }
 
@@ -162,9 +164,10 @@ mod tests {
         let tries = Cell::new(0);
         let attempt = |budget: &ProbeBudget| {
             tries.set(tries.get() + 1);
-            match tries.get() > late {
-                true => then.map_err(|why| ProbeError::Failed(why.to_owned())),
-                false => Err(budget.timed_out("it did not end")),
+            if tries.get() > late {
+                then.map_err(|why| ProbeError::Failed(why.to_owned()))
+            } else {
+                Err(budget.timed_out("it did not end"))
             }
         };
         let tried = in_time_under(attempt, "a load of 9.5 on 2 processors");

@@ -201,9 +201,10 @@ fn data_of(tree: &ProcessTree) -> io::Result<u64> {
     let each: Vec<u64> = each
         .filter_map(|(pid, thread)| data_bytes(pid, thread).ok())
         .collect();
-    match each.is_empty() {
-        true => Err(gone()),
-        false => Ok(each.into_iter().sum()),
+    if each.is_empty() {
+        Err(gone())
+    } else {
+        Ok(each.into_iter().sum())
     }
 }
 

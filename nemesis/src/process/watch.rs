@@ -50,9 +50,10 @@ impl Supervisor {
         };
         let pid = tree.number();
         let ended = status(tree, WaitIdOptions::empty());
-        let status = match lived_on {
-            true => format!("{ended}, and later what it had left in the background"),
-            false => ended.to_string(),
+        let status = if lived_on {
+            format!("{ended}, and later what it had left in the background")
+        } else {
+            ended.to_string()
         };
         let was_requested =
             is_as_requested(*exit_request, ended) || (lived_on && exit_request.is_some());
@@ -100,9 +101,10 @@ impl Supervisor {
             if scan.is_over() || found_none == 2 || !may_go_on {
                 return lived_on;
             }
-            scan.await_any_exit(match is_up {
-                true => SIGNAL_DEADLINE,
-                false => POLL_INTERVAL,
+            scan.await_any_exit(if is_up {
+                SIGNAL_DEADLINE
+            } else {
+                POLL_INTERVAL
             });
         }
     }

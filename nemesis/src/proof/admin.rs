@@ -45,9 +45,12 @@ impl fmt::Display for LogKept {
             first,
             snapshot,
         } = self;
-        let moved = |(before, after): &(u64, u64)| match before == after {
-            true => format!("at {after}"),
-            false => format!("from {before} to {after}"),
+        let moved = |(before, after): &(u64, u64)| {
+            if before == after {
+                format!("at {after}")
+            } else {
+                format!("from {before} to {after}")
+            }
         };
         write!(
             f,

@@ -27,9 +27,12 @@ pub struct SkewedClock {
 impl fmt::Display for SkewedClock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = |ns: i64| Duration::from_nanos(ns.unsigned_abs()).as_secs_f64();
-        let told = |f: &mut fmt::Formatter<'_>, ns: i64| match ns < 0 {
-            false => write!(f, "{:.3} s ahead", seconds(ns)),
-            true => write!(f, "{:.3} s behind", seconds(ns)),
+        let told = |f: &mut fmt::Formatter<'_>, ns: i64| {
+            if ns < 0 {
+                write!(f, "{:.3} s behind", seconds(ns))
+            } else {
+                write!(f, "{:.3} s ahead", seconds(ns))
+            }
         };
         write!(f, "{} pid {} ", self.node, self.pid)?;
         told(f, self.ahead_ns)?;

@@ -165,9 +165,10 @@ impl<'a> Play<'a> {
     /// Ends a script whose time is up.
     pub fn give_up(&self, time_ns: u64, why: &str) -> Turn {
         let mut turn = Turn::default();
-        match self.step_index < self.script.steps.len() {
-            true => self.tell(&mut turn, time_ns, StepStatus::Missed, why.to_owned()),
-            false => turn.end = Some(End::Done),
+        if self.step_index < self.script.steps.len() {
+            self.tell(&mut turn, time_ns, StepStatus::Missed, why.to_owned())
+        } else {
+            turn.end = Some(End::Done)
         }
         turn
     }

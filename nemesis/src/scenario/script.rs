@@ -180,9 +180,10 @@ impl BoundNames {
 
     fn name_fault(&mut self, name: Option<&str>) -> Result<(), String> {
         let Some(name) = name else { return Ok(()) };
-        match self.faults.insert(name.to_owned()) {
-            true => Ok(()),
-            false => Err(format!("there is another fault of the name `{name}`")),
+        if self.faults.insert(name.to_owned()) {
+            Ok(())
+        } else {
+            Err(format!("there is another fault of the name `{name}`"))
         }
     }
 
@@ -190,9 +191,10 @@ impl BoundNames {
         if self.faults.contains(name) {
             return Ok(());
         }
-        let known = match self.faults.is_empty() {
-            true => "none".to_owned(),
-            false => joined(&self.faults, ", "),
+        let known = if self.faults.is_empty() {
+            "none".to_owned()
+        } else {
+            joined(&self.faults, ", ")
         };
         Err(format!(
             "no fault was injected as `{name}` before; there are: {known}"

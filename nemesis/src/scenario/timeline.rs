@@ -148,9 +148,10 @@ impl ScriptedFault<'_> {
             }
         };
         let heal = earlier.name.unwrap_or("all");
-        let wait = match earlier.is_timed {
-            true => ", or let its time pass (a condition may hold at once)",
-            false => "",
+        let wait = if earlier.is_timed {
+            ", or let its time pass (a condition may hold at once)"
+        } else {
+            ""
         };
         Some(format!(
             "`{}` while step {}, `{}`, may be in force: {both}, and the heal of one undoes the \

@@ -102,9 +102,10 @@ impl Observer for ReportingClocks {
 
     fn clock_told(&self, node: Node) -> Option<ClockReport> {
         let asked_ns = self.now_ns();
-        let ahead_ns = match self.right.contains(&node) {
-            true => 0,
-            false => self.ahead_ns(asked_ns),
+        let ahead_ns = if self.right.contains(&node) {
+            0
+        } else {
+            self.ahead_ns(asked_ns)
         };
         let answered_ns = self.now_ns();
         self.tell.contains(&node).then_some(ClockReport {

@@ -335,13 +335,14 @@ impl Lifecycle for FakeProcesses {
     }
 
     fn allow_memory(&self, node: Node) -> Result<(), ProcessError> {
-        match self.stays_limited {
-            false => Ok(()),
-            true => Err(ProcessError::Call {
+        if self.stays_limited {
+            Err(ProcessError::Call {
                 node,
                 call: "prlimit",
                 source: io::Error::other("the limit is still there"),
-            }),
+            })
+        } else {
+            Ok(())
         }
     }
 

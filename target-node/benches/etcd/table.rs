@@ -80,13 +80,13 @@ impl fmt::Display for Table {
                     continue;
                 }
                 let them = median(theirs.iter().map(of));
-                let ratios = ours
-                    .iter()
-                    .zip(theirs)
-                    .map(|(us, them)| match is_more_better {
-                        true => of(us) / of(them),
-                        false => of(them) / of(us),
-                    });
+                let ratios = ours.iter().zip(theirs).map(|(us, them)| {
+                    if is_more_better {
+                        of(us) / of(them)
+                    } else {
+                        of(them) / of(us)
+                    }
+                });
                 let ratio = median(ratios);
                 writeln!(f, " {them:.0} | {ratio:.2} |")?;
             }

@@ -67,9 +67,10 @@ impl CommitWaiters {
     /// An entry is committed. With a seeded defect `any` other is as good as the one waited for.
     pub(super) fn committed(&mut self, id: LogId, any: bool) -> Option<CommitOutcome> {
         let waiter = self.by_index.remove(&id.index)?;
-        Some(match waiter.id == id || any {
-            true => CommitOutcome::Committed(waiter.reply_to, waiter.id),
-            false => CommitOutcome::Superseded(waiter.reply_to, waiter.id),
+        Some(if waiter.id == id || any {
+            CommitOutcome::Committed(waiter.reply_to, waiter.id)
+        } else {
+            CommitOutcome::Superseded(waiter.reply_to, waiter.id)
         })
     }
 

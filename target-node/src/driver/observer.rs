@@ -111,12 +111,13 @@ impl<C: ReplicatedLog> Driver<C> {
             tracer.emit(|| Event::Truncate { from });
         }
         if let Some(snapshot) = &batch.snapshot {
-            let (source, state) = match batch.drops_log {
-                true => (SnapshotSource::Received, None),
-                false => (
+            let (source, state) = if batch.drops_log {
+                (SnapshotSource::Received, None)
+            } else {
+                (
                     SnapshotSource::Taken,
                     self.machine.hash_at(snapshot.last.index),
-                ),
+                )
             };
             let last = snapshot.last;
             tracer.emit(|| Event::Snapshot {

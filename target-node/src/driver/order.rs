@@ -97,9 +97,10 @@ fn not_leader() -> OrderRefusal {
 
 /// Why a node without a vote does not lead: it is a learner, or no member at all.
 fn no_vote(raft: &Raft, id: NodeId, why: String) -> OrderRefusal {
-    match raft.members().contains(id) {
-        true => (ErrorCode::Learner, why),
-        false => (ErrorCode::Invalid, why),
+    if raft.members().contains(id) {
+        (ErrorCode::Learner, why)
+    } else {
+        (ErrorCode::Invalid, why)
     }
 }
 

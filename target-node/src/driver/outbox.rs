@@ -93,9 +93,10 @@ impl Outbox {
         let parcels = messages
             .into_iter()
             .map(|message| (message.to(), message.into_parcel()));
-        match barrier <= self.durable {
-            true => self.send_promises(parcels.collect()),
-            false => self.held.push_back((barrier, parcels.collect())),
+        if barrier <= self.durable {
+            self.send_promises(parcels.collect())
+        } else {
+            self.held.push_back((barrier, parcels.collect()))
         }
     }
 

@@ -163,9 +163,10 @@ impl<C: ReplicatedLog> Driver<C> {
     fn complete_lost(&mut self, reply_to: ReplyTo, own: LogId) {
         self.settle_reply(own);
         let message = "the node lost its leadership with the entry in its log";
-        let (code, stage) = match self.carries(SeededDefect::DefiniteErrorLies) {
-            true => (ErrorCode::NotLeader, Stage::PreAppend),
-            false => (ErrorCode::LeadershipLost, Stage::PostAppend),
+        let (code, stage) = if self.carries(SeededDefect::DefiniteErrorLies) {
+            (ErrorCode::NotLeader, Stage::PreAppend)
+        } else {
+            (ErrorCode::LeadershipLost, Stage::PostAppend)
         };
         let loss = self.term_and_leader().error(code, stage, message);
         if loss.definite {

@@ -147,9 +147,10 @@ impl Sessions {
     }
 
     pub(super) fn close(&mut self, id: SessionId) -> Outcome {
-        match self.remove(id) {
-            true => Outcome::Session { id },
-            false => Outcome::NoSession,
+        if self.remove(id) {
+            Outcome::Session { id }
+        } else {
+            Outcome::NoSession
         }
     }
 

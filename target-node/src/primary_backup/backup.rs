@@ -25,9 +25,10 @@ impl PrimaryBackup {
         if prev.index < self.log.base().index {
             // It speaks of what this node has dropped: long equal, or never to be known.
             let matched = self.verified;
-            return match prev.index <= matched {
-                true => self.answer(Body::Accepted { matched }),
-                false => self.answer(Body::Diverged),
+            return if prev.index <= matched {
+                self.answer(Body::Accepted { matched })
+            } else {
+                self.answer(Body::Diverged)
             };
         }
         if !self.log.contains(prev) {

@@ -96,9 +96,10 @@ impl PrimaryBackup {
         for round in rounds {
             let index = round.index;
             for Reader { node, read } in round.readers {
-                match node == id {
-                    true => self.reads.answered(read, index),
-                    false => self.say(node, Body::ReadIndexAnswer { read, index }),
+                if node == id {
+                    self.reads.answered(read, index)
+                } else {
+                    self.say(node, Body::ReadIndexAnswer { read, index })
                 }
             }
         }

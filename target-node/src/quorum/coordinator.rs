@@ -210,9 +210,10 @@ impl Quorum {
             && let Phase::Store { register, stored } = &asked.phase
             && stored.len() >= self.config.writes
         {
-            let answer = match asked.is_write {
-                true => Answer::Written(register.stamp),
-                false => Answer::Read(Some(register.clone())),
+            let answer = if asked.is_write {
+                Answer::Written(register.stamp)
+            } else {
+                Answer::Read(Some(register.clone()))
             };
             self.answer(operation, answer);
         }
@@ -234,9 +235,10 @@ impl Quorum {
             }
         }
         for (operation, is_over) in due {
-            match is_over {
-                true => self.give_up(operation),
-                false => self.ask_silent(operation),
+            if is_over {
+                self.give_up(operation)
+            } else {
+                self.ask_silent(operation)
             }
         }
     }

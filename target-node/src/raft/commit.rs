@@ -25,9 +25,10 @@ impl Raft {
             return;
         };
         let (last, defects) = (self.log.last().index, self.config.defects);
-        let own = match defects.carries(SeededDefect::LeaderCountsUnsynced) {
-            true => last,
-            false => self.log.durability.durable(),
+        let own = if defects.carries(SeededDefect::LeaderCountsUnsynced) {
+            last
+        } else {
+            self.log.durability.durable()
         };
         let more = u64::from(defects.carries(SeededDefect::MatchOffByOne));
         let id = self.config.id;
@@ -36,9 +37,10 @@ impl Raft {
             None if voter == id => own,
             None => 0,
         };
-        let agreed = match self.commits_on_half() {
-            true => self.quorum.agreed_by_half(reached),
-            false => self.quorum.agreed(reached),
+        let agreed = if self.commits_on_half() {
+            self.quorum.agreed_by_half(reached)
+        } else {
+            self.quorum.agreed(reached)
         };
         let is_own = self.log.term_at(agreed) == Some(self.term());
         if agreed > self.log.commit && (is_own || self.carries(SeededDefect::CommitPriorTerm)) {
@@ -90,9 +92,10 @@ impl Raft {
 
     /// Hands out what may be applied now: committed, and on this node's own disk.
     pub(super) fn take_committed(&mut self) {
-        let durable = match self.carries(SeededDefect::ApplyBeforePersist) {
-            true => self.log.last().index,
-            false => self.log.durability.durable(),
+        let durable = if self.carries(SeededDefect::ApplyBeforePersist) {
+            self.log.last().index
+        } else {
+            self.log.durability.durable()
         };
         self.log.take_committed(durable, &mut self.output);
         self.note_applied();

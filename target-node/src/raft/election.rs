@@ -59,9 +59,10 @@ impl Raft {
         if self.role() == Role::Leader {
             return;
         }
-        match asks_first {
-            true => self.ask_for_pre_votes(),
-            false => self.ask_for_votes(false),
+        if asks_first {
+            self.ask_for_pre_votes()
+        } else {
+            self.ask_for_votes(false)
         }
     }
 

@@ -31,9 +31,10 @@ impl Raft {
             return None;
         }
         let length = u64::from(self.config.election_ticks.saturating_sub(2)) * LEASE_PER_TICK;
-        let length = match self.carries(SeededDefect::LeaseTooLong) {
-            true => 4 * length,
-            false => length,
+        let length = if self.carries(SeededDefect::LeaseTooLong) {
+            4 * length
+        } else {
+            length
         };
         let end = lease.confirmed?.saturating_add(length);
         end.checked_sub(self.now).filter(|&left| left > 0)

@@ -79,9 +79,12 @@ impl LeaderReads {
     /// The readers of all rounds that a majority has answered, the leader itself included.
     /// With a seeded defect, so many more.
     fn take_confirmed(&mut self, id: NodeId, quorum: &Quorum, more: u64) -> Vec<(Reader, Index)> {
-        let confirmed = quorum.agreed(|voter| match voter == id {
-            true => self.rounds.latest(),
-            false => self.rounds.answered_by(voter),
+        let confirmed = quorum.agreed(|voter| {
+            if voter == id {
+                self.rounds.latest()
+            } else {
+                self.rounds.answered_by(voter)
+            }
         });
         let mut readers = Vec::new();
         for round in self.rounds.take_confirmed(confirmed + more) {

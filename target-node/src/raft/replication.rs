@@ -76,11 +76,13 @@ impl Raft {
         let round = leader.reads.rounds.latest();
         let commit = self.log.commit;
         let defects = self.config.defects;
-        let known =
-            |progress: &Progress| match defects.carries(SeededDefect::HeartbeatCommitBeyondMatch) {
-                true => commit,
-                false => commit.min(progress.match_index()),
-            };
+        let known = |progress: &Progress| {
+            if defects.carries(SeededDefect::HeartbeatCommitBeyondMatch) {
+                commit
+            } else {
+                commit.min(progress.match_index())
+            }
+        };
         let heartbeats: Vec<_> = leader
             .progress
             .iter()
@@ -231,13 +233,15 @@ impl Raft {
             if matched < own && defects.carries(SeededDefect::TruncateOnAnyAppend) {
                 self.truncate(matched + 1);
             }
-            self.learn_commit(match defects.carries(SeededDefect::CommitWithoutMin) {
-                true => commit,
-                false => commit.min(matched),
+            self.learn_commit(if defects.carries(SeededDefect::CommitWithoutMin) {
+                commit
+            } else {
+                commit.min(matched)
             });
-            let matched = match defects.carries(SeededDefect::AckBeyondAppend) {
-                true => own,
-                false => matched,
+            let matched = if defects.carries(SeededDefect::AckBeyondAppend) {
+                own
+            } else {
+                matched
             };
             AppendOutcome::Accepted { matched }
         } else {

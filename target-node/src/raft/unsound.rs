@@ -41,9 +41,10 @@ impl Raft {
 
     /// What stays behind the entry at `matched`, even if that one is replaced.
     pub(super) fn stale_suffix(&self, matched: Index) -> Vec<Entry> {
-        match self.carries(SeededDefect::ConflictKeepsSuffix) {
-            true => self.log.range(matched + 1, Index::MAX).to_vec(),
-            false => Vec::new(),
+        if self.carries(SeededDefect::ConflictKeepsSuffix) {
+            self.log.range(matched + 1, Index::MAX).to_vec()
+        } else {
+            Vec::new()
         }
     }
 
@@ -127,17 +128,19 @@ impl Raft {
 
     /// What a node takes for the time.
     pub(super) fn told_time(&self, now: Moment) -> Moment {
-        match self.carries(SeededDefect::LeaseIgnoresPause) {
-            true => now.min(self.now + TICK),
-            false => now,
+        if self.carries(SeededDefect::LeaseIgnoresPause) {
+            now.min(self.now + TICK)
+        } else {
+            now
         }
     }
 
     /// Up to where reads may be served now.
     pub(super) fn readable(&self) -> Index {
-        match self.carries(SeededDefect::ReadWithoutApply) {
-            true => Index::MAX,
-            false => self.log.applied,
+        if self.carries(SeededDefect::ReadWithoutApply) {
+            Index::MAX
+        } else {
+            self.log.applied
         }
     }
 

@@ -81,17 +81,19 @@ fn one_of<T: Copy>(rng: &mut ChaCha8Rng, choice: &[T]) -> T {
 impl Environment {
     pub(super) fn draw(plan: &Plan, rng: &mut ChaCha8Rng) -> Self {
         let customs = [SwitchPolicy::Off, SwitchPolicy::On, SwitchPolicy::Mixed];
-        let check_quorum = match plan.clocks_drift {
-            true => SwitchPolicy::On,
-            false => one_of(rng, &customs),
+        let check_quorum = if plan.clocks_drift {
+            SwitchPolicy::On
+        } else {
+            one_of(rng, &customs)
         };
         let is_sticky = check_quorum == SwitchPolicy::On;
         let often = if is_sticky { 0.7 } else { 0.2 };
         let is_changing = !plan.clocks_drift && rng.random_bool(often);
         let jitters = [Jitter::Etcd, Jitter::Sofa];
-        let jitter = match rng.random_bool(0.05) {
-            true => Jitter::None,
-            false => one_of(rng, &jitters),
+        let jitter = if rng.random_bool(0.05) {
+            Jitter::None
+        } else {
+            one_of(rng, &jitters)
         };
         Self {
             size: one_of(rng, &[1, 2, 3, 3, 3, 3, 3, 4, 5, 5]),
@@ -132,9 +134,10 @@ impl Environment {
 
     /// What a node is told at a start.
     pub(super) fn config(&self, id: NodeId, rng: &mut ChaCha8Rng) -> Config {
-        let voters = match id <= self.size {
-            true => (1..=self.size).collect(),
-            false => BTreeSet::new(),
+        let voters = if id <= self.size {
+            (1..=self.size).collect()
+        } else {
+            BTreeSet::new()
         };
         Config {
             pre_vote: self.pre_vote.draw(rng),

@@ -89,12 +89,11 @@ impl World {
             self.network.cut((id, leader), &mut self.summary);
         }
         if let Some(raft) = &mut self.node(id).raft {
-            let is_done = match steps_down {
-                true => raft.step_down(),
-                false => {
-                    raft.campaign();
-                    true
-                }
+            let is_done = if steps_down {
+                raft.step_down()
+            } else {
+                raft.campaign();
+                true
             };
             self.summary.add(Count::Nudges, u64::from(is_done));
         }

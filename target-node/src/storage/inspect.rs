@@ -165,9 +165,10 @@ fn condition(replay: &Replay, snapshots: &[SnapshotReport], is_log_corrupt: bool
     if is_log_corrupt {
         Condition::Corrupt
     } else if !is_newest_readable {
-        match fallback.is_some_and(|older| older.is_none_or(is_readable)) {
-            true => Condition::SnapshotUnreadable,
-            false => Condition::Corrupt,
+        if fallback.is_some_and(|older| older.is_none_or(is_readable)) {
+            Condition::SnapshotUnreadable
+        } else {
+            Condition::Corrupt
         }
     } else if replay.torn_bytes > 0 {
         Condition::TornTail

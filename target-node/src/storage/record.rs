@@ -190,9 +190,10 @@ impl Record {
 pub(super) fn decode(bytes: &[u8], offset: usize, salt: u64) -> Decoded {
     let rest = bytes.get(offset..).unwrap_or(&[]);
     let Some((head, body)) = rest.split_at_checked(HEAD) else {
-        return match rest.iter().all(|&byte| byte == 0) {
-            true => Decoded::Empty,
-            false => Decoded::Corrupt("the file ends within a record"),
+        return if rest.iter().all(|&byte| byte == 0) {
+            Decoded::Empty
+        } else {
+            Decoded::Corrupt("the file ends within a record")
         };
     };
     if head.iter().all(|&byte| byte == 0) {

@@ -105,12 +105,13 @@ impl SnapshotStore {
             _ => StorageError::io("read", &path)(error),
         })?;
         let snapshot = decode(&bytes, self.owner).map_err(corrupt)?;
-        match snapshot.last == last {
-            true => Ok(snapshot),
-            false => Err(corrupt((
+        if snapshot.last == last {
+            Ok(snapshot)
+        } else {
+            Err(corrupt((
                 0,
                 "the file is another snapshot than its name says",
-            ))),
+            )))
         }
     }
 

@@ -135,9 +135,10 @@ impl Core for Node {
         let snapshot = raft.snapshot();
         let snapshot = snapshot.map(|snapshot| format!(" snapshot={}", snapshot.last));
         // Told only where it says something: every story begins with one configuration for all.
-        let members = match raft.members() == initial {
-            true => String::new(),
-            false => format!(" members={}", raft.members()),
+        let members = if raft.members() == initial {
+            String::new()
+        } else {
+            format!(" members={}", raft.members())
         };
         let outside = if raft.is_outside() { " outside" } else { "" };
         format!(

@@ -359,9 +359,10 @@ impl<N: Node> World<N> {
         let (name, process) = (self.next_name, self.processes[&worker]);
         self.next_name += 1;
         let value = i64::try_from(name).expect("few operations");
-        let op = match self.rng.random_bool(0.5) {
-            true => RegisterOp::Read,
-            false => RegisterOp::Write(value),
+        let op = if self.rng.random_bool(0.5) {
+            RegisterOp::Read
+        } else {
+            RegisterOp::Write(value)
         };
         let op = Keyed::new(self.rng.random_range(0..KEYS), op);
         let begun = self.history.invoke(process, Time(self.now), op.clone());

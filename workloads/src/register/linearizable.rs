@@ -73,9 +73,10 @@ mod tests {
         for (at, op) in (1_u64..).step_by(2).zip(ops) {
             asked.push((1, Invoke, at, op, none.clone()));
             let is_last = at > 11_990;
-            let seen = match *op == read {
-                true => json!(if is_last { 1 } else { 2 }),
-                false => json!(null),
+            let seen = if *op == read {
+                json!(if is_last { 1 } else { 2 })
+            } else {
+                json!(null)
             };
             asked.push((1, Ok, at + 1, op, seen));
         }

@@ -212,9 +212,10 @@ fn line(event: &Event, client: Option<&str>, value: &str, observed: Option<&str>
     }
     if let Some(error) = &event.error {
         let (code, message) = (string(&error.code), string(&error.message));
-        let _ = match error.code.is_empty() {
-            true => write!(line, ", :error {message}"),
-            false => write!(line, ", :error [{code} {message}]"),
+        let _ = if error.code.is_empty() {
+            write!(line, ", :error {message}")
+        } else {
+            write!(line, ", :error [{code} {message}]")
         };
     }
     if let Some(phase) = &event.phase {
@@ -250,9 +251,10 @@ fn map_key(key: &str) -> String {
 
 /// The elements of a set: integers by their size, others by their text.
 pub(super) fn in_order(mut items: Vec<Value>) -> Vec<Value> {
-    match items.iter().all(Value::is_i64) {
-        true => items.sort_indirectly(Value::as_i64),
-        false => items.sort_by_cached_key(Value::to_string),
+    if items.iter().all(Value::is_i64) {
+        items.sort_indirectly(Value::as_i64)
+    } else {
+        items.sort_by_cached_key(Value::to_string)
     }
     items
 }
@@ -262,9 +264,10 @@ fn set(items: &[Value]) -> String {
     let items = in_order(items.to_vec());
     let is_set = items.windows(2).all(|pair| pair[0] != pair[1]);
     let all = items.iter().map(text).collect::<Vec<_>>().join(" ");
-    match is_set {
-        true => format!("#{{{all}}}"),
-        false => format!("[{all}]"),
+    if is_set {
+        format!("#{{{all}}}")
+    } else {
+        format!("[{all}]")
     }
 }
 
@@ -307,8 +310,9 @@ fn string(words: &str) -> String {
 fn keyword(word: &str) -> String {
     let is_word = |sign: char| sign.is_ascii_alphanumeric() || "-_?!*+./".contains(sign);
     let is_keyword = word.starts_with(|first: char| first.is_ascii_alphabetic());
-    match is_keyword && word.chars().all(is_word) {
-        true => format!(":{word}"),
-        false => string(word),
+    if is_keyword && word.chars().all(is_word) {
+        format!(":{word}")
+    } else {
+        string(word)
     }
 }

@@ -76,9 +76,10 @@ impl FileModel for Registers {
                 }
             }
         }
-        match firsts.is_empty() {
-            true => Vec::new(),
-            false => vec![json!(firsts)],
+        if firsts.is_empty() {
+            Vec::new()
+        } else {
+            vec![json!(firsts)]
         }
     }
 }

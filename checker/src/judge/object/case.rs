@@ -203,9 +203,10 @@ pub(super) fn by_first_values<M: FileModel>(
     object: &ObjectRecord<'_, M>,
 ) -> String {
     let explained = firsts.len();
-    let what = match explained as u64 == invalid {
-        true => "it".to_owned(),
-        false => format!("{explained} of these {invalid} keys"),
+    let what = if explained as u64 == invalid {
+        "it".to_owned()
+    } else {
+        format!("{explained} of these {invalid} keys")
     };
     let initial = object
         .file
@@ -213,13 +214,15 @@ pub(super) fn by_first_values<M: FileModel>(
         .with_keys(firsts, explained == object.keys.len());
     let initial = initial.to_string();
     let is_word = |sign: char| sign.is_ascii_alphanumeric() || "-._".contains(sign);
-    let value = match initial.chars().all(is_word) {
-        true => initial.clone(),
-        false => format!("'{}'", initial.replace('\'', "'\\\''")),
+    let value = if initial.chars().all(is_word) {
+        initial.clone()
+    } else {
+        format!("'{}'", initial.replace('\'', "'\\\''"))
     };
-    match value.len() > TOLD_MAX {
-        true => format!("; first values would explain {what}: see --initial"),
-        false => format!("; a first value of {initial} would explain {what}: --initial {value}"),
+    if value.len() > TOLD_MAX {
+        format!("; first values would explain {what}: see --initial")
+    } else {
+        format!("; a first value of {initial} would explain {what}: --initial {value}")
     }
 }
 

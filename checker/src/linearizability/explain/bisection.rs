@@ -169,9 +169,10 @@ impl Bisection<'_, '_> {
         let without_first = self.forget_all(first);
         // Without both there would be an order.
         let is_needed = validity == Validity::Valid && without_first == Validity::Invalid;
-        let without_second = match is_needed {
-            true => Validity::Valid,
-            false => self.forget_all(second),
+        let without_second = if is_needed {
+            Validity::Valid
+        } else {
+            self.forget_all(second)
         };
         let halves = [(first, without_first), (second, without_second)];
         let kept = halves.into_iter();
@@ -185,9 +186,10 @@ impl Bisection<'_, '_> {
         let mut is_kept = false;
         for (index, number) in range.iter().enumerate() {
             let is_last = index + 1 == range.len();
-            let without = match is_last && !is_kept && validity == Validity::Valid {
-                true => Validity::Valid,
-                false => self.forget_all(&[*number]),
+            let without = if is_last && !is_kept && validity == Validity::Valid {
+                Validity::Valid
+            } else {
+                self.forget_all(&[*number])
             };
             is_kept |= without != Validity::Invalid;
             self.doubtful

@@ -115,9 +115,10 @@ fn together(tellings: &[&Telling]) -> TimelineRow {
         telling.what = format!("{} × {}", tellings.len(), first.what);
     }
     let is_alone = |one: &&Telling| one.process == first.process;
-    let name = match tellings.iter().all(is_alone) {
-        true => first.process.to_string(),
-        false => format!("{} …", first.process),
+    let name = if tellings.iter().all(is_alone) {
+        first.process.to_string()
+    } else {
+        format!("{} …", first.process)
     };
     TimelineRow {
         name,

@@ -116,9 +116,12 @@ fn without(
     group: &[u32],
 ) -> Option<(Vec<Fact>, LongestOrder)> {
     let out: BTreeSet<u32> = group.iter().copied().collect();
-    let timed = core.facts.iter().map(|fact| match out.contains(&fact.0) {
-        true => (fact.0, Recall::Timed),
-        false => *fact,
+    let timed = core.facts.iter().map(|fact| {
+        if out.contains(&fact.0) {
+            (fact.0, Recall::Timed)
+        } else {
+            *fact
+        }
     });
     let timed: Vec<Fact> = timed.collect();
     let rest = timed.iter().filter(|(_, recall)| *recall != Recall::Timed);

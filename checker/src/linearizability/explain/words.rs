@@ -52,9 +52,10 @@ impl ExplanationText<'_> {
         let named = prefix.stuck.iter().take(NAMED_MAX);
         let mut reasons: Vec<String> = named
             .map(|stuck| {
-                let why = match is_alone {
-                    true => NOWHERE.to_owned(),
-                    false => self.why(stuck, prefix, steps, without),
+                let why = if is_alone {
+                    NOWHERE.to_owned()
+                } else {
+                    self.why(stuck, prefix, steps, without)
                 };
                 format!("{} {why}.", self.phrase(&stuck.telling))
             })
@@ -168,9 +169,10 @@ impl ExplanationText<'_> {
             text.push_str(&format!("  ✗  {phrase} {why}.\n"));
         }
         if let Some(pairs) = self.pairs(&contradiction.minimal) {
-            let opening = match is_forced(contradiction) {
-                true => "The order is forced",
-                false => "Forced by their times",
+            let opening = if is_forced(contradiction) {
+                "The order is forced"
+            } else {
+                "Forced by their times"
             };
             text.push_str(&format!("{opening}: {pairs}.\n"));
         }
@@ -235,9 +237,10 @@ impl ExplanationText<'_> {
                  leads to it"
             )
         } else if let Some(instead) = instead {
-            let rank = match contradiction.steps.is_empty() {
-                true => "first",
-                false => "next",
+            let rank = if contradiction.steps.is_empty() {
+                "first"
+            } else {
+                "next"
             };
             format!("cannot come {rank}: there it would {instead}")
         } else if contradiction.steps.is_empty() {
@@ -266,9 +269,12 @@ impl ExplanationText<'_> {
         // Two of one name are told by their intervals.
         let are_alike = |a: &Telling, b: &Telling| name(a) == name(b);
         let is_common = |one: &Telling| tellings.iter().filter(|b| are_alike(one, b)).count() > 1;
-        let word = |one: &Telling| match is_common(one) {
-            true => self.phrase(one),
-            false => name(one),
+        let word = |one: &Telling| {
+            if is_common(one) {
+                self.phrase(one)
+            } else {
+                name(one)
+            }
         };
         let told = told.map(|(a, b)| format!("{} ended before {} began", word(a), word(b)));
         let told: Vec<String> = told.collect();

@@ -47,9 +47,10 @@ impl Configuration {
 
 /// What does not fit inline.
 fn spilled<A: smallvec::Array>(indices: &SmallVec<A>) -> usize {
-    match indices.spilled() {
-        true => indices.capacity() * size_of::<A::Item>() + PIECE,
-        false => 0,
+    if indices.spilled() {
+        indices.capacity() * size_of::<A::Item>() + PIECE
+    } else {
+        0
     }
 }
 

@@ -92,9 +92,10 @@ impl<M: Model> States for StateTable<'_, '_, M> {
     fn step(&mut self, state: u32, index: u32) -> Option<u32> {
         let next = self.object.step(&self.states[state as usize], index)?;
         let next = self.object.folded(next);
-        Some(match next == *self.get(state) {
-            true => state,
-            false => self.intern(next),
+        Some(if next == *self.get(state) {
+            state
+        } else {
+            self.intern(next)
         })
     }
 

@@ -23,9 +23,10 @@ impl SimulatedSystem<FifoQueue> for SimulatedObject {
     fn answer(&mut self, _: &mut Random, op: &SequenceOp, lies: bool) -> SequenceRet {
         match op {
             SequenceOp::Put(value) => {
-                match lies {
-                    true => self.0.push_front(*value),
-                    false => self.0.push_back(*value),
+                if lies {
+                    self.0.push_front(*value)
+                } else {
+                    self.0.push_back(*value)
                 }
                 SequenceRet::Done
             }

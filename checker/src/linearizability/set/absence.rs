@@ -38,9 +38,12 @@ pub(super) fn settle(
     meter: &mut Meter,
 ) -> Result<Windows, MonitorOutcome> {
     let mut absences = absences(set, &windows, meter)?;
-    let everything = || match set.elements.iter().all(|element| element.is_sure) {
-        true => MonitorOutcome::Contradiction((0..).take(set.kinds.len()).collect()),
-        false => MonitorOutcome::Undecided,
+    let everything = || {
+        if set.elements.iter().all(|element| element.is_sure) {
+            MonitorOutcome::Contradiction((0..).take(set.kinds.len()).collect())
+        } else {
+            MonitorOutcome::Undecided
+        }
     };
     for round in 0..ROUNDS {
         let mut left = Vec::with_capacity(absences.len());

@@ -28,9 +28,10 @@ impl SetHistory<'_> {
             self.kinds[*index as usize] != OpKind::Remove
                 || self.elements[self.about[*index as usize] as usize].is_sure
         };
-        match core.iter().all(is_sure) {
-            true => MonitorOutcome::Contradiction(self.close(core)),
-            false => MonitorOutcome::Undecided,
+        if core.iter().all(is_sure) {
+            MonitorOutcome::Contradiction(self.close(core))
+        } else {
+            MonitorOutcome::Undecided
         }
     }
 
@@ -120,10 +121,8 @@ impl SetHistory<'_> {
                 // not have come after it; without who saw it last, it need not have come before.
                 let is_doubtful = element.remove != NONE
                     || element.add != NONE && self.returns[element.add as usize] == OPEN;
-                let seers = [element.first, element.last].map(|index| match is_doubtful {
-                    true => index,
-                    false => NONE,
-                });
+                let seers = [element.first, element.last]
+                    .map(|index| if is_doubtful { index } else { NONE });
                 for index in [element.add, element.remove].into_iter().chain(seers) {
                     if index != NONE && !std::mem::replace(&mut is_in[index as usize], true) {
                         indices.push(index);

@@ -44,9 +44,10 @@ pub(super) fn write_down(
             placed = sequence.try_or_fill(choices.remove(0));
             tries += 1;
             let is_again = tries > blocks.len();
-            let may_go_on = match is_again {
-                true => meter.visit(bytes),
-                false => meter.tick(bytes),
+            let may_go_on = if is_again {
+                meter.visit(bytes)
+            } else {
+                meter.tick(bytes)
             };
             if !may_go_on {
                 return None;

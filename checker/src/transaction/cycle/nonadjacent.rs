@@ -47,9 +47,10 @@ pub(super) fn through(
             };
             let Some(why) = why else { continue };
             // A gate hands on what led to it.
-            let is_rw = match graph.is_transaction(node) {
-                true => why.meets(Reasons::UNSEEN),
-                false => by_rw,
+            let is_rw = if graph.is_transaction(node) {
+                why.meets(Reasons::UNSEEN)
+            } else {
+                by_rw
             };
             if to == start {
                 if is_rw {
@@ -58,9 +59,10 @@ pub(super) fn through(
                 return Ok(Some(cycle(graph, &from, at, why)));
             }
             from.entry((to, is_rw)).or_insert_with(|| {
-                match graph.is_transaction(to) {
-                    true => queue.push_back((to, is_rw)),
-                    false => queue.push_front((to, is_rw)),
+                if graph.is_transaction(to) {
+                    queue.push_back((to, is_rw))
+                } else {
+                    queue.push_front((to, is_rw))
                 }
                 (at, why)
             });

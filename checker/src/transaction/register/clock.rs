@@ -147,9 +147,10 @@ pub(super) fn explain_edge(object: &ObjectHistory<'_>, edge: NamedEdge<'_>) -> O
         let written = log.returned(object.writer(object.write_of(seen)?))?;
         let invoked = log.invoked(to);
         let asked = when(log, invoked);
-        let by = match log.has_clock {
-            true => format!(" by {written},"),
-            false => String::new(),
+        let by = if log.has_clock {
+            format!(" by {written},")
+        } else {
+            String::new()
         };
         return (written < invoked).then(|| {
             format!(

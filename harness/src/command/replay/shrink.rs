@@ -41,15 +41,16 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     };
     let searched = pool.listening(|| search.run(targets));
     let searched = searched.map_err(no_signals)?;
-    let printed = match search.is_found {
-        true => print(&format!(
+    let printed = if search.is_found {
+        print(&format!(
             "from  {}\nto    {}\nit came back in {}\n\nordeal run {}\n",
             in_words(&first),
             in_words(search.shrink.best()),
             search.shrink.rate(),
             search.path.display()
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     };
     let exit = match searched {
         Err(failure) => failure.report(),

@@ -96,9 +96,10 @@ fn leaves_majority(in_force: &[&FaultRecord], cluster: ClusterShape) -> bool {
 /// The nodes whose processes stand still or may be gone while it is in force.
 fn takes_down(record: &FaultRecord) -> &[Node] {
     let fault = &record.planned.fault;
-    match fault.hits_processes() && fault.class() != FaultClass::SlowCpu {
-        true => &record.nodes,
-        false => &[],
+    if fault.hits_processes() && fault.class() != FaultClass::SlowCpu {
+        &record.nodes
+    } else {
+        &[]
     }
 }
 

@@ -146,9 +146,10 @@ impl RequestRate {
                 reached.usual_ns / 1_000_000
             )
         });
-        let validity = match share < UNKNOWN_BELOW {
-            true => Validity::Unknown,
-            false => Validity::Valid,
+        let validity = if share < UNKNOWN_BELOW {
+            Validity::Unknown
+        } else {
+            Validity::Valid
         };
         Some(missed(rate, share, validity, &why))
     }

@@ -40,9 +40,10 @@ impl TimedRequest {
         let (asked, answer) = (&operation.invocation, &operation.completion);
         let success = operation.success();
         TimedRequest {
-            kind: match success.is_some_and(|answer| found_nothing(&answer.f, &answer.value)) {
-                true => Kind::Read,
-                false => kind_of(&asked.f, &asked.value),
+            kind: if success.is_some_and(|answer| found_nothing(&answer.f, &answer.value)) {
+                Kind::Read
+            } else {
+                kind_of(&asked.f, &asked.value)
             },
             from: asked.time.0,
             to: answer.as_ref().map_or(end, |answer| answer.time.0),

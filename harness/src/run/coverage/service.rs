@@ -90,9 +90,10 @@ impl RequiredPeriod {
         let windows = windows.map(|(from, to)| (from, to.min(stopped.0)));
         let lasts = |(from, to): &IntervalNs| to.saturating_sub(*from) >= INSIDE_MIN_NS;
         let windows: Vec<IntervalNs> = windows.filter(lasts).collect();
-        match windows.is_empty() {
-            true => RequiredPeriod::After(first_heal),
-            false => RequiredPeriod::Inside(windows),
+        if windows.is_empty() {
+            RequiredPeriod::After(first_heal)
+        } else {
+            RequiredPeriod::Inside(windows)
         }
     }
 
@@ -103,9 +104,10 @@ impl RequiredPeriod {
         };
         let length_ns: u64 = windows.iter().map(|(from, to)| to - from).sum();
         let planned = length_ns.saturating_mul(u64::from(rate)) / 1_000_000_000;
-        match planned < PLANNED_INSIDE_MIN {
-            true => RequiredPeriod::Anywhere,
-            false => self.clone(),
+        if planned < PLANNED_INSIDE_MIN {
+            RequiredPeriod::Anywhere
+        } else {
+            self.clone()
         }
     }
 

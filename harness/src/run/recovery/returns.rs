@@ -32,9 +32,10 @@ impl<'a> ProbedKind<'a> {
         ProbedKind {
             f: request.f,
             kind: request.kind(),
-            under_way: match request.is_whole_read() {
-                true => plan.whole_read_timeout.0.max(UNDER_WAY),
-                false => UNDER_WAY,
+            under_way: if request.is_whole_read() {
+                plan.whole_read_timeout.0.max(UNDER_WAY)
+            } else {
+                UNDER_WAY
             },
         }
     }

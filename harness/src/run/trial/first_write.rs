@@ -28,9 +28,10 @@ impl Trial<'_> {
             if begun.elapsed() >= within {
                 break;
             }
-            let leader = match self.setting.target.tells_leader() {
-                true => self.cluster.leader().map(|(leader, _)| leader),
-                false => Some(turn % self.probers.len()),
+            let leader = if self.setting.target.tells_leader() {
+                self.cluster.leader().map(|(leader, _)| leader)
+            } else {
+                Some(turn % self.probers.len())
             };
             let Some(node) = leader else {
                 sleep(LOOK_AGAIN).await;
@@ -74,9 +75,10 @@ impl Trial<'_> {
     /// Whether it makes sense to wait for the cluster any longer.
     fn go_on_starting(&self) -> Result<(), RunError> {
         self.nobody_died()?;
-        match self.setting.interrupt.is_asked() {
-            true => Err(RunError::InterruptedEarly),
-            false => Ok(()),
+        if self.setting.interrupt.is_asked() {
+            Err(RunError::InterruptedEarly)
+        } else {
+            Ok(())
         }
     }
 

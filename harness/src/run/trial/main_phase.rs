@@ -89,9 +89,10 @@ impl Trial<'_> {
         self.record.phases.healed = healed;
         self.record.phases.last_heal = last_heal(&records).unwrap_or(healed);
         self.record.faults = records;
-        match self.setting.folder.alarm().is_raised() {
-            true => Err(RunError::InterruptedEarly),
-            false => Ok(()),
+        if self.setting.folder.alarm().is_raised() {
+            Err(RunError::InterruptedEarly)
+        } else {
+            Ok(())
         }
     }
 

@@ -109,9 +109,10 @@ impl WorkerPace {
     /// How many turns have been missed since the last one, of a worker that leaves them out.
     pub(super) fn missed(&self) -> usize {
         let late = Instant::now().saturating_duration_since(self.next);
-        match self.skips {
-            true => usize::try_from(late.as_nanos() / self.mean.as_nanos().max(1)).unwrap_or(0),
-            false => 0,
+        if self.skips {
+            usize::try_from(late.as_nanos() / self.mean.as_nanos().max(1)).unwrap_or(0)
+        } else {
+            0
         }
     }
 }

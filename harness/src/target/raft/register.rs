@@ -38,12 +38,13 @@ impl RaftClient {
             Some((Ret::Value(value), answer.meta))
         };
         let completion = self.done("get", &get(name(key)), seen).await;
-        match foreign.is_empty() {
-            true => completion,
-            false => Completion {
+        if foreign.is_empty() {
+            completion
+        } else {
+            Completion {
                 code: foreign,
                 ..completion
-            },
+            }
         }
     }
 

@@ -176,12 +176,13 @@ impl RaftClient {
         } else {
             &request.otherwise
         };
-        match answers(asked, &answer.ops) {
-            true => Ok(answer),
-            false => Err(Completion::info(
+        if answers(asked, &answer.ops) {
+            Ok(answer)
+        } else {
+            Err(Completion::info(
                 "UNEXPECTED_ANSWER",
                 "the answer to another transaction",
-            )),
+            ))
         }
     }
 
@@ -244,9 +245,10 @@ impl RaftClient {
             writes.push(MicroOp::Write { key, value });
         }
         let answer = self.transact(guards, writes).await?;
-        match answer.succeeded {
-            true => Ok(ok(Value::Null, &answer.meta)),
-            false => Err(Completion::fail("CONTENDED", "another transfer came first")),
+        if answer.succeeded {
+            Ok(ok(Value::Null, &answer.meta))
+        } else {
+            Err(Completion::fail("CONTENDED", "another transfer came first"))
         }
     }
 
@@ -259,9 +261,10 @@ impl RaftClient {
             value: holder.clone(),
         };
         let answer = self.transact(vec![free], vec![take]).await?;
-        match answer.succeeded {
-            true => Ok(ok(answer.meta.index, &answer.meta)),
-            false => Err(Completion::fail("HELD", "somebody else has it")),
+        if answer.succeeded {
+            Ok(ok(answer.meta.index, &answer.meta))
+        } else {
+            Err(Completion::fail("HELD", "somebody else has it"))
         }
     }
 
@@ -271,9 +274,10 @@ impl RaftClient {
         let answer = self
             .transact(vec![own], vec![MicroOp::Delete { key }])
             .await?;
-        let result = match answer.succeeded {
-            true => Value::Null,
-            false => json!(false),
+        let result = if answer.succeeded {
+            Value::Null
+        } else {
+            json!(false)
         };
         Ok(ok(result, &answer.meta))
     }

@@ -227,9 +227,10 @@ impl Description {
     /// # Errors
     /// If it cannot be read, is no description, or names something that is not there.
     pub(crate) fn read(path: &Path) -> Result<Self, SystemError> {
-        let file = match path.is_dir() {
-            true => path.join(FILE),
-            false => path.to_owned(),
+        let file = if path.is_dir() {
+            path.join(FILE)
+        } else {
+            path.to_owned()
         };
         let unreadable = |error| SystemError::unreadable(&file, &error);
         let text = fs::read_to_string(&file).map_err(unreadable)?;

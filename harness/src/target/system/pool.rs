@@ -144,9 +144,10 @@ impl PooledClient {
         let answer = self.program.ask(request.clone(), self.within, slot).await;
         let nothing = || "the client program gave no answer".to_owned();
         let answer = answer.ok_or_else(|| ("CLIENT_ENDED", nothing()))?;
-        let answer = match self.takes_texts && !operation.is_answered_in_text() {
-            true => answer.in_numbers(),
-            false => answer,
+        let answer = if self.takes_texts && !operation.is_answered_in_text() {
+            answer.in_numbers()
+        } else {
+            answer
         };
         read(answer).map_err(|why| {
             self.program.report_wrong_answer(&request, &why);

@@ -66,9 +66,10 @@ impl System {
         let said = String::from_utf8_lossy(&said);
         let mut lines = said.lines().map(str::trim).filter(|line| !line.is_empty());
         let first = lines.next().map(str::to_owned);
-        match output.status.success() {
-            true => Ok(first),
-            false => Err(failed(&first.unwrap_or_else(|| output.status.to_string()))),
+        if output.status.success() {
+            Ok(first)
+        } else {
+            Err(failed(&first.unwrap_or_else(|| output.status.to_string())))
         }
     }
 }

@@ -28,9 +28,10 @@ impl ProgramRequest {
     /// What a worker asks: with long texts in the place of some numbers, where the client takes
     /// them.
     pub(super) fn operation(request: &ordeal_workloads::Request, takes_texts: bool) -> Self {
-        let value = match takes_texts {
-            true => request.stored(),
-            false => request.value.clone(),
+        let value = if takes_texts {
+            request.stored()
+        } else {
+            request.value.clone()
         };
         ProgramRequest {
             f: request.f,

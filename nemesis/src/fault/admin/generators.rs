@@ -111,8 +111,9 @@ fn running(draw: &mut Draw<'_>) -> Targets {
     let mut nodes = draw.view.nodes.clone();
     let size = draw.rng.random_range(1..=nodes.len().max(1));
     nodes.shuffle(draw.rng);
-    match nodes.is_empty() {
-        true => Targets::Leader,
-        false => Targets::Nodes(nodes.into_iter().take(size).collect()),
+    if nodes.is_empty() {
+        Targets::Leader
+    } else {
+        Targets::Nodes(nodes.into_iter().take(size).collect())
     }
 }

@@ -45,9 +45,10 @@ impl Draw<'_> {
         };
         match &targets {
             Targets::Nodes(nodes) if !self.view.is_there(nodes) => {
-                match self.view.nodes.is_empty() {
-                    true => Targets::Leader,
-                    false => Targets::one(self.one()),
+                if self.view.nodes.is_empty() {
+                    Targets::Leader
+                } else {
+                    Targets::one(self.one())
                 }
             }
             _ => targets,
@@ -57,9 +58,10 @@ impl Draw<'_> {
     /// One node; of those that are free, where any is.
     pub(crate) fn one(&mut self) -> Node {
         let view = self.view;
-        match view.nodes.is_empty() {
-            true => Node(self.rng.random_range(1..=view.count)),
-            false => self.one_of(&view.nodes),
+        if view.nodes.is_empty() {
+            Node(self.rng.random_range(1..=view.count))
+        } else {
+            self.one_of(&view.nodes)
         }
     }
 

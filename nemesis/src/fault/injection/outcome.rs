@@ -67,9 +67,10 @@ type NodeResults<T, E = ProcessError> = (Vec<T>, Vec<E>);
 
 /// Ends the fault unless it hit somebody.
 pub(crate) fn at_least_one<T>((done, errors): NodeResults<T>) -> Result<(Vec<T>, Failures), Abort> {
-    match done.is_empty() {
-        true => Err(Abort::nothing_done(&errors)),
-        false => Ok((done, Failures::of(&errors))),
+    if done.is_empty() {
+        Err(Abort::nothing_done(&errors))
+    } else {
+        Ok((done, Failures::of(&errors)))
     }
 }
 
@@ -162,17 +163,19 @@ impl Failures {
 
     /// The proof, unless something went wrong: then it cannot be said what happened.
     pub(crate) fn proven(&self, proof: Proof) -> (Effect, bool) {
-        self.conclude(match self.is_empty() {
-            true => Effect::Installed(proof),
-            false => Effect::Indeterminate(format!("{proof}; {self}")),
+        self.conclude(if self.is_empty() {
+            Effect::Installed(proof)
+        } else {
+            Effect::Indeterminate(format!("{proof}; {self}"))
         })
     }
 
     /// The same of a fault that somebody has to meet; it has no effect `otherwise`.
     pub(crate) fn proven_if(&self, is_met: bool, proof: Proof, otherwise: &str) -> (Effect, bool) {
-        match is_met || !self.is_empty() {
-            true => self.proven(proof),
-            false => self.conclude(Effect::NoEffect(otherwise.to_owned())),
+        if is_met || !self.is_empty() {
+            self.proven(proof)
+        } else {
+            self.conclude(Effect::NoEffect(otherwise.to_owned()))
         }
     }
 }

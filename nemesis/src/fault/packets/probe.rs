@@ -141,9 +141,10 @@ fn reorder(sockets: &ProbeSockets) -> ProbeResult {
         received.collect::<Result<Vec<_>, ProbeError>>()
     })?;
     // In order with all of them, or the last ones, held back: once in 50,000 times.
-    match order.is_sorted() {
-        true => cannot("none of 20 datagrams was overtaken".to_owned()),
-        false => Ok("overtaken".to_owned()),
+    if order.is_sorted() {
+        cannot("none of 20 datagrams was overtaken".to_owned())
+    } else {
+        Ok("overtaken".to_owned())
     }
 }
 
@@ -159,9 +160,10 @@ fn corrupt(sockets: &ProbeSockets) -> ProbeResult {
         arrived += 1;
     }
     // A bit that flips in the sender's hardware address is noticed by nobody.
-    match arrived < SENT / 2 {
-        true => Ok(format!("{arrived} of {SENT} taken for whole")),
-        false => cannot(format!("{arrived} of {SENT} broken datagrams arrived")),
+    if arrived < SENT / 2 {
+        Ok(format!("{arrived} of {SENT} taken for whole"))
+    } else {
+        cannot(format!("{arrived} of {SENT} broken datagrams arrived"))
     }
 }
 

@@ -44,12 +44,11 @@ pub(crate) const ONE_WAY: Generator = cut(|draw| {
     let senders = draw.rng.random_range(1..usize::from(draw.view.count));
     let (from, to) = draw.split(senders);
     // Who is not there sends nothing.
-    Fault::Partition(
-        match draw.view.is_there(&from) || !draw.view.is_there(&to) {
-            true => Shape::OneWay { from, to },
-            false => Shape::OneWay { from: to, to: from },
-        },
-    )
+    Fault::Partition(if draw.view.is_there(&from) || !draw.view.is_there(&to) {
+        Shape::OneWay { from, to }
+    } else {
+        Shape::OneWay { from: to, to: from }
+    })
 })
 .at_least(2);
 

@@ -52,9 +52,10 @@ impl Injection<'_> {
             return Err(Abort::skipped("it would cut nothing"));
         }
         let network = self.network("that can be cut")?;
-        let whom = match self.role_holders.is_empty() {
-            true => nodes(grudge.edges()),
-            false => self.role_holders.clone(),
+        let whom = if self.role_holders.is_empty() {
+            nodes(grudge.edges())
+        } else {
+            self.role_holders.clone()
         };
         self.injecting(whom, grudge.edges().collect(), &format!("cut {grudge}"));
         let cut = self.install_cut(network, grudge)?;

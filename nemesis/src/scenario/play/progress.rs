@@ -156,9 +156,10 @@ pub(super) fn done(run: &StepRun, observed: &Observation) -> StepProgress {
 
 /// A step whose fault is over already was met if that was proven.
 fn over(proven: bool, words: &str) -> StepProgress {
-    match proven {
-        true => StepProgress::Met(words.to_owned()),
-        false => StepProgress::Missed(words.to_owned()),
+    if proven {
+        StepProgress::Met(words.to_owned())
+    } else {
+        StepProgress::Missed(words.to_owned())
     }
 }
 

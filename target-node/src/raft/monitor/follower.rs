@@ -64,9 +64,10 @@ impl FollowerRules {
                 let received = self.take_chunk((message.term, last), offset, chunk.as_bytes());
                 installs = received >= total && !log.contains(last);
                 end = if installs { last } else { end };
-                match received < total {
-                    true => (0, Some(Body::SnapshotResponse { last, received })),
-                    false => (last.index, accept(last.index)),
+                if received < total {
+                    (0, Some(Body::SnapshotResponse { last, received }))
+                } else {
+                    (last.index, accept(last.index))
                 }
             }
             _ => return,

@@ -147,9 +147,12 @@ impl Traces {
             let Some(next) = heads.min_by_key(|trace| trace.head.as_ref().map(turn)) else {
                 return Ok(());
             };
-            let until = now.map(|now| match is_awaited {
-                true => now.saturating_sub(silence_ns),
-                false => now,
+            let until = now.map(|now| {
+                if is_awaited {
+                    now.saturating_sub(silence_ns)
+                } else {
+                    now
+                }
             });
             let is_due = |head: &mut Record| until.is_none_or(|until| head.time_ns < until);
             match next.head.take_if(is_due) {

@@ -88,15 +88,17 @@ pub(super) struct NodeTrace {
 impl NodeTrace {
     /// Whether a line follows the one before.
     pub(super) fn follow(&mut self, record: &Record) -> Result<(), String> {
-        let expected = match record.boot == self.boot {
-            true => self.seq.saturating_add(1),
-            false => 1,
+        let expected = if record.boot == self.boot {
+            self.seq.saturating_add(1)
+        } else {
+            1
         };
         let is_next = record.seq == expected && record.boot >= self.boot;
         (self.boot, self.seq) = (record.boot, record.seq);
-        match is_next {
-            true => Ok(()),
-            false => Err(format!("line {expected} is missing")),
+        if is_next {
+            Ok(())
+        } else {
+            Err(format!("line {expected} is missing"))
         }
     }
 
@@ -159,9 +161,10 @@ impl NodeTrace {
                 ..
             } if kind == "append_response" => self.acknowledge(*term, *matched),
             Event::Vote { term, candidate } if self.is_introduced => {
-                match *candidate == record.node {
-                    true => self.campaigned = *term,
-                    false => self.ballot = self.last_before(*term).map(|last| (*term, last)),
+                if *candidate == record.node {
+                    self.campaigned = *term
+                } else {
+                    self.ballot = self.last_before(*term).map(|last| (*term, last))
                 }
             }
             Event::Vote { .. } | Event::Promise { .. } | Event::Snapshot { .. } => {}

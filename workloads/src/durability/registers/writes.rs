@@ -222,12 +222,11 @@ impl RegisterWrites {
         let holding = reads.filter(|read| read.seen == Some(value));
         let nodes: BTreeSet<&str> = holding.filter_map(|read| read.node.as_deref()).collect();
         let verb = if nodes.len() == 1 { "has" } else { "have" };
-        match nodes.is_empty() {
-            true => String::new(),
-            false => {
-                let nodes: Vec<&str> = nodes.into_iter().collect();
-                format!("; {} {verb} it", nodes.join(" and "))
-            }
+        if nodes.is_empty() {
+            String::new()
+        } else {
+            let nodes: Vec<&str> = nodes.into_iter().collect();
+            format!("; {} {verb} it", nodes.join(" and "))
         }
     }
 

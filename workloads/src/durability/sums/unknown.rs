@@ -49,9 +49,10 @@ impl UnknownChanges {
             known.saturating_add(self.least),
             known.saturating_add(self.most),
         );
-        match least == most {
-            true => known.to_string(),
-            false => format!("{least} to {most}"),
+        if least == most {
+            known.to_string()
+        } else {
+            format!("{least} to {most}")
         }
     }
 }

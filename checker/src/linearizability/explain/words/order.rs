@@ -36,9 +36,10 @@ impl ExplanationText<'_> {
             0 | 1 => (&[][..], 1),
             _ => (&rest[..again], 1 + again),
         };
-        let text = match first.is_needed {
-            true => self.needed(rank + 1, first, again),
-            false => self.helpers(rank + 1, first, again),
+        let text = if first.is_needed {
+            self.needed(rank + 1, first, again)
+        } else {
+            self.helpers(rank + 1, first, again)
         };
         (text, told)
     }

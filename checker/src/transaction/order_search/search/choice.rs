@@ -76,9 +76,10 @@ impl OrderSearch<'_, '_> {
             untried,
             tried: Vec::new(),
         });
-        match self.choose_again() {
-            true => Ok(()),
-            false => Err(path.iter().map(|wait| wait.point).collect()),
+        if self.choose_again() {
+            Ok(())
+        } else {
+            Err(path.iter().map(|wait| wait.point).collect())
         }
     }
 

@@ -36,11 +36,12 @@ pub(crate) struct TargetOption {
 /// A list that is written out has something in it.
 fn at_least_one<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     let values = Vec::deserialize(deserializer)?;
-    match values.is_empty() {
-        true => Err(D::Error::custom(
+    if values.is_empty() {
+        Err(D::Error::custom(
             "`values` is empty: name at least one, or leave it out where any text will do",
-        )),
-        false => Ok(values),
+        ))
+    } else {
+        Ok(values)
     }
 }
 

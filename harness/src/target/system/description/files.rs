@@ -86,9 +86,10 @@ impl Description {
             }
             // The folder may be on a disk that is mounted so that nothing on it runs.
             let runs = |path: &Path| access(path, AccessFlags::X_OK).is_ok();
-            match runs(&copy) == runs(program) {
-                true => *program = Path::new(DIR).join(name),
-                false => fs::remove_file(copy)?,
+            if runs(&copy) == runs(program) {
+                *program = Path::new(DIR).join(name)
+            } else {
+                fs::remove_file(copy)?
             }
         }
         Ok(())

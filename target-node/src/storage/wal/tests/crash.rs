@@ -239,9 +239,10 @@ fn a_log_goes_on_through_life_after_life_however_each_of_them_ends() {
                 Err(StorageError::Io { .. } | StorageError::Full { .. }) => {}
                 Err(error) => panic!("{name}: {error}"),
             }
-            match rng.random() {
-                true => disk.crash(),
-                false => disk.restart(),
+            if rng.random() {
+                disk.crash()
+            } else {
+                disk.restart()
             }
         }
     }

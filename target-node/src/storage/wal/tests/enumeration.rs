@@ -118,9 +118,12 @@ fn a_batch_torn_at_any_byte_is_cut_off_also_where_it_begins_a_file() {
                 }
                 let mut torn = written.clone();
                 torn[cut..].copy_from_slice(&old[cut..]);
-                let files = after.iter().map(|(file, bytes)| match file == place {
-                    true => (*file, torn.clone()),
-                    false => (*file, bytes.clone()),
+                let files = after.iter().map(|(file, bytes)| {
+                    if file == place {
+                        (*file, torn.clone())
+                    } else {
+                        (*file, bytes.clone())
+                    }
                 });
                 match reread(&files.collect()) {
                     Ok(found) => {
@@ -171,9 +174,10 @@ fn a_changed_byte_in_any_file_is_refused_or_changes_nothing() {
         let end = bytes.iter().rposition(|&byte| byte != 0).unwrap();
         // Of the last file the mark at its end, which nothing protects yet; of those before it the
         // note that the log goes on, which the next one shows too.
-        let unprotected = match is_last {
-            true => end / 8 * 8 - 16,
-            false => end / 8 * 8 - 8,
+        let unprotected = if is_last {
+            end / 8 * 8 - 16
+        } else {
+            end / 8 * 8 - 8
         };
         for at in 0..bytes.len() {
             let mut bad = whole.clone();
