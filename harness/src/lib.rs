@@ -60,9 +60,9 @@ fn untried(error: &clap::Error) -> Exit {
     let is_fit = |word: OsString| printable::is_fit(&word.to_string_lossy());
     if std::env::args_os().all(is_fit) {
         // In colours, where the terminal has them; if it cannot be printed there is nobody to tell.
-        drop(error.print())
+        drop(error.print());
     } else {
-        console::say(error.render().to_string().trim_end())
+        console::say(error.render().to_string().trim_end());
     }
     if is_asked { Exit::Valid } else { Exit::Usage }
 }

@@ -26,9 +26,9 @@ pub(crate) fn block(text: &str) -> Cow<'_, str> {
         }
         for sign in part.chars() {
             if is_obeyed(sign) {
-                out.push_str(&format!("\\u{:04x}", u32::from(sign)))
+                out.push_str(&format!("\\u{:04x}", u32::from(sign)));
             } else {
-                out.push(sign)
+                out.push(sign);
             }
         }
     }

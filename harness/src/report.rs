@@ -280,14 +280,14 @@ mod tests {
             found.contains("serving_after_ms") && found.contains("log_index"),
             "{found:?}"
         );
-        let format = include_str!("../../results/FORMAT.md");
+        let format = include_str!("../../docs/reference/run-directory.md");
         let missing: Vec<&String> = found
             .iter()
             .filter(|key| !format.contains(&format!("`{key}`")))
             .collect();
         assert!(
             missing.is_empty(),
-            "results/FORMAT.md does not name {missing:?}"
+            "docs/reference/run-directory.md does not name {missing:?}"
         );
     }
 }

@@ -2,7 +2,7 @@
 //! seeds.
 //!
 //! A conversation is a request, `----`, and the whole schedule. After a deliberate change run
-//! `UPDATE_PLANS=1 cargo test -p ordeal-nemesis --test planner` and review the difference.
+//! `INSTA_UPDATE=always cargo test -p ordeal-nemesis --test planner` and review the difference.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 #[path = "planner/checksums.rs"]
@@ -37,7 +37,7 @@ fn schedules_are_those_in_the_plan_files() {
         let expected = fs::read_to_string(&path).unwrap();
         let actual: Vec<String> = expected.split("\n\n").map(answered).collect();
         let actual = format!("{}\n", actual.join("\n\n"));
-        if std::env::var_os("UPDATE_PLANS").is_some() {
+        if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
             fs::write(&path, &actual).unwrap();
         } else {
             assert_eq!(actual, expected, "{} differs", path.display());

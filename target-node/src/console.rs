@@ -25,9 +25,9 @@ pub(crate) fn fit(text: &str) -> String {
     let mut fit = String::with_capacity(text.len());
     for sign in text.chars() {
         if is_obeyed(sign) {
-            fit.push_str(&format!("\\u{:04x}", u32::from(sign)))
+            fit.push_str(&format!("\\u{:04x}", u32::from(sign)));
         } else {
-            fit.push(sign)
+            fit.push(sign);
         }
     }
     fit

@@ -9,7 +9,7 @@
 //!
 //! A block is one or more commands, `----`, and all that the nodes then did. What they send is in
 //! flight until a command delivers or drops it, and what they persist is durable when a command
-//! says so; nothing happens by itself. `CONVERSATION_UPDATE=1` writes the outcomes anew: review
+//! says so; nothing happens by itself. `INSTA_UPDATE=always` writes the outcomes anew: review
 //! the difference.
 //!
 //! | command | does |

@@ -10,7 +10,7 @@
 //!
 //! What an old primary acknowledges after its successor was promoted may be lost, too.
 //! A weakness that a mode declares has to show, or the simulation would prove nothing: each of
-//! them is looked for over the same seeds. `MODE_SEEDS=A..B` for other seeds.
+//! them is looked for over the same seeds. `ORDEAL_SEEDS=A..B` for other seeds.
 
 #![allow(clippy::unwrap_used, reason = "a test stops where it is surprised")]
 
@@ -36,7 +36,7 @@ use target_node::quorum::Repair;
 use world::{ClientHistory, Environment, World};
 
 fn seeds() -> Range<u64> {
-    let Ok(text) = std::env::var("MODE_SEEDS") else {
+    let Ok(text) = std::env::var("ORDEAL_SEEDS") else {
         return 0..150;
     };
     let (first, end) = text.split_once("..").unwrap();

@@ -25,13 +25,13 @@ fn simulate(seed: u64, plan: &Plan) -> Result<Summary, Violation> {
         .unwrap_or_else(|cause| panic!("seed {seed} made the core panic: {cause:?}"))
 }
 
-/// How many schedules to run: `SIMULATION_SEEDS=A..B` runs others than so many.
+/// How many schedules to run: `ORDEAL_SEEDS=A..B` runs others than so many.
 fn seeds(usual: u64) -> std::ops::Range<u64> {
-    let Ok(range) = std::env::var("SIMULATION_SEEDS") else {
+    let Ok(range) = std::env::var("ORDEAL_SEEDS") else {
         return 0..usual;
     };
-    let (first, last) = range.split_once("..").expect("SIMULATION_SEEDS is A..B");
-    let number = |text: &str| text.parse().expect("SIMULATION_SEEDS is A..B");
+    let (first, last) = range.split_once("..").expect("ORDEAL_SEEDS is A..B");
+    let number = |text: &str| text.parse().expect("ORDEAL_SEEDS is A..B");
     number(first)..number(last)
 }
 
@@ -83,7 +83,7 @@ fn the_clean_node_keeps_every_invariant_in_every_schedule() {
     let (begin, workers) = (Instant::now(), workers());
     let total = simulate_all(seeds.clone(), &Plan::default()).unwrap_or_else(|violation| {
         let seed = violation.seed;
-        panic!("{violation}; again: SIMULATION_SEEDS={seed}..{}", seed + 1)
+        panic!("{violation}; again: ORDEAL_SEEDS={seed}..{}", seed + 1)
     });
     let seconds = begin.elapsed().as_secs_f64();
     let count = total.of(Count::Schedules);
@@ -185,7 +185,7 @@ fn the_storage_itself_keeps_every_invariant_on_a_disk_that_loses_what_was_not_sy
     };
     let total = simulate_all(seeds(500), &plan).unwrap_or_else(|violation| {
         let seed = violation.seed;
-        panic!("{violation}; again: SIMULATION_SEEDS={seed}..{}", seed + 1)
+        panic!("{violation}; again: ORDEAL_SEEDS={seed}..{}", seed + 1)
     });
     println!("{total}");
     assert!(proves_something(&total), "{total}");

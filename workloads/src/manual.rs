@@ -1,5 +1,5 @@
 //! What the manuals say of each workload: `docs/workloads.md` and the table of requests in
-//! `results/PROTOCOL.md` have it from here.
+//! `docs/reference/client-protocol.md` have it from here.
 
 use crate::catalogue::{Mistake, WorkloadName};
 use crate::check::Axis;

@@ -1,5 +1,5 @@
 //! What the manuals say of each workload stands in its file: its requests, a history that is right,
-//! and one that is wrong. `ORDEAL_BLESS=1` writes the manuals anew.
+//! and one that is wrong. `INSTA_UPDATE=always` writes the manuals anew.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use ordeal_checker::history::Event;
@@ -10,7 +10,10 @@ use serde_json::Value;
 use std::fs;
 
 const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/workloads.md");
-const PROTOCOL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../results/PROTOCOL.md");
+const PROTOCOL: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../docs/reference/client-protocol.md"
+);
 
 /// What stands between the comment of that name and the next.
 fn is_written(path: &str, name: &str, text: &str) {
@@ -18,13 +21,13 @@ fn is_written(path: &str, name: &str, text: &str) {
     let (begin, end) = (format!("<!-- {name} -->\n"), "<!-- end -->");
     let (before, rest) = page.split_once(&begin).expect(name);
     let (there, after) = rest.split_once(end).expect(name);
-    if std::env::var_os("ORDEAL_BLESS").is_some() {
+    if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
         fs::write(path, format!("{before}{begin}{text}{end}{after}")).unwrap();
         return;
     }
     assert!(
         there == text,
-        "{path} is behind the files of the workloads: `ORDEAL_BLESS=1 cargo test -p \
+        "{path} is behind the files of the workloads: `INSTA_UPDATE=always cargo test -p \
          ordeal-workloads --test documented` writes it anew"
     );
 }

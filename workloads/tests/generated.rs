@@ -21,9 +21,9 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// Which histories of each workload: all with `ORDEAL_THOROUGH=1`, others with `ORDEAL_SEEDS=7..8`.
+/// Which histories of each workload: all with `ORDEAL_SEEDS=all`, others with `ORDEAL_SEEDS=7..8`.
 fn seeds() -> Range<u64> {
-    let is_thorough = std::env::var_os("ORDEAL_THOROUGH").is_some();
+    let is_thorough = std::env::var("ORDEAL_SEEDS").is_ok_and(|seeds| seeds == "all");
     seeds_told().unwrap_or(0..if is_thorough { 10_000 } else { 50 })
 }
 

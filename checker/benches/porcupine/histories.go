@@ -191,7 +191,7 @@ func byKey(operations []porcupine.Operation) [][]porcupine.Operation {
 	return keys
 }
 
-// write has an event a line, in order of time, as `results/FORMAT.md` says.
+// write has an event a line, in order of time, as `docs/reference/run-directory.md` says.
 func write(out *bufio.Writer, operations []porcupine.Operation) {
 	type event struct {
 		at   int64

@@ -1,6 +1,6 @@
 //! One line of `history.jsonl`: an invocation or a completion, before any model has looked at it.
 //!
-//! The format is described in `results/FORMAT.md`. Values stay JSON here; a workload or a model
+//! The format is described in `docs/reference/run-directory.md`. Values stay JSON here; a workload or a model
 //! gives them a meaning.
 
 use super::{Process, Time};

@@ -134,9 +134,9 @@ impl Values {
 
     fn replace(&mut self, value: &mut Value, is_each: bool) {
         if is_each {
-            self.replace_each(value)
+            self.replace_each(value);
         } else {
-            self.replace_one(value)
+            self.replace_one(value);
         }
     }
 

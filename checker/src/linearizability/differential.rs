@@ -238,7 +238,7 @@ impl Visit for AlgorithmCounts {
         M::Op: Clone,
         M::Ret: Clone,
     {
-        for seed in seeds("ORDEAL_ALGORITHM_SEEDS", 0..500) {
+        for seed in seeds(0..500) {
             let history = random_history(generator, seed);
             let mut keys: BTreeMap<M::Key, Vec<_>> = BTreeMap::new();
             for operation in history.operations() {
@@ -319,7 +319,7 @@ const EXPECTED: [(&str, &str, [u64; 2]); 17] = [
     ("transactions_on_registers", "tight", [10, 1]),
 ];
 
-/// With `ORDEAL_ALGORITHM_SEEDS=0..100000` on as many as that for each model (in release).
+/// With `ORDEAL_SEEDS=0..100000` on as many as that for each model (in release).
 #[test]
 fn every_algorithm_alone_agrees_with_exhaustive_search() {
     let mut silent = Vec::new();

@@ -62,7 +62,7 @@ impl Model for BinarySemaphore {
     }
 
     fn describe_state(&self, is_held: &bool) -> String {
-        if is_held {
+        if *is_held {
             "one client as its holder".to_owned()
         } else {
             "no client".to_owned()

@@ -350,9 +350,9 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
                 }
                 self.reach(to, node, why, length);
                 if is_transaction {
-                    queue.push_back(to)
+                    queue.push_back(to);
                 } else {
-                    queue.push_front(to)
+                    queue.push_front(to);
                 }
             }
         }

@@ -2,7 +2,7 @@
 //! with no operation too many, in words that stand beside it.
 //!
 //! `name.ok.txt` and `name.bad.txt` are twins; `name.told.txt` is what is said of the bad one. With
-//! `ORDEAL_BLESS=1` the words are written anew, to be read in the diff.
+//! `INSTA_UPDATE=always` the words are written anew, to be read in the diff.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -168,7 +168,7 @@ fn verdicts_agree_with_exhaustive_search_on_random_histories() {
     let std::ops::Range {
         start: from,
         end: to,
-    } = seeds("ORDEAL_SEEDS", 0..40_000);
+    } = seeds(0..40_000);
     let started = Instant::now();
     let mut seen = [0_u64; 3];
     for seed in from..to {

@@ -167,9 +167,9 @@ where
             let ret = operation.outcome().ok().filter(|_| is_known);
             let what = self.model.describe(operation.op(), ret);
             if is_known {
-                assert_eq!(step.telling.what, what, "{of}")
+                assert_eq!(step.telling.what, what, "{of}");
             } else {
-                assert!(what.starts_with(&step.telling.what), "{of}: {text}")
+                assert!(what.starts_with(&step.telling.what), "{of}: {text}");
             }
             let next = self.model.step(&state, operation.op(), ret);
             let next = next.unwrap_or_else(|| panic!("{of}: step {} is none: {text}", rank + 1));
@@ -301,7 +301,7 @@ fn whatever_is_told_of_a_violation_is_true_of_its_history() {
     for name in NAMES {
         let mut check_all = CheckEveryExplanation {
             name,
-            seeds: seeds("ORDEAL_SEEDS", 0..500),
+            seeds: seeds(0..500),
             violations: 0,
             early: 0,
             late: 0,

@@ -239,7 +239,7 @@ fn what_is_exported_is_judged_the_same_in_the_same_words() {
     let path = folder.path().join("history");
     for (name, model) in ModelName::ALL {
         let (mut valid, mut invalid) = (0, 0);
-        for seed in seeds("ORDEAL_SEEDS", 0..500) {
+        for seed in seeds(0..500) {
             let text = history(*model, seed);
             let again = exported(&text);
             assert_eq!(exported(&again), again, "{name}, seed {seed}");

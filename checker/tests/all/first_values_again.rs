@@ -125,7 +125,7 @@ fn a_first_value_that_is_written_again_hides_no_anomaly_of_other_values() {
 #[test]
 fn a_register_that_begins_with_0_is_never_called_wrong() {
     let mut counts = [0; 2];
-    for seed in seeds("ORDEAL_SEEDS", 0..5_000) {
+    for seed in seeds(0..5_000) {
         let mut random = Random(seed);
         let (mut builder, mut held, mut value) = (HistoryBuilder::new(), 0, 0);
         let (mut free, x) = ([0; 3], Name::Word("x".into()));

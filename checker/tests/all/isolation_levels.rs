@@ -149,7 +149,7 @@ struct Counts {
 
 fn compare(kind: Kind) {
     let mut counts: BTreeMap<Level, Counts> = BTreeMap::new();
-    for seed in seeds("ORDEAL_LEVEL_SEEDS", 0..3_000) {
+    for seed in seeds(0..3_000) {
         let history = history(kind, seed);
         let verdict = isolation(kind, &history, &Budget::default());
         for (_, level) in Level::ALL {
@@ -247,7 +247,7 @@ fn compare_from(kind: Kind) {
         Kind::RwRegister => ModelName::RwRegister,
     };
     let (mut valid, mut invalid) = (0, 0);
-    for seed in seeds("ORDEAL_LEVEL_SEEDS", 0..2_000) {
+    for seed in seeds(0..2_000) {
         let history = history(kind, seed);
         let (start, initial) = match (seed % 2, kind) {
             (0, _) => (State::new(), "nil"),

@@ -25,7 +25,7 @@ impl Visit for VerdictCounts {
         M::Op: Clone,
         M::Ret: Clone,
     {
-        let seeds = seeds("ORDEAL_MODEL_SEEDS", 0..1_000);
+        let seeds = seeds(0..1_000);
         let is_long = seeds.end - seeds.start > 10_000;
         for seed in seeds {
             let history = random_history(generator, seed);
@@ -57,7 +57,7 @@ impl Visit for VerdictCounts {
     }
 }
 
-/// With `ORDEAL_MODEL_SEEDS=0..1000000` on as many as that for each model (in release).
+/// With `ORDEAL_SEEDS=0..1000000` on as many as that for each model (in release).
 #[test]
 fn every_model_agrees_with_exhaustive_search() {
     for name in NAMES {

@@ -187,11 +187,11 @@ fn queue() -> EventGenerator<FifoQueue> {
     }
 }
 
-/// With `ORDEAL_MONITOR_SEEDS=0..3000` on as many histories of each kind.
+/// With `ORDEAL_SEEDS=0..3000` on as many histories of each kind.
 #[test]
 fn a_violation_is_told_at_the_first_instant_at_which_it_is_certain() {
     let count = |told: &dyn Fn(u64) -> bool| {
-        let seeds = seeds("ORDEAL_MONITOR_SEEDS", 0..500);
+        let seeds = seeds(0..500);
         let all = seeds.clone().count();
         let told = seeds.filter(|seed| told(*seed)).count();
         let few = all / 20;

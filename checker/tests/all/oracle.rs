@@ -156,7 +156,7 @@ impl Visit for Oracles {
         M::Op: Clone,
         M::Ret: Clone,
     {
-        for seed in seeds("ORDEAL_ORACLE_SEEDS", 0..1_000) {
+        for seed in seeds(0..1_000) {
             let history = random_history(generator, seed);
             let is_valid = is_valid(&generator.model, &history);
             let keys = by_key(&generator.model, &history);
@@ -202,7 +202,7 @@ fn by_key<'h, M: Model>(
     keys.into_values().collect()
 }
 
-/// With `ORDEAL_ORACLE_SEEDS=0..10000` on as many as that for each model (in release).
+/// With `ORDEAL_SEEDS=0..10000` on as many as that for each model (in release).
 #[test]
 fn two_checkers_of_others_agree_on_every_model() {
     for name in NAMES {
@@ -221,7 +221,7 @@ fn two_checkers_of_others_agree_on_every_model() {
 #[test]
 fn stateright_agrees_on_its_own_register() {
     let mut seen = [0; 2];
-    for seed in seeds("ORDEAL_ORACLE_SEEDS", 0..2_000) {
+    for seed in seeds(0..2_000) {
         let history = random_history(&generator_of_registers(), seed);
         let operations = by_key(&generator_of_registers().model, &history).concat();
         let op = |op: &RegisterOp| match op {
@@ -249,7 +249,7 @@ fn stateright_agrees_on_its_own_register() {
 #[test]
 fn stateright_agrees_on_its_own_stack() {
     let mut seen = [0; 2];
-    for seed in seeds("ORDEAL_ORACLE_SEEDS", 0..2_000) {
+    for seed in seeds(0..2_000) {
         let history = random_history(&generator_of_stacks(), seed);
         let operations = by_key(&generator_of_stacks().model, &history).concat();
         let op = |op: &SequenceOp| match op {

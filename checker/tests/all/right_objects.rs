@@ -156,7 +156,7 @@ fn what_is_right_is_never_called_wrong() {
     ];
     for model in models {
         let (mut valid, mut all) = (0, 0);
-        for seed in seeds("ORDEAL_SEEDS", 0..500) {
+        for seed in seeds(0..500) {
             let mut judge = Judge::asked(model, &Question::default()).unwrap();
             for (line, event) in (1..).zip(events(model, seed)) {
                 judge.see(line, &event).unwrap();

@@ -116,7 +116,7 @@ fn fits(model: &PerKey<u8, CasRegister>, history: &Registers, order: &[usize]) -
 fn sequential_consistency_is_that_of_exhaustive_search() {
     let model = PerKey::new(CasRegister);
     let mut counts = [0; 2];
-    for seed in seeds("ORDEAL_SEQUENTIAL_SEEDS", 0..20_000) {
+    for seed in seeds(0..20_000) {
         let history = history(seed);
         let is_right = exhaustive(&model, &history, &mut Vec::new());
         counts[usize::from(is_right)] += 1;

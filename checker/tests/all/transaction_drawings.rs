@@ -2,7 +2,7 @@
 //! exhaustive search, and every anomaly is told in words that stand beside it.
 //!
 //! `G0.ok.txt` and `G0.bad.txt` are twins; `G0.told.txt` is what is said of the bad one. With
-//! `ORDEAL_BLESS=1` the words are written anew, to be read in the diff.
+//! `INSTA_UPDATE=always` the words are written anew, to be read in the diff.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -159,7 +159,7 @@ struct Counts {
 
 fn compare(kind: Kind) {
     let mut counts = Counts::default();
-    for seed in seeds("ORDEAL_SEEDS", 0..30_000) {
+    for seed in seeds(0..30_000) {
         let history = history(kind, seed);
         let is_good = is_strictly_serializable(kind, &history);
         let verdict = check(kind, &history, &Budget::default());

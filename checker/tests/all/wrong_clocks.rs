@@ -71,7 +71,7 @@ fn shows_a_step(lines: &[TimedLine], clock: &dyn Fn(&TimedLine) -> u64) -> bool 
 #[test]
 fn no_verdict_is_wrong_whatever_clocks_and_lines_say() {
     let mut decided = [0_u64; 3];
-    let all = seeds("ORDEAL_SEEDS", 0..3_000);
+    let all = seeds(0..3_000);
     let count = all.end - all.start;
     for seed in all {
         let mut random = Random(seed);

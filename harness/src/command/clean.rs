@@ -52,9 +52,9 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
     }
     let (removed, failed) = (remover.removed, remover.failed);
     if remover.is_dry {
-        say(format_args!("{removed} would be removed"))
+        say(format_args!("{removed} would be removed"));
     } else {
-        say(format_args!("{removed} removed, {failed} could not be"))
+        say(format_args!("{removed} removed, {failed} could not be"));
     }
     if args.runs && runs.exists() {
         retention::prune(&runs, &folders, args, &mut remover);

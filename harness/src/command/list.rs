@@ -97,7 +97,7 @@ mod tests {
 
     const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/systems.md");
 
-    /// `ORDEAL_BLESS=1` writes it anew.
+    /// `INSTA_UPDATE=always` writes it anew.
     #[test]
     fn the_manual_says_which_target_serves_which_workload() {
         let each = served_by_each(&Targets::default());
@@ -120,13 +120,13 @@ mod tests {
         let manual = fs::read_to_string(MANUAL).unwrap();
         let (before, rest) = manual.split_once("<!-- served -->\n").unwrap();
         let (there, after) = rest.split_once("<!-- end -->").unwrap();
-        if std::env::var_os("ORDEAL_BLESS").is_some() {
+        if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
             let manual = format!("{before}<!-- served -->\n{table}<!-- end -->{after}");
             return fs::write(MANUAL, manual).unwrap();
         }
         assert!(
             there == table,
-            "`ORDEAL_BLESS=1 cargo test -p ordeal --lib the_manual_says` writes {MANUAL} anew"
+            "`INSTA_UPDATE=always cargo test -p ordeal --lib the_manual_says` writes {MANUAL} anew"
         );
     }
 }

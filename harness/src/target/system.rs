@@ -5,7 +5,7 @@
 //!                   (in the plan)      └─────▶ client program ◀──JSON lines──▶ worker
 //! ```
 //!
-//! `results/PROTOCOL.md` is the manual of both: the file, and what the program hears and says.
+//! `docs/reference/client-protocol.md` is the manual of both: the file, and what the program hears and says.
 
 mod answer;
 mod description;

@@ -37,7 +37,7 @@ fn a_violation_comes_back_and_its_plan_gets_small() {
         stdout(&replay)
     );
     // Some twenty runs more.
-    if std::env::var_os("ORDEAL_THOROUGH").is_none() {
+    if std::env::var("ORDEAL_SEEDS").as_deref() != Ok("all") {
         return;
     }
     let shrink = asked("shrink", &["--times", "2"]);

@@ -139,9 +139,9 @@ impl FuseServer {
         let lies = state.lies_about_writes();
         let file = state.volume.file_mut(number)?;
         if lies {
-            file.write_in_vain(at, bytes)
+            file.write_in_vain(at, bytes);
         } else {
-            file.write(at, bytes)
+            file.write(at, bytes);
         }
         let attributes = &mut state.volume.inode_mut(number)?.attributes;
         (attributes.modified, attributes.changed) = (now(), now());
@@ -200,9 +200,9 @@ impl FuseServer {
         let there = state.volume.file(number)?.current().len();
         // A file system keeps some room for itself whenever it is asked for any.
         if mode & PUNCH == PUNCH {
-            drop(state.write(0, 0)?)
+            state.write(0, 0)?;
         } else {
-            state.allocate(end.saturating_sub(there).max(1))?
+            state.allocate(end.saturating_sub(there).max(1))?;
         }
         let file = state.volume.file_mut(number)?;
         if ![0, KEEP_SIZE, PUNCH, ZERO, ZERO | KEEP_SIZE].contains(&mode) {

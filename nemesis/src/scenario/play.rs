@@ -166,9 +166,9 @@ impl<'a> Play<'a> {
     pub fn give_up(&self, time_ns: u64, why: &str) -> Turn {
         let mut turn = Turn::default();
         if self.step_index < self.script.steps.len() {
-            self.tell(&mut turn, time_ns, StepStatus::Missed, why.to_owned())
+            self.tell(&mut turn, time_ns, StepStatus::Missed, why.to_owned());
         } else {
-            turn.end = Some(End::Done)
+            turn.end = Some(End::Done);
         }
         turn
     }

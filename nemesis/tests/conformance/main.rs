@@ -10,7 +10,7 @@
 //! 2. add it to the list (or to the `rows` of its module, which `measured` joins) with its fault,
 //!    its backend and what is promised, in the words of the table; behind `netem` where it takes
 //!    that;
-//! 3. `ORDEAL_BLESS=1 cargo test -p ordeal-nemesis --test conformance` runs all and writes the
+//! 3. `INSTA_UPDATE=always cargo test -p ordeal-nemesis --test conformance` runs all and writes the
 //!    table, unless some row was not seen to hold in that very run.
 //!
 //! What a machine lacks cannot be measured there: such a measurement sees that the backend refuses

@@ -62,7 +62,7 @@ pub(crate) fn check() {
         .expect("the table's beginning is marked");
     let (committed, after) = rest.split_once(END).expect("the table's end is marked");
     let table = table();
-    if env::var_os("ORDEAL_BLESS").is_some() {
+    if env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
         let unseen = unseen(&TestOutcomes::before());
         assert!(
             unseen.is_empty(),
@@ -73,6 +73,6 @@ pub(crate) fn check() {
     }
     assert_eq!(
         committed, table,
-        "ORDEAL_BLESS=1 cargo test -p ordeal-nemesis --test conformance"
+        "INSTA_UPDATE=always cargo test -p ordeal-nemesis --test conformance"
     );
 }

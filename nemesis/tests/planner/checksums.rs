@@ -1,6 +1,6 @@
 //! A seed stands for the same plan in every version: a checksum over 200 seeds for each nemesis.
 //!
-//! `UPDATE_PLANS=1` writes `checksums.txt` anew, as it does the conversations.
+//! `INSTA_UPDATE=always` writes `checksums.txt` anew, as it does the conversations.
 
 use std::{fs, path::Path};
 
@@ -10,7 +10,7 @@ use ordeal_nemesis::planner::{Nemesis, PlanSpec, plan, with_orders};
 fn two_hundred_seeds_give_the_plans_that_they_always_gave() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/planner/checksums.txt");
     let actual: String = Nemesis::ALL.into_iter().map(line).collect();
-    if std::env::var_os("UPDATE_PLANS").is_some() {
+    if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
         fs::write(&path, &actual).unwrap();
     }
     let expected = fs::read_to_string(&path).unwrap();

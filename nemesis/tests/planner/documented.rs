@@ -29,10 +29,10 @@ fn the_readme_lists_every_nemesis_in_its_words() {
         format!("{name} | {}{measured}\n", nemesis.description())
     });
     let expected = format!("{}\n{}", head.join("\n"), rows.concat());
-    if std::env::var_os("ORDEAL_BLESS").is_some() {
+    if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
         fs::write(&path, format!("{before}{BEGIN}{expected}{END}{after}")).unwrap();
     } else {
-        let hint = "ORDEAL_BLESS=1 cargo test -p ordeal-nemesis --test planner documented";
+        let hint = "INSTA_UPDATE=always cargo test -p ordeal-nemesis --test planner documented";
         assert!(table == expected, "not as the list has it: {hint}");
     }
 }

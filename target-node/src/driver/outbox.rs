@@ -94,9 +94,9 @@ impl Outbox {
             .into_iter()
             .map(|message| (message.to(), message.into_parcel()));
         if barrier <= self.durable {
-            self.send_promises(parcels.collect())
+            self.send_promises(parcels.collect());
         } else {
-            self.held.push_back((barrier, parcels.collect()))
+            self.held.push_back((barrier, parcels.collect()));
         }
     }
 

@@ -26,9 +26,9 @@ impl PrimaryBackup {
             // It speaks of what this node has dropped: long equal, or never to be known.
             let matched = self.verified;
             return if prev.index <= matched {
-                self.answer(Body::Accepted { matched })
+                self.answer(Body::Accepted { matched });
             } else {
-                self.answer(Body::Diverged)
+                self.answer(Body::Diverged);
             };
         }
         if !self.log.contains(prev) {

@@ -97,9 +97,9 @@ impl PrimaryBackup {
             let index = round.index;
             for Reader { node, read } in round.readers {
                 if node == id {
-                    self.reads.answered(read, index)
+                    self.reads.answered(read, index);
                 } else {
-                    self.say(node, Body::ReadIndexAnswer { read, index })
+                    self.say(node, Body::ReadIndexAnswer { read, index });
                 }
             }
         }

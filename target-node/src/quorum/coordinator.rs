@@ -236,9 +236,9 @@ impl Quorum {
         }
         for (operation, is_over) in due {
             if is_over {
-                self.give_up(operation)
+                self.give_up(operation);
             } else {
-                self.ask_silent(operation)
+                self.ask_silent(operation);
             }
         }
     }

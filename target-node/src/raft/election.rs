@@ -60,9 +60,9 @@ impl Raft {
             return;
         }
         if asks_first {
-            self.ask_for_pre_votes()
+            self.ask_for_pre_votes();
         } else {
-            self.ask_for_votes(false)
+            self.ask_for_votes(false);
         }
     }
 

@@ -82,7 +82,7 @@ fn files(folder: &str) -> Vec<PathBuf> {
 /// Plays every conversation of a folder, each on a stage of its own, and stops where an outcome
 /// is not the one written down; with `CONVERSATION_UPDATE` set it writes the outcomes anew.
 pub(crate) fn play_all<A: FnMut(&str) -> String>(folder: &str, mut stage: impl FnMut() -> A) {
-    let is_update = std::env::var_os("CONVERSATION_UPDATE").is_some();
+    let is_update = std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always");
     let mut failures = String::new();
     let files = files(folder);
     assert!(!files.is_empty(), "no conversation in {folder:?}");

@@ -252,9 +252,9 @@ fn map_key(key: &str) -> String {
 /// The elements of a set: integers by their size, others by their text.
 pub(super) fn in_order(mut items: Vec<Value>) -> Vec<Value> {
     if items.iter().all(Value::is_i64) {
-        items.sort_indirectly(Value::as_i64)
+        items.sort_indirectly(Value::as_i64);
     } else {
-        items.sort_by_cached_key(Value::to_string)
+        items.sort_by_cached_key(Value::to_string);
     }
     items
 }

@@ -24,9 +24,9 @@ impl SimulatedSystem<FifoQueue> for SimulatedObject {
         match op {
             SequenceOp::Put(value) => {
                 if lies {
-                    self.0.push_front(*value)
+                    self.0.push_front(*value);
                 } else {
-                    self.0.push_back(*value)
+                    self.0.push_back(*value);
                 }
                 SequenceRet::Done
             }
@@ -56,7 +56,7 @@ fn played(seed: u64, count: u64, clients: usize, honest: u64) -> History<Sequenc
 #[test]
 fn the_order_of_values_agrees_with_the_exact_search() {
     let (mut seen, mut open) = (OutcomeCounts::default(), 0);
-    for seed in seeds("ORDEAL_ALGORITHM_SEEDS", 0..20_000) {
+    for seed in seeds(0..20_000) {
         let history = played(seed, 4 + seed % 9, 5, 7);
         let outcome = verified_outcome(&FifoQueue, decide, &history);
         let has_spare = history

@@ -104,7 +104,7 @@ fn played(
 /// How many of a thousand have orders, contradictions and neither, after all agreed.
 fn shares(mix: OperationMix) -> [u64; 3] {
     let mut seen = OutcomeCounts::default();
-    for seed in seeds("ORDEAL_ALGORITHM_SEEDS", 0..20_000) {
+    for seed in seeds(0..20_000) {
         let history = played(seed, mix, 4 + seed % 9, 5, 12);
         seen.count(&verified_outcome(&Set, decide, &history));
     }

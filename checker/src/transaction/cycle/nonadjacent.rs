@@ -60,9 +60,9 @@ pub(super) fn through(
             }
             from.entry((to, is_rw)).or_insert_with(|| {
                 if graph.is_transaction(to) {
-                    queue.push_back((to, is_rw))
+                    queue.push_back((to, is_rw));
                 } else {
-                    queue.push_front((to, is_rw))
+                    queue.push_front((to, is_rw));
                 }
                 (at, why)
             });

@@ -23,18 +23,18 @@ use ordeal_checker::model::{
 
 pub(crate) type RegisterHistory = History<RegisterOp, RegisterRet>;
 
-/// What is told of a drawing is what stands beside it; `ORDEAL_BLESS=1` writes that anew.
+/// What is told of a drawing is what stands beside it; `INSTA_UPDATE=always` writes that anew.
 pub(crate) fn assert_told(drawing: &Path, told: &str) {
     let name = drawing.file_name().unwrap().to_string_lossy();
     let golden = drawing.with_file_name(name.replace(".bad.txt", ".told.txt"));
-    if std::env::var_os("ORDEAL_BLESS").is_some() {
+    if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
         fs::write(&golden, told).unwrap();
     }
     let expected = fs::read_to_string(&golden).unwrap_or_default();
     assert_eq!(
         told,
         expected,
-        "{}: ORDEAL_BLESS=1 writes what is told now",
+        "{}: INSTA_UPDATE=always writes what is told now",
         golden.display()
     );
 }
@@ -310,22 +310,18 @@ impl Nondeterministic for Stutter {
 
 /// Whether the environment asks for as much as a change has to pass, and not for a quick look.
 pub(crate) fn is_thorough() -> bool {
-    std::env::var_os("ORDEAL_THOROUGH").is_some()
+    std::env::var("ORDEAL_SEEDS").is_ok_and(|seeds| seeds == "all")
 }
 
-/// The seeds that the environment asks for (`0..100`, or how many), or else these; where nothing
-/// asks for thoroughness, the first tenth of them.
-pub(crate) fn seeds(variable: &str, otherwise: std::ops::Range<u64>) -> std::ops::Range<u64> {
-    let Ok(asked) = std::env::var(variable) else {
-        let part = if is_thorough() { 1 } else { 10 };
-        return otherwise.start..otherwise.start + (otherwise.end - otherwise.start) / part;
-    };
-    let number = |text: &str| -> u64 {
-        let number = text.parse();
-        number.unwrap_or_else(|_| panic!("{variable}={asked}: from..to, or how many"))
-    };
-    match asked.split_once("..") {
-        Some((from, to)) => number(from)..number(to),
-        None => 0..number(&asked),
+/// Returns the seeds to test: the first tenth of `all` by default, or those that `ORDEAL_SEEDS`
+/// selects (`all`, or a range such as `7..100`).
+pub(crate) fn seeds(all: std::ops::Range<u64>) -> std::ops::Range<u64> {
+    match std::env::var("ORDEAL_SEEDS").as_deref() {
+        Err(_) => all.start..all.start + (all.end - all.start) / 10,
+        Ok("all") => all,
+        Ok(range) => range
+            .split_once("..")
+            .and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?))
+            .unwrap_or_else(|| panic!("ORDEAL_SEEDS must be `all` or FROM..TO, got {range:?}")),
     }
 }

@@ -162,9 +162,9 @@ impl NodeTrace {
             } if kind == "append_response" => self.acknowledge(*term, *matched),
             Event::Vote { term, candidate } if self.is_introduced => {
                 if *candidate == record.node {
-                    self.campaigned = *term
+                    self.campaigned = *term;
                 } else {
-                    self.ballot = self.last_before(*term).map(|last| (*term, last))
+                    self.ballot = self.last_before(*term).map(|last| (*term, last));
                 }
             }
             Event::Vote { .. } | Event::Promise { .. } | Event::Snapshot { .. } => {}

@@ -87,9 +87,9 @@ impl Description {
             // The folder may be on a disk that is mounted so that nothing on it runs.
             let runs = |path: &Path| access(path, AccessFlags::X_OK).is_ok();
             if runs(&copy) == runs(program) {
-                *program = Path::new(DIR).join(name)
+                *program = Path::new(DIR).join(name);
             } else {
-                fs::remove_file(copy)?
+                fs::remove_file(copy)?;
             }
         }
         Ok(())

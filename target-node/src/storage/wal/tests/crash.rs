@@ -240,9 +240,9 @@ fn a_log_goes_on_through_life_after_life_however_each_of_them_ends() {
                 Err(error) => panic!("{name}: {error}"),
             }
             if rng.random() {
-                disk.crash()
+                disk.crash();
             } else {
-                disk.restart()
+                disk.restart();
             }
         }
     }
