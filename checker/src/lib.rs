@@ -51,12 +51,15 @@ extern crate self as ordeal_checker;
 
 pub mod anomaly;
 pub mod budget;
+mod compat;
+pub mod finding;
 pub mod format;
 pub mod history;
 mod indirect;
 pub mod judge;
 pub mod linearizability;
 pub mod model;
+pub mod render;
 pub mod sequential;
 pub mod transaction;
 pub mod verdict;

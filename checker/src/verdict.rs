@@ -55,9 +55,9 @@
 //! [`Prefix`]: crate::linearizability::Prefix
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
-use std::collections::BTreeMap;
 use std::fmt;
+
+pub use crate::compat::{Anomaly, Finding};
 
 /// The answer on one axis. Ordered: the worst of several is their `max`.
 ///
@@ -88,41 +88,6 @@ impl fmt::Display for Validity {
             Validity::Invalid => "invalid",
         })
     }
-}
-
-/// One concrete thing that is wrong, or that could not be decided.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Anomaly {
-    /// What kind: `nonlinearizable`, `lost_write`, `stale_read`, …
-    pub kind: String,
-    /// The object it concerns, where there are several.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub key: Option<String>,
-    /// A paragraph or a few lines that a stranger can follow, with times, processes and nodes.
-    pub message: String,
-    /// The witnesses, as positions in the history (`Event::index` of the invocations).
-    #[serde(default)]
-    pub events: Vec<u64>,
-    /// The same as lines of the file that was judged, counted from one.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub lines: Vec<u64>,
-}
-
-/// What one check found.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Finding {
-    /// The check that speaks: `linearizability`, `lost_writes`, …
-    pub check: String,
-    /// Its answer.
-    pub validity: Validity,
-    /// One line that stands alone.
-    pub summary: String,
-    /// Every anomaly, worst first.
-    #[serde(default)]
-    pub anomalies: Vec<Anomaly>,
-    /// Figures: operations checked, states visited, budget spent.
-    #[serde(default)]
-    pub statistics: BTreeMap<String, Value>,
 }
 
 /// `1 key`, `2 keys`.

@@ -1,0 +1,5 @@
+//! Released APIs, kept as thin layers over the current ones. Current code does not use this module.
+
+mod finding;
+
+pub use finding::{Anomaly, Finding};
