@@ -8,18 +8,18 @@
 //! ```
 //! use std::path::Path;
 //!
-//! use ordeal_checker::judge::{ModelName, Question, judge_file};
+//! use ordeal_checker::check::{ModelName, CheckOptions, check_file};
 //! use ordeal_checker::verdict::Validity;
 //!
 //! let file = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/histories/stale-read.edn");
-//! let answer = judge_file(Path::new(file), &Question::default())?;
+//! let answer = check_file(Path::new(file), &CheckOptions::default())?;
 //! assert_eq!(answer.model, ModelName::Register); // told from its operations
 //! assert_eq!(answer.finding.validity, Validity::Invalid);
 //! assert_eq!(answer.finding.anomalies[0].lines, [5, 3, 1]); // the read, and whom it contradicts
-//! # Ok::<(), ordeal_checker::judge::NotJudged>(())
+//! # Ok::<(), ordeal_checker::check::CheckError>(())
 //! ```
 //!
-//! [`Question`] has what may be said of a file: its format and model, what its objects held at
+//! [`CheckOptions`] has what may be said of a file: its format and model, what its objects held at
 //! first, how strictly it is judged, and what that may cost.
 //!
 //! *Before: [`format`](mod@crate::format) · [contents](crate) · next: while a run goes on,
@@ -30,9 +30,9 @@ mod clients;
 mod clock;
 mod dispute;
 mod feed;
-mod file;
+pub(crate) mod file;
 mod file_state;
-mod guess;
+pub(crate) mod guess;
 mod initial;
 mod keys;
 mod level;
@@ -44,19 +44,19 @@ mod question;
 mod reading;
 mod sinks;
 mod source;
-mod subject;
 mod transactions;
 mod values;
 mod verdict_text;
 
 use std::borrow::Cow;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use crate::budget::Budget;
+use crate::finding::{Details, Finding};
 use crate::format::{Format, FormatError, steps};
 use crate::history::{Event, EventKind, MalformedHistory};
 use crate::model::Set;
-use crate::verdict::{Finding, Validity};
+use crate::verdict::Validity;
 use clients::ClientStates;
 use clock::EventOrder;
 use file_state::FileState;
@@ -68,46 +68,15 @@ use sinks::sink_for;
 use source::SourceFile;
 use values::Values;
 
-pub use file::judge_file;
-pub use initial::{Initial, NoValue};
+pub use crate::compat::judge::*;
+pub use initial::{Initial, ParseInitialError};
 pub use level::Level;
 pub use model_name::ModelName;
-pub use question::{FileVerdict, NotJudged, Question, UnsupportedQuestion};
-pub use subject::Subject;
-
-/// What to judge by, without what [`Question`] has beyond it.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Options {
-    /// How the file is written; guessed if not given.
-    pub format: Option<Format>,
-    /// What the history is of; guessed if not given.
-    pub model: Option<Subject>,
-    /// How much the search may spend on each key.
-    pub budget: Budget,
-}
-
-/// What became of one file.
-#[derive(Clone, Debug)]
-pub struct Report {
-    /// Which file.
-    pub path: PathBuf,
-    /// How it was read.
-    pub format: Format,
-    /// What it was judged as.
-    pub model: Subject,
-    /// How many events it has.
-    pub events: usize,
-    /// The last line, where it is cut off and left out.
-    pub torn: Option<usize>,
-    /// The verdict.
-    pub finding: Finding,
-    /// The verdict with its evidence drawn for a terminal, where there is something to explain.
-    pub explanation: Option<String>,
-}
+pub use question::{CheckError, CheckOptions, FileResult, UnsupportedOptions};
 
 /// A file that could not be judged.
 #[derive(Debug, thiserror::Error)]
-pub enum JudgeError {
+pub enum FileError {
     /// It could not be opened or read.
     #[error("{path}: {source}")]
     Io {
@@ -161,7 +130,7 @@ pub enum JudgeError {
 
 /// An event that cannot be judged.
 #[derive(Debug, thiserror::Error)]
-pub enum Unjudgeable {
+pub enum EventError {
     /// It is no operation of that object.
     #[error(transparent)]
     Foreign(#[from] FormatError),
@@ -177,7 +146,8 @@ pub enum Unjudgeable {
 
 /// A judged history.
 #[derive(Clone, Debug)]
-pub struct Judged {
+#[non_exhaustive]
+pub struct CheckResult {
     /// How many events it has.
     pub events: usize,
     /// The verdict.
@@ -188,23 +158,7 @@ pub struct Judged {
 
 /// A history that is shown event by event, and judged when there are no more. Of each operation a
 /// few packed bytes are kept.
-///
-/// ```
-/// use ordeal_checker::budget::Budget;
-/// use ordeal_checker::format::{Format, events};
-/// use ordeal_checker::judge::{Judge, Subject};
-///
-/// let file = "{:process 0, :type :invoke, :f :add, :value 3}\n{:process 0, :type :ok, :f :add}";
-/// let mut judge = Judge::of(Subject::Set);
-/// for line in events(file.as_bytes(), Format::Edn) {
-///     let (line, event) = line?;
-///     judge.see(line, &event)?;
-/// }
-/// let judged = judge.finish(&Budget::default());
-/// assert_eq!(judged.finding.summary, "1 operation is linearizable");
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
-pub struct Judge {
+pub struct Checker {
     sink: Box<dyn EventSink>,
     model: ModelName,
     file: FileState,
@@ -220,12 +174,12 @@ trait EventSink: Send {
     /// Refuses first values that no such object begins with.
     fn begin_with(&mut self, initial: &Initial) -> Result<(), InputError>;
 
-    fn see(&mut self, file: &mut FileState, line: usize, event: &Event) -> Result<(), Unjudgeable>;
+    fn see(&mut self, file: &mut FileState, line: usize, event: &Event) -> Result<(), EventError>;
 
     /// Keys that have a first value, and no operation.
     fn unused_keys(&self, initial: &Initial) -> Vec<String>;
 
-    fn finish(self: Box<Self>, file: &mut FileState, budget: &Budget) -> Judged;
+    fn finish(self: Box<Self>, file: &mut FileState, budget: &Budget) -> CheckResult;
 }
 
 /// Why a history is neither right nor wrong.
@@ -233,40 +187,29 @@ const NOTHING: &str = "nothing to judge: no operation is known to have happened"
 const UNSEEN: &str = "nothing to judge: no read of the set returned more than nil, which does not \
                       say what is in it";
 
-impl Judge {
-    /// Of that object, or of one under each key.
-    pub fn of(subject: Subject) -> Self {
-        Judge::with_keys(subject, |key| Some(key.to_owned()))
-    }
-
-    /// The same, where a key is told in those words.
-    pub fn with_keys(subject: Subject, words: fn(&str) -> Option<String>) -> Self {
-        let judge = Judge::asked_in_words(subject.into(), &Question::default(), words);
-        judge.expect("every model has its strictest level, and first values of its own")
-    }
-
+impl Checker {
     /// Of that model, at the level and with the first values that the question has.
     ///
     /// # Errors
     /// If that model is not judged at that level, or does not begin with such values.
-    pub fn asked(model: ModelName, question: &Question) -> Result<Self, UnsupportedQuestion> {
-        Judge::asked_in_words(model, question, |key| Some(key.to_owned()))
+    pub fn new(model: ModelName, question: &CheckOptions) -> Result<Self, UnsupportedOptions> {
+        Checker::with_key_format(model, question, |key| Some(key.to_owned()))
     }
 
     /// The same, where a key is told in those words.
     ///
     /// # Errors
     /// If that model is not judged at that level, or does not begin with such values.
-    pub fn asked_in_words(
+    pub fn with_key_format(
         model: ModelName,
-        question: &Question,
+        question: &CheckOptions,
         words: fn(&str) -> Option<String>,
-    ) -> Result<Self, UnsupportedQuestion> {
+    ) -> Result<Self, UnsupportedOptions> {
         let mut sink = sink_for(model, question.level)?;
         let mut values = Values::default();
         let initial = question.initial.for_model(model, &mut values);
         let begun = sink.begin_with(&initial);
-        begun.map_err(|why| UnsupportedQuestion::FirstValue {
+        begun.map_err(|why| UnsupportedOptions::FirstValue {
             model,
             initial: question.initial.to_string(),
             why,
@@ -285,7 +228,7 @@ impl Judge {
             order: EventOrder::Times,
             names: Vec::new(),
         };
-        Ok(Judge {
+        Ok(Checker {
             sink,
             model,
             file,
@@ -297,11 +240,11 @@ impl Judge {
 
     /// Takes note of an event, which ends on that line of its file. Those of one process come in
     /// their order. `[a b]` is a key and its value, where the event has no key beside it; of a file
-    /// [`judge_file`] finds out.
+    /// [`check_file`] finds out.
     ///
     /// # Errors
     /// If it is no operation of that object, or its process cannot do that now.
-    pub fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
+    pub fn record(&mut self, line: usize, event: &Event) -> Result<(), EventError> {
         let event = &mut Cow::Borrowed(event);
         self.keys.lift(self.model, event);
         if self.model.has_steps() {
@@ -321,12 +264,12 @@ impl Judge {
     }
 
     /// The verdict on all that was seen, with so much spent on each key.
-    pub fn finish(mut self, budget: &Budget) -> Judged {
+    pub fn finish(mut self, budget: &Budget) -> CheckResult {
         let mut judged = self.sink.finish(&mut self.file, budget);
         if !self.has_result && judged.finding.validity != Validity::Invalid {
             judged.finding.validity = Validity::Unknown;
             let why = if self.has_happened { UNSEEN } else { NOTHING };
-            why.clone_into(&mut judged.finding.summary);
+            judged.finding.details = Details::opaque(why.to_owned());
         }
         verdict_text::restore_values(&mut judged, &self.file.values);
         verdict_text::name_clients(&mut judged, &self.file.names);
@@ -334,37 +277,8 @@ impl Judge {
     }
 }
 
-impl std::fmt::Debug for Judge {
+impl std::fmt::Debug for Checker {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Judge").finish_non_exhaustive()
-    }
-}
-
-/// Reads and judges one file: [`judge_file`] for a program that knows no more than this.
-///
-/// # Errors
-/// If it cannot be read, is not a history, or what it is cannot be told.
-pub fn check_file(path: &Path, options: &Options) -> Result<Report, JudgeError> {
-    let question = Question {
-        format: options.format,
-        model: options.model.map(ModelName::from),
-        budget: options.budget,
-        only_subjects: true,
-        ..Question::default()
-    };
-    match judge_file(path, &question) {
-        Ok(answer) => Ok(Report {
-            path: answer.path,
-            format: answer.format,
-            model: Subject::of(answer.model).expect("only those were asked for"),
-            events: answer.events,
-            torn: answer.torn,
-            finding: answer.finding,
-            explanation: answer.explanation,
-        }),
-        Err(NotJudged::File(error)) => Err(error),
-        Err(NotJudged::Unsupported { source, .. }) => {
-            unreachable!("nothing of that was asked: {source}")
-        }
+        f.debug_struct("Checker").finish_non_exhaustive()
     }
 }

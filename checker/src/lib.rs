@@ -51,6 +51,7 @@ extern crate self as ordeal_checker;
 
 pub mod anomaly;
 pub mod budget;
+pub mod check;
 mod compat;
 pub mod finding;
 pub mod format;

@@ -152,10 +152,10 @@ pub struct Contradiction {
     /// The operations that contradict each other, in order of invocation: no order explains them,
     /// whether, when and with whatever result the others took effect, but for those in `early`.
     /// Empty where the history is too long to be narrowed down.
-    pub minimal: Vec<Telling>,
+    pub minimal: Vec<OperationSummary>,
     /// Operations that would explain those at another time, but returned too early; grouped by what
     /// was asked. Whatever their results were, they do not help.
-    pub early: Vec<Early>,
+    pub early: Vec<EarlyOperations>,
     /// Whether every operation in `minimal` is needed: take away the result and the times of any
     /// one, say the stale read, and there is an order. False where that took too long to find out.
     pub is_minimal: bool,
@@ -167,23 +167,23 @@ pub struct Contradiction {
     /// The longest order of `minimal` that explains the results in it, step by step.
     pub steps: Vec<OrderStep>,
     /// The first operation that would explain the contradiction, had it been invoked earlier.
-    pub late: Option<Telling>,
+    pub late: Option<OperationSummary>,
     /// The end of that order, and what cannot follow; of all operations where `minimal` is empty.
     pub prefix: Prefix,
 }
 
 /// Operations that returned too early to explain a contradiction, all of which asked the same.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Early {
+pub struct EarlyOperations {
     /// In order of invocation.
-    pub operations: Vec<Telling>,
+    pub operations: Vec<OperationSummary>,
     /// An operation of the contradiction that was invoked after all of them had returned.
-    pub before: Telling,
+    pub before: OperationSummary,
 }
 
 /// An operation as it is told: who, what, when.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Telling {
+pub struct OperationSummary {
     /// Which.
     pub operation: OperationId,
     /// Who did it.
@@ -201,7 +201,7 @@ pub struct Telling {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrderStep {
     /// What was done.
-    pub telling: Telling,
+    pub telling: OperationSummary,
     /// False where it is none of the contradiction's, but was taken to have happened just then.
     pub is_needed: bool,
     /// What the object held from then on, where that changed.
@@ -210,6 +210,7 @@ pub struct OrderStep {
 
 /// The earlier name of [`OrderStep`].
 pub use OrderStep as Step;
+pub use {BlockedOperation as Stuck, EarlyOperations as Early, OperationSummary as Telling};
 
 /// As far as the operations could be explained.
 #[derive(Clone, Debug, PartialEq)]
@@ -219,9 +220,9 @@ pub struct Prefix {
     /// What the object holds after it, in words.
     pub state: String,
     /// The last operation that changed it, if any did.
-    pub writer: Option<Telling>,
+    pub writer: Option<OperationSummary>,
     /// Each operation that might have come next: first to return first.
-    pub stuck: Vec<Stuck>,
+    pub stuck: Vec<BlockedOperation>,
     /// How many operations that certainly happened are not in the order.
     pub left: usize,
     /// Everything that returned before then is in the order; `None` where nothing is left.
@@ -232,9 +233,9 @@ pub struct Prefix {
 
 /// An operation at which the longest consistent order ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stuck {
+pub struct BlockedOperation {
     /// Which.
-    pub telling: Telling,
+    pub telling: OperationSummary,
     /// True where it could follow, and it is the others that then cannot.
     pub can_follow: bool,
     /// What it would have come to there, in words that complete "there it would …", where the

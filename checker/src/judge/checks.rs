@@ -15,7 +15,7 @@ use super::file_state::FileState;
 use super::initial::Initial;
 use super::lines::InvocationLines;
 use super::reading::{ANOTHER_KEY, InputError, event_error};
-use super::{EventSink, Judged, Unjudgeable};
+use super::{CheckResult, EventError, EventSink};
 use crate::budget::Budget;
 use crate::history::{Event, EventKind, Process};
 use crate::verdict::Finding;
@@ -101,7 +101,7 @@ impl CheckSink {
 }
 
 impl EventSink for CheckSink {
-    fn see(&mut self, file: &mut FileState, line: usize, event: &Event) -> Result<(), Unjudgeable> {
+    fn see(&mut self, file: &mut FileState, line: usize, event: &Event) -> Result<(), EventError> {
         match event.kind {
             EventKind::Invoke => file.clients.invoke(line, event)?,
             _ => file.clients.complete(line, event)?,
@@ -130,7 +130,7 @@ impl EventSink for CheckSink {
         initial.unused_keys(self.checks.keys())
     }
 
-    fn finish(mut self: Box<Self>, file: &mut FileState, _: &Budget) -> Judged {
+    fn finish(mut self: Box<Self>, file: &mut FileState, _: &Budget) -> CheckResult {
         for (invocation, began) in std::mem::take(&mut self.open).into_values() {
             let unknown = Event {
                 kind: EventKind::Info,
@@ -151,9 +151,9 @@ impl EventSink for CheckSink {
             }
         }
         let finding = merged(findings).unwrap_or_else(|| (self.begin)().finding());
-        Judged {
+        CheckResult {
             events: file.source.events(),
-            finding,
+            finding: finding.into(),
             explanation: None,
         }
     }
@@ -172,7 +172,7 @@ fn unknown(f: &str, known: &str) -> InputError {
 mod tests {
     use super::*;
     use crate::format::{Format, events};
-    use crate::judge::{Judge, ModelName, Question};
+    use crate::judge::{CheckOptions, Checker, ModelName};
     use crate::verdict::Validity;
 
     /// One client does those, and then the last with a right value or with a wrong one.
@@ -182,10 +182,10 @@ mod tests {
             let file: String = all
                 .map(|op| format!("0 :invoke {op}\n0 :ok {op}\n"))
                 .collect();
-            let mut judge = Judge::asked(model, &Question::default()).unwrap();
+            let mut judge = Checker::new(model, &CheckOptions::default()).unwrap();
             for line in events(std::io::Cursor::new(file), Format::Console) {
                 let (line, event) = line.unwrap();
-                judge.see(line, &event).unwrap();
+                judge.record(line, &event).unwrap();
             }
             judge.finish(&Budget::default()).finding
         });

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Unjudgeable;
+use super::EventError;
 use crate::history::{Event, EventKind, MalformedHistory, Process, Processes, Time};
 
 /// Refuses what no client can do, and only notes what no clock should say.
@@ -65,7 +65,7 @@ impl LineOrder {
 
 impl ClientStates {
     /// Somebody asks for an operation.
-    pub(super) fn invoke(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
+    pub(super) fn invoke(&mut self, line: usize, event: &Event) -> Result<(), EventError> {
         let (process, at) = (event.process, event.time);
         let before = match self.processes.idle_since(process) {
             Some(since) => Some(since),
@@ -74,13 +74,13 @@ impl ClientStates {
         self.is_coarse |= before == Some(at);
         let at_least = before.map_or(at, |since| since.max(at));
         let state = self.processes.invoke(process, at_least, 0);
-        state.map_err(|source| Unjudgeable::Malformed { line, source })?;
+        state.map_err(|source| EventError::Malformed { line, source })?;
         self.follow((line, process, at), at_least, false);
         Ok(())
     }
 
     /// Somebody hears what became of its operation.
-    pub(super) fn complete(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
+    pub(super) fn complete(&mut self, line: usize, event: &Event) -> Result<(), EventError> {
         let (process, at, is_info) = (event.process, event.time, event.kind == EventKind::Info);
         let (state, at_least) = match self.processes.complete(process, at, is_info) {
             Err(MalformedHistory::Backwards(_, _, since)) => {
@@ -88,7 +88,7 @@ impl ClientStates {
             }
             state => (state, at),
         };
-        state.map_err(|source| Unjudgeable::Malformed { line, source })?;
+        state.map_err(|source| EventError::Malformed { line, source })?;
         if is_info {
             self.retired.insert(process, at_least);
         }

@@ -8,11 +8,12 @@
 //!                                They may be in another order than that in which things happened
 //! ```
 
-use super::Judged;
+use super::CheckResult;
+use crate::finding::Details;
 use crate::verdict::Validity;
 
 /// The verdict by `:index` where that by the times is the same.
-pub(super) fn agreed(by_index: Judged, by_times: Judged) -> Judged {
+pub(super) fn agreed(by_index: CheckResult, by_times: CheckResult) -> CheckResult {
     let [index, times] = [&by_index, &by_times].map(|judged| judged.finding.validity);
     if index == times {
         return by_index;
@@ -31,10 +32,10 @@ pub(super) fn agreed(by_index: Judged, by_times: Judged) -> Judged {
 /// The verdict in the order of the lines, where that order is not sure. What is wrong without any
 /// time is certain; what is right is believed where nothing speaks against the lines.
 pub(super) fn by_lines(
-    judged: Judged,
+    judged: CheckResult,
     is_in_order: bool,
-    without_time: impl FnOnce(&Judged) -> Option<Judged>,
-) -> Judged {
+    without_time: impl FnOnce(&CheckResult) -> Option<CheckResult>,
+) -> CheckResult {
     let validity = judged.finding.validity;
     match validity {
         Validity::Unknown => return judged,
@@ -54,11 +55,11 @@ pub(super) fn by_lines(
 }
 
 /// The same as what may be so: in one of the orders that the file says.
-fn undecided(mut judged: Judged, by: &str, why: &str) -> Judged {
+fn undecided(mut judged: CheckResult, by: &str, why: &str) -> CheckResult {
     judged.finding.validity = Validity::Unknown;
-    judged.finding.summary = format!("undecided: {why}");
+    judged.finding.details = Details::opaque(format!("undecided: {why}"));
     for anomaly in &mut judged.finding.anomalies {
-        anomaly.message.insert_str(0, by);
+        anomaly.details = Details::opaque(format!("{by}{}", anomaly.details));
     }
     if let Some(explanation) = &mut judged.explanation {
         let by = by.trim_end();

@@ -8,7 +8,7 @@
 //! ```
 
 use super::clock::{EventOrder, FileClock};
-use super::{Judge, Judged, Unjudgeable, verdict_text};
+use super::{CheckResult, Checker, EventError, verdict_text};
 use crate::budget::Budget;
 use crate::format::{FormatError, Stamp};
 use crate::history::{Event, EventKind, MalformedHistory, Time};
@@ -30,27 +30,27 @@ pub(super) struct StampedEvent {
 
 /// A file on its way through the judge.
 pub(super) struct EventFeed {
-    judge: Judge,
+    judge: Checker,
     /// There are answers alone, as in Elle's examples: whole transactions, of which nobody says
     /// when they began.
     has_no_invocations: bool,
     clock: FileClock,
     /// Events of one moment that their clients can only have seen after others of that moment, and
     /// what is wrong with each where those do not come.
-    early: Vec<(StampedEvent, Unjudgeable)>,
+    early: Vec<(StampedEvent, EventError)>,
 }
 
 /// True of what a client can have done, only later.
-fn is_early(error: &Unjudgeable) -> bool {
+fn is_early(error: &EventError) -> bool {
     use MalformedHistory::{NotOpen, StillOpen};
-    let Unjudgeable::Malformed { source, .. } = error else {
+    let EventError::Malformed { source, .. } = error else {
         return false;
     };
     matches!(source, StillOpen(..) | NotOpen(..))
 }
 
 impl EventFeed {
-    pub(super) fn new(judge: Judge, has_no_invocations: bool) -> Self {
+    pub(super) fn new(judge: Checker, has_no_invocations: bool) -> Self {
         EventFeed {
             judge,
             has_no_invocations,
@@ -59,7 +59,7 @@ impl EventFeed {
         }
     }
 
-    pub(super) fn see(&mut self, stamped: &StampedEvent) -> Result<(), Unjudgeable> {
+    pub(super) fn see(&mut self, stamped: &StampedEvent) -> Result<(), EventError> {
         // Events without a time come in the order of their indices; who finds too late that they do
         // not cannot put them in order any more.
         let Stamp { index, is_timed } = stamped.stamp;
@@ -94,8 +94,8 @@ impl EventFeed {
     }
 
     /// Shows an event to the judge, or else puts it there among those that have to wait.
-    fn judge_in_turn(&mut self, at: usize, stamped: &StampedEvent) -> Result<(), Unjudgeable> {
-        match self.judge.see(stamped.line, &stamped.event) {
+    fn judge_in_turn(&mut self, at: usize, stamped: &StampedEvent) -> Result<(), EventError> {
+        match self.judge.record(stamped.line, &stamped.event) {
             Err(refusal) if stamped.stamp.is_timed && is_early(&refusal) => {
                 self.early.insert(at, (stamped.clone(), refusal));
                 Ok(())
@@ -105,7 +105,7 @@ impl EventFeed {
     }
 
     /// A moment is over: nothing of it may have to wait any more.
-    fn end_moment(&mut self) -> Result<(), Unjudgeable> {
+    fn end_moment(&mut self) -> Result<(), EventError> {
         match std::mem::take(&mut self.early).into_iter().next() {
             Some((_, refusal)) => Err(refusal),
             None => Ok(()),
@@ -113,13 +113,13 @@ impl EventFeed {
     }
 
     /// A transaction that began whenever it did.
-    fn answer_alone(&mut self, stamped: &StampedEvent) -> Result<(), Unjudgeable> {
+    fn answer_alone(&mut self, stamped: &StampedEvent) -> Result<(), EventError> {
         let mut event = stamped.event.clone();
         event.time = Time(0);
         let kind = std::mem::replace(&mut event.kind, EventKind::Invoke);
-        self.judge.see(stamped.line, &event)?;
+        self.judge.record(stamped.line, &event)?;
         event.kind = kind;
-        self.judge.see(stamped.line, &event)
+        self.judge.record(stamped.line, &event)
     }
 
     /// The verdict, and what else has to be known.
@@ -127,7 +127,7 @@ impl EventFeed {
         mut self,
         budget: &Budget,
         names: &[String],
-    ) -> Result<(Judged, Vec<String>), Unjudgeable> {
+    ) -> Result<(CheckResult, Vec<String>), EventError> {
         self.end_moment()?;
         let file = &mut self.judge.file;
         let note = self.clock.note(file.clients.set_back());

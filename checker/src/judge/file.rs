@@ -9,8 +9,9 @@ use super::feed::{EventFeed, LOOK_AHEAD, StampedEvent};
 use super::guess::{alike, guess, no_guess};
 use super::keys::{KeyDetection, ObjectKeys, under_key};
 use super::model_name::{Method, ModelName, Payload};
-use super::question::{FileVerdict, NotJudged, Question};
-use super::{Judge, JudgeError, Subject, Unjudgeable};
+use super::question::{CheckError, CheckOptions, FileResult};
+use super::{Checker, EventError, FileError};
+use crate::finding::Details;
 use crate::format::{Format, FormatError, Reading};
 use crate::history::{Event, EventKind, Process, Time};
 use crate::indirect::SortIndirectly;
@@ -23,14 +24,26 @@ use crate::verdict::Validity;
 ///
 /// # Errors
 /// If it cannot be read, is not a history, what it is cannot be told, or that is not judged so.
-pub fn judge_file(path: &Path, question: &Question) -> Result<FileVerdict, NotJudged> {
-    let answer = judge_lines(path, question, open(path, question.format)?)?;
+pub fn check_file(path: &Path, question: &CheckOptions) -> Result<FileResult, CheckError> {
+    check_file_with(path, question, Some)
+}
+
+/// Maps the detected model to the model to check with, or to `None` to reject it.
+type ModelFilter = fn(ModelName) -> Option<ModelName>;
+
+/// Checks the file at `path` like [`check_file`], passing the detected model through `filter`.
+pub(crate) fn check_file_with(
+    path: &Path,
+    question: &CheckOptions,
+    filter: ModelFilter,
+) -> Result<FileResult, CheckError> {
+    let answer = judge_lines(path, question, filter, open(path, question.format)?)?;
     match answer.torn {
         // A pipe can be read only once.
         Some(line) if answer.format == Format::Console && path.is_file() => {
             let mut lines = open(path, question.format)?;
             lines.take_unended();
-            let whole = judge_lines(path, question, lines);
+            let whole = judge_lines(path, question, filter, lines);
             Ok(doubted(answer, line, whole.ok().as_ref()))
         }
         _ => Ok(answer),
@@ -38,30 +51,32 @@ pub fn judge_file(path: &Path, question: &Question) -> Result<FileVerdict, NotJu
 }
 
 /// The answer without that last line, where one with all of it is known, too.
-fn doubted(mut answer: FileVerdict, line: usize, whole: Option<&FileVerdict>) -> FileVerdict {
-    let is_violation = |answer: &FileVerdict| answer.finding.validity == Validity::Invalid;
+fn doubted(mut answer: FileResult, line: usize, whole: Option<&FileResult>) -> FileResult {
+    let is_violation = |answer: &FileResult| answer.finding.validity == Validity::Invalid;
     if whole.is_some_and(is_violation) && !is_violation(&answer) {
         answer.finding.validity = Validity::Unknown;
-        answer.finding.summary = format!(
+        answer.finding.details = Details::opaque(format!(
             "line {line}, the last, decides: as it stands it is a violation, but it may be cut \
              off; if it is whole, end it with a newline"
-        );
+        ));
     }
     answer
 }
 
 fn judge_lines(
     path: &Path,
-    question: &Question,
+    question: &CheckOptions,
+    filter: ModelFilter,
     mut lines: Reading,
-) -> Result<FileVerdict, NotJudged> {
-    let unread = |source| JudgeError::Format {
+) -> Result<FileResult, CheckError> {
+    let unread = |source| FileError::Format {
         path: path.to_owned(),
         source,
     };
     let mut ahead = LookAhead::default();
     ahead.read(&mut lines, LOOK_AHEAD).map_err(unread)?;
     let model = ahead.model(question, &mut lines).map_err(unread)?;
+    let model = model.and_then(filter);
     if ahead.events.is_empty() {
         return Err(nothing(path, lines).into());
     }
@@ -74,19 +89,19 @@ fn judge_lines(
     if model == ModelName::TotalQueue {
         ahead.arrange_by_time(&mut lines).map_err(unread)?;
     }
-    let judge = Judge::asked(model, question).map_err(|source| NotJudged::Unsupported {
+    let judge = Checker::new(model, question).map_err(|source| CheckError::Unsupported {
         path: path.to_owned(),
         source,
     })?;
     let has_no_invocations =
         model.has_steps() && ahead.all().all(|event| event.kind != EventKind::Invoke);
     let keys = ObjectKeys::new(has_keys);
-    let mut feed = EventFeed::new(Judge { keys, ..judge }, has_no_invocations);
+    let mut feed = EventFeed::new(Checker { keys, ..judge }, has_no_invocations);
     let hint = question.model.is_none().then_some(model);
     let doubt = hint.and_then(|model| ahead.doubt(model));
     let unjudged = |error| match error {
-        Unjudgeable::Foreign(source) => unread(hinted(source, hint)),
-        Unjudgeable::Malformed { line, source } => JudgeError::Malformed {
+        EventError::Foreign(source) => unread(hinted(source, hint)),
+        EventError::Malformed { line, source } => FileError::Malformed {
             path: path.to_owned(),
             line,
             source,
@@ -105,9 +120,9 @@ fn judge_lines(
     }
     if is_moot {
         judged.finding.validity = Validity::Unknown;
-        UNREAD.clone_into(&mut judged.finding.summary);
+        judged.finding.details = Details::opaque(UNREAD.to_owned());
     }
-    Ok(FileVerdict {
+    Ok(FileResult {
         path: path.to_owned(),
         format: lines.format(),
         model,
@@ -119,22 +134,22 @@ fn judge_lines(
     })
 }
 
-fn open(path: &Path, format: Option<Format>) -> Result<Reading, JudgeError> {
-    let io = |source| JudgeError::Io {
+fn open(path: &Path, format: Option<Format>) -> Result<Reading, FileError> {
+    let io = |source| FileError::Io {
         path: path.to_owned(),
         source,
     };
     let input = BufReader::with_capacity(1 << 16, File::open(path).map_err(io)?);
     let reading = Reading::open(input, format).map_err(io)?;
-    reading.ok_or_else(|| JudgeError::UnknownFormat(path.to_owned()))
+    reading.ok_or_else(|| FileError::UnknownFormat(path.to_owned()))
 }
 
 /// Why a file without events has none.
-fn nothing(path: &Path, lines: Reading) -> JudgeError {
+fn nothing(path: &Path, lines: Reading) -> FileError {
     let (path, format) = (path.to_owned(), lines.format());
     match lines.into_torn() {
-        Some(source) => JudgeError::Format { path, source },
-        None => JudgeError::Empty(path, format),
+        Some(source) => FileError::Format { path, source },
+        None => FileError::Empty(path, format),
     }
 }
 
@@ -200,19 +215,14 @@ impl LookAhead {
     /// The model that was asked for, or else guessed, if the question admits it.
     fn model(
         &mut self,
-        question: &Question,
+        question: &CheckOptions,
         lines: &mut Reading,
     ) -> Result<Option<ModelName>, FormatError> {
-        let model = match question.model {
-            Some(model) => Some(model),
+        match question.model {
+            Some(model) => Ok(Some(model)),
             // What is read in the end may tell, as of a set or a counter.
-            None => self.read_until(lines, |ahead| guess(ahead.all()))?,
-        };
-        Ok(if question.only_subjects {
-            model.and_then(Subject::of).map(ModelName::from)
-        } else {
-            model
-        })
+            None => self.read_until(lines, |ahead| guess(ahead.all())),
+        }
     }
 
     /// Reads on, twice as far each time, until these events tell that, or no more are looked at.
@@ -239,9 +249,9 @@ impl LookAhead {
         self.is_all && self.all().any(is_add) && self.all().all(|one| is_add(one) || is_unread(one))
     }
 
-    fn unknown_model(&self, path: &Path) -> JudgeError {
+    fn unknown_model(&self, path: &Path) -> FileError {
         let names: BTreeSet<&str> = self.all().map(|event| event.f.as_str()).collect();
-        JudgeError::UnknownModel {
+        FileError::UnknownModel {
             path: path.to_owned(),
             why: no_guess(&names),
             operations: Vec::from_iter(names).join(", "),

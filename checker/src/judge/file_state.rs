@@ -6,6 +6,7 @@ use super::initial::Initial;
 use super::level::Level;
 use super::source::SourceFile;
 use super::values::Values;
+use crate::finding::Names;
 
 /// What the sinks of all models have in common: the judge keeps it, and lends it to its sink.
 pub(super) struct FileState {
@@ -20,4 +21,15 @@ pub(super) struct FileState {
     pub(super) order: EventOrder,
     /// The names of the clients that have one, in the order of their numbers; known then, too.
     pub(super) names: Vec<String>,
+}
+
+impl FileState {
+    /// Returns the table that maps interned values and named clients back to their original form.
+    #[allow(dead_code)]
+    pub(super) fn names(&self) -> Names<'_> {
+        Names {
+            values: self.values.interned(),
+            clients: &self.names,
+        }
+    }
 }

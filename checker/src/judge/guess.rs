@@ -45,7 +45,7 @@ pub(super) fn alike(model: ModelName) -> &'static [ModelName] {
 }
 
 /// What these events are of, if it can be told from the names of their operations.
-pub(super) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<ModelName> {
+pub(crate) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<ModelName> {
     let mut names = FxHashSet::default();
     let (mut reads, mut keys) = (Vec::new(), KeyDetection::default());
     let (mut steps, mut acquired, mut has_versions) = (BTreeSet::new(), Vec::new(), false);

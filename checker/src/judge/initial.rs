@@ -21,13 +21,13 @@ use crate::transaction::{Elements, InitialContents, Kind};
 /// is a map itself, that of an object without a key stands under `""`.
 ///
 /// ```
-/// use ordeal_checker::judge::Initial;
+/// use ordeal_checker::check::Initial;
 ///
 /// let all: Initial = "0".parse()?;
 /// let some: Initial = "{x 0, y nil}".parse()?; // or {"x": 0, "y": null}
 /// assert_ne!(all, some);
 /// assert!("{x".parse::<Initial>().is_err());
-/// # Ok::<(), ordeal_checker::judge::NoValue>(())
+/// # Ok::<(), ordeal_checker::check::ParseInitialError>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Initial {
@@ -43,19 +43,19 @@ pub struct Initial {
     "{text:?} is not a first value: write a value (0, nil, \"text\", [1 2]), or a map from keys to \
      values ({{x 0, y 1}}): {why}"
 )]
-pub struct NoValue {
+pub struct ParseInitialError {
     text: String,
     why: String,
 }
 
 impl FromStr for Initial {
-    type Err = NoValue;
+    type Err = ParseInitialError;
 
     /// Reads JSON or EDN.
-    fn from_str(text: &str) -> Result<Self, NoValue> {
+    fn from_str(text: &str) -> Result<Self, ParseInitialError> {
         let value = match serde_json::from_str(text) {
             Ok(value) => value,
-            Err(_) => edn::parse_all(text).map_err(|why| NoValue {
+            Err(_) => edn::parse_all(text).map_err(|why| ParseInitialError {
                 text: text.to_owned(),
                 why,
             })?,

@@ -38,8 +38,6 @@ pub(super) enum InitialMap {
 macro_rules! models {
     ($(#[doc = $about:literal] $id:ident $name:literal $method:ident $value:ident $map:ident)*) => {
         /// A model by its name: what a file can be judged as.
-        ///
-        /// A [`Subject`](super::Subject) is one of these, too: `Subject::Set.into()`.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[non_exhaustive]
         pub enum ModelName {

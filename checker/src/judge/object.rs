@@ -16,7 +16,7 @@ use super::initial::Initial;
 use super::models::FileModel;
 use super::reading::{ANOTHER_KEY, InputError, event_error, key_of};
 use super::source::SourcePosition;
-use super::{EventSink, Judged, Unjudgeable};
+use super::{CheckResult, EventError, EventSink};
 use crate::budget::Budget;
 use crate::history::{Event, EventKind, Process};
 use crate::indirect::IndirectMap;
@@ -52,7 +52,7 @@ pub(super) struct ObjectSink<M: Model> {
 }
 
 impl<M: FileModel> EventSink for ObjectSink<M> {
-    fn see(&mut self, file: &mut FileState, line: usize, event: &Event) -> Result<(), Unjudgeable> {
+    fn see(&mut self, file: &mut FileState, line: usize, event: &Event) -> Result<(), EventError> {
         let process = event.process;
         let refused = |what: InputError| event_error(line, event, &what);
         if event.kind == EventKind::Invoke {
@@ -111,7 +111,7 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
     }
 
     /// What is open still stays so.
-    fn finish(mut self: Box<Self>, file: &mut FileState, budget: &Budget) -> Judged {
+    fn finish(mut self: Box<Self>, file: &mut FileState, budget: &Budget) -> CheckResult {
         for (_, pending) in self.open.take_all() {
             self.pack(pending, None);
         }

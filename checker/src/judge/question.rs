@@ -2,27 +2,27 @@
 
 use std::path::PathBuf;
 
-use super::JudgeError;
+use super::FileError;
 use super::initial::Initial;
 use super::level::{Level, levels_of};
 use super::model_name::ModelName;
 use crate::budget::Budget;
+use crate::finding::Finding;
 use crate::format::Format;
-use crate::verdict::Finding;
 
 /// What is asked of a history. All that is left out is told from the history, or is the strictest.
 ///
 /// ```
-/// use ordeal_checker::judge::{Level, ModelName, Question};
+/// use ordeal_checker::check::{Level, ModelName, CheckOptions};
 ///
-/// let mut question = Question::default();
+/// let mut question = CheckOptions::default();
 /// question.model = Some(ModelName::Register);
 /// question.initial = "0".parse()?; // as Jepsen's (cas-register 0)
-/// # Ok::<(), ordeal_checker::judge::NoValue>(())
+/// # Ok::<(), ordeal_checker::check::ParseInitialError>(())
 /// ```
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
-pub struct Question {
+pub struct CheckOptions {
     /// How the file is written.
     pub format: Option<Format>,
     /// What the history is of.
@@ -33,14 +33,12 @@ pub struct Question {
     pub initial: Initial,
     /// How much the search may spend on each key.
     pub budget: Budget,
-    /// Models are guessed only where the first interface has them.
-    pub(super) only_subjects: bool,
 }
 
 /// What became of one file.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct FileVerdict {
+pub struct FileResult {
     /// Which file.
     pub path: PathBuf,
     /// How it was read.
@@ -62,24 +60,24 @@ pub struct FileVerdict {
 /// Why there is no answer.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-pub enum NotJudged {
+pub enum CheckError {
     /// The file is none that can be judged.
     #[error(transparent)]
-    File(#[from] JudgeError),
+    File(#[from] FileError),
     /// It can be judged, but not at that level, or not with that first value.
     #[error("{path}: {source}")]
     Unsupported {
         /// Which file.
         path: PathBuf,
         /// What was asked.
-        source: UnsupportedQuestion,
+        source: UnsupportedOptions,
     },
 }
 
 /// What a model is not asked.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum UnsupportedQuestion {
+pub enum UnsupportedOptions {
     /// It is not judged at that level.
     #[error("{model} is not judged at the level {level}: {fits}", fits = levels_of(*model))]
     Level {

@@ -5,7 +5,7 @@ use super::checks::{Bank, CheckSink, LongFork, TotalQueue, UniqueIds};
 use super::level::Level;
 use super::model_name::ModelName;
 use super::object::ObjectSink;
-use super::question::UnsupportedQuestion;
+use super::question::UnsupportedOptions;
 use super::transactions::Transactions;
 use crate::model::{
     AppendString, BinarySemaphore, CasRegister, Counter, FencedLock, FifoQueue, Mutex,
@@ -17,9 +17,9 @@ use crate::transaction::{self, Kind};
 pub(super) fn sink_for(
     model: ModelName,
     level: Option<Level>,
-) -> Result<Box<dyn EventSink>, UnsupportedQuestion> {
+) -> Result<Box<dyn EventSink>, UnsupportedOptions> {
     if let Some(level) = level.filter(|level| !level.fits(model)) {
-        return Err(UnsupportedQuestion::Level { model, level });
+        return Err(UnsupportedOptions::Level { model, level });
     }
     let isolation = match level {
         Some(Level::Isolation(isolation)) => isolation,

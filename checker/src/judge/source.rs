@@ -59,6 +59,11 @@ impl SourceFile {
         }
     }
 
+    /// Returns true if every event is on its own line, so that a line number identifies it.
+    pub(super) fn has_lines(&self) -> bool {
+        self.has_lines
+    }
+
     fn has_clock(&self) -> bool {
         self.has_times && !self.is_still
     }
@@ -69,7 +74,7 @@ impl SourceFile {
 
     /// `line 3` for each witness of an anomaly; indices where lines are shared.
     fn places(&self, anomaly: &Anomaly) -> Vec<String> {
-        let (noun, numbers) = if self.has_lines {
+        let (noun, numbers) = if self.has_lines() {
             ("line", &anomaly.lines)
         } else {
             ("index", &anomaly.events)

@@ -7,7 +7,7 @@ use super::file_state::FileState;
 use super::initial::Initial;
 use super::lines::InvocationLines;
 use super::reading::{InputError, event_error};
-use super::{EventSink, Judged, Unjudgeable, dispute};
+use super::{CheckResult, EventError, EventSink, dispute};
 use crate::budget::Budget;
 use crate::format::{FormatError, UNNAMED};
 use crate::history::{Event, EventKind, Process, Time};
@@ -54,7 +54,7 @@ impl Transactions {
     }
 
     /// The verdict, and whether it is wrong whatever the order between clients was.
-    fn judged(&self, file: &FileState, budget: &Budget) -> (Judged, bool) {
+    fn judged(&self, file: &FileState, budget: &Budget) -> (CheckResult, bool) {
         let isolation = transaction::isolation_of(&self.log, budget);
         let is_certain = isolation.validity(Level::StrongSessionSerializable) == Validity::Invalid;
         let mut finding = isolation.finding(self.level);
@@ -62,23 +62,28 @@ impl Transactions {
         for anomaly in self.lines.locate(&mut finding.anomalies, rank) {
             anomaly.message += &file.source.introduce(anomaly);
         }
-        let judged = Judged {
+        let judged = CheckResult {
             events: file.source.events(),
-            finding,
+            finding: finding.into(),
             explanation: None,
         };
         (judged, is_certain)
     }
 
     /// The same by the places of events in the file; by their times first, if that is true.
-    fn numbered(&mut self, file: &FileState, has_times: bool, budget: &Budget) -> (Judged, bool) {
+    fn numbered(
+        &mut self,
+        file: &FileState,
+        has_times: bool,
+        budget: &Budget,
+    ) -> (CheckResult, bool) {
         self.log.order_by_places(has_times);
         self.judged(file, budget)
     }
 }
 
 impl EventSink for Transactions {
-    fn see(&mut self, file: &mut FileState, line: usize, event: &Event) -> Result<(), Unjudgeable> {
+    fn see(&mut self, file: &mut FileState, line: usize, event: &Event) -> Result<(), EventError> {
         let (process, time) = (event.process, event.time);
         self.is_strict &= time > self.latest || file.source.events() == 0;
         self.latest = time;
@@ -123,7 +128,7 @@ impl EventSink for Transactions {
         initial.unused_keys(names.iter())
     }
 
-    fn finish(mut self: Box<Self>, file: &mut FileState, budget: &Budget) -> Judged {
+    fn finish(mut self: Box<Self>, file: &mut FileState, budget: &Budget) -> CheckResult {
         for (rank, since, steps) in std::mem::take(&mut self.open).into_values() {
             self.log.complete(rank, since, OutcomeKind::Info, &steps);
         }

@@ -161,6 +161,11 @@ impl Values {
         }
     }
 
+    /// Returns the interned values, in the order of their integers.
+    pub(super) fn interned(&self) -> &[Value] {
+        &self.all
+    }
+
     /// What that number stands for.
     fn of(&self, number: i64) -> Option<Value> {
         let at = usize::try_from(number.checked_sub(FIRST)?).ok()?;

@@ -1,42 +1,35 @@
 //! What is told of a file, in the file's own terms: clients by their names, and values as it has
 //! them.
 
-use super::Judged;
+use super::CheckResult;
 use super::values::Values;
+use crate::finding::Details;
 use crate::history::Process;
 
 /// What stands before the number of a client that is told as part of an operation or a state.
 const BEFORE: [&str; 2] = ["by ", "client "];
 
-/// Every text of a verdict.
-fn texts(judged: &mut Judged) -> impl Iterator<Item = &mut String> {
-    let Judged {
-        finding,
-        explanation,
-        ..
-    } = judged;
-    let messages = finding.anomalies.iter_mut().map(|one| &mut one.message);
-    messages.chain(explanation)
+/// Edits every text of a result that has no typed fields yet.
+fn edit(judged: &mut CheckResult, edit: impl Fn(String) -> String) {
+    let anomalies = judged.finding.anomalies.iter_mut();
+    let all = anomalies.map(|one| &mut one.details);
+    for details in all.chain([&mut judged.finding.details]) {
+        if details.fields().is_null() {
+            *details = Details::opaque(edit(details.to_string()));
+        }
+    }
+    judged.explanation = judged.explanation.take().map(edit);
 }
 
-/// Values that are no integers as the file has them.
-pub(super) fn restore_values(judged: &mut Judged, values: &Values) {
-    let summary = std::mem::take(&mut judged.finding.summary);
-    judged.finding.summary = values.restored_text(summary);
-    for text in texts(judged) {
-        *text = values.restored_text(std::mem::take(text));
-    }
+pub(super) fn restore_values(judged: &mut CheckResult, values: &Values) {
+    edit(judged, |text| values.restored_text(text));
 }
 
-/// Clients that have names by those.
-pub(super) fn name_clients(judged: &mut Judged, names: &[String]) {
-    if names.is_empty() {
-        return;
-    }
-    for text in texts(judged) {
-        let lines = text.split_inclusive('\n').map(|line| named(line, names));
-        *text = lines.collect();
-    }
+pub(super) fn name_clients(judged: &mut CheckResult, names: &[String]) {
+    edit(judged, |text| {
+        let lines = text.split_inclusive('\n');
+        lines.map(|line| named(line, names)).collect()
+    });
 }
 
 /// A line with the names of clients.

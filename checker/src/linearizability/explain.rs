@@ -31,7 +31,7 @@ use self::longest_order::LongestOrder;
 use self::projection::project;
 use super::object::{Modelled, Object};
 use super::problem::Problem;
-use super::{Contradiction, Early, Prefix, Stuck, Telling};
+use super::{BlockedOperation, Contradiction, EarlyOperations, OperationSummary, Prefix};
 use crate::history::Time;
 use crate::indirect::SortIndirectly;
 
@@ -127,9 +127,9 @@ impl Contradiction {
     }
 }
 
-fn tell_early(object: &dyn Object, early: &early::EarlyGroup) -> Early {
+fn tell_early(object: &dyn Object, early: &early::EarlyGroup) -> EarlyOperations {
     let operations = early.operations.iter().map(|index| object.tell(*index));
-    let mut operations: Vec<Telling> = operations.collect();
+    let mut operations: Vec<OperationSummary> = operations.collect();
     let is_one = operations.iter().all(|op| op.what == operations[0].what);
     if !is_one {
         let asked = object.describe_op(early.operations[0]);
@@ -137,7 +137,7 @@ fn tell_early(object: &dyn Object, early: &early::EarlyGroup) -> Early {
             telling.what.clone_from(&asked);
         }
     }
-    Early {
+    EarlyOperations {
         operations,
         before: object.tell(early.before),
     }
@@ -161,7 +161,7 @@ pub(super) fn prefix(problem: &Problem<'_>, order: &[u32]) -> Prefix {
     let next: Vec<u32> = next.collect();
     let replay = object.replay(order, &next);
     let stuck = next.iter().zip(replay.can_follow);
-    let stuck = stuck.map(|(index, can_follow)| Stuck {
+    let stuck = stuck.map(|(index, can_follow)| BlockedOperation {
         telling: object.tell(*index),
         can_follow,
         instead: None,

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::json;
 
 use super::explain::{ExplanationText, by_time, wrapped};
-use super::{Contradiction, Decision, KeyVerdict, Linearizability, Prefix, Telling};
+use super::{Contradiction, Decision, KeyVerdict, Linearizability, OperationSummary, Prefix};
 use crate::history::Time;
 use crate::indirect::SortIndirectly;
 use crate::verdict::{Anomaly, Finding, Validity, counted};
 
 /// Where or when an operation was, in words: `lines 3 to 9`.
-pub(crate) type DescribeInterval<'p> = dyn Fn(&Telling) -> String + 'p;
+pub(crate) type DescribeInterval<'p> = dyn Fn(&OperationSummary) -> String + 'p;
 
 /// Where or when something returned, in words: `line 9`.
 pub(crate) type DescribeTime<'m> = dyn Fn(Time) -> String + 'm;
@@ -50,6 +50,11 @@ impl KeyReport {
 }
 
 impl Linearizability {
+    /// Converts the result to a finding, with one anomaly for each invalid or undecided key.
+    pub fn to_finding(&self) -> crate::finding::Finding {
+        self.finding().into()
+    }
+
     /// The verdict in the form that every check gives.
     pub fn finding(&self) -> Finding {
         self.finding_by(&by_time)
@@ -62,13 +67,13 @@ impl Linearizability {
 
     /// [`Linearizability::explain`], where `interval` says when or where an operation was: `lines 3
     /// to 9`.
-    pub fn explain_by(&self, interval: &dyn Fn(&Telling) -> String) -> Option<String> {
+    pub fn explain_by(&self, interval: &dyn Fn(&OperationSummary) -> String) -> Option<String> {
         explanation(&self.report(interval))
     }
 
     /// [`Linearizability::finding`], where `interval` says when or where an operation was: `lines 3
     /// to 9`.
-    pub fn finding_by(&self, interval: &dyn Fn(&Telling) -> String) -> Finding {
+    pub fn finding_by(&self, interval: &dyn Fn(&OperationSummary) -> String) -> Finding {
         finding(self.report(interval))
     }
 
@@ -272,7 +277,7 @@ fn undecided_at(object: &str, prefix: &Prefix, moment: &DescribeTime<'_>) -> Str
 }
 
 /// What is stuck, the end of the order, and what contradicts each other; each operation once.
-fn witnesses(prefix: &Prefix, minimal: &[Telling]) -> Vec<u64> {
+fn witnesses(prefix: &Prefix, minimal: &[OperationSummary]) -> Vec<u64> {
     let stuck = prefix.stuck.iter().map(|stuck| stuck.telling.operation);
     let minimal = minimal.iter().map(|telling| telling.operation);
     let all = stuck.chain(prefix.order.last().copied()).chain(minimal);

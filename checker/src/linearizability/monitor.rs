@@ -35,6 +35,7 @@ use super::portfolio;
 use super::problem::{Answer, Problem, counts};
 use super::{Contradiction, Decision, Linearizability, check, check_key, cut};
 use crate::budget::Budget;
+use crate::finding::Anomaly;
 use crate::history::{
     History, HistoryBuilder, MalformedHistory, Operation, Outcome, Process, Time,
 };
@@ -232,6 +233,14 @@ impl<M: Model> Monitor<M> {
     /// far.
     pub fn violation(&self) -> Option<&Linearizability> {
         self.violation.as_ref()
+    }
+
+    /// Returns the first violation as an anomaly, or `None` if there has been none.
+    ///
+    /// A monitor does not see event indices, so [`Anomaly::events`] holds operation ids: the first
+    /// call of [`Monitor::invoke`] is operation 0, the second is operation 1, and so on.
+    pub fn anomaly(&self) -> Option<Anomaly> {
+        self.violation.as_ref()?.to_finding().anomalies.pop()
     }
 
     /// The history, and the verdict that [`check`] gives of it.

@@ -14,7 +14,7 @@ mod states;
 
 use std::ops::Range;
 
-use super::Telling;
+use super::OperationSummary;
 use crate::history::{OperationId, Process, Recall, Time};
 use crate::model::{CounterStep, Mark, QueueStep, RegisterStep, SetStep};
 
@@ -80,7 +80,7 @@ pub(crate) trait Object: Sync {
     fn replay(&self, order: &[u32], next: &[u32]) -> Replay;
 
     /// Who, what, when.
-    fn tell(&self, index: u32) -> Telling;
+    fn tell(&self, index: u32) -> OperationSummary;
 
     /// What was asked, and what came back if `has_result`, in words.
     fn describe(&self, index: u32, has_result: bool) -> String;

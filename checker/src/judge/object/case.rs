@@ -10,13 +10,13 @@ use super::packed::{OrderBy, PackedOperations, delay};
 use super::record::{ObjectRecord, Ops, setup};
 use crate::budget::Budget;
 use crate::history::Operation;
-use crate::judge::Judged;
+use crate::judge::CheckResult;
 use crate::judge::initial::Initial;
 use crate::judge::models::FileModel;
 use crate::judge::source::locate;
 use crate::linearizability::{
-    Contradiction, Decision, KeyHistory, KeyReport, KeyVerdict, Telling, check_each, explanation,
-    finding, order_of,
+    Contradiction, Decision, KeyHistory, KeyReport, KeyVerdict, OperationSummary, check_each,
+    explanation, finding, order_of,
 };
 use crate::model::describe_op;
 use crate::verdict::{Anomaly, Finding, Validity};
@@ -65,7 +65,7 @@ impl<M: FileModel> KeyCase<'_, M> {
         let before = self.setup_len();
         let spans = OnceCell::new();
         let spans = || spans.get_or_init(|| self.packed.spans(self.by, before));
-        let span = |telling: &Telling| {
+        let span = |telling: &OperationSummary| {
             let mut span = spans()[telling.operation.0];
             // What came back too late to matter is not told.
             span.end = telling.returned.and(span.end);
@@ -136,7 +136,7 @@ pub(super) fn judge<M: FileModel>(
     flaws: Vec<Anomaly>,
     (by, loose): (OrderBy, Option<OrderBy>),
     budget: &Budget,
-) -> (Judged, Option<String>) {
+) -> (CheckResult, Option<String>) {
     let keys = &object.keys;
     let case = |at: usize| KeyCase {
         object,
@@ -188,9 +188,9 @@ pub(super) fn judge<M: FileModel>(
         });
         add_flaws(&mut finding, flaws);
     }
-    let judged = Judged {
+    let judged = CheckResult {
         events: object.file.source.events(),
-        finding,
+        finding: finding.into(),
         explanation,
     };
     (judged, explained)

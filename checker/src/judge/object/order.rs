@@ -8,7 +8,7 @@ use crate::budget::Budget;
 use crate::judge::clock::EventOrder;
 use crate::judge::level::Level;
 use crate::judge::models::FileModel;
-use crate::judge::{Judged, dispute};
+use crate::judge::{CheckResult, dispute};
 use crate::verdict::{Anomaly, Validity};
 
 impl<M: FileModel> ObjectRecord<'_, M> {
@@ -24,7 +24,7 @@ impl<M: FileModel> ObjectRecord<'_, M> {
     }
 
     /// The verdict on all keys at the level that was asked for; `flaws` are what no object answers.
-    pub(super) fn judged(&self, flaws: Vec<Anomaly>, budget: &Budget) -> Judged {
+    pub(super) fn judged(&self, flaws: Vec<Anomaly>, budget: &Budget) -> CheckResult {
         let is_right = flaws.is_empty();
         let (judged, firsts) = judge(self, flaws, self.order(), budget);
         if !is_right {

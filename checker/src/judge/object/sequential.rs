@@ -15,7 +15,7 @@ use super::record::{KeyOperations, ObjectRecord, setup};
 use crate::budget::Budget;
 use crate::history::{Operation, OperationId, Process};
 use crate::indirect::SortIndirectly;
-use crate::judge::Judged;
+use crate::judge::CheckResult;
 use crate::judge::initial::Initial;
 use crate::judge::models::FileModel;
 use crate::judge::source::SourceSpan;
@@ -39,11 +39,12 @@ struct OnKey<M: Model> {
 /// would make that right.
 pub(super) fn relaxed<M: FileModel>(
     object: &ObjectRecord<'_, M>,
-    mut judged: Judged,
+    mut judged: CheckResult,
     firsts: Option<&str>,
     budget: &Budget,
-) -> Judged {
-    let finding = &mut judged.finding;
+) -> CheckResult {
+    let mut old = Finding::from(judged.finding);
+    let finding = &mut old;
     finding.check = "sequential consistency".to_owned();
     let count = finding.statistics["operations"].clone();
     finding
@@ -54,6 +55,7 @@ pub(super) fn relaxed<M: FileModel>(
         .insert("level".into(), json!("sequential"));
     if finding.validity == Validity::Valid {
         finding.summary += ", and so sequentially consistent";
+        judged.finding = old.into();
         return judged;
     }
     judged.explanation = None;
@@ -83,6 +85,7 @@ pub(super) fn relaxed<M: FileModel>(
             finding.summary += &firsts.or_else(|| first_value(object)).unwrap_or_default();
         }
     }
+    judged.finding = old.into();
     judged
 }
 

@@ -6,7 +6,7 @@ use super::timeline::{TimelineRow, timeline};
 use super::width::wrapped;
 use crate::history::{OperationId, Time};
 use crate::indirect::SortIndirectly;
-use crate::linearizability::{Contradiction, Early, Telling};
+use crate::linearizability::{Contradiction, EarlyOperations, OperationSummary};
 
 /// How many operations are drawn, and how many steps are told.
 pub(super) const DRAWN_MAX: usize = 30;
@@ -15,12 +15,12 @@ const ALIKE_MIN: usize = 4;
 
 /// The drawing, and what its signs mean.
 pub(super) fn diagram(contradiction: &Contradiction) -> String {
-    let rank = |telling: &Telling| {
+    let rank = |telling: &OperationSummary| {
         let mut steps = (1..).zip(&contradiction.steps);
         let step = steps.find(|(_, step)| step.telling.operation == telling.operation);
         step.map(|(rank, step): (usize, _)| (rank, step.is_needed))
     };
-    let is_stuck = |telling: &Telling| {
+    let is_stuck = |telling: &OperationSummary| {
         let mut stuck = contradiction.prefix.stuck.iter();
         stuck.any(|stuck| stuck.telling.operation == telling.operation)
     };
@@ -66,8 +66,8 @@ pub(super) fn diagram(contradiction: &Contradiction) -> String {
 }
 
 /// What only helps the order, with its positions there, by what it does.
-fn helpers(contradiction: &Contradiction) -> Vec<Vec<(usize, &Telling)>> {
-    let mut alike: BTreeMap<&str, Vec<(usize, &Telling)>> = BTreeMap::new();
+fn helpers(contradiction: &Contradiction) -> Vec<Vec<(usize, &OperationSummary)>> {
+    let mut alike: BTreeMap<&str, Vec<(usize, &OperationSummary)>> = BTreeMap::new();
     for (rank, step) in (1..).zip(&contradiction.steps) {
         if !step.is_needed {
             let telling = &step.telling;
@@ -81,9 +81,9 @@ fn helpers(contradiction: &Contradiction) -> Vec<Vec<(usize, &Telling)>> {
 }
 
 /// One line for all helpers that are alike.
-fn helping(alike: &[(usize, &Telling)]) -> TimelineRow {
+fn helping(alike: &[(usize, &OperationSummary)]) -> TimelineRow {
     let ranks: Vec<usize> = alike.iter().map(|(rank, _)| *rank).collect();
-    let tellings: Vec<&Telling> = alike.iter().map(|(_, telling)| *telling).collect();
+    let tellings: Vec<&OperationSummary> = alike.iter().map(|(_, telling)| *telling).collect();
     let symbol = match ranks.chunk_by(|a, b| a + 1 == *b).count() {
         1 => format!("({}) to ({})", ranks[0], ranks[ranks.len() - 1]),
         _ => format!("({}) …", ranks[0]),
@@ -95,8 +95,8 @@ fn helping(alike: &[(usize, &Telling)]) -> TimelineRow {
 }
 
 /// One line for all that was over too early.
-fn group(early: &Early) -> TimelineRow {
-    let tellings: Vec<&Telling> = early.operations.iter().collect();
+fn group(early: &EarlyOperations) -> TimelineRow {
+    let tellings: Vec<&OperationSummary> = early.operations.iter().collect();
     TimelineRow {
         remark: "too early",
         ..together(&tellings)
@@ -104,7 +104,7 @@ fn group(early: &Early) -> TimelineRow {
 }
 
 /// One line for all of a group, from the first call to the last return.
-fn together(tellings: &[&Telling]) -> TimelineRow {
+fn together(tellings: &[&OperationSummary]) -> TimelineRow {
     let calls = tellings.iter().copied();
     let first = calls
         .min_by_key(|one| one.invoked)
@@ -114,7 +114,7 @@ fn together(tellings: &[&Telling]) -> TimelineRow {
     if tellings.len() > 1 {
         telling.what = format!("{} × {}", tellings.len(), first.what);
     }
-    let is_alone = |one: &&Telling| one.process == first.process;
+    let is_alone = |one: &&OperationSummary| one.process == first.process;
     let name = if tellings.iter().all(is_alone) {
         first.process.to_string()
     } else {
@@ -144,7 +144,7 @@ fn legend(contradiction: &Contradiction, rows: &[TimelineRow]) -> String {
         .filter(open)
         .map(|row| row.telling.operation)
         .collect();
-    let returned = |telling: &&Telling| telling.returned.is_some();
+    let returned = |telling: &&OperationSummary| telling.returned.is_some();
     let mut returned = contradiction.minimal.iter().filter(returned);
     if returned.any(|telling| open.contains(&telling.operation)) {
         legend.push_str(", ├┄┄▸ never returned, or only after that was wrong already");

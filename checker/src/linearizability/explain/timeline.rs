@@ -1,6 +1,6 @@
 //! A few operations as lines, in order of call, on an axis of their calls and returns.
 
-use super::Telling;
+use super::OperationSummary;
 use super::width::{LINE_MAX, brief};
 use crate::history::Time;
 
@@ -9,7 +9,7 @@ const LABEL_MAX: usize = 40;
 
 /// One operation, and what stands before its line.
 pub(super) struct TimelineRow {
-    pub(super) telling: Telling,
+    pub(super) telling: OperationSummary,
     /// Whose line it is.
     pub(super) name: String,
     pub(super) symbol: String,
@@ -18,7 +18,7 @@ pub(super) struct TimelineRow {
 
 impl TimelineRow {
     /// Its own line, with nothing beside it.
-    pub(super) fn of(telling: Telling) -> Self {
+    pub(super) fn of(telling: OperationSummary) -> Self {
         TimelineRow {
             name: telling.process.to_string(),
             telling,
@@ -112,7 +112,7 @@ impl TimeAxis {
     }
 
     /// The columns of its call and of its return.
-    fn span(&self, telling: &Telling) -> (usize, usize) {
+    fn span(&self, telling: &OperationSummary) -> (usize, usize) {
         let column = |time: Time| self.columns[self.times.partition_point(|at| *at < time)];
         let from = column(telling.invoked);
         let to = telling.returned.map_or(self.end, column);
@@ -166,7 +166,7 @@ fn shortened(text: &str, room: usize) -> String {
     format!("{start}…")
 }
 
-fn label_width(telling: &Telling) -> usize {
+fn label_width(telling: &OperationSummary) -> usize {
     match telling.what.chars().count() {
         width if width > LABEL_MAX => 0,
         width => width,

@@ -5,7 +5,9 @@ mod order;
 use super::diagram::diagram;
 use super::width::{brief, wrapped};
 use crate::history::Process;
-use crate::linearizability::{Contradiction, Early, OrderStep, Prefix, Stuck, Telling};
+use crate::linearizability::{
+    BlockedOperation, Contradiction, EarlyOperations, OperationSummary, OrderStep, Prefix,
+};
 
 /// How many stuck operations a message names; the rest is in the data.
 const NAMED_MAX: usize = 4;
@@ -18,13 +20,13 @@ const PAIRS_MAX: usize = 3;
 /// How operations are named: by when they were, or where they stand in a file.
 #[derive(Clone, Copy)]
 pub(in crate::linearizability) struct ExplanationText<'w> {
-    pub(in crate::linearizability) interval: &'w dyn Fn(&Telling) -> String,
+    pub(in crate::linearizability) interval: &'w dyn Fn(&OperationSummary) -> String,
     /// What holds a state: `the object`, or `key 7`.
     pub(in crate::linearizability) holder: &'w str,
 }
 
 /// From when to when.
-pub(in crate::linearizability) fn by_time(telling: &Telling) -> String {
+pub(in crate::linearizability) fn by_time(telling: &OperationSummary) -> String {
     let invoked = telling.invoked;
     match telling.returned {
         Some(returned) => format!("{invoked} to {returned}"),
@@ -34,7 +36,7 @@ pub(in crate::linearizability) fn by_time(telling: &Telling) -> String {
 
 impl ExplanationText<'_> {
     /// An operation as one phrase: who, what, when.
-    fn phrase(self, telling: &Telling) -> String {
+    fn phrase(self, telling: &OperationSummary) -> String {
         format!("{} ({})", name(telling), (self.interval)(telling))
     }
 
@@ -68,9 +70,15 @@ impl ExplanationText<'_> {
         reasons
     }
 
-    fn why(self, stuck: &Stuck, prefix: &Prefix, steps: &[OrderStep], without: &str) -> String {
+    fn why(
+        self,
+        stuck: &BlockedOperation,
+        prefix: &Prefix,
+        steps: &[OrderStep],
+        without: &str,
+    ) -> String {
         let (holder, holds) = (format!("{without}{}", self.holder), brief(&prefix.state));
-        let is_supposed = |writer: &Telling| {
+        let is_supposed = |writer: &OperationSummary| {
             let mut helpers = steps.iter().filter(|step| !step.is_needed);
             helpers.any(|step| step.telling.operation == writer.operation)
         };
@@ -132,7 +140,7 @@ impl ExplanationText<'_> {
     /// What is wrong, in one line: which operations cannot be explained.
     fn culprits(self, contradiction: &Contradiction) -> Option<String> {
         let mut stuck = contradiction.prefix.stuck.iter();
-        let phrase = |stuck: &Stuck| self.phrase(&stuck.telling);
+        let phrase = |stuck: &BlockedOperation| self.phrase(&stuck.telling);
         match (stuck.next()?, stuck.next(), stuck.len()) {
             (one, None, _) => Some(format!("{} cannot be explained", phrase(one))),
             (one, Some(two), 0) => Some(format!(
@@ -196,7 +204,7 @@ impl ExplanationText<'_> {
     }
 
     /// What was over too early.
-    fn early(self, early: &Early) -> String {
+    fn early(self, early: &EarlyOperations) -> String {
         let before = name(&early.before);
         match early.operations.as_slice() {
             [] => String::new(),
@@ -221,7 +229,7 @@ impl ExplanationText<'_> {
     }
 
     /// Why an operation cannot be the next one.
-    fn ending(self, contradiction: &Contradiction, stuck: &Stuck) -> String {
+    fn ending(self, contradiction: &Contradiction, stuck: &BlockedOperation) -> String {
         let (holder, state) = (self.holder, brief(&contradiction.prefix.state));
         let instead = stuck.instead.as_deref().map(brief);
         let is_alone = contradiction.minimal.len() == 1 && contradiction.steps.is_empty();
@@ -251,8 +259,10 @@ impl ExplanationText<'_> {
     }
 
     /// Which of these ended before which began, those that follow from others left out.
-    fn pairs(self, tellings: &[Telling]) -> Option<String> {
-        let before = |a: &Telling, b: &Telling| a.returned.is_some_and(|ended| ended < b.invoked);
+    fn pairs(self, tellings: &[OperationSummary]) -> Option<String> {
+        let before = |a: &OperationSummary, b: &OperationSummary| {
+            a.returned.is_some_and(|ended| ended < b.invoked)
+        };
         let mut pairs = Vec::new();
         for a in tellings {
             for b in tellings.iter().filter(|b| before(a, b)) {
@@ -267,9 +277,10 @@ impl ExplanationText<'_> {
         }
         let told = pairs.iter();
         // Two of one name are told by their intervals.
-        let are_alike = |a: &Telling, b: &Telling| name(a) == name(b);
-        let is_common = |one: &Telling| tellings.iter().filter(|b| are_alike(one, b)).count() > 1;
-        let word = |one: &Telling| {
+        let are_alike = |a: &OperationSummary, b: &OperationSummary| name(a) == name(b);
+        let is_common =
+            |one: &OperationSummary| tellings.iter().filter(|b| are_alike(one, b)).count() > 1;
+        let word = |one: &OperationSummary| {
             if is_common(one) {
                 self.phrase(one)
             } else {
@@ -297,14 +308,16 @@ fn without(contradiction: &Contradiction, operations: usize) -> &'static str {
 /// True where each of these ended before the next one began, and no other is among them.
 fn is_forced(contradiction: &Contradiction) -> bool {
     let told = &contradiction.minimal;
-    let before = |a: &Telling, b: &Telling| a.returned.is_some_and(|ended| ended < b.invoked);
+    let before = |a: &OperationSummary, b: &OperationSummary| {
+        a.returned.is_some_and(|ended| ended < b.invoked)
+    };
     let mut pairs = told.windows(2);
     contradiction.steps.iter().all(|step| step.is_needed)
         && pairs.all(|pair| before(&pair[0], &pair[1]))
 }
 
 /// `p3's read → 1`; `the first write 0` of what was before all others.
-fn name(telling: &Telling) -> String {
+fn name(telling: &OperationSummary) -> String {
     if telling.process == Process::FIRST {
         return format!("the first {}", brief(&telling.what));
     }
@@ -322,7 +335,7 @@ fn claim(contradiction: &Contradiction, operations: usize) -> String {
         (1, _) => format!("This one of its {operations} operations shows it"),
         (needed, _) => format!("These {needed} of its {operations} operations show it"),
     };
-    let is_late = |late: &Telling| {
+    let is_late = |late: &OperationSummary| {
         contradiction
             .minimal
             .iter()

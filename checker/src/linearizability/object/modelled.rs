@@ -7,7 +7,7 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::{ClassNumbers, Fact, Object, Replay, StateTable, States, number};
 use crate::history::{Operation, OperationId, Outcome, Process, Recall, Time};
-use crate::linearizability::Telling;
+use crate::linearizability::OperationSummary;
 use crate::model::{
     CounterStep, Folding, Mark, Model, QueueStep, RegisterStep, SetStep, describe_op,
 };
@@ -236,9 +236,9 @@ impl<M: Model> Object for Modelled<'_, M> {
         }
     }
 
-    fn tell(&self, index: u32) -> Telling {
+    fn tell(&self, index: u32) -> OperationSummary {
         let operation = self.operation(index);
-        Telling {
+        OperationSummary {
             operation: operation.id(),
             process: operation.process(),
             what: self.describe(index, true),

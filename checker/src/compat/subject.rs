@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use super::guess::guess;
-use super::model_name::ModelName;
+use crate::check::ModelName;
 use crate::history::Event;
+use crate::judge::guess::guess;
 
 /// An object that a file can be judged as; [`ModelName`] has more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
