@@ -1,6 +1,7 @@
 //! The verdict: four axes, each with its findings, and the exit code that follows.
 
-use ordeal_checker::verdict::{Anomaly, Finding, Validity};
+use ordeal_checker::finding::{Anomaly, Finding};
+use ordeal_checker::verdict::Validity;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::fmt;
@@ -71,7 +72,7 @@ impl AxisVerdict {
     pub(crate) fn of(findings: Vec<Finding>) -> Self {
         let worst = findings.iter().map(|finding| finding.validity).max();
         let alike = findings.iter().filter(|one| Some(one.validity) == worst);
-        let says: Vec<&str> = alike.map(|one| one.summary.as_str()).collect();
+        let says: Vec<String> = alike.map(|one| one.details.to_string()).collect();
         AxisVerdict {
             validity: worst.unwrap_or(Validity::Unknown),
             summary: match worst {
@@ -273,22 +274,14 @@ pub(crate) fn new_finding<'a>(
     statistics: impl IntoIterator<Item = (&'a str, Value)>,
 ) -> Finding {
     let named = |(name, value): (&str, Value)| (name.to_owned(), value);
-    Finding {
-        check: check.to_owned(),
-        validity,
-        summary,
-        anomalies: Vec::new(),
-        statistics: statistics.into_iter().map(named).collect(),
-    }
+    let mut finding = Finding::new(check, validity, &summary);
+    finding.statistics = statistics.into_iter().map(named).collect();
+    finding
 }
 
 /// An anomaly that no operation of the history witnesses.
 pub(crate) fn new_anomaly(kind: &str, message: String) -> Anomaly {
-    Anomaly {
-        kind: kind.to_owned(),
-        message,
-        ..Anomaly::default()
-    }
+    Anomaly::new(kind, &message)
 }
 
 #[cfg(test)]
@@ -367,13 +360,7 @@ mod tests {
 
     #[test]
     fn an_axis_says_what_its_worst_findings_say() {
-        let finding = |validity, summary: &str| Finding {
-            check: String::new(),
-            validity,
-            summary: summary.into(),
-            anomalies: Vec::new(),
-            statistics: Default::default(),
-        };
+        let finding = |validity, summary: &str| Finding::new("", validity, &summary);
         let findings = vec![
             finding(Validity::Valid, "fine"),
             finding(Validity::Invalid, "bad"),

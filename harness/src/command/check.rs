@@ -12,10 +12,11 @@ use crate::console::{end, print};
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::verdict::{Exit, Verdict};
+use ordeal_checker::finding::Finding;
 use ordeal_checker::format::{Format, Reading};
 use ordeal_checker::history::Event;
 use ordeal_checker::judge::{JudgeError, NotJudged, judge_file};
-use ordeal_checker::verdict::{Finding, Validity};
+use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::allocator::release_free_memory;
 use ordeal_workloads::check::{Check, Effort, Judgement, together};
 use ordeal_workloads::{Load, WorkloadName};
@@ -159,7 +160,7 @@ fn judge_one(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
         guessed: guesses.iter().filter(|(is, _)| *is).map(|g| g.1).collect(),
         events: answer.events,
         torn_line: answer.torn,
-        findings: vec![answer.finding],
+        findings: vec![answer.finding.into()],
         explanation: answer.explanation,
         verdict: None,
         words: None,
@@ -320,7 +321,10 @@ fn judge_run(
         .iter()
         .filter_map(|told| told.explanation.clone());
     let explanation = explanations.reduce(|all, next| format!("{all}\n{next}"));
-    let findings: Vec<Finding> = judgements.into_iter().map(|told| told.finding).collect();
+    let findings: Vec<Finding> = judgements
+        .into_iter()
+        .map(|told| told.finding.into())
+        .collect();
     Ok(CheckedFile {
         note: without_verdict(path),
         notes: Vec::from_iter(workload.unreadable_plan.clone()),

@@ -2,8 +2,8 @@
 
 use super::MachineLoad;
 use crate::failure::Failure;
+use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
-use ordeal_checker::verdict::Finding;
 use ordeal_nemesis::injector::FaultRecord;
 use ordeal_nemesis::process::Death;
 use serde::{Deserialize, Serialize};

@@ -13,7 +13,8 @@ use super::operation_diagram::{AnomalyRole, DrawnOperation, diagram};
 use super::sentence::{anomalies, heading};
 use super::table::{TableRow, figure, table};
 use maud::{Markup, html};
-use ordeal_checker::verdict::{Anomaly, Validity};
+use ordeal_checker::finding::Anomaly;
+use ordeal_checker::verdict::Validity;
 use ordeal_workloads::pairing::{Ending, Operation};
 use std::collections::BTreeSet;
 
@@ -80,7 +81,7 @@ impl<'a> ExplainedAnomaly<'a> {
     pub(super) fn background(&self) -> Option<String> {
         let nodes = self.witnesses.iter().filter_map(|one| one.node());
         let nodes: BTreeSet<&str> = nodes.collect();
-        let message = &self.anomaly.message;
+        let message = self.anomaly.details.to_string();
         let mut words = message.split(|sign: char| !sign.is_alphanumeric());
         if nodes.is_empty() || words.any(|word| nodes.contains(word)) {
             return None;
@@ -191,7 +192,7 @@ fn anomaly_box(run: &RunView<'_>, number: usize, told: &ExplainedAnomaly<'_>) ->
                 " " span class={ "badge " (validity) } { (axis) }
             }
             @if let Some(cause) = &told.cause { p.cause { (cause) } }
-            @else { p.message { (anomaly.message) } }
+            @else { p.message { (anomaly.details) } }
             @if let Some(order) = &told.order { (order.drawn()) }
             @if !witnesses.is_empty() {
                 (diagram(run, &drawn))
@@ -200,7 +201,7 @@ fn anomaly_box(run: &RunView<'_>, number: usize, told: &ExplainedAnomaly<'_>) ->
                 (as_table(&drawn))
             }
             @if told.cause.is_some() {
-                details { summary { "In the checker’s words" } p.message { (anomaly.message) } }
+                details { summary { "In the checker’s words" } p.message { (anomaly.details) } }
             }
         }
     }

@@ -10,8 +10,8 @@ use super::plot::Series;
 use super::record::Selection;
 use super::sentence::anomalies;
 use crate::verdict::Verdict;
+use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::{Event, EventKind, Process, Time};
-use ordeal_checker::verdict::Anomaly;
 use ordeal_workloads::pairing::{Operation, Pairing};
 use std::collections::{BTreeMap, BTreeSet};
 

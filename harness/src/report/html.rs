@@ -15,7 +15,7 @@ use super::timeline::timeline_section;
 use crate::printable;
 use crate::verdict::AxisVerdict;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use ordeal_checker::verdict::Finding;
+use ordeal_checker::finding::Finding;
 use std::borrow::Cow;
 
 const STYLE: &str = include_str!("page.css");
@@ -148,7 +148,7 @@ fn check_row((axis, finding): (&str, &Finding)) -> TableRow {
         html! { (finding.check) },
         html! { span class={ "answer " (finding.validity) } { (finding.validity) } },
         html! {
-            (finding.summary)
+            (finding.details)
             @if !finding.statistics.is_empty() { p.note { (statistics(finding)) } }
         },
     ])
@@ -270,7 +270,9 @@ mod tests {
         sample.verdict.interrupted = Some(evil());
         sample.verdict.coverage.summary = evil();
         let anomaly = &mut sample.verdict.consistency.findings[0].anomalies[0];
-        (anomaly.kind, anomaly.key, anomaly.message) = (evil(), Some(evil()), evil());
+        *anomaly = ordeal_checker::finding::Anomaly::new(EVIL, &EVIL)
+            .with_key(evil())
+            .with_events([0, 2, 4]);
         for event in &mut sample.history {
             (event.f, event.node, event.value) = (evil(), Some(evil()), evil().into());
         }

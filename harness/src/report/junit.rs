@@ -56,7 +56,7 @@ pub(crate) fn junit(run: &RunView<'_>) -> String {
 fn details(run: &RunView<'_>, axis: &str) -> String {
     let mut text = String::from("\n");
     for (_, _, anomaly) in anomalies(run.verdict).iter().filter(|(of, ..)| *of == axis) {
-        let _ = write!(text, "{}: {}\n\n", heading(anomaly), anomaly.message);
+        let _ = write!(text, "{}: {}\n\n", heading(anomaly), anomaly.details);
     }
     let _ = writeln!(text, "reproduce: {}", run.reproduce);
     text

@@ -15,10 +15,10 @@ use super::operation::{attributed, key_text, timing, with_result};
 use super::table::{TableRow, figure, table};
 use maud::{Markup, html};
 use ordeal_checker::budget::Budget;
+use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::{History, HistoryBuilder, Outcome, Reason};
 use ordeal_checker::linearizability::{Contradiction, Decision, Step, Stuck, Telling, check};
 use ordeal_checker::model::{CasRegister, RegisterOp, RegisterRet};
-use ordeal_checker::verdict::Anomaly;
 use ordeal_workloads::pairing::{Ending, Operation};
 use ordeal_workloads::{Op, Ret};
 

@@ -34,7 +34,7 @@ pub(crate) fn markdown(run: &RunView<'_>) -> String {
         if let Some(background) = explained.background() {
             let _ = writeln!(out, "{}\n", escaped(&background));
         }
-        let _ = writeln!(out, "{}", escaped(&explained.anomaly.message));
+        let _ = writeln!(out, "{}", escaped(&explained.anomaly.details.to_string()));
     }
     if all.len() > ANOMALIES_MAX {
         let more = thousands((all.len() - ANOMALIES_MAX) as u64);

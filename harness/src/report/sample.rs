@@ -3,8 +3,9 @@
 use super::{FaultStatus, FaultView, HistoryView, NodeView, RunView, last_instant};
 use crate::evidence::{ClockReading, Observation};
 use crate::verdict::{AxisVerdict, FORMAT, OperationCounts, Timing, Verdict};
+use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::{Event, EventError, EventKind, Process, Time};
-use ordeal_checker::verdict::{Anomaly, Finding, Validity};
+use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::scenario::StepEvent;
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 use serde_json::{Value, json};
@@ -103,27 +104,20 @@ impl Sample {
     pub(super) fn violated() -> Self {
         let mut sample = Sample::small();
         sample.history = stale_read();
-        let anomaly = Anomaly {
-            kind: "nonlinearizable".into(),
-            key: Some("k3".into()),
-            message: "p2 read 1 at n3 from 5.300 s to 5.304 s, although p1 had written 2 at n1 \
-                      by 4.010 s; no order of these operations explains that answer"
-                .into(),
-            events: vec![0, 2, 4],
-            lines: Vec::new(),
-        };
+        let message = "p2 read 1 at n3 from 5.300 s to 5.304 s, although p1 had written 2 at n1 \
+                      by 4.010 s; no order of these operations explains that answer";
+        let anomaly = Anomaly::new("nonlinearizable", &message)
+            .with_key("k3".to_owned())
+            .with_events([0, 2, 4]);
         sample.verdict.defects = vec!["read_leader_local".into()];
-        sample.verdict.consistency = AxisVerdict {
-            validity: Validity::Invalid,
-            summary: "1 of 1 keys is not linearizable".into(),
-            findings: vec![Finding {
-                check: "linearizability".into(),
-                validity: Validity::Invalid,
-                summary: "1 of 1 keys is not linearizable".into(),
-                anomalies: vec![anomaly],
-                statistics: [("states".to_owned(), json!(12))].into(),
-            }],
-        };
+        let mut finding = Finding::new(
+            "linearizability",
+            Validity::Invalid,
+            &"1 of 1 keys is not linearizable",
+        );
+        finding.anomalies = vec![anomaly];
+        finding.statistics = [("states".to_owned(), json!(12))].into();
+        sample.verdict.consistency = AxisVerdict::of(vec![finding]);
         sample
     }
 

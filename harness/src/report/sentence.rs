@@ -4,7 +4,8 @@ use super::fault::count_proven;
 use super::figure::{count, length_ms, thousands};
 use super::{FaultStatus, FaultView, RunView};
 use crate::verdict::{Exit, RECOVERY, Verdict};
-use ordeal_checker::verdict::{Anomaly, Validity};
+use ordeal_checker::finding::Anomaly;
+use ordeal_checker::verdict::Validity;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -132,11 +133,11 @@ pub(super) fn recovery(run: &RunView<'_>) -> String {
 }
 
 /// Why nobody was asked to serve again, if so: a fault was still in force.
-fn not_asked(verdict: &Verdict) -> Option<&str> {
+fn not_asked(verdict: &Verdict) -> Option<String> {
     let mut findings = verdict.progress.findings.iter();
     let recovery = findings.find(|finding| finding.check == RECOVERY)?;
     let is_unasked = recovery.validity == Validity::Unknown && recovery.anomalies.is_empty();
-    is_unasked.then_some(&recovery.summary)
+    is_unasked.then(|| recovery.details.to_string())
 }
 
 /// Who led: how often leadership changed hands, and the last term.
@@ -249,11 +250,7 @@ mod tests {
     fn one_anomaly_of_each_kind_comes_before_all_others() {
         let mut sample = Sample::violated();
         let told = &mut sample.verdict.consistency.findings[0].anomalies;
-        let like = |kind: &str, key: &str| Anomaly {
-            kind: kind.into(),
-            key: Some(key.into()),
-            ..told[0].clone()
-        };
+        let like = |kind: &str, key: &str| Anomaly::new(kind, &"").with_key(key.to_owned());
         *told = vec![
             like("stale_read", "k1"),
             like("stale_read", "k2"),

@@ -62,7 +62,7 @@ fn write_anomalies(out: &mut String, run: &RunView<'_>) {
         if let Some(background) = explained.background() {
             *out += &paragraph("", &background);
         }
-        for line in explained.anomaly.message.lines() {
+        for line in explained.anomaly.details.to_string().lines() {
             *out += &paragraph("", line);
         }
     }
@@ -99,6 +99,7 @@ fn paragraph(name: &str, words: &str) -> String {
 mod tests {
     use super::*;
     use crate::report::sample::Sample;
+    use ordeal_checker::finding::Details;
 
     #[test]
     fn a_valid_run_is_told_on_four_axes_and_ends_with_the_command() {
@@ -150,7 +151,7 @@ reproduce       ordeal run --seed 7
         let told = |message: &str, kind: &str| {
             let mut sample = Sample::violated();
             let anomaly = &mut sample.verdict.consistency.findings[0].anomalies[0];
-            (anomaly.message, anomaly.kind) = (message.into(), kind.into());
+            (anomaly.details, anomaly.kind) = (Details::new(&message), kind.into());
             sample.render(text)
         };
         let stale = told("p2's read → 1 cannot follow", "nonlinearizable");
@@ -165,7 +166,7 @@ reproduce       ordeal run --seed 7
     fn a_target_cannot_speak_to_the_terminal() {
         let mut sample = Sample::violated();
         let anomaly = &mut sample.verdict.consistency.findings[0].anomalies[0];
-        anomaly.message = "\u{1b}]0;owned\u{7}".into();
+        anomaly.details = Details::new(&"\u{1b}]0;owned\u{7}");
         assert!(!sample.render(text).contains(['\u{1b}', '\u{7}']));
     }
 }

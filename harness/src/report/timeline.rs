@@ -213,7 +213,7 @@ fn anomaly_row(run: &RunView<'_>) -> Markup {
     let marks = html! {
         @for (number, anomaly, time) in marks {
             a.mark href={ "#anomaly-" (number) } style={ "--a:" (millis(time)) }
-                title={ (at(time)) ": " (anomaly.message) } { (number) }
+                title={ (at(time)) ": " (anomaly.details) } { (number) }
         }
     };
     row("anomalies", "anomalies", BAND, &marks)

@@ -2,7 +2,7 @@
 
 use super::RunSetting;
 use crate::plan::Plan;
-use ordeal_checker::verdict::Finding;
+use ordeal_checker::finding::Finding;
 use ordeal_nemesis::planner::atlas;
 use ordeal_nemesis::{Ailment, Damage, Fault};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
@@ -38,7 +38,7 @@ impl Audit {
                     drop(violation.set(words));
                 }
             }
-            auditor.conclude()
+            auditor.conclude().map(Finding::from)
         });
         Audit { over, concluded }
     }

@@ -11,7 +11,8 @@ use super::unhealed::not_healed;
 use crate::evidence::Evidence;
 use crate::verdict::{AxisVerdict, new_anomaly};
 use activity::Activity;
-use ordeal_checker::verdict::{Anomaly, Finding, Validity};
+use ordeal_checker::finding::{Anomaly, Finding};
+use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::injector::FaultRecord;
 use ordeal_nemesis::{Effect, FaultClass};
 use ordeal_workloads::Load;
@@ -78,7 +79,7 @@ impl<'a> Coverage<'a> {
         match rate {
             // It is told whatever else there is to say.
             Some(rate) if rate.validity != axis.validity => AxisVerdict {
-                summary: format!("{}; {}", axis.summary, rate.summary),
+                summary: format!("{}; {}", axis.summary, rate.details),
                 ..axis
             },
             _ => axis,
@@ -145,13 +146,10 @@ fn faults_of(
             json!({ "planned": planned, "proven": proven }),
         )
     });
-    Finding {
-        check: "faults".into(),
-        validity,
-        summary,
-        anomalies,
-        statistics: statistics.collect(),
-    }
+    let mut finding = Finding::new("faults", validity, &summary);
+    finding.anomalies = anomalies;
+    finding.statistics = statistics.collect();
+    finding
 }
 
 /// A fault that does not count, and why.
@@ -227,7 +225,7 @@ mod tests {
         let kill = record("kill n1", (1, 9));
         let finding = faults_of(&[cut.clone(), kill.clone()], false, None, false);
         assert_eq!(finding.validity, Validity::Invalid);
-        assert_eq!(finding.summary, "no partition was proven");
+        assert_eq!(finding.details.to_string(), "no partition was proven");
         assert_eq!(finding.anomalies[0].kind, "fault_without_effect");
         assert_eq!(
             faults_of(&[cut], true, None, false).validity,
@@ -249,7 +247,10 @@ mod tests {
         let both = [refused.clone(), record("kill n1", (1, 9))];
         let finding = faults_of(&both, false, None, true);
         assert_eq!(finding.validity, Validity::Valid);
-        assert_eq!(finding.summary, "faults proven: 1 of 1 kill, 0 of 1 admin");
+        assert_eq!(
+            finding.details.to_string(),
+            "faults proven: 1 of 1 kill, 0 of 1 admin"
+        );
         assert_eq!(finding.anomalies.len(), 1);
         let validity =
             |records: &[FaultRecord], between| faults_of(records, false, None, between).validity;
@@ -265,7 +266,10 @@ mod tests {
         };
         let finding = faults_of(&[stuck], false, None, false);
         assert_eq!(finding.validity, Validity::Invalid);
-        assert_eq!(finding.summary, "fault 1 (kill n1) could not be healed");
+        assert_eq!(
+            finding.details.to_string(),
+            "fault 1 (kill n1) could not be healed"
+        );
         assert_eq!(finding.anomalies[0].kind, "fault_not_healed");
         let left = faults_of(&[], false, Some("something is still in force"), false);
         assert_eq!(left.validity, Validity::Invalid);

@@ -19,8 +19,8 @@ use crate::clock::millis;
 use crate::evidence::Evidence;
 use crate::failure::Failure;
 use crate::verdict::{AxisVerdict, FORMAT, OperationCounts, Timing, Verdict};
+use ordeal_checker::finding::Finding;
 use ordeal_checker::history::{Event, EventKind};
-use ordeal_checker::verdict::Finding;
 use ordeal_nemesis::allocator::release_free_memory;
 use ordeal_workloads::check::{Effort, Unjudgeable, judge_all};
 use ordeal_workloads::pairing::{Operation, Pairing};
@@ -90,7 +90,10 @@ pub(crate) fn judge(
     };
     let judgements = judge_all(&checks, effort, history.len(), events)?;
     for (check, told) in checks.iter().zip(judgements) {
-        findings.entry(check.axis()).or_default().push(told.finding);
+        findings
+            .entry(check.axis())
+            .or_default()
+            .push(told.finding.into());
         explanations.extend(told.explanation);
     }
     let mut found = |axis: Axis| findings.remove(&axis).unwrap_or_default();

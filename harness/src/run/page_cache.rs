@@ -1,7 +1,8 @@
 //! What a cluster may have lost because it trusted its page cache.
 
 use crate::verdict::new_finding;
-use ordeal_checker::verdict::{Finding, Validity};
+use ordeal_checker::finding::Finding;
+use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::injector::{FaultRecord, trusted_caches};
 
 /// Beside a violation: who lost power after an fsync had failed, and what that means.
@@ -17,7 +18,6 @@ pub(super) fn finding(found: &[Finding], faults: &[FaultRecord]) -> Option<Findi
 mod tests {
     use super::*;
     use ordeal_nemesis::{Effect, Node, PlannedFault};
-    use std::collections::BTreeMap;
 
     fn record(id: u32, fault: &str) -> FaultRecord {
         FaultRecord {
@@ -37,20 +37,14 @@ mod tests {
 
     #[test]
     fn a_violation_is_told_with_what_a_failed_fsync_may_have_cost() {
-        let found = |validity| Finding {
-            check: "linearizability".into(),
-            validity,
-            summary: "key 3".into(),
-            anomalies: Vec::new(),
-            statistics: BTreeMap::new(),
-        };
+        let found = |validity| Finding::new("linearizability", validity, &"key 3");
         let faults = [
             record(1, "disk n2: fsync-error"),
             record(2, "power-loss n2"),
         ];
         let told = finding(&[found(Validity::Invalid)], &faults).unwrap();
         assert_eq!(told.validity, Validity::Invalid);
-        assert!(told.summary.contains("page cache"), "{}", told.summary);
+        assert!(told.details.to_string().contains("page cache"));
         assert_eq!(finding(&[found(Validity::Valid)], &faults), None);
         assert_eq!(finding(&[found(Validity::Invalid)], &faults[1..]), None);
     }

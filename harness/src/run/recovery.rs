@@ -17,7 +17,8 @@ pub(crate) use returns::{ProbedKind, RecoveryJudge};
 
 use crate::clock::millis;
 use crate::verdict::{RECOVERY, new_anomaly, new_finding};
-use ordeal_checker::verdict::{Anomaly, Finding, Validity};
+use ordeal_checker::finding::{Anomaly, Finding};
+use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::injector::FaultRecord;
 use ordeal_nemesis::{Effect, Proof};
 use serde_json::json;
@@ -152,10 +153,9 @@ impl Recovery {
             ("asked_after_ms", millis(|node| node.asked_after)),
             ("served_after_ms", millis(|node| node.served_after)),
         ];
-        Finding {
-            anomalies,
-            ..new_finding(RECOVERY, validity, summary, statistics)
-        }
+        let mut finding = new_finding(RECOVERY, validity, summary, statistics);
+        finding.anomalies = anomalies;
+        finding
     }
 
     /// In one sentence, given about how many nodes there are complaints.
@@ -249,7 +249,7 @@ mod tests {
         let finding = told(node(3, Promptness::InTime));
         assert_eq!(finding.validity, Validity::Valid);
         assert_eq!(
-            finding.summary,
+            finding.details.to_string(),
             "all 2 nodes served within 9 ms of healing; TCP's own back-off lasted up to 700 ms \
              after a heal, which does not count"
         );
@@ -269,11 +269,12 @@ mod tests {
         ] {
             let finding = told(node);
             assert_eq!(finding.validity, Validity::Invalid);
-            let said = &finding.anomalies[0].message;
+            let said = &finding.anomalies[0].details.to_string();
             assert!(said.starts_with(complaint), "{said}");
             assert!(
                 finding
-                    .summary
+                    .details
+                    .to_string()
                     .starts_with("1 of 2 nodes did not serve within 15s")
             );
         }
@@ -289,10 +290,11 @@ mod tests {
         assert_eq!(finding.validity, Validity::Valid);
         assert!(
             finding
-                .summary
+                .details
+                .to_string()
                 .contains("20000 ms of healing; nobody asked n2 for both within 15s"),
             "{}",
-            finding.summary
+            finding.details.to_string()
         );
     }
 
@@ -327,7 +329,7 @@ mod tests {
         let finding = unasked.finding();
         assert_eq!(finding.validity, Validity::Unknown);
         assert_eq!(
-            finding.summary,
+            finding.details.to_string(),
             "not asked, because fault 1 (isolate n2) could not be healed"
         );
         assert_eq!(unasked.all_after(), None);
@@ -352,12 +354,14 @@ mod tests {
         assert_eq!(given_up.validity, Validity::Invalid);
         assert!(
             given_up
-                .summary
+                .details
+                .to_string()
                 .starts_with("1 of 2 nodes did not serve again: a process")
         );
         assert!(
             given_up.anomalies[0]
-                .message
+                .details
+                .to_string()
                 .ends_with("its process had ended")
         );
     }

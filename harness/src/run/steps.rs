@@ -5,7 +5,8 @@
 
 use crate::evidence::Evidence;
 use crate::verdict::{new_anomaly, new_finding};
-use ordeal_checker::verdict::{Anomaly, Finding, Validity};
+use ordeal_checker::finding::{Anomaly, Finding};
+use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::scenario::{Step, StepEvent, StepStatus};
 use serde_json::json;
 
@@ -42,13 +43,12 @@ fn coverage(planned: usize, steps: &[StepEvent], interrupted: bool) -> Finding {
             Validity::Unknown,
             format!("interrupted after {done} of {planned} steps"),
         ),
-        Some(missed) => (Validity::Invalid, format!("missed {}", missed.message)),
+        Some(missed) => (Validity::Invalid, format!("missed {}", missed.details)),
     };
     let statistics = [("steps", json!(planned)), ("done", json!(done))];
-    Finding {
-        anomalies,
-        ..new_finding("scenario", validity, summary, statistics)
-    }
+    let mut finding = new_finding("scenario", validity, summary, statistics);
+    finding.anomalies = anomalies;
+    finding
 }
 
 /// Whether what was expected held: for the progress axis.
@@ -68,13 +68,12 @@ fn progress(expected: usize, steps: &[StepEvent]) -> Finding {
             Validity::Valid,
             format!("no expectation of {expected} failed"),
         ),
-        Some(first) => (Validity::Invalid, format!("failed: {}", first.message)),
+        Some(first) => (Validity::Invalid, format!("failed: {}", first.details)),
     };
     let statistics = [("expected", json!(expected))];
-    Finding {
-        anomalies,
-        ..new_finding("expectations", validity, summary, statistics)
-    }
+    let mut finding = new_finding("expectations", validity, summary, statistics);
+    finding.anomalies = anomalies;
+    finding
 }
 
 #[cfg(test)]
@@ -101,7 +100,10 @@ mod tests {
         assert_eq!(coverage(1, &failed, false).validity, Validity::Valid);
         let told = progress(1, &failed);
         assert_eq!(told.validity, Validity::Invalid);
-        assert_eq!(told.summary, "failed: step 1 (expect leader): nobody leads");
+        assert_eq!(
+            told.details.to_string(),
+            "failed: step 1 (expect leader): nobody leads"
+        );
         let missed = [event(1, StepStatus::Missed)];
         assert_eq!(coverage(1, &missed, false).validity, Validity::Invalid);
         assert_eq!(coverage(1, &missed, true).validity, Validity::Unknown);

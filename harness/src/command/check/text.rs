@@ -70,14 +70,15 @@ impl CheckedFile {
             let _ = writeln!(text, "  {}", printable::line(note));
         }
         for finding in &self.findings {
-            let summary = printable::line(&finding.summary);
+            let summary = printable::line(&finding.details.to_string()).into_owned();
             let _ = writeln!(text, "  {:<8} {summary}", finding.validity);
             let is_drawn = explain
                 && self.explanation.is_some()
                 && (self.findings.len() == 1 || finding.check == "linearizability");
             let told = finding.anomalies.iter().take(ANOMALIES_MAX);
             for anomaly in told.filter(|_| !is_drawn) {
-                let lines = anomaly.message.lines();
+                let message = anomaly.details.to_string();
+                let lines = message.lines();
                 lines.for_each(|line| text.push_str(&format!("           {line}\n")));
             }
         }

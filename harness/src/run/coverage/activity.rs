@@ -4,8 +4,9 @@
 
 use crate::evidence::{Evidence, Observation};
 use crate::verdict::new_finding;
+use ordeal_checker::finding::Finding;
 use ordeal_checker::history::{Event, Time};
-use ordeal_checker::verdict::{Finding, Validity};
+use ordeal_checker::verdict::Validity;
 use ordeal_workloads::Kind;
 use ordeal_workloads::catalogue::kind_of;
 use serde_json::json;
@@ -238,7 +239,7 @@ mod tests {
         let finding = finding_of(&evidence, &invoked);
         assert_eq!(finding.validity, Validity::Valid);
         assert_eq!(
-            finding.summary,
+            finding.details.to_string(),
             "seen: 2 elections, two leaders at once 1 time (1 read at the older one)"
         );
         assert_eq!(finding.statistics["two_leaders_ms"], 1000);
@@ -271,7 +272,7 @@ mod tests {
         ]);
         let finding = finding_of(&evidence, &[(1020, "n1", "read")]);
         assert_eq!(
-            finding.summary,
+            finding.details.to_string(),
             "seen: 3 elections, never two leaders at once"
         );
         assert_eq!(
@@ -284,15 +285,14 @@ mod tests {
     fn what_the_trace_has_counted_is_told() {
         let mut evidence = observed(&[(0, "n1", "leader", 1)]);
         let counts = [("snapshots", 4), ("log_turns", 0), ("member_changes", 1)];
-        evidence.record.trace = Some(Finding {
-            statistics: counts
-                .map(|(key, count)| (key.to_owned(), json!(count)))
-                .into(),
-            ..finding_of(&evidence, &[])
-        });
+        let mut trace = finding_of(&evidence, &[]);
+        trace.statistics = counts
+            .map(|(key, count)| (key.to_owned(), json!(count)))
+            .into();
+        evidence.record.trace = Some(trace);
         let finding = finding_of(&evidence, &[]);
         assert_eq!(
-            finding.summary,
+            finding.details.to_string(),
             "seen: 1 election, never two leaders at once, 4 snapshots, 1 membership change"
         );
         assert_eq!(finding.statistics["log_turns"], 0);

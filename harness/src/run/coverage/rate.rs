@@ -17,7 +17,8 @@ use crate::clock::nanos;
 use crate::evidence::Evidence;
 use crate::latencies::Latencies;
 use crate::verdict::new_finding;
-use ordeal_checker::verdict::{Finding, Validity};
+use ordeal_checker::finding::Finding;
+use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::scenario::{Step, StepWhat, Workload};
 use serde_json::json;
 
@@ -281,7 +282,7 @@ mod tests {
             });
             workers.for_each(|request| request_rate.see(&request));
             let finding = request_rate.finding(&evidence)?;
-            Some((finding.validity, finding.summary))
+            Some((finding.validity, finding.details.to_string()))
         };
         assert_eq!(told(1), None);
         let summary = "only 26 of 200 operations/s were asked for: workers waited for answers \
@@ -300,7 +301,8 @@ mod tests {
             let both = [worker(every_ms, |_| 2), worker(every_ms, |_| 2)].concat();
             both.iter().for_each(|request| request_rate.see(request));
             let finding = request_rate.finding(&evidence)?;
-            let (rate, _) = finding.summary.split_once(" were").unwrap();
+            let summary = finding.details.to_string();
+            let (rate, _) = summary.split_once(" were").unwrap();
             Some((finding.validity, rate.to_owned()))
         };
         let only = |rate| format!("only {rate} of 200 operations/s");

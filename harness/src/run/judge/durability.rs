@@ -3,7 +3,8 @@
 use super::{OutcomeCounts, promised};
 use crate::evidence::Evidence;
 use crate::verdict::{AxisVerdict, new_finding};
-use ordeal_checker::verdict::{Finding, Validity};
+use ordeal_checker::finding::Finding;
+use ordeal_checker::verdict::Validity;
 
 /// The axis, with what the workload's own checks have found.
 pub(super) fn axis(

@@ -6,8 +6,9 @@ use crate::run::page_cache;
 use crate::run::recovery::{self, Diagnosis, ProbedKind, Recovery, RecoveryJudge};
 use crate::run::steps;
 use crate::verdict::{AxisVerdict, new_anomaly, new_finding};
+use ordeal_checker::finding::{Details, Finding};
 use ordeal_checker::history::Time;
-use ordeal_checker::verdict::{Finding, Validity};
+use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::injector::FaultRecord;
 use ordeal_workloads::Request;
 use ordeal_workloads::pairing::Operation;
@@ -72,13 +73,13 @@ fn axis(evidence: &Evidence, recovery: &Recovery) -> AxisVerdict {
 
 /// What was to happen in time between these, and did not, is not known to be the target's fault
 /// where the machine was too busy to ask, and to answer.
-fn in_time(finding: Finding, evidence: &Evidence, from: Time, to: Time) -> Finding {
+fn in_time(mut finding: Finding, evidence: &Evidence, from: Time, to: Time) -> Finding {
     match evidence.record.machine_load.too_much(from, to) {
-        Some(why) if finding.validity == Validity::Invalid => Finding {
-            validity: Validity::Unknown,
-            summary: format!("{}, but {why}", finding.summary),
-            ..finding
-        },
+        Some(why) if finding.validity == Validity::Invalid => {
+            finding.validity = Validity::Unknown;
+            finding.details = Details::new(&format!("{}, but {why}", finding.details));
+            finding
+        }
         _ => finding,
     }
 }
@@ -130,10 +131,9 @@ fn deaths(deaths: &[&NodeDeath]) -> Option<Finding> {
         .map(|node_death| node_death.death.node.to_string())
         .collect();
     let summary = format!("{} ended without having been told to", nodes.join(", "));
-    Some(Finding {
-        anomalies: deaths.iter().map(anomaly).collect(),
-        ..new_finding("unplanned_deaths", Validity::Invalid, summary, [])
-    })
+    let mut finding = new_finding("unplanned_deaths", Validity::Invalid, summary, []);
+    finding.anomalies = deaths.iter().map(anomaly).collect();
+    Some(finding)
 }
 
 #[cfg(test)]
@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn a_complaint_tells_what_is_known_of_its_own_node() {
         let axis = unserved(0);
-        let told = |place: usize| &axis.findings[0].anomalies[place].message;
+        let told = |place: usize| axis.findings[0].anomalies[place].details.to_string();
         assert_eq!(told(0).lines().count(), 1, "{}", told(0));
         assert!(told(1).starts_with("n2 did not serve"), "{}", told(1));
         assert!(told(1).ends_with("\n  out of files"), "{}", told(1));
