@@ -9,6 +9,7 @@
 
 mod details;
 mod names;
+mod validity;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -17,10 +18,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::history::{Event, EventKind, Time};
-use crate::verdict::Validity;
 
 pub use details::Details;
 pub(crate) use names::Names;
+pub use validity::Validity;
 
 /// The result of one check.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

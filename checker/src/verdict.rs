@@ -54,41 +54,8 @@
 //! [`Contradiction::is_minimal`]: crate::linearizability::Contradiction::is_minimal
 //! [`Prefix`]: crate::linearizability::Prefix
 
-use serde::{Deserialize, Serialize};
-use std::fmt;
-
 pub use crate::compat::{Anomaly, Finding};
-
-/// The answer on one axis. Ordered: the worst of several is their `max`.
-///
-/// Deliberately not convertible to `bool`: unknown is neither.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Validity {
-    /// It holds, and was shown to.
-    Valid,
-    /// Not decided: a budget was spent, or there was too little to judge.
-    Unknown,
-    /// It does not hold, and there is a witness.
-    Invalid,
-}
-
-impl Validity {
-    /// The worst of all, `Valid` if there are none.
-    pub fn worst(all: impl IntoIterator<Item = Validity>) -> Validity {
-        all.into_iter().max().unwrap_or(Validity::Valid)
-    }
-}
-
-impl fmt::Display for Validity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Validity::Valid => "valid",
-            Validity::Unknown => "unknown",
-            Validity::Invalid => "invalid",
-        })
-    }
-}
+pub use crate::finding::Validity;
 
 /// `1 key`, `2 keys`.
 pub(crate) fn counted(count: usize, noun: &str) -> String {

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::finding::{self, Details};
-use crate::verdict::Validity;
+use crate::finding::{self, Details, Validity};
 
 /// An anomaly as a rendered message. [`finding::Anomaly`] is its successor.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -28,10 +28,34 @@ impl Names<'_> {
         interned.cloned().unwrap_or_else(|| number.into())
     }
 
-    /// Returns the name of `process` as a string, or its number if it has no name.
+    /// Formats the value that `number` represents as JSON.
+    pub(crate) fn display(&self, number: i64) -> String {
+        self.value(number).to_string()
+    }
+
+    /// Returns `process` as the history records it: a string if it has a name, or else a number.
     pub(crate) fn process(&self, process: Process) -> Value {
-        let index = process.0.checked_sub(Process::NAMED);
-        let name = index.and_then(|index| self.clients.get(usize::try_from(index).ok()?));
-        name.map_or_else(|| process.0.into(), |name| name.as_str().into())
+        let number = process.0 % Process::LIFE;
+        self.name(process)
+            .map_or_else(|| number.into(), Value::from)
+    }
+
+    /// Formats `process` for a message: `p3` or `alice`, with a prime (`p3′`) for each
+    /// indeterminate operation that the client has continued after.
+    pub(crate) fn client(&self, process: Process) -> String {
+        let Some(name) = self.name(process) else {
+            return process.to_string();
+        };
+        let name = name.escape_debug();
+        match usize::try_from(process.0 / Process::LIFE) {
+            Ok(primes @ 0..=3) => format!("{name}{}", "′".repeat(primes)),
+            _ => format!("{name}′{}", process.0 / Process::LIFE),
+        }
+    }
+
+    /// Returns the name of the client that runs as `process`, if it has one.
+    pub(crate) fn name(&self, process: Process) -> Option<&str> {
+        let index = (process.0 % Process::LIFE).checked_sub(Process::NAMED)?;
+        Some(self.clients.get(usize::try_from(index).ok()?)?)
     }
 }
