@@ -15,8 +15,8 @@
 
 use ordeal_checker::history::{Event, EventKind, Outcome, Process, Reason, Time};
 use ordeal_checker::verdict::Validity;
-use ordeal_workloads::check::{Effort, Unjudgeable, judge_all};
-use ordeal_workloads::{Load, Request, Requests, WorkloadName};
+use ordeal_workloads::check::{DEFAULT_BUDGET, HistoryError, check_all};
+use ordeal_workloads::{Generator, Request, Workload, WorkloadName};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -53,7 +53,7 @@ fn main() {
     };
     let path = std::env::temp_dir().join(format!("ordeal-long-run-{}", std::process::id()));
     let file = File::create(&path).unwrap_or_else(|why| fail(&format!("{why}: {path:?}")));
-    let written = write(&*name.load(WORKERS), seconds, rate, BufWriter::new(file));
+    let written = write(&*name.build(WORKERS), seconds, rate, BufWriter::new(file));
     println!("{name}: {seconds} s with {rate} operations each");
     let this = std::env::current_exe().unwrap();
     let words = ["--judge", name.as_str(), path.to_str().unwrap()];
@@ -73,14 +73,14 @@ fn fail(why: &str) -> ! {
 
 /// Somebody who asks, and what is under way.
 struct Worker {
-    requests: Box<dyn Requests>,
+    requests: Box<dyn Generator>,
     process: u64,
     pending: Option<Request>,
 }
 
 /// A history on its way to a file.
 struct Run<'a, W> {
-    load: &'a dyn Load,
+    load: &'a dyn Workload,
     file: W,
     events: u64,
     /// What the system holds.
@@ -121,7 +121,7 @@ impl<W: Write> Run<'_, W> {
         let Some(request) = worker.pending.take() else {
             return Ok(());
         };
-        let answer = self.load.serve(&mut self.held, &request);
+        let answer = self.load.apply(&mut self.held, &request);
         let is_lost =
             self.events.is_multiple_of(UNKNOWN) && !request.is_read() && !request.takes_one();
         let why = Reason::default();
@@ -139,7 +139,7 @@ impl<W: Write> Run<'_, W> {
 }
 
 /// Each worker hears of what it asked when its turn comes again.
-fn write(load: &dyn Load, seconds: u64, rate: u64, file: impl Write) -> io::Result<()> {
+fn write(load: &dyn Workload, seconds: u64, rate: u64, file: impl Write) -> io::Result<()> {
     let mut run = Run {
         load,
         file,
@@ -148,7 +148,7 @@ fn write(load: &dyn Load, seconds: u64, rate: u64, file: impl Write) -> io::Resu
         step: 500_000_000 / rate,
     };
     let worker = |number| Worker {
-        requests: load.requests(1, number),
+        requests: load.generator(1, number),
         process: number.into(),
         pending: None,
     };
@@ -166,16 +166,16 @@ fn write(load: &dyn Load, seconds: u64, rate: u64, file: impl Write) -> io::Resu
     let mut settling = Vec::new();
     for worker in &mut workers {
         run.answer(worker)?;
-        settling.extend(worker.requests.settle());
+        settling.extend(worker.requests.final_requests());
     }
     for node in 0..NODES {
         let process = u64::from(WORKERS) + node;
-        let last = load.last_requests(&used).into_iter();
+        let last = load.final_requests(&used).into_iter();
         for request in last.chain(std::mem::take(&mut settling)) {
             let phase = Some("final");
             let asked = (EventKind::Invoke, process);
             run.record(asked, &request, request.value.clone(), phase)?;
-            let (kind, value) = match load.serve(&mut run.held, &request) {
+            let (kind, value) = match load.apply(&mut run.held, &request) {
                 Some(result) => (EventKind::Ok, result),
                 None => (EventKind::Fail, Value::Null),
             };
@@ -189,7 +189,7 @@ fn write(load: &dyn Load, seconds: u64, rate: u64, file: impl Write) -> io::Resu
 fn judge(name: WorkloadName, path: &Path) {
     let begun = Instant::now();
     let lines = || BufReader::new(File::open(path).unwrap()).lines();
-    let (events, worst) = judged(&*name.load(WORKERS), lines);
+    let (events, worst) = judged(&*name.build(WORKERS), lines);
     let took = begun.elapsed().as_secs_f64();
     println!(
         "{events} events, {worst}: {took:.1} s, peak {} MB",
@@ -200,14 +200,14 @@ fn judge(name: WorkloadName, path: &Path) {
     }
 }
 
-fn judged<Lines>(load: &dyn Load, lines: impl Fn() -> Lines) -> (usize, Validity)
+fn judged<Lines>(load: &dyn Workload, lines: impl Fn() -> Lines) -> (usize, Validity)
 where
     Lines: Iterator<Item = io::Result<String>>,
 {
     let event = |line: io::Result<String>| Ok(serde_json::from_str(&line.unwrap()).unwrap());
-    let events = || Ok::<_, Unjudgeable>(lines().map(event));
+    let events = || Ok::<_, HistoryError>(lines().map(event));
     let (count, checks) = (lines().count(), load.checks());
-    let judgements = judge_all(&checks, &Effort::default(), count as u64, events).unwrap();
+    let judgements = check_all(&checks, &DEFAULT_BUDGET, count as u64, events).unwrap();
     let findings = judgements.into_iter().map(|judgement| {
         let finding = judgement.finding;
         println!("  {}: {}", finding.validity, finding.summary);
@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn what_is_written_is_right_for_every_workload() {
         for name in WorkloadName::all() {
-            let (load, mut file) = (name.load(WORKERS), Vec::new());
+            let (load, mut file) = (name.build(WORKERS), Vec::new());
             write(&*load, 2, 2_000, &mut file).unwrap();
             let (events, worst) = judged(&*load, || file.lines());
             assert!(events > 8_000, "{name}");

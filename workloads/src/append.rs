@@ -1,9 +1,9 @@
 //! Transactions append to lists and read them: a list tells in which order its elements came, so
 //! that every anomaly of isolation shows, and every lost write.
 
-use crate::check::Check;
-use crate::durability::lists::LIST_DURABILITY;
-use crate::model_check::ModelCheck;
+use crate::check::Axis;
+use crate::durability::lists::list_durability;
+use crate::model_check::model_checker;
 use crate::observable_write;
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
@@ -47,7 +47,13 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
             ]
         },
     },
-    begin: |windows| {
+    checks: &[
+        (Axis::Consistency, || {
+            model_checker(ModelName::ListAppend, None)
+        }),
+        (Axis::Durability, list_durability),
+    ],
+    build: |windows| {
         Box::new(TransactionLoad {
             windows,
             write: "append",
@@ -57,7 +63,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
                 list => observable_write::has(list, element),
             },
             examples,
-            checks,
+            spec: &SPEC,
         })
     },
 };
@@ -73,12 +79,5 @@ fn examples() -> Vec<(Request, Value)> {
             transaction(two.clone()),
             json!([two[0], seen(json!([6, 6]))]),
         ),
-    ]
-}
-
-fn checks() -> Vec<Box<dyn Check>> {
-    vec![
-        Box::new(ModelCheck::of(ModelName::ListAppend)),
-        Box::new(LIST_DURABILITY),
     ]
 }

@@ -1,17 +1,17 @@
 //! Accounts between which money is moved: no transfer may be half done, none may be lost, and
 //! nobody may be in debt.
 
-use crate::check::{Axis, Check};
+use crate::check::{Axis, HistoryCheck};
 use crate::durability::sums::SumDurability;
 use crate::form::RequestForm;
-use crate::load::{Load, Requests};
-use crate::model_check::ModelCheck;
+use crate::model_check::model_checker;
 use crate::observable_write::ObservableWrite;
 use crate::operation::Key;
 use crate::request::Request;
 use crate::samples::SampleOperation;
 use crate::seed;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
+use crate::workload::{Generator, Workload};
 use ordeal_checker::history::Event;
 use ordeal_checker::judge::ModelName;
 use rand::RngExt;
@@ -59,7 +59,13 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         fault: "The money has left one account, and never came to the other.",
         wrong: || moved_and_read(100),
     },
-    begin: |_| Box::new(BankLoad),
+    checks: &[
+        (Axis::Consistency, || {
+            model_checker(ModelName::Bank, Some(TOTAL))
+        }),
+        (Axis::Durability, || SUMS.checker()),
+    ],
+    build: |_| Box::new(BankLoad),
 };
 
 /// 5 are moved from the first account to the second, and that one holds this then.
@@ -92,9 +98,9 @@ const AMOUNT_MAX: i64 = 5;
 
 struct BankLoad;
 
-impl Load for BankLoad {
+impl Workload for BankLoad {
     /// Two transfers to one look at all accounts.
-    fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
+    fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let mut rng = seed::derive(seed, "bank", u64::from(worker));
         Box::new(move || {
             if rng.random_ratio(1, 3) {
@@ -106,11 +112,11 @@ impl Load for BankLoad {
         })
     }
 
-    fn reads(&self, _: u64, _: u32) -> Option<Box<dyn Requests>> {
+    fn read_generator(&self, _: u64, _: u32) -> Option<Box<dyn Generator>> {
         Some(Box::new(balances))
     }
 
-    fn last_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
+    fn final_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
         vec![balances()]
     }
 
@@ -141,7 +147,7 @@ impl Load for BankLoad {
         )]
     }
 
-    fn serve(&self, held: &mut Value, request: &Request) -> Option<Value> {
+    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
         if held.is_null() {
             *held = balances_with(&[]);
         }
@@ -160,25 +166,21 @@ impl Load for BankLoad {
         Some(Value::Null)
     }
 
-    fn checks(&self) -> Vec<Box<dyn Check>> {
-        let total = ModelCheck {
-            initial: TOTAL,
-            ..ModelCheck::of(ModelName::Bank)
-        };
-        let sums = SumDurability {
-            noun: "account",
-            first: FIRST_BALANCE,
-            adds: moved,
-            reads: |_, balances| {
-                let balances = balances.as_object().into_iter().flatten();
-                let seen =
-                    balances.filter_map(|(number, seen)| Some((name(number), seen.as_i64()?)));
-                seen.collect()
-            },
-        };
-        vec![Box::new(total), sums.check()]
+    fn checks(&self) -> Vec<HistoryCheck> {
+        SPEC.checks()
     }
 }
+
+const SUMS: SumDurability = SumDurability {
+    noun: "account",
+    first: FIRST_BALANCE,
+    adds: moved,
+    reads: |_, balances| {
+        let balances = balances.as_object().into_iter().flatten();
+        let seen = balances.filter_map(|(number, seen)| Some((name(number), seen.as_i64()?)));
+        seen.collect()
+    },
+};
 
 fn balances() -> Request {
     Request::whole("read", Value::Null)

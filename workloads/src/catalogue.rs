@@ -4,11 +4,11 @@
 use crate::SPECS;
 use crate::check::Axis;
 use crate::form::{self, RequestForm};
-use crate::load::Load;
 use crate::operation::{Key, Kind};
 use crate::request::{Request, misspelt, steps_in};
 use crate::spec::{Share, WorkloadSpec};
 use crate::window::Windows;
+use crate::workload::Workload;
 use ordeal_checker::history::Event;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
@@ -216,13 +216,13 @@ impl WorkloadName {
     }
 
     /// The workload, for so many workers.
-    pub fn load(self, workers: u32) -> Box<dyn Load> {
+    pub fn build(self, workers: u32) -> Box<dyn Workload> {
         self.on(Windows::for_workers(workers))
     }
 
     /// The workload on these keys.
-    pub(crate) fn on(self, windows: Windows) -> Box<dyn Load> {
-        (self.spec().begin)(windows)
+    pub(crate) fn on(self, windows: Windows) -> Box<dyn Workload> {
+        (self.spec().build)(windows)
     }
 
     /// Its place in the list.

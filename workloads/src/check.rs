@@ -1,200 +1,251 @@
-//! From the events of a run to findings: each workload's checks, each on its axis.
+//! The interface between a workload's checks and the code that runs them.
+//!
+//! A [`HistoryCheck`] describes one check and starts a [`Checker`], which consumes a history one
+//! event at a time. A [`Monitor`] looks for violations while a run is in progress.
 
-use crate::operation::Foreign;
+use crate::operation::InvalidEvent;
+use ordeal_checker::budget::Budget;
+use ordeal_checker::finding::Finding;
 use ordeal_checker::history::{Event, MalformedHistory};
 use ordeal_checker::judge;
 use ordeal_checker::linearizability::MonitorError;
-use ordeal_checker::verdict::Finding;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The question that a check answers.
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::check::{
+    Check, Effort, Judge, Judgement, Unjudgeable, Watch, judge_all, together,
+};
+
+/// The search limits that a run uses for each key: 20 million states, 1 GiB and 20 seconds.
+pub const DEFAULT_BUDGET: Budget = Budget {
+    states_max: 20_000_000,
+    bytes_max: 1 << 30,
+    wall_max: Some(Duration::from_secs(20)),
+};
+
+/// The category of a check. A verdict reports each category separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Axis {
-    /// Is the client history what the workload promises?
+    /// Checks that the history satisfies the workload's consistency model.
     Consistency,
-    /// Is every acknowledged write still there?
+    /// Checks that every acknowledged write survives until the end of the run.
     Durability,
 }
 
-/// One property of a run's events.
-pub trait Check: Send + Sync {
-    /// The axis it speaks on.
-    fn axis(&self) -> Axis;
-
-    /// Nothing seen yet of a history.
-    fn begin(&self) -> Box<dyn Judge>;
-
-    /// Its answer on a whole history.
-    ///
-    /// # Errors
-    /// If the events are not a history that this workload could have left.
-    fn judge(&self, events: &[Event], effort: &Effort) -> Result<Judgement, Unjudgeable> {
-        let mut judge = self.begin();
-        for (line, event) in (1..).zip(events) {
-            judge.see(line, event)?;
-        }
-        Ok(judge.finish(effort))
-    }
-}
-
-/// A check made of its axis and of a function that makes its judge.
-pub(crate) struct Property<F = fn() -> Box<dyn Judge>>(pub(crate) Axis, pub(crate) F);
-
-/// A [`Property`] whose judge has parameters.
-pub(crate) fn property(
+/// One check of one workload. It can be run on any number of histories.
+pub struct HistoryCheck {
+    workload: &'static str,
     axis: Axis,
-    begin: impl Fn() -> Box<dyn Judge> + Send + Sync + 'static,
-) -> Box<dyn Check> {
-    Box::new(Property(axis, begin))
+    new_checker: Box<dyn Fn() -> Box<dyn Checker> + Send + Sync>,
 }
 
-impl<F: Fn() -> Box<dyn Judge> + Send + Sync> Check for Property<F> {
-    fn axis(&self) -> Axis {
-        self.0
+impl HistoryCheck {
+    /// Creates a check for the workload named `workload`. It calls `new_checker` once per history.
+    pub fn new(
+        workload: &'static str,
+        axis: Axis,
+        new_checker: impl Fn() -> Box<dyn Checker> + Send + Sync + 'static,
+    ) -> Self {
+        HistoryCheck {
+            workload,
+            axis,
+            new_checker: Box::new(new_checker),
+        }
     }
 
-    fn begin(&self) -> Box<dyn Judge> {
-        (self.1)()
+    /// Returns the name of the checked workload. In a mix, this is the name of the component.
+    pub fn workload(&self) -> &'static str {
+        self.workload
     }
-}
 
-/// A check that is shown a history event by event, and keeps no more of it than it needs.
-pub trait Judge: Send {
-    /// Takes note of an event, in the order of the file, where it stands on that line.
+    /// Returns the category under which a verdict reports this check.
+    pub fn axis(&self) -> Axis {
+        self.axis
+    }
+
+    /// Starts a checker for one history. Its finding has [`Finding::workload`] set.
+    pub fn start(&self) -> Box<dyn Checker> {
+        Box::new(Labeled {
+            workload: self.workload,
+            inner: (self.new_checker)(),
+        })
+    }
+
+    /// Checks a complete history that is in memory.
     ///
     /// # Errors
-    /// If with it the events are not a history that this workload could have left.
-    fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable>;
-
-    /// The answer.
-    fn finish(self: Box<Self>, effort: &Effort) -> Judgement;
+    /// If the workload could not have produced `events`.
+    pub fn run(&self, events: &[Event], budget: &Budget) -> Result<CheckResult, HistoryError> {
+        run(self.start(), events, budget)
+    }
 }
 
-/// So many events are shown to all checks of a workload together. Of a longer history fewer of them
-/// are shown it at a time, since what each takes note of has to fit in memory.
-const EVENTS_TOGETHER: u64 = 1_000_000;
-
-/// So many of these checks are shown a history of so many events together.
-pub fn together(checks: usize, events: u64) -> usize {
-    let passes = usize::try_from(events / EVENTS_TOGETHER).unwrap_or(usize::MAX);
-    checks.div_ceil(passes.saturating_add(1)).max(1)
+/// Passes all of `events` to `checker` and returns its result.
+pub(crate) fn run(
+    mut checker: Box<dyn Checker>,
+    events: &[Event],
+    budget: &Budget,
+) -> Result<CheckResult, HistoryError> {
+    for (line, event) in (1..).zip(events) {
+        checker.observe(line, event)?;
+    }
+    Ok(checker.finish(budget))
 }
 
-/// The answers of these checks, in their order, on a history of so many events, which can be read
-/// again and again.
+/// A check in progress. It consumes a history one event at a time and keeps only the state that it
+/// needs, so the history does not have to fit in memory.
+pub trait Checker: Send {
+    /// Consumes the next event in file order. `line` is its line number, starting at 1.
+    ///
+    /// # Errors
+    /// If the workload could not have produced `event` at this point of a history.
+    fn observe(&mut self, line: usize, event: &Event) -> Result<(), HistoryError>;
+
+    /// Returns the result. It is unknown if a search exhausts `budget`.
+    fn finish(self: Box<Self>, budget: &Budget) -> CheckResult;
+}
+
+/// A checker that adds the name of its workload to the finding of `inner`.
+struct Labeled {
+    workload: &'static str,
+    inner: Box<dyn Checker>,
+}
+
+impl Checker for Labeled {
+    fn observe(&mut self, line: usize, event: &Event) -> Result<(), HistoryError> {
+        self.inner.observe(line, event)
+    }
+
+    fn finish(self: Box<Self>, budget: &Budget) -> CheckResult {
+        let mut result = self.inner.finish(budget);
+        result.finding.workload = Some(self.workload.to_owned());
+        result
+    }
+}
+
+/// Checks are spread over one more pass for each multiple of this number of events.
+const EVENTS_PER_EXTRA_PASS: u64 = 1_000_000;
+
+/// Returns how many of `checks` checks should share one pass over a history of `events` events.
+///
+/// The state of all checkers in a pass must fit in memory, so longer histories get fewer per pass.
+pub fn checks_per_pass(checks: usize, events: u64) -> usize {
+    let extra_passes = usize::try_from(events / EVENTS_PER_EXTRA_PASS).unwrap_or(usize::MAX);
+    checks.div_ceil(extra_passes.saturating_add(1)).max(1)
+}
+
+/// Runs `checks` on a history of about `event_count` events, and returns one result per check.
+///
+/// Calls `read` once per pass (see [`checks_per_pass`]) to read the history from its start.
 ///
 /// # Errors
-/// If it cannot be read, or is not one that their workload could have left.
-pub fn judge_all<Events, E>(
-    checks: &[Box<dyn Check>],
-    effort: &Effort,
-    count: u64,
+/// If the history cannot be read, or the workload could not have produced it.
+pub fn check_all<Events, E>(
+    checks: &[HistoryCheck],
+    budget: &Budget,
+    event_count: u64,
     read: impl Fn() -> Result<Events, E>,
-) -> Result<Vec<Judgement>, E>
+) -> Result<Vec<CheckResult>, E>
 where
     Events: Iterator<Item = Result<Event, E>>,
-    E: From<Unjudgeable>,
+    E: From<HistoryError>,
 {
-    let mut judgements = Vec::with_capacity(checks.len());
-    for together in checks.chunks(together(checks.len(), count)) {
-        let mut judges: Vec<_> = together.iter().map(|check| check.begin()).collect();
-        for (line, event) in (1..).zip(read()?) {
-            let event = event?;
-            for judge in &mut judges {
-                judge.see(line, &event)?;
-            }
-        }
-        judgements.extend(judges.into_iter().map(|judge| judge.finish(effort)));
-    }
-    Ok(judgements)
+    run_in_passes(checks, HistoryCheck::start, budget, event_count, read)
 }
 
-/// A check's answer.
+/// Implements [`check_all`] for any type of check that `start` can turn into a checker.
+pub(crate) fn run_in_passes<C, Events, E>(
+    checks: &[C],
+    start: impl Fn(&C) -> Box<dyn Checker>,
+    budget: &Budget,
+    event_count: u64,
+    read: impl Fn() -> Result<Events, E>,
+) -> Result<Vec<CheckResult>, E>
+where
+    Events: Iterator<Item = Result<Event, E>>,
+    E: From<HistoryError>,
+{
+    let mut results = Vec::with_capacity(checks.len());
+    for pass in checks.chunks(checks_per_pass(checks.len(), event_count)) {
+        let mut checkers: Vec<_> = pass.iter().map(&start).collect();
+        for (line, event) in (1..).zip(read()?) {
+            let event = event?;
+            for checker in &mut checkers {
+                checker.observe(line, &event)?;
+            }
+        }
+        results.extend(checkers.into_iter().map(|checker| checker.finish(budget)));
+    }
+    Ok(results)
+}
+
+/// The result of a [`Checker`].
 #[derive(Clone, Debug, PartialEq)]
-pub struct Judgement {
-    /// The verdict.
+#[non_exhaustive]
+pub struct CheckResult {
+    /// The validity, counts and anomalies.
     pub finding: Finding,
-    /// Its evidence drawn for a terminal, where there is something to draw.
+    /// A text diagram of the operations involved in a violation, if the check draws one.
     pub explanation: Option<String>,
 }
 
-/// So many anomalies of one kind are told; a summary counts all. More would show nothing new, and
-/// where every answer is wrong, their words take more room than the history.
-const TOLD_MAX: usize = 10_000;
+/// The maximum number of anomalies of one kind that a result lists. Its counts include all of them.
+/// Without a limit, the anomalies could be larger than the history if every response is wrong.
+const LISTED_MAX: usize = 10_000;
 
-impl From<Finding> for Judgement {
+impl From<Finding> for CheckResult {
+    /// Wraps `finding`, keeping only the first 10,000 anomalies of each kind.
     fn from(mut finding: Finding) -> Self {
-        let mut told: BTreeMap<String, usize> = BTreeMap::new();
+        let mut listed: BTreeMap<String, usize> = BTreeMap::new();
         finding.anomalies.retain(|anomaly| {
-            let count = told.entry(anomaly.kind.clone()).or_default();
+            let count = listed.entry(anomaly.kind.clone()).or_default();
             *count += 1;
-            *count <= TOLD_MAX
+            *count <= LISTED_MAX
         });
-        Judgement {
+        CheckResult {
             finding,
             explanation: None,
         }
     }
 }
 
-/// A property of a run that is judged while it goes on.
-pub trait Watch: Send {
-    /// What is certainly violated, in words, once it is; stays so.
+/// An online check, which looks for violations while a run is in progress.
+pub trait Monitor: Send {
+    /// Consumes the next event. Once a violation is certain, returns an invalid finding whose first
+    /// anomaly describes it; later events do not revoke the violation.
     ///
     /// # Errors
-    /// If the events are no history of this workload, or come too far out of order. Then it must
-    /// not be asked again.
-    fn see(&mut self, event: &Event) -> Result<Option<String>, Unjudgeable>;
+    /// If the workload could not have produced `event`, or it arrives too far out of time order.
+    /// The monitor must not be used after an error.
+    fn observe(&mut self, event: &Event) -> Result<Option<Finding>, HistoryError>;
 }
 
-/// How much a check may spend before it says *unknown*.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Effort {
-    /// Search states, for each key.
-    pub states_max: u64,
-    /// Bytes that the memory of those may take, for each key.
-    pub bytes_max: u64,
-    /// How long a check may take on each key; `None` where its answer must not depend on the
-    /// speed of the machine.
-    pub wall_max: Option<Duration>,
-}
-
-impl Default for Effort {
-    fn default() -> Self {
-        Effort {
-            states_max: 20_000_000,
-            bytes_max: 1 << 30,
-            wall_max: Some(Duration::from_secs(20)),
-        }
-    }
-}
-
-/// Events that are no history of this workload.
+/// The reason why a workload cannot check a history.
 #[derive(Debug, thiserror::Error)]
-pub enum Unjudgeable {
-    /// An event is not one of ours.
+pub enum HistoryError {
+    /// An event does not belong to the workload.
     #[error(transparent)]
-    Foreign(#[from] Foreign),
-    /// The checker cannot take it.
+    Foreign(#[from] InvalidEvent),
+    /// The consistency model rejected an event.
     #[error(transparent)]
     Unread(#[from] judge::Unjudgeable),
-    /// The events contradict each other.
+    /// The invocations and completions of a process do not form a valid sequence.
     #[error("event {index}: {source}")]
     Malformed {
-        /// Where.
+        /// The index of the offending event.
         index: u64,
-        /// How.
+        /// The rule that the event breaks.
         source: MalformedHistory,
     },
-    /// The events cannot be judged while they come.
+    /// A [`Monitor`] cannot accept an event, for example because it arrived too late.
     #[error("event {index}: {source}")]
     Unwatched {
-        /// Where.
+        /// The index of the offending event.
         index: u64,
-        /// How.
+        /// The error from the linearizability monitor.
         source: MonitorError,
     },
 }
@@ -210,27 +261,28 @@ mod tests {
     use std::cell::Cell;
 
     #[test]
-    fn a_long_history_is_read_again_for_each_check_and_judged_alike() {
+    fn long_history_takes_one_pass_per_check() {
         let read = || Request::of("read", Key(1), Value::Null);
         let events = history(&[
             (1, Request::of("write", Key(1), 5), Some(Value::Null), ""),
             (1, Request::of("write", Key(1), 6), Some(Value::Null), ""),
             (2, read(), Some(json!(5)), "final"),
         ]);
-        let checks = "register".parse::<WorkloadName>().unwrap().load(2).checks();
-        let judged = |count| {
+        let checks = WorkloadName::REGISTER.build(2).checks();
+        let check = |event_count| {
             let passes = Cell::new(0);
             let read = || {
                 passes.set(passes.get() + 1);
-                Ok::<_, Unjudgeable>(events.iter().cloned().map(Ok))
+                Ok::<_, HistoryError>(events.iter().cloned().map(Ok))
             };
-            let judgements = judge_all(&checks, &Effort::default(), count, read).unwrap();
-            (passes.get(), judgements)
+            let results = check_all(&checks, &DEFAULT_BUDGET, event_count, read).unwrap();
+            (passes.get(), results)
         };
-        let ((once, together), (passes, alone)) = (judged(6), judged(100 * EVENTS_TOGETHER));
-        assert_eq!((once, passes), (1, checks.len()));
-        assert!(together.len() == checks.len() && together == alone);
-        let is_invalid = |judged: &Judgement| judged.finding.validity == Validity::Invalid;
-        assert!(together.iter().all(is_invalid), "{together:?}");
+        let (short_passes, short) = check(6);
+        let (long_passes, long) = check(100 * EVENTS_PER_EXTRA_PASS);
+        assert_eq!((short_passes, long_passes), (1, checks.len()));
+        assert!(short.len() == checks.len() && short == long);
+        let is_invalid = |result: &CheckResult| result.finding.validity == Validity::Invalid;
+        assert!(short.iter().all(is_invalid), "{short:?}");
     }
 }

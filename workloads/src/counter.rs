@@ -1,17 +1,17 @@
 //! Counters that are added to: every read is the sum of some order, and in the end all of it.
 
 use crate::adapter::normalized;
-use crate::check::Check;
+use crate::check::{Axis, HistoryCheck};
 use crate::durability::sums::SumDurability;
 use crate::form::RequestForm;
-use crate::load::{Load, Requests};
-use crate::model_check::ModelCheck;
+use crate::model_check::model_checker;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::Request;
 use crate::samples::SampleOperation;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::window::{FREE, Windows};
+use crate::workload::{Generator, Workload};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_checker::judge::ModelName;
 use rand::RngExt;
@@ -44,7 +44,13 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         fault: "An addition is lost.",
         wrong: || added_and_read(5),
     },
-    begin: |windows| Box::new(CounterLoad(windows)),
+    checks: &[
+        (Axis::Consistency, || {
+            normalized(model_checker(ModelName::Counter, None), in_order)
+        }),
+        (Axis::Durability, || SUMS.checker()),
+    ],
+    build: |windows| Box::new(CounterLoad(windows)),
 };
 
 /// 5 and 2 are added, and that is read.
@@ -59,9 +65,9 @@ const DELTA_MAX: i64 = 1_000_000;
 
 struct CounterLoad(Windows);
 
-impl Load for CounterLoad {
+impl Workload for CounterLoad {
     /// Two additions to one read.
-    fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
+    fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let mut window = self.0.begin(seed, "counter", worker);
         Box::new(move || {
             let key = window.advance().key();
@@ -73,12 +79,12 @@ impl Load for CounterLoad {
         })
     }
 
-    fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
+    fn read_generator(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
         let mut window = self.0.begin(seed, "counter reads", worker);
         Some(Box::new(move || read(window.advance().any_key())))
     }
 
-    fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
+    fn final_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
         used.iter().map(|key| read(*key)).collect()
     }
 
@@ -104,7 +110,7 @@ impl Load for CounterLoad {
         vec![ObservableWrite::new([], add, read(key), has_grown)]
     }
 
-    fn serve(&self, held: &mut Value, request: &Request) -> Option<Value> {
+    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
         let key = request.key?.0.to_string();
         let there = held[&key].as_i64().unwrap_or(0);
         if request.f == "read" {
@@ -114,20 +120,20 @@ impl Load for CounterLoad {
         Some(Value::Null)
     }
 
-    fn checks(&self) -> Vec<Box<dyn Check>> {
-        let linearizable = Box::new(ModelCheck::of(ModelName::Counter));
-        let sums = SumDurability {
-            noun: "counter",
-            first: 0,
-            adds: |event| match (event.f.as_str(), event.value.as_i64()) {
-                ("add", Some(delta)) => vec![(key_of(event), delta)],
-                _ => Vec::new(),
-            },
-            reads: |event, seen| vec![(key_of(event), seen.as_i64().unwrap_or(0))],
-        };
-        vec![normalized(linearizable, in_order), sums.check()]
+    fn checks(&self) -> Vec<HistoryCheck> {
+        SPEC.checks()
     }
 }
+
+const SUMS: SumDurability = SumDurability {
+    noun: "counter",
+    first: 0,
+    adds: |event| match (event.f.as_str(), event.value.as_i64()) {
+        ("add", Some(delta)) => vec![(key_of(event), delta)],
+        _ => Vec::new(),
+    },
+    reads: |event, seen| vec![(key_of(event), seen.as_i64().unwrap_or(0))],
+};
 
 fn read(key: Key) -> Request {
     Request::of("read", key, Value::Null)

@@ -48,11 +48,12 @@ workloads! {
 mod adapter;
 pub mod catalogue;
 pub mod check;
+mod compat;
 mod durability;
 mod finding;
 mod form;
 pub mod intent;
-pub mod load;
+
 pub mod manual;
 pub mod mix;
 mod model_check;
@@ -69,11 +70,21 @@ mod typed_workload;
 mod validation;
 mod window;
 mod worker;
+pub mod workload;
+
+/// The former names of the traits in [`mod@workload`].
+#[allow(deprecated, reason = "released paths")]
+pub mod load {
+    pub use crate::compat::load::{Load, Requests};
+}
 
 pub use bank::{ACCOUNTS, FIRST_BALANCE};
 pub use catalogue::WorkloadName;
-pub use check::{Axis, Check, Watch};
+pub use check::Axis;
+#[allow(deprecated, reason = "released paths")]
+pub use check::{Check, Watch};
 pub use intent::{Generator, Intent, LastValues, Seen};
+#[allow(deprecated, reason = "released paths")]
 pub use load::{Load, Requests};
 pub use mix::Mix;
 pub use observable_write::ObservableWrite;
@@ -103,7 +114,7 @@ mod tests {
 
     #[test]
     fn a_register_is_read_and_written_all_the_while_and_a_set_is_read_in_the_end_only() {
-        let kinds = |name: Name| WorkloadName::from(name).load(10).kinds();
+        let kinds = |name: Name| WorkloadName::from(name).build(10).kinds();
         assert_eq!(kinds(Name::Register), [Kind::Read, Kind::Write].into());
         assert_eq!(kinds(Name::Set), [Kind::Write].into());
     }

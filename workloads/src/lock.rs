@@ -11,20 +11,21 @@
 
 mod durability;
 
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Property, Unjudgeable};
+use crate::check::{Axis, CheckResult, Checker, HistoryCheck, HistoryError};
 use crate::durability::were;
 use crate::finding::anomaly;
 use crate::form::RequestForm;
-use crate::load::{Load, Requests};
-use crate::model_check::ModelCheck;
+use crate::model_check::model_checker;
 use crate::observable_write::{self, ObservableWrite};
-use crate::operation::{Foreign, Key};
+use crate::operation::{InvalidEvent, Key};
 use crate::pairing::Pending;
 use crate::request::Request;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::window::{FREE, KeyWindow, Windows};
 use crate::worker::{PROBER, unique};
-use durability::LOCK_DURABILITY;
+use crate::workload::{Generator, Workload};
+use durability::lock_durability;
+use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{Event, EventKind, Outcome, Process};
 use ordeal_checker::judge::ModelName;
 use ordeal_checker::verdict::{Anomaly, Validity};
@@ -94,7 +95,11 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
             ]
         },
     },
-    begin: |windows| Box::new(LockLoad(windows)),
+    checks: &[
+        (Axis::Consistency, mutual_exclusion),
+        (Axis::Durability, lock_durability),
+    ],
+    build: |windows| Box::new(LockLoad(windows)),
 };
 
 fn ask(f: &'static str, holder: i64) -> Request {
@@ -103,8 +108,8 @@ fn ask(f: &'static str, holder: i64) -> Request {
 
 struct LockLoad(Windows);
 
-impl Load for LockLoad {
-    fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
+impl Workload for LockLoad {
+    fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         Box::new(LockRequests {
             window: self.0.begin(seed, "lock", worker),
             worker,
@@ -117,7 +122,7 @@ impl Load for LockLoad {
     }
 
     /// Whoever holds one settles that.
-    fn last_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
+    fn final_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
         Vec::new()
     }
 
@@ -149,7 +154,7 @@ impl Load for LockLoad {
         ]
     }
 
-    fn serve(&self, held: &mut Value, request: &Request) -> Option<Value> {
+    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
         let (key, holder) = (request.key?.0.to_string(), &request.value);
         let [held_by, last] = ["holder", "token"].map(|name| held[&key][name].clone());
         Some(match request.f {
@@ -171,7 +176,7 @@ impl Load for LockLoad {
     fn allows(&self, held: &mut Value, request: &Request, answer: &Value) -> bool {
         let key = request.key.map_or(String::new(), |key| key.0.to_string());
         let last = held[&key]["token"].as_i64();
-        match (self.serve(held, request), request.f) {
+        match (self.apply(held, request), request.f) {
             (Some(_), "acquire") => {
                 held[key]["token"] = answer.clone();
                 answer.as_i64() > last
@@ -180,25 +185,25 @@ impl Load for LockLoad {
         }
     }
 
-    fn checks(&self) -> Vec<Box<dyn Check>> {
-        vec![Box::new(MUTUAL_EXCLUSION), Box::new(LOCK_DURABILITY)]
+    fn checks(&self) -> Vec<HistoryCheck> {
+        SPEC.checks()
     }
 }
 
 /// Is there one holder at a time?
-const MUTUAL_EXCLUSION: Property = Property(Axis::Consistency, || {
+fn mutual_exclusion() -> Box<dyn Checker> {
     Box::new(MutualExclusionJudge {
-        judge: ModelCheck::of(ModelName::FencedLock).begin(),
+        judge: model_checker(ModelName::FencedLock, None),
         pending: Pending::default(),
         holders: BTreeSet::new(),
         denied: Vec::new(),
     })
-});
+}
 
 /// A worker may release a lock as another process than it took it, where it did something else in
 /// between and heard nothing of that. So each holder counts as a process of its own.
 struct MutualExclusionJudge {
-    judge: Box<dyn Judge>,
+    judge: Box<dyn Checker>,
     /// The holder on whose behalf a process asks.
     pending: Pending<Process>,
     /// Who has a lock for certain.
@@ -207,13 +212,13 @@ struct MutualExclusionJudge {
     denied: Vec<Anomaly>,
 }
 
-impl Judge for MutualExclusionJudge {
-    fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
+impl Checker for MutualExclusionJudge {
+    fn observe(&mut self, line: usize, event: &Event) -> Result<(), HistoryError> {
         let mut event = event.clone();
         let holder = match event.kind {
             EventKind::Invoke => {
                 let holder = event.value.as_u64().map(Process);
-                let holder = holder.ok_or_else(|| Foreign::new(&event, "has no holder"))?;
+                let holder = holder.ok_or_else(|| InvalidEvent::new(&event, "has no holder"))?;
                 self.pending.invoke(event.process, holder);
                 holder
             }
@@ -232,13 +237,14 @@ impl Judge for MutualExclusionJudge {
         if is_refused(&event) {
             (event.kind, event.value) = (EventKind::Fail, Value::Null);
         }
-        self.judge.see(line, &event)
+        self.judge.observe(line, &event)
     }
 
-    fn finish(self: Box<Self>, effort: &Effort) -> Judgement {
-        let mut judgement = self.judge.finish(effort);
-        let (finding, count) = (&mut judgement.finding, self.denied.len());
+    fn finish(self: Box<Self>, budget: &Budget) -> CheckResult {
+        let mut judgement = self.judge.finish(budget);
+        let count = self.denied.len();
         if count > 0 {
+            let mut finding = ordeal_checker::verdict::Finding::from(judgement.finding);
             let words = format!("{} told that they are not held", were(count, "held lock"));
             finding.summary = match finding.validity {
                 Validity::Invalid => format!("{}; {words}", finding.summary),
@@ -246,6 +252,7 @@ impl Judge for MutualExclusionJudge {
             };
             finding.validity = Validity::Invalid;
             finding.anomalies.extend(self.denied);
+            judgement.finding = finding.into();
         }
         judgement
     }
@@ -284,7 +291,7 @@ struct LockRequests {
     released: BTreeMap<Key, Value>,
 }
 
-impl Requests for LockRequests {
+impl Generator for LockRequests {
     fn next_request(&mut self) -> Request {
         self.window.advance();
         if let Some((key, holder)) = &self.held {
@@ -312,7 +319,7 @@ impl Requests for LockRequests {
 
     /// Nobody else gets a lock that it still holds, and it can release it; what it has released it
     /// does not hold.
-    fn settle(&mut self) -> Vec<Request> {
+    fn final_requests(&mut self) -> Vec<Request> {
         let released = std::mem::take(&mut self.released).into_iter();
         let released = released.map(|(key, holder)| Request::of("release", key, holder));
         let mut requests: Vec<Request> = released.collect();
@@ -334,21 +341,21 @@ mod tests {
 
     #[test]
     fn who_could_not_release_a_lock_has_it_still() {
-        let load = (SPEC.begin)(Windows::for_workers(2));
+        let load = (SPEC.build)(Windows::for_workers(2));
         let no = || Reason::default();
         for (outcome, is_held) in [
             (Outcome::Ok(Value::Null), false),
             (Outcome::Info(no()), false),
             (Outcome::Fail(no()), true),
         ] {
-            let mut requests = load.requests(1, 0);
+            let mut requests = load.generator(1, 0);
             let acquire = requests.next_request();
             requests.learn(&acquire, &Outcome::Ok(json!(17)));
             let release = requests.next_request();
             assert_eq!((release.f, release.key), ("release", acquire.key));
             requests.learn(&release, &outcome);
             assert_eq!(requests.next_request() == release, is_held, "{outcome:?}");
-            let again = requests.settle();
+            let again = requests.final_requests();
             let asks_again = again.last() == Some(&release);
             assert_eq!(asks_again, !matches!(outcome, Outcome::Info(_)));
             assert_eq!(

@@ -1,9 +1,8 @@
 //! Registers that are written once each, and read in groups: do all see the writes in one order?
 
-use crate::check::{Axis, Check};
-use crate::durability::transactions::TXN_REGISTER_DURABILITY;
-use crate::load::{Load, Requests};
-use crate::model_check::ModelCheck;
+use crate::check::{Axis, HistoryCheck};
+use crate::durability::transactions::txn_register_durability;
+use crate::model_check::model_checker;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
@@ -12,6 +11,7 @@ use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::steps::{self, last_reads, line};
 use crate::txn;
 use crate::window::{FREE, Windows};
+use crate::workload::{Generator, Workload};
 use ordeal_checker::judge::ModelName;
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
@@ -54,7 +54,13 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
             ]
         },
     },
-    begin: |windows| Box::new(LongForkLoad(windows)),
+    checks: &[
+        (Axis::Consistency, || {
+            model_checker(ModelName::LongFork, None)
+        }),
+        (Axis::Durability, txn_register_durability),
+    ],
+    build: |windows| Box::new(LongForkLoad(windows)),
 };
 
 /// So many registers, of as many workers, are read together.
@@ -64,12 +70,12 @@ const ROUND: u64 = 1_000;
 
 struct LongForkLoad(Windows);
 
-impl Load for LongForkLoad {
-    fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
+impl Workload for LongForkLoad {
+    fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         Box::new(Rounds::new(self, "long-fork", seed, worker))
     }
 
-    fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
+    fn read_generator(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
         let mut rounds = Rounds::new(self, "long-fork reads", seed, worker);
         Some(Box::new(move || {
             rounds.done += 1;
@@ -77,7 +83,7 @@ impl Load for LongForkLoad {
         }))
     }
 
-    fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
+    fn final_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
         last_reads(used)
     }
 
@@ -104,15 +110,12 @@ impl Load for LongForkLoad {
         vec![ObservableWrite::new([], write(key), seen, is_it)]
     }
 
-    fn serve(&self, held: &mut Value, request: &Request) -> Option<Value> {
-        steps::serve(held, request)
+    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
+        steps::apply(held, request)
     }
 
-    fn checks(&self) -> Vec<Box<dyn Check>> {
-        vec![
-            Box::new(ModelCheck::of(ModelName::LongFork)),
-            Box::new(TXN_REGISTER_DURABILITY),
-        ]
+    fn checks(&self) -> Vec<HistoryCheck> {
+        SPEC.checks()
     }
 }
 
@@ -156,7 +159,7 @@ impl Rounds {
     }
 }
 
-impl Requests for Rounds {
+impl Generator for Rounds {
     fn next_request(&mut self) -> Request {
         let (round, place) = (self.done / LENGTH, self.done % LENGTH);
         let request = match place {

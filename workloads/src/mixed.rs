@@ -1,16 +1,18 @@
 //! Several workloads at once, each on objects of its own: one run asks more than one question.
 
 use crate::catalogue::WorkloadName;
-use crate::check::{Check, Effort, Judge, Judgement, Unjudgeable, Watch, property};
-use crate::load::{Load, Requests};
+use crate::check::{CheckResult, Checker, HistoryCheck, HistoryError, Monitor};
 use crate::mix::Mix;
-use crate::operation::{Foreign, Key};
+use crate::operation::{InvalidEvent, Key};
 use crate::pairing::Pending;
 use crate::request::{Request, steps_in};
 use crate::samples::SampleOperation;
 use crate::seed;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::steps::line;
+use crate::workload::{Generator, Workload};
+use ordeal_checker::budget::Budget;
+use ordeal_checker::finding::Finding;
 use ordeal_checker::history::{Event, EventKind, Outcome};
 use ordeal_checker::verdict::Validity;
 use rand::RngExt;
@@ -40,9 +42,10 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         fault: "The register is as it should be, and the list is empty.",
         wrong: || written_and_appended(None),
     },
-    begin: |windows| {
+    checks: &[],
+    build: |windows| {
         let all: Vec<WorkloadName> = WorkloadName::all().collect();
-        Mix::of_served(&all).load(windows.workers)
+        Mix::of_served(&all).build(windows.workers)
     },
 };
 
@@ -70,7 +73,7 @@ impl Mix {
     }
 
     /// All of it as one workload, for so many workers.
-    pub fn load(&self, workers: u32) -> Box<dyn Load> {
+    pub fn build(&self, workers: u32) -> Box<dyn Workload> {
         let windows = self.windows(workers);
         let mut parts: Vec<WorkloadName> = self.parts().into_iter().collect();
         // The first one is asked the most: it has the probe, and has to show something.
@@ -143,7 +146,7 @@ struct MixedLoad {
     /// Whether all parts are asked all the while.
     is_steady: bool,
     parts: Arc<[MixPart]>,
-    loads: Vec<Box<dyn Load>>,
+    loads: Vec<Box<dyn Workload>>,
 }
 
 impl MixedLoad {
@@ -152,7 +155,7 @@ impl MixedLoad {
         name: &str,
         seed: u64,
         worker: u32,
-        streams: Vec<Option<Box<dyn Requests>>>,
+        streams: Vec<Option<Box<dyn Generator>>>,
     ) -> MixedRequests {
         let share = |phase: &crate::mix::Phase, (part, stream): (&MixPart, &Option<_>)| {
             let share = phase.shares.get(&part.name).copied().unwrap_or(0);
@@ -174,7 +177,7 @@ impl MixedLoad {
     }
 
     /// The part that this is asked by, and its name.
-    fn asked(&self, request: &Request) -> Option<(&dyn Load, &'static str)> {
+    fn asked(&self, request: &Request) -> Option<(&dyn Workload, &'static str)> {
         let key = request.key.map(|key| json!(key));
         let place = owning_part(&self.parts, (request.f, key.as_ref()), &request.value)?;
         Some((&*self.loads[place], self.parts[place].name.as_str()))
@@ -189,17 +192,20 @@ impl MixedLoad {
     }
 }
 
-impl Load for MixedLoad {
-    fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
+impl Workload for MixedLoad {
+    fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let loads = self.loads.iter();
-        let streams = loads.map(|load| Some(load.requests(seed, worker)));
+        let streams = loads.map(|load| Some(load.generator(seed, worker)));
         Box::new(self.mixed_requests("mixed", seed, worker, streams.collect()))
     }
 
-    fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
-        let streams = self.loads.iter().map(|load| load.reads(seed, worker));
+    fn read_generator(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
+        let streams = self
+            .loads
+            .iter()
+            .map(|load| load.read_generator(seed, worker));
         let requests = self.mixed_requests("mixed reads", seed, worker, streams.collect());
-        (!requests.phases.is_empty()).then(|| Box::new(requests) as Box<dyn Requests>)
+        (!requests.phases.is_empty()).then(|| Box::new(requests) as Box<dyn Generator>)
     }
 
     fn part_of(&self, asked: &Event) -> Option<&'static str> {
@@ -207,10 +213,10 @@ impl Load for MixedLoad {
         place.map(|place| self.parts[place].name.as_str())
     }
 
-    fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
+    fn final_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
         let last = self.parts.iter().zip(&self.loads).flat_map(|(part, load)| {
             let own = used.iter().filter(|key| part.keys.contains(&key.0));
-            load.last_requests(&own.copied().collect())
+            load.final_requests(&own.copied().collect())
         });
         last.collect()
     }
@@ -225,9 +231,9 @@ impl Load for MixedLoad {
     }
 
     /// Each part has objects of its own.
-    fn serve(&self, held: &mut Value, request: &Request) -> Option<Value> {
+    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
         let (load, name) = self.asked(request)?;
-        load.serve(&mut held[name], request)
+        load.apply(&mut held[name], request)
     }
 
     fn allows(&self, held: &mut Value, request: &Request, answer: &Value) -> bool {
@@ -235,14 +241,14 @@ impl Load for MixedLoad {
         part.is_some_and(|(load, name)| load.allows(&mut held[name], request, answer))
     }
 
-    fn watch(&self) -> Option<Box<dyn Watch>> {
+    fn monitor(&self) -> Option<Box<dyn Monitor>> {
         let mut loads = self.loads.iter().enumerate();
-        let (place, watch) = loads.find_map(|(place, load)| Some((place, load.watch()?)))?;
+        let (place, watch) = loads.find_map(|(place, load)| Some((place, load.monitor()?)))?;
         let filter = self.filter(place);
         Some(Box::new(PartWatch { filter, watch }))
     }
 
-    fn checks(&self) -> Vec<Box<dyn Check>> {
+    fn checks(&self) -> Vec<HistoryCheck> {
         let loads = self.loads.iter().enumerate();
         let checks = loads.flat_map(|(place, load)| {
             let checks = load.checks().into_iter();
@@ -255,7 +261,7 @@ impl Load for MixedLoad {
 /// One worker's requests, drawn from the streams of all parts.
 struct MixedRequests {
     rng: ChaCha8Rng,
-    streams: Vec<Option<Box<dyn Requests>>>,
+    streams: Vec<Option<Box<dyn Generator>>>,
     /// How many requests long each is, and the share of each stream.
     phases: Vec<(u64, Vec<u32>)>,
     done: u64,
@@ -264,7 +270,7 @@ struct MixedRequests {
 }
 
 impl MixedRequests {
-    fn draw(&mut self) -> &mut dyn Requests {
+    fn draw(&mut self) -> &mut dyn Generator {
         let round: u64 = self.phases.iter().map(|(requests, _)| requests).sum();
         let mut place = self.done % round;
         self.done += 1;
@@ -285,13 +291,13 @@ impl MixedRequests {
         self.stream()
     }
 
-    fn stream(&mut self) -> &mut dyn Requests {
+    fn stream(&mut self) -> &mut dyn Generator {
         let stream = self.streams[self.last].as_mut();
         &mut **stream.expect("who has a share has a stream")
     }
 }
 
-impl Requests for MixedRequests {
+impl Generator for MixedRequests {
     fn next_request(&mut self) -> Request {
         self.draw().next_request()
     }
@@ -300,13 +306,13 @@ impl Requests for MixedRequests {
         self.stream().learn(request, outcome);
     }
 
-    fn settle(&mut self) -> Vec<Request> {
+    fn final_requests(&mut self) -> Vec<Request> {
         let streams = self.streams.iter_mut().flatten();
-        streams.flat_map(|stream| stream.settle()).collect()
+        streams.flat_map(|stream| stream.final_requests()).collect()
     }
 
-    fn next_in_words(&mut self) -> String {
-        self.draw().next_in_words()
+    fn describe_next(&mut self) -> String {
+        self.draw().describe_next()
     }
 }
 
@@ -321,11 +327,11 @@ struct PartFilter {
 
 impl PartFilter {
     /// Whether the next event is one of its part.
-    fn admits(&mut self, event: &Event) -> Result<bool, Unjudgeable> {
+    fn admits(&mut self, event: &Event) -> Result<bool, HistoryError> {
         let foreign = || {
             let why = "is no operation of this mix, or on a key of another workload: where two \
                        have requests of one name, each has keys of its own";
-            Foreign::new(event, why)
+            InvalidEvent::new(event, why)
         };
         if event.kind != EventKind::Invoke {
             return Ok(self.pending.complete(event)? == self.place);
@@ -334,19 +340,14 @@ impl PartFilter {
         self.pending.invoke(event.process, place);
         Ok(place == self.place)
     }
-
-    /// These words, after the name of the part.
-    fn named(&self, words: &str) -> String {
-        format!("{}: {words}", self.parts[self.place].name)
-    }
 }
 
 /// That check, shown the events of one part alone.
-fn part_check(filter: PartFilter, check: Box<dyn Check>) -> Box<dyn Check> {
-    property(check.axis(), move || {
+fn part_check(filter: PartFilter, check: HistoryCheck) -> HistoryCheck {
+    HistoryCheck::new(check.workload(), check.axis(), move || {
         Box::new(PartJudge {
             filter: filter.clone(),
-            judge: check.begin(),
+            judge: check.start(),
             of_part: RequestCount::default(),
             of_all: RequestCount::default(),
         })
@@ -361,7 +362,7 @@ const LUCKLESS_MAX: u64 = 10;
 
 struct PartJudge {
     filter: PartFilter,
-    judge: Box<dyn Judge>,
+    judge: Box<dyn Checker>,
     of_part: RequestCount,
     of_all: RequestCount,
 }
@@ -391,42 +392,40 @@ impl PartJudge {
     }
 }
 
-impl Judge for PartJudge {
-    fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
+impl Checker for PartJudge {
+    fn observe(&mut self, line: usize, event: &Event) -> Result<(), HistoryError> {
         self.of_all.see(event);
         if !self.filter.admits(event)? {
             return Ok(());
         }
         self.of_part.see(event);
-        self.judge.see(line, event)
+        self.judge.observe(line, event)
     }
 
-    fn finish(self: Box<Self>, effort: &Effort) -> Judgement {
+    fn finish(self: Box<Self>, budget: &Budget) -> CheckResult {
         let is_hardly_asked = self.is_hardly_asked();
-        let mut judgement = self.judge.finish(effort);
+        let mut judgement = self.judge.finish(budget);
         let finding = &mut judgement.finding;
         // What was hardly asked for leaves the verdict to the others.
         if finding.validity == Validity::Unknown && is_hardly_asked && self.filter.place > 0 {
             finding.validity = Validity::Valid;
-            finding.summary = "too few requests to tell".to_owned();
+            finding.details = ordeal_checker::finding::Details::new(&"too few requests to tell");
         }
-        finding.summary = self.filter.named(&finding.summary);
         judgement
     }
 }
 
 struct PartWatch {
     filter: PartFilter,
-    watch: Box<dyn Watch>,
+    watch: Box<dyn Monitor>,
 }
 
-impl Watch for PartWatch {
-    fn see(&mut self, event: &Event) -> Result<Option<String>, Unjudgeable> {
+impl Monitor for PartWatch {
+    fn observe(&mut self, event: &Event) -> Result<Option<Finding>, HistoryError> {
         if !self.filter.admits(event)? {
             return Ok(None);
         }
-        let violation = self.watch.see(event)?;
-        Ok(violation.map(|words| self.filter.named(&words)))
+        self.watch.observe(event)
     }
 }
 
@@ -439,7 +438,7 @@ mod tests {
     /// What is said of the locks beside registers that are served, where each of so many requests
     /// for a lock ends so.
     fn of_locks(asked: u64, result: Option<i64>) -> Validity {
-        let mixed = (SPEC.begin)(crate::window::Windows::for_workers(2));
+        let mixed = (SPEC.build)(crate::window::Windows::for_workers(2));
         let key_of = |name: &str| {
             let name: WorkloadName = name.parse().unwrap();
             Key(name.place() * KEYS)
@@ -455,7 +454,7 @@ mod tests {
             .checks()
             .into_iter()
             .filter(|check| check.axis() == Axis::Durability);
-        let judged = judged.map(|check| check.judge(&events, &Effort::default()).unwrap().finding);
+        let judged = judged.map(|check| check.run(&events, &DEFAULT_BUDGET).unwrap().finding);
         let mut of_locks = judged.filter(|finding| finding.summary.starts_with("lock: "));
         of_locks.next().unwrap().validity
     }
@@ -474,7 +473,7 @@ mod tests {
 
     #[test]
     fn a_watch_of_a_key_that_is_another_workloads_is_refused() {
-        let mixed = (SPEC.begin)(crate::window::Windows::for_workers(2));
+        let mixed = (SPEC.build)(crate::window::Windows::for_workers(2));
         let watched = |key| {
             let events = history(&[
                 (1, Request::of("write", Key(key), 5), Some(Value::Null), ""),
@@ -487,7 +486,7 @@ mod tests {
             ]);
             let judged = mixed.checks().into_iter();
             judged
-                .map(|check| check.judge(&events, &Effort::default()))
+                .map(|check| check.run(&events, &DEFAULT_BUDGET))
                 .find_map(Result::err)
         };
         assert!(watched(1).is_some_and(|error| error.to_string().contains("keys of its own")));
@@ -513,7 +512,7 @@ mod tests {
             ),
         ] {
             let mix: Mix = serde_json::from_value(mix).unwrap();
-            assert_eq!(mix.load(2).part_of(asked), part);
+            assert_eq!(mix.build(2).part_of(asked), part);
         }
     }
 }

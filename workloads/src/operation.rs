@@ -6,6 +6,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fmt;
 
+/// The former name of [`InvalidEvent`].
+#[deprecated(note = "use `InvalidEvent`")]
+pub type Foreign = InvalidEvent;
+
 /// An independent object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -142,18 +146,19 @@ impl Op {
     ///
     /// # Errors
     /// If the event is not one of ours.
-    pub fn from_event(event: &Event) -> Result<Op, Foreign> {
+    pub fn from_event(event: &Event) -> Result<Op, InvalidEvent> {
         let key = || {
             let key = event
                 .key
                 .as_ref()
-                .ok_or_else(|| Foreign::new(event, "has no key"))?;
-            Key::deserialize(key).map_err(|_| Foreign::new(event, "has a key that is no number"))
+                .ok_or_else(|| InvalidEvent::new(event, "has no key"))?;
+            Key::deserialize(key)
+                .map_err(|_| InvalidEvent::new(event, "has a key that is no number"))
         };
         let int = |value: &Value| {
             value
                 .as_i64()
-                .ok_or_else(|| Foreign::new(event, "has a value that is no integer"))
+                .ok_or_else(|| InvalidEvent::new(event, "has a value that is no integer"))
         };
         Ok(match event.f.as_str() {
             "read" => Op::Read { key: key()? },
@@ -163,7 +168,7 @@ impl Op {
             },
             "cas" => {
                 let (expect, new) = <(Option<i64>, i64)>::deserialize(&event.value)
-                    .map_err(|_| Foreign::new(event, "wants the value [expected, new]"))?;
+                    .map_err(|_| InvalidEvent::new(event, "wants the value [expected, new]"))?;
                 Op::Cas {
                     key: key()?,
                     expect,
@@ -174,7 +179,12 @@ impl Op {
                 element: int(&event.value)?,
             },
             "read-set" => Op::ReadSet,
-            _ => return Err(Foreign::new(event, "is no operation of these workloads")),
+            _ => {
+                return Err(InvalidEvent::new(
+                    event,
+                    "is no operation of these workloads",
+                ));
+            }
         })
     }
 }
@@ -217,8 +227,8 @@ impl Ret {
     ///
     /// # Errors
     /// If the event is not one of ours.
-    pub fn from_event(op: &Op, event: &Event) -> Result<Ret, Foreign> {
-        Ret::from_value(op, &event.value).map_err(|what| Foreign::new(event, what))
+    pub fn from_event(op: &Op, event: &Event) -> Result<Ret, InvalidEvent> {
+        Ret::from_value(op, &event.value).map_err(|what| InvalidEvent::new(event, what))
     }
 
     /// The result that stands for `op` as this value.
@@ -245,15 +255,15 @@ impl Ret {
 /// An event that none of our workloads wrote.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("event {index}: {f:?} {what}")]
-pub struct Foreign {
+pub struct InvalidEvent {
     index: u64,
     f: String,
     what: &'static str,
 }
 
-impl Foreign {
+impl InvalidEvent {
     pub(crate) fn new(event: &Event, what: &'static str) -> Self {
-        Foreign {
+        InvalidEvent {
             index: event.index,
             f: event.f.clone(),
             what,

@@ -1,7 +1,8 @@
 //! Invocations and completions, put together as they come.
 
-use crate::check::{Effort, Judge, Judgement, Unjudgeable};
-use crate::operation::Foreign;
+use crate::check::{CheckResult, Checker, HistoryError};
+use crate::operation::InvalidEvent;
+use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{Event, EventKind, Process, Time};
 use ordeal_checker::verdict::Finding;
 use std::collections::BTreeMap;
@@ -27,9 +28,9 @@ impl<T> Pending<T> {
     ///
     /// # Errors
     /// If its process has asked for nothing.
-    pub(crate) fn complete(&mut self, event: &Event) -> Result<T, Foreign> {
+    pub(crate) fn complete(&mut self, event: &Event) -> Result<T, InvalidEvent> {
         let invocation = self.0.remove(&event.process);
-        invocation.ok_or_else(|| Foreign::new(event, "completes what was never invoked"))
+        invocation.ok_or_else(|| InvalidEvent::new(event, "completes what was never invoked"))
     }
 
     /// What was kept of those that were never completed.
@@ -175,7 +176,7 @@ impl Operation {
 }
 
 /// A judge of whole operations.
-pub(crate) trait OperationJudge: Send + 'static {
+pub(crate) trait OperationChecker: Send + 'static {
     /// Takes note of an operation that is over, or never will be.
     fn record(&mut self, operation: &Operation);
 
@@ -189,24 +190,24 @@ struct Paired<J> {
 }
 
 /// That judge of operations as a judge of events.
-pub(crate) fn paired(judge: impl OperationJudge) -> Box<dyn Judge> {
+pub(crate) fn paired(judge: impl OperationChecker) -> Box<dyn Checker> {
     let pairing = Pairing::default();
     Box::new(Paired { pairing, judge })
 }
 
-impl<J: OperationJudge> Judge for Paired<J> {
-    fn see(&mut self, _: usize, event: &Event) -> Result<(), Unjudgeable> {
+impl<J: OperationChecker> Checker for Paired<J> {
+    fn observe(&mut self, _: usize, event: &Event) -> Result<(), HistoryError> {
         if let Some(operation) = self.pairing.see(event.clone()) {
             self.judge.record(&operation);
         }
         Ok(())
     }
 
-    fn finish(mut self: Box<Self>, _: &Effort) -> Judgement {
+    fn finish(mut self: Box<Self>, _: &Budget) -> CheckResult {
         for operation in self.pairing.into_pending() {
             self.judge.record(&operation);
         }
-        self.judge.finding().into()
+        ordeal_checker::finding::Finding::from(self.judge.finding()).into()
     }
 }
 

@@ -1,9 +1,8 @@
 //! A queue, in whatever order: all that goes in comes out once it is drained, and nothing else.
 
-use crate::check::{Axis, Check, Effort, Judge, Judgement, Unjudgeable, property};
+use crate::check::{Axis, CheckResult, Checker, HistoryCheck, HistoryError};
 use crate::form::RequestForm;
-use crate::load::{Load, Requests};
-use crate::model_check::ModelCheck;
+use crate::model_check::model_checker;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::pairing::Pairing;
@@ -14,6 +13,8 @@ use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::text::LARGE;
 use crate::window::{LONGEST, Windows};
 use crate::worker::{PROBER, unique, unique_values};
+use crate::workload::{Generator, Workload};
+use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_checker::judge::ModelName;
 use ordeal_checker::verdict::{Finding, Validity};
@@ -65,7 +66,11 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         fault: "An element is lost.",
         wrong: || put_and_taken(json!([])),
     },
-    begin: |windows| Box::new(QueueLoad(windows)),
+    checks: &[
+        (Axis::Consistency, || checker(Axis::Consistency)),
+        (Axis::Durability, || checker(Axis::Durability)),
+    ],
+    build: |windows| Box::new(QueueLoad(windows)),
 };
 
 /// Two elements go in, one comes out, and that is left.
@@ -82,9 +87,9 @@ fn put_and_taken(left: Value) -> Vec<SampleOperation<'static>> {
 
 struct QueueLoad(Windows);
 
-impl Load for QueueLoad {
+impl Workload for QueueLoad {
     /// As many elements are taken as are put in, and a few more.
-    fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
+    fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let mut rng = seed::derive(seed, "queue", u64::from(worker));
         let (mut values, longest) = (unique_values(worker), self.0.longest);
         Box::new(move || {
@@ -99,7 +104,7 @@ impl Load for QueueLoad {
         })
     }
 
-    fn last_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
+    fn final_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
         vec![Request::whole("drain", Value::Null)]
     }
 
@@ -142,7 +147,7 @@ impl Load for QueueLoad {
         ]
     }
 
-    fn serve(&self, held: &mut Value, request: &Request) -> Option<Value> {
+    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
         let left = elements(&mut held["left"])?;
         let (answer, out) = match request.f {
             "enqueue" => {
@@ -185,8 +190,8 @@ impl Load for QueueLoad {
         is_right
     }
 
-    fn checks(&self) -> Vec<Box<dyn Check>> {
-        vec![check(Axis::Consistency), check(Axis::Durability)]
+    fn checks(&self) -> Vec<HistoryCheck> {
+        SPEC.checks()
     }
 }
 
@@ -201,21 +206,19 @@ fn elements(held: &mut Value) -> Option<&mut Vec<Value>> {
 const LOST: &str = "lost-element";
 
 /// What is lost is a matter of durability; what nobody had put in, of consistency.
-fn check(axis: Axis) -> Box<dyn Check> {
-    property(axis, move || {
-        Box::new(QueueJudge {
-            axis,
-            model: ModelCheck::of(ModelName::TotalQueue).begin(),
-            dequeues: 0,
-            pairing: Pairing::default(),
-            enqueues: BTreeMap::new(),
-        })
+fn checker(axis: Axis) -> Box<dyn Checker> {
+    Box::new(QueueJudge {
+        axis,
+        model: model_checker(ModelName::TotalQueue, None),
+        dequeues: 0,
+        pairing: Pairing::default(),
+        enqueues: BTreeMap::new(),
     })
 }
 
 struct QueueJudge {
     axis: Axis,
-    model: Box<dyn Judge>,
+    model: Box<dyn Checker>,
     /// How often something came out.
     dequeues: usize,
     pairing: Pairing,
@@ -243,8 +246,8 @@ impl AcknowledgedEnqueue {
     }
 }
 
-impl Judge for QueueJudge {
-    fn see(&mut self, line: usize, event: &Event) -> Result<(), Unjudgeable> {
+impl Checker for QueueJudge {
+    fn observe(&mut self, line: usize, event: &Event) -> Result<(), HistoryError> {
         let is_out = event.kind == EventKind::Ok && matches!(event.f.as_str(), "dequeue" | "drain");
         self.dequeues += usize::from(is_out && !event.value.is_null());
         if self.axis == Axis::Durability
@@ -254,16 +257,16 @@ impl Judge for QueueJudge {
             let enqueue = AcknowledgedEnqueue::new(&operation.invocation, completion);
             self.enqueues.insert(completion.index, enqueue);
         }
-        self.model.see(line, event)
+        self.model.observe(line, event)
     }
 
-    fn finish(self: Box<Self>, effort: &Effort) -> Judgement {
-        let finding = self.model.finish(effort).finding;
+    fn finish(self: Box<Self>, budget: &Budget) -> CheckResult {
+        let finding = self.model.finish(budget).finding.into();
         let finding = match self.axis {
             Axis::Consistency => invented(finding, self.dequeues),
             Axis::Durability => lost(finding, &self.enqueues),
         };
-        finding.into()
+        ordeal_checker::finding::Finding::from(finding).into()
     }
 }
 
@@ -332,7 +335,7 @@ mod tests {
         done.push((1, drain, Some(json!([])), "final"));
         let history = history(&done);
         let [invented, lost] = [Axis::Consistency, Axis::Durability].map(|axis| {
-            let judged = check(axis).judge(&history, &Effort::default());
+            let judged = check(axis).run(&history, &DEFAULT_BUDGET);
             judged.unwrap().finding
         });
         let anomaly = &lost.anomalies[0];

@@ -15,20 +15,20 @@
 mod linearizable;
 mod watch;
 
-use crate::check::{Check, Watch};
-use crate::durability::registers::REGISTER_DURABILITY;
+use crate::check::{Axis, HistoryCheck, Monitor};
+use crate::durability::registers::register_durability;
 use crate::form::RequestForm;
-use crate::intent::{Generator, Intent};
-use crate::load::{Intents, Load, Requests};
+use crate::intent::{Generator as OpGenerator, Intent};
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::{Key, Op};
 use crate::request::Request;
 use crate::samples::SampleOperation;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::text::LARGE;
-use crate::typed_workload::{Name, Workload};
+use crate::typed_workload::{Name, Workload as OpWorkload};
 use crate::window::{FREE, LONGEST, PROBED, Windows};
 use crate::worker::{PROBER, unique, unique_values};
+use crate::workload::{Generator, Intents, Workload};
 use rand::RngExt;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -67,7 +67,11 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         fault: "The write was acknowledged, and is gone.",
         wrong: || vec![written(), (2, read(Key(1)), Some(Value::Null), "final")],
     },
-    begin: |windows| Box::new(RegisterLoad(windows)),
+    checks: &[
+        (Axis::Consistency, linearizable::linearizable),
+        (Axis::Durability, register_durability),
+    ],
+    build: |windows| Box::new(RegisterLoad(windows)),
 };
 
 pub(crate) const WRITE: RequestForm = RequestForm::write("write", "17", "`null`").of_key();
@@ -83,19 +87,19 @@ fn read(key: Key) -> Request {
 /// The workload on whatever keys.
 struct RegisterLoad(Windows);
 
-impl Load for RegisterLoad {
-    fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
+impl Workload for RegisterLoad {
+    fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         Intents::of(intents(self.0, seed, worker), self.0.longest)
     }
 
     /// Reads of the keys that the others are at; of four, one is of a key that they left long ago,
     /// which must still hold what it held then.
-    fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
+    fn read_generator(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
         let mut window = self.0.begin(seed, "register reads", worker);
         Some(Box::new(move || read(window.advance().any_key())))
     }
 
-    fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
+    fn final_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
         used.iter().map(|key| read(*key)).collect()
     }
 
@@ -126,7 +130,7 @@ impl Load for RegisterLoad {
         ]
     }
 
-    fn serve(&self, held: &mut Value, request: &Request) -> Option<Value> {
+    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
         let (key, value) = (request.key?.0.to_string(), &request.value);
         let there = held[&key].clone();
         Some(match request.f {
@@ -155,25 +159,18 @@ impl Load for RegisterLoad {
         ]
     }
 
-    fn watch(&self) -> Option<Box<dyn Watch>> {
+    fn monitor(&self) -> Option<Box<dyn Monitor>> {
         Some(Box::new(watch::LinearizabilityWatch::new()))
     }
 
-    fn checks(&self) -> Vec<Box<dyn Check>> {
-        checks()
+    fn checks(&self) -> Vec<HistoryCheck> {
+        SPEC.checks()
     }
 }
 
 fn probe(count: u64) -> [Op; 2] {
     let (key, value) = (PROBED, unique(PROBER, count));
     [Op::Write { key, value }, Op::Read { key }]
-}
-
-fn checks() -> Vec<Box<dyn Check>> {
-    vec![
-        Box::new(linearizable::LINEARIZABLE),
-        Box::new(REGISTER_DURABILITY),
-    ]
 }
 
 /// Reads, unique writes and compare-and-set on independent keys.
@@ -209,12 +206,13 @@ impl Register {
     }
 }
 
-impl Workload for Register {
+#[allow(deprecated)]
+impl OpWorkload for Register {
     fn name(&self) -> Name {
         Name::Register
     }
 
-    fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
+    fn generator(&self, seed: u64, worker: u32) -> Box<dyn OpGenerator> {
         intents(self.windows(), seed, worker)
     }
 
@@ -227,17 +225,17 @@ impl Workload for Register {
         probe(count)
     }
 
-    fn watch(&self) -> Option<Box<dyn Watch>> {
-        Some(Box::new(watch::LinearizabilityWatch::new()))
+    fn watch(&self) -> Option<Box<dyn crate::Watch>> {
+        crate::WorkloadName::REGISTER.load(1).watch()
     }
 
-    fn checks(&self) -> Vec<Box<dyn Check>> {
-        checks()
+    fn checks(&self) -> Vec<Box<dyn crate::Check>> {
+        crate::WorkloadName::REGISTER.load(1).checks()
     }
 }
 
 /// Four reads to three writes and three compare-and-sets.
-fn intents(windows: Windows, seed: u64, worker: u32) -> Box<dyn Generator> {
+fn intents(windows: Windows, seed: u64, worker: u32) -> Box<dyn OpGenerator> {
     let mut window = windows.begin(seed, "register", worker);
     let mut values = unique_values(worker);
     Box::new(repeat_with(move || {
@@ -291,7 +289,7 @@ mod tests {
     #[test]
     fn a_reader_reads_what_others_are_at_and_what_they_have_left() {
         let load = RegisterLoad(Register::for_workers(10).windows());
-        let mut reader = load.reads(1, 12).unwrap();
+        let mut reader = load.read_generator(1, 12).unwrap();
         let mut old = 0;
         for place in 0..400_u64 {
             let Some(Op::Read { key }) = reader.next_request().op() else {

@@ -41,6 +41,20 @@ impl Request {
         }
     }
 
+    /// Returns the request as an operation of the checker's register model, if it is a well-formed
+    /// `read`, `write` or `cas` with a key.
+    pub fn register_op(&self) -> Option<ordeal_checker::model::RegisterOp> {
+        self.op()?.on_register()
+    }
+
+    /// Returns `result` as a result of the checker's register model, if this is a register request
+    /// and `result` has the right type for it.
+    pub fn register_result(&self, result: &Value) -> Option<ordeal_checker::model::RegisterRet> {
+        crate::Ret::from_value(&self.op()?, result)
+            .ok()?
+            .of_register()
+    }
+
     /// The same as an operation on a register or the set, where it is one.
     pub fn op(&self) -> Option<Op> {
         let value = &self.value;

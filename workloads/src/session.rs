@@ -1,11 +1,11 @@
 //! Writes that are sent twice, and must happen once: what sessions are for, or idempotency keys.
 
 use crate::adapter::normalized;
-use crate::check::Check;
+use crate::check::Axis;
 use crate::form::RequestForm;
-use crate::set::{READ_SET, Set, SetLoad, added, whole};
+use crate::set::{READ_SET, SetLoad, added, set_consistency, set_durability, whole};
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
-use crate::typed_workload::Workload;
+
 use ordeal_checker::history::Event;
 use serde_json::json;
 use std::borrow::Cow;
@@ -43,19 +43,18 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
             ]
         },
     },
-    begin: |_| {
+    checks: &[
+        (Axis::Consistency, || normalized(set_consistency(), as_set)),
+        (Axis::Durability, || normalized(set_durability(), as_set)),
+    ],
+    build: |_| {
         Box::new(SetLoad {
             add: "add-once",
             examples: &[16],
-            checks,
+            spec: &SPEC,
         })
     },
 };
-
-fn checks() -> Vec<Box<dyn Check>> {
-    let checks = Set.checks().into_iter();
-    checks.map(|check| normalized(check, as_set)).collect()
-}
 
 /// For the checks of a set it does not matter how elements came in.
 fn as_set(event: &Event) -> Cow<'_, Event> {

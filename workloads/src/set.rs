@@ -6,18 +6,19 @@
 mod elements;
 
 pub use crate::worker::WORKERS_MAX;
+pub(crate) use elements::{set_consistency, set_durability};
 
-use crate::check::Check;
+use crate::check::{Axis, HistoryCheck};
 use crate::form::RequestForm;
-use crate::intent::{Generator, Intent};
-use crate::load::{Load, Requests};
+use crate::intent::{Generator as OpGenerator, Intent};
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::{Key, Op};
 use crate::request::Request;
 use crate::samples::SampleOperation;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
-use crate::typed_workload::{Name, Workload};
+use crate::typed_workload::{Name, Workload as OpWorkload};
 use crate::worker::{PROBER, unique, unique_values};
+use crate::workload::{Generator, Workload};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::iter::repeat_with;
@@ -44,11 +45,15 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         fault: "The element is lost.",
         wrong: || vec![added("add"), (2, whole(), Some(json!([])), "final")],
     },
-    begin: |_| {
+    checks: &[
+        (Axis::Consistency, set_consistency),
+        (Axis::Durability, set_durability),
+    ],
+    build: |_| {
         Box::new(SetLoad {
             add: "add",
             examples: &[6, 7],
-            checks: || Set.checks(),
+            spec: &SPEC,
         })
     },
 };
@@ -72,16 +77,16 @@ pub(crate) struct SetLoad {
     pub(crate) add: &'static str,
     /// The elements of its examples.
     pub(crate) examples: &'static [i64],
-    pub(crate) checks: fn() -> Vec<Box<dyn Check>>,
+    pub(crate) spec: &'static WorkloadSpec,
 }
 
-impl Load for SetLoad {
-    fn requests(&self, _: u64, worker: u32) -> Box<dyn Requests> {
+impl Workload for SetLoad {
+    fn generator(&self, _: u64, worker: u32) -> Box<dyn Generator> {
         let (add, mut values) = (self.add, unique_values(worker));
         Box::new(move || Request::whole(add, values()))
     }
 
-    fn last_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
+    fn final_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
         vec![whole()]
     }
 
@@ -95,7 +100,7 @@ impl Load for SetLoad {
         self.examples.iter().map(add).chain([read]).collect()
     }
 
-    fn serve(&self, held: &mut Value, request: &Request) -> Option<Value> {
+    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
         if held.is_null() {
             *held = json!([]);
         }
@@ -115,8 +120,8 @@ impl Load for SetLoad {
         vec![ObservableWrite::new([], add, whole(), is_in)]
     }
 
-    fn checks(&self) -> Vec<Box<dyn Check>> {
-        (self.checks)()
+    fn checks(&self) -> Vec<HistoryCheck> {
+        self.spec.checks()
     }
 }
 
@@ -124,12 +129,13 @@ impl Load for SetLoad {
 #[derive(Clone, Copy, Debug)]
 pub struct Set;
 
-impl Workload for Set {
+#[allow(deprecated)]
+impl OpWorkload for Set {
     fn name(&self) -> Name {
         Name::Set
     }
 
-    fn generator(&self, _seed: u64, worker: u32) -> Box<dyn Generator> {
+    fn generator(&self, _seed: u64, worker: u32) -> Box<dyn OpGenerator> {
         let mut values = unique_values(worker);
         Box::new(repeat_with(move || {
             Intent::Op(Op::Add { element: values() })
@@ -149,11 +155,8 @@ impl Workload for Set {
         ]
     }
 
-    fn checks(&self) -> Vec<Box<dyn Check>> {
-        vec![
-            Box::new(elements::SET_CONSISTENCY),
-            Box::new(elements::SET_DURABILITY),
-        ]
+    fn checks(&self) -> Vec<Box<dyn crate::Check>> {
+        crate::WorkloadName::SET.load(1).checks()
     }
 }
 

@@ -1,10 +1,10 @@
 //! What each workload says of itself: all that there is to know before it is used.
 
-use crate::check::Axis;
+use crate::check::{Axis, Checker, HistoryCheck};
 use crate::form::RequestForm;
-use crate::load::Load;
 use crate::samples::SampleOperation;
 use crate::window::Windows;
+use crate::workload::Workload;
 
 /// One workload.
 pub(crate) struct WorkloadSpec {
@@ -22,8 +22,22 @@ pub(crate) struct WorkloadSpec {
     pub(crate) detects: DetectionAxes,
     /// What the manual says of it.
     pub(crate) manual: Manual,
-    /// The workload on these keys.
-    pub(crate) begin: fn(Windows) -> Box<dyn Load>,
+    /// The checks of the workload, each with its category.
+    pub(crate) checks: &'static [(Axis, NewChecker)],
+    /// Creates the workload with the given key usage.
+    pub(crate) build: fn(Windows) -> Box<dyn Workload>,
+}
+
+type NewChecker = fn() -> Box<dyn Checker>;
+
+impl WorkloadSpec {
+    /// Returns the checks, labeled with the name of the workload.
+    pub(crate) fn checks(&self) -> Vec<HistoryCheck> {
+        let checks = self.checks.iter();
+        checks
+            .map(|&(axis, new_checker)| HistoryCheck::new(self.name, axis, new_checker))
+            .collect()
+    }
 }
 
 /// How much of what `mixed` asks for is for a workload.

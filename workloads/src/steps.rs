@@ -1,14 +1,15 @@
 //! Transactions of a few steps, each on another object, of which about half change it.
 
-use crate::check::Check;
+use crate::check::HistoryCheck;
 use crate::form::RequestForm;
-use crate::load::{Load, Requests};
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
 use crate::samples::SampleOperation;
+use crate::spec::WorkloadSpec;
 use crate::window::Windows;
 use crate::worker::{PROBER, unique, unique_values};
+use crate::workload::{Generator, Workload};
 use rand::RngExt;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -28,7 +29,7 @@ pub(crate) struct TransactionLoad {
     /// Whether the result of a read shows a written value; nothing where it does not tell.
     pub(crate) shows: fn(&Value, i64) -> Option<bool>,
     pub(crate) examples: fn() -> Vec<(Request, Value)>,
-    pub(crate) checks: fn() -> Vec<Box<dyn Check>>,
+    pub(crate) spec: &'static WorkloadSpec,
 }
 
 impl TransactionLoad {
@@ -38,8 +39,8 @@ impl TransactionLoad {
     }
 }
 
-impl Load for TransactionLoad {
-    fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
+impl Workload for TransactionLoad {
+    fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let (write, mut values) = (self.write, unique_values(worker));
         let mut window = self.windows.begin(seed, write, worker);
         Box::new(move || {
@@ -57,7 +58,7 @@ impl Load for TransactionLoad {
     }
 
     /// Transactions that only read, also what was left long ago.
-    fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
+    fn read_generator(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
         let mut window = self.windows.begin(seed, "transactions that read", worker);
         Some(Box::new(move || {
             let count = window.advance().rng.random_range(1..STEPS_MAX);
@@ -66,7 +67,7 @@ impl Load for TransactionLoad {
         }))
     }
 
-    fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
+    fn final_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
         last_reads(used)
     }
 
@@ -85,17 +86,17 @@ impl Load for TransactionLoad {
         vec![ObservableWrite::new([], write, read, is_there)]
     }
 
-    fn serve(&self, held: &mut Value, request: &Request) -> Option<Value> {
-        serve(held, request)
+    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
+        apply(held, request)
     }
 
-    fn checks(&self) -> Vec<Box<dyn Check>> {
-        (self.checks)()
+    fn checks(&self) -> Vec<HistoryCheck> {
+        self.spec.checks()
     }
 }
 
 /// What transactions do to the objects that a system holds: all of their steps at once.
-pub(crate) fn serve(held: &mut Value, request: &Request) -> Option<Value> {
+pub(crate) fn apply(held: &mut Value, request: &Request) -> Option<Value> {
     let steps = request.value.as_array()?.iter();
     let done = steps.map(|step| {
         let (key, value) = (step[1].to_string(), &step[2]);

@@ -1,10 +1,10 @@
 //! Transactions write registers and read them: each value is written once, so that a read names the
 //! transaction that it saw.
 
-use crate::check::Check;
-use crate::durability::transactions::TXN_REGISTER_DURABILITY;
+use crate::check::Axis;
+use crate::durability::transactions::txn_register_durability;
 use crate::form::RequestForm;
-use crate::model_check::ModelCheck;
+use crate::model_check::model_checker;
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
@@ -40,14 +40,20 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
             ]
         },
     },
-    begin: |windows| {
+    checks: &[
+        (Axis::Consistency, || {
+            model_checker(ModelName::RwRegister, Some("nil"))
+        }),
+        (Axis::Durability, txn_register_durability),
+    ],
+    build: |windows| {
         Box::new(TransactionLoad {
             windows,
             write: "w",
             probed: Key(FREE + 20),
             shows: |held, value| Some(*held == value),
             examples,
-            checks,
+            spec: &SPEC,
         })
     },
 };
@@ -65,15 +71,5 @@ fn examples() -> Vec<(Request, Value)> {
         (transaction([read(one)]), json!([["r", one, null]])),
         (transaction(both.clone()), json!(both)),
         (transaction([read(one), read(other)]), seen),
-    ]
-}
-
-fn checks() -> Vec<Box<dyn Check>> {
-    vec![
-        Box::new(ModelCheck {
-            initial: "nil",
-            ..ModelCheck::of(ModelName::RwRegister)
-        }),
-        Box::new(TXN_REGISTER_DURABILITY),
     ]
 }

@@ -1,5 +1,7 @@
 //! Workloads in the words of [`Op`]: registers and a set alone.
 
+#![allow(deprecated)]
+
 use crate::catalogue::WorkloadName;
 use crate::check::{Check, Watch};
 use crate::intent::Generator;

@@ -1,16 +1,16 @@
 //! Ids that are given once: whoever forgets what it gave gives it again.
 
-use crate::check::{Axis, Check, Property};
+use crate::check::{Axis, Checker, HistoryCheck};
 use crate::finding::{Conclusion, anomaly};
 use crate::form::RequestForm;
-use crate::load::{Load, Requests};
-use crate::model_check::ModelCheck;
+use crate::model_check::model_checker;
 use crate::observable_write::ObservableWrite;
 use crate::operation::Key;
-use crate::pairing::{Operation, OperationJudge, paired};
+use crate::pairing::{Operation, OperationChecker, paired};
 use crate::request::Request;
 use crate::samples::SampleOperation;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
+use crate::workload::{Generator, Workload};
 use ordeal_checker::history::Time;
 use ordeal_checker::judge::ModelName;
 use ordeal_checker::verdict::{Anomaly, Finding};
@@ -39,7 +39,13 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         fault: "After a crash the system has forgotten what it gave.",
         wrong: || vec![given(1, 1), given(2, 1)],
     },
-    begin: |_| Box::new(Ids),
+    checks: &[
+        (Axis::Consistency, || {
+            model_checker(ModelName::UniqueIds, None)
+        }),
+        (Axis::Durability, id_durability),
+    ],
+    build: |_| Box::new(Ids),
 };
 
 /// A client gets that id.
@@ -49,12 +55,12 @@ fn given(client: u64, id: i64) -> SampleOperation<'static> {
 
 struct Ids;
 
-impl Load for Ids {
-    fn requests(&self, _: u64, _: u32) -> Box<dyn Requests> {
+impl Workload for Ids {
+    fn generator(&self, _: u64, _: u32) -> Box<dyn Generator> {
         Box::new(Ids)
     }
 
-    fn last_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
+    fn final_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
         vec![generate()]
     }
 
@@ -77,7 +83,7 @@ impl Load for Ids {
         )]
     }
 
-    fn serve(&self, given: &mut Value, request: &Request) -> Option<Value> {
+    fn apply(&self, given: &mut Value, request: &Request) -> Option<Value> {
         let id = json!(given.as_object().map_or(1, |given| given.len() + 1));
         self.allows(given, request, &id).then_some(id)
     }
@@ -87,22 +93,21 @@ impl Load for Ids {
         std::mem::replace(&mut given[id.to_string()], json!(true)).is_null()
     }
 
-    fn checks(&self) -> Vec<Box<dyn Check>> {
-        vec![
-            Box::new(ModelCheck::of(ModelName::UniqueIds)),
-            Box::new(ID_DURABILITY),
-        ]
+    fn checks(&self) -> Vec<HistoryCheck> {
+        SPEC.checks()
     }
 }
 
-impl Requests for Ids {
+impl Generator for Ids {
     fn next_request(&mut self) -> Request {
         generate()
     }
 }
 
 /// Is an id that somebody has been given given again to whoever asks later?
-const ID_DURABILITY: Property = Property(Axis::Durability, || paired(IdDurabilityJudge::default()));
+fn id_durability() -> Box<dyn Checker> {
+    paired(IdDurabilityJudge::default())
+}
 
 #[derive(Default)]
 struct IdDurabilityJudge {
@@ -111,7 +116,7 @@ struct IdDurabilityJudge {
     forgotten: Vec<Anomaly>,
 }
 
-impl OperationJudge for IdDurabilityJudge {
+impl OperationChecker for IdDurabilityJudge {
     fn record(&mut self, operation: &Operation) {
         let (invocation, Some(completion)) = (&operation.invocation, operation.success()) else {
             return;

@@ -1,21 +1,21 @@
 //! Refuses events that are no history of [`Op`] and [`Ret`], before a judge sees them.
 
 use crate::adapter::adapted;
-use crate::check::{Judge, Unjudgeable};
-use crate::operation::{Foreign, Op, Ret};
+use crate::check::{Checker, HistoryError};
+use crate::operation::{InvalidEvent, Op, Ret};
 use crate::pairing::Pending;
 use ordeal_checker::history::{EventKind, Processes};
 use std::borrow::Cow;
 
 /// That judge, shown only well-formed operations whose names `admits` takes.
-pub(crate) fn validated(admits: fn(&str) -> bool, judge: Box<dyn Judge>) -> Box<dyn Judge> {
+pub(crate) fn validated(admits: fn(&str) -> bool, judge: Box<dyn Checker>) -> Box<dyn Checker> {
     let (mut pending, mut processes) = (Pending::default(), Processes::default());
     adapted(judge, move |event| {
         if !admits(&event.f) {
-            return Err(Foreign::new(event, "is no operation of this workload").into());
+            return Err(InvalidEvent::new(event, "is no operation of this workload").into());
         }
         let (index, process, time) = (event.index, event.process, event.time);
-        let malformed = |source| Unjudgeable::Malformed { index, source };
+        let malformed = |source| HistoryError::Malformed { index, source };
         if event.kind == EventKind::Invoke {
             pending.invoke(process, Op::from_event(event)?);
             processes.invoke(process, time, 0).map_err(malformed)?;
@@ -66,9 +66,11 @@ pub(crate) mod tests {
     }
 
     fn refused(lines: &[(u64, EventKind, u64, &Op, serde_json::Value)]) -> String {
-        let mut judge = crate::Check::begin(&crate::durability::registers::REGISTER_DURABILITY);
+        let mut judge = crate::Check::begin(&crate::durability::registers::register_durability);
         let events = events(lines);
-        let refused = events.iter().find_map(|event| judge.see(1, event).err());
+        let refused = events
+            .iter()
+            .find_map(|event| judge.observe(1, event).err());
         refused.expect("one of them cannot be").to_string()
     }
 

@@ -1,20 +1,20 @@
 //! Whoever watches a register sees every change of it, once and in one order.
 
 use crate::adapter::normalized;
-use crate::check::{Axis, Check, Property};
-use crate::durability::lists::LIST_DURABILITY;
+use crate::check::{Axis, Checker, HistoryCheck};
+use crate::durability::lists::list_durability;
 use crate::finding::{Conclusion, anomaly};
 use crate::form::RequestForm;
-use crate::load::{Load, Requests};
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
-use crate::pairing::{Operation, OperationJudge, paired};
+use crate::pairing::{Operation, OperationChecker, paired};
 use crate::register::WRITE;
 use crate::request::Request;
 use crate::samples::SampleOperation;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::window::{FREE, Windows};
 use crate::worker::{PROBER, WORKERS_MAX, unique, unique_values};
+use crate::workload::{Generator, Workload};
 use ordeal_checker::history::{Event, Time};
 use ordeal_checker::verdict::{Anomaly, Finding};
 use rand::RngExt;
@@ -58,7 +58,11 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         fault: "The register holds the last value, and who watched it has missed the first one.",
         wrong: || written_and_watched(json!([6])),
     },
-    begin: |windows| Box::new(WatchLoad(windows)),
+    checks: &[
+        (Axis::Consistency, change_order),
+        (Axis::Durability, || normalized(list_durability(), as_list)),
+    ],
+    build: |windows| Box::new(WatchLoad(windows)),
 };
 
 /// 5 and 6 are written, and that is seen.
@@ -79,8 +83,8 @@ struct WatchLoad(Windows);
 /// So often a key is written at the most.
 const WRITES_MAX: u32 = 1_000;
 
-impl Load for WatchLoad {
-    fn requests(&self, seed: u64, worker: u32) -> Box<dyn Requests> {
+impl Workload for WatchLoad {
+    fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let mut window = self.0.begin(seed, "watch", worker);
         // Others than those who were counted write, too.
         let writers = (2 * self.0.workers).clamp(1, WORKERS_MAX);
@@ -103,12 +107,12 @@ impl Load for WatchLoad {
         })
     }
 
-    fn reads(&self, seed: u64, worker: u32) -> Option<Box<dyn Requests>> {
+    fn read_generator(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
         let mut window = self.0.begin(seed, "watch only", worker);
         Some(Box::new(move || watch(window.advance().any_key())))
     }
 
-    fn last_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
+    fn final_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
         used.iter().map(|key| watch(*key)).collect()
     }
 
@@ -134,7 +138,7 @@ impl Load for WatchLoad {
         vec![ObservableWrite::new([], write, watch(key), is_seen)]
     }
 
-    fn serve(&self, held: &mut Value, request: &Request) -> Option<Value> {
+    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
         let key = request.key?.0.to_string();
         if request.f == "watch" {
             let seen = held.get(key).cloned();
@@ -147,9 +151,8 @@ impl Load for WatchLoad {
         Some(Value::Null)
     }
 
-    fn checks(&self) -> Vec<Box<dyn Check>> {
-        let lost = normalized(Box::new(LIST_DURABILITY), as_list);
-        vec![Box::new(CHANGE_ORDER), lost]
+    fn checks(&self) -> Vec<HistoryCheck> {
+        SPEC.checks()
     }
 }
 
@@ -172,7 +175,9 @@ fn as_list(event: &Event) -> Cow<'_, Event> {
 }
 
 /// Do all see the changes in one order, which is that of the writes?
-const CHANGE_ORDER: Property = Property(Axis::Consistency, || paired(WatchJudge::default()));
+fn change_order() -> Box<dyn Checker> {
+    paired(WatchJudge::default())
+}
 
 #[derive(Default)]
 struct WatchJudge {
@@ -202,7 +207,7 @@ struct WatchedWrite {
     has_failed: bool,
 }
 
-impl OperationJudge for WatchJudge {
+impl OperationChecker for WatchJudge {
     fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
         let key = invocation
@@ -334,7 +339,8 @@ impl WatchedRegister {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::Effort;
+    use crate::check::DEFAULT_BUDGET;
+    use crate::check::run;
     use crate::samples::history;
     use ordeal_checker::verdict::Validity;
 
@@ -346,7 +352,7 @@ mod tests {
             (2, watch(Key(1)), Some(json!(one)), ""),
             (3, watch(Key(1)), Some(json!(other)), "final"),
         ]);
-        let judged = CHANGE_ORDER.judge(&history, &Effort::default()).unwrap();
+        let judged = run(change_order(), &history, &DEFAULT_BUDGET).unwrap();
         let anomalies = judged.finding.anomalies.into_iter();
         anomalies.map(|anomaly| anomaly.kind.to_string()).collect()
     }
@@ -361,7 +367,7 @@ mod tests {
             });
             let mut writes: BTreeMap<Key, u32> = BTreeMap::new();
             for worker in 0..WORKERS_MAX.min(3 * workers) {
-                let mut requests = load.requests(1, worker);
+                let mut requests = load.generator(1, worker);
                 for _ in 0..5_000 / workers {
                     let request = requests.next_request();
                     if request.f == "write" {
@@ -382,7 +388,7 @@ mod tests {
             (1, write, Some(Value::Null), ""),
             (3, watch(Key(1)), Some(json!([5])), "final"),
         ]);
-        let judged = CHANGE_ORDER.judge(&history, &Effort::default()).unwrap();
+        let judged = run(change_order(), &history, &DEFAULT_BUDGET).unwrap();
         assert_eq!(judged.finding.anomalies[0].kind, "invented_change");
     }
 
@@ -395,7 +401,7 @@ mod tests {
             (3, watch(Key(1)), None, "final"),
         ]);
         let checks = WatchLoad(Windows::for_workers(1)).checks().into_iter();
-        let judged = checks.map(|check| check.judge(&history, &Effort::default()).unwrap());
+        let judged = checks.map(|check| check.run(&history, &DEFAULT_BUDGET).unwrap());
         let worst = judged.map(|judged| judged.finding.validity).max();
         assert_eq!(worst, Some(Validity::Unknown));
     }

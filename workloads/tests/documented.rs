@@ -4,7 +4,7 @@
 
 use ordeal_checker::history::Event;
 use ordeal_checker::verdict::Validity;
-use ordeal_workloads::check::Effort;
+use ordeal_workloads::check::DEFAULT_BUDGET;
 use ordeal_workloads::{Mix, WorkloadName, manual};
 use serde_json::Value;
 use std::fs;
@@ -79,9 +79,9 @@ fn the_first_history_of_each_workload_is_right_and_the_second_is_wrong() {
         let histories = histories(name.as_str());
         assert_eq!(histories.len(), 2, "{name}");
         for (events, expected) in histories.iter().zip([Validity::Valid, Validity::Invalid]) {
-            let checks = name.load(5).checks().into_iter();
+            let checks = name.build(5).checks().into_iter();
             let findings = checks.map(|check| {
-                let judged = check.judge(events, &Effort::default());
+                let judged = check.run(events, &DEFAULT_BUDGET);
                 judged.unwrap_or_else(|why| panic!("{name}: {why}")).finding
             });
             let findings: Vec<_> = findings.collect();
@@ -94,9 +94,9 @@ fn the_first_history_of_each_workload_is_right_and_the_second_is_wrong() {
 #[test]
 fn what_a_target_is_tried_with_is_what_a_system_that_is_right_answers() {
     for name in WorkloadName::all() {
-        let (load, mut held) = (name.load(5), Value::Null);
+        let (load, mut held) = (name.build(5), Value::Null);
         for (request, wanted) in load.examples() {
-            let answer = load.serve(&mut held, &request).unwrap();
+            let answer = load.apply(&mut held, &request).unwrap();
             let is_right = match (&wanted, &answer) {
                 // Others may have asked before.
                 (Value::Array(wanted), Value::Array(all)) => {
@@ -108,7 +108,7 @@ fn what_a_target_is_tried_with_is_what_a_system_that_is_right_answers() {
             assert_eq!(request.fits(&answer), Ok(()), "{request}");
         }
         for request in load.probes(3) {
-            assert!(load.serve(&mut held, &request).is_some(), "{request}");
+            assert!(load.apply(&mut held, &request).is_some(), "{request}");
         }
     }
 }

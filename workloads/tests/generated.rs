@@ -13,8 +13,8 @@ mod search;
 use ordeal_checker::history::Event;
 use ordeal_checker::verdict::Validity;
 use ordeal_workloads::catalogue::Mistake;
-use ordeal_workloads::check::{Check, Effort};
-use ordeal_workloads::{Axis, Load, Mix, WorkloadName};
+use ordeal_workloads::check::{DEFAULT_BUDGET, HistoryCheck};
+use ordeal_workloads::{Axis, Mix, Workload, WorkloadName};
 use run::{Run, WORKERS};
 use search::{Answer, Scope};
 use serde_json::{Value, json};
@@ -40,7 +40,7 @@ const SEARCHED: usize = 10;
 struct Subject {
     label: String,
     name: WorkloadName,
-    load: Box<dyn Load>,
+    load: Box<dyn Workload>,
 }
 
 /// Every workload, and a mix of all that can be mixed.
@@ -48,12 +48,12 @@ fn subjects() -> impl Iterator<Item = Subject> {
     let all = WorkloadName::all().map(|name| Subject {
         label: name.to_string(),
         name,
-        load: name.load(WORKERS),
+        load: name.build(WORKERS),
     });
     all.chain([Subject {
         label: "mixed of all".into(),
         name: WorkloadName::MIXED,
-        load: mix_of_all().load(WORKERS),
+        load: mix_of_all().build(WORKERS),
     }])
 }
 
@@ -90,7 +90,7 @@ impl Subject {
 }
 
 fn judged(check: &dyn Check, events: &[Event]) -> (Axis, Validity, String) {
-    let judged = check.judge(events, &Effort::default());
+    let judged = check.run(events, &DEFAULT_BUDGET);
     let finding = judged.expect("a history of that workload").finding;
     (check.axis(), finding.validity, finding.summary)
 }
@@ -271,8 +271,8 @@ fn the_search_finds_an_order_where_there_is_one() {
 fn of_every_request_that_changes_something_it_shows_whether_it_did() {
     let is_mix = |name: &WorkloadName| name.parts().next().is_some();
     for name in WorkloadName::all().filter(|name| !is_mix(name)) {
-        let load = name.load(WORKERS);
-        let mut stream = load.requests(1, 0);
+        let load = name.build(WORKERS);
+        let mut stream = load.generator(1, 0);
         let asked = (0..100).map(|_| stream.next_request());
         let examples = load.examples().into_iter().map(|(request, _)| request);
         let changes = asked.chain(examples).filter(|request| !request.is_read());
@@ -287,12 +287,12 @@ fn of_every_request_that_changes_something_it_shows_whether_it_did() {
                 let before = write
                     .before
                     .iter()
-                    .map(|request| load.serve(&mut held, request));
+                    .map(|request| load.apply(&mut held, request));
                 let before: Vec<Value> = before.collect::<Option<_>>().unwrap();
                 let happens = count % 3 > 0;
-                let result = happens.then(|| load.serve(&mut held, &write.request).unwrap());
+                let result = happens.then(|| load.apply(&mut held, &write.request).unwrap());
                 assert!(write.taken.is_none() || result.is_none() || result == write.taken);
-                let after = load.serve(&mut held, &write.after).unwrap();
+                let after = load.apply(&mut held, &write.after).unwrap();
                 let told = write.has_happened(&before, &after);
                 assert_eq!(told, Some(happens), "{name}, {}: {after}", write.request);
             }

@@ -2,10 +2,10 @@
 //! of its list, is lost.
 
 use super::{Acknowledgers, attempt, attempted_read, were};
-use crate::check::{Axis, Property};
+use crate::check::Checker;
 use crate::finding::Conclusion;
 use crate::operation::Key;
-use crate::pairing::{Operation, OperationJudge, paired};
+use crate::pairing::{Operation, OperationChecker, paired};
 use crate::request::steps_in;
 use crate::window::FREE;
 use ordeal_checker::anomaly::lost_write::{self, Add, AddOutcome, SetRead};
@@ -15,8 +15,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Looks for acknowledged elements that the final reads have lost.
-pub(crate) const LIST_DURABILITY: Property =
-    Property(Axis::Durability, || paired(ListDurabilityJudge::default()));
+pub(crate) fn list_durability() -> Box<dyn Checker> {
+    paired(ListDurabilityJudge::default())
+}
 
 /// What was appended to one list, and what its final reads have: of a long run, in few bytes.
 #[derive(Default)]
@@ -32,7 +33,7 @@ struct ListDurabilityJudge {
     lists: BTreeMap<Key, List>,
 }
 
-impl OperationJudge for ListDurabilityJudge {
+impl OperationChecker for ListDurabilityJudge {
     fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
         for (name, key, value) in steps_in(&invocation.value) {
@@ -118,8 +119,8 @@ impl List {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::Check;
-    use crate::check::Effort;
+    use crate::check::DEFAULT_BUDGET;
+    use crate::check::run;
     use crate::request::{read, transaction};
     use crate::samples::history;
     use ordeal_checker::verdict::Validity;
@@ -133,8 +134,7 @@ mod tests {
             (2, append(6), second, ""),
             (3, transaction([read(Key(1))]), Some(last), "final"),
         ]);
-        LIST_DURABILITY
-            .judge(&history, &Effort::default())
+        run(list_durability(), &history, &DEFAULT_BUDGET)
             .unwrap()
             .finding
     }

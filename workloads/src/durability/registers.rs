@@ -18,10 +18,10 @@
 mod writes;
 
 use super::{Acknowledger, Acknowledgers, counted, were};
-use crate::check::{Axis, Property};
+use crate::check::Checker;
 use crate::finding::{Conclusion, anomaly};
 use crate::operation::{Key, Op, Ret};
-use crate::pairing::{Operation, OperationJudge, paired};
+use crate::pairing::{Operation, OperationChecker, paired};
 use crate::validation::validated;
 use crate::window::{FREE, PROBED};
 use ordeal_checker::verdict::{Anomaly, Finding};
@@ -31,9 +31,9 @@ use std::sync::Arc;
 use writes::{FinalRead, LostWrite, OvertakenWrites, RegisterWrites};
 
 /// Looks for acknowledged writes that the final reads have lost.
-pub(crate) const REGISTER_DURABILITY: Property = Property(Axis::Durability, || {
+pub(crate) fn register_durability() -> Box<dyn Checker> {
     validated(|_| true, paired(RegisterDurabilityJudge::default()))
-});
+}
 
 /// The writes and final reads of every register, as far as the history was seen.
 #[derive(Default)]
@@ -52,7 +52,7 @@ impl RegisterDurabilityJudge {
     }
 }
 
-impl OperationJudge for RegisterDurabilityJudge {
+impl OperationChecker for RegisterDurabilityJudge {
     fn record(&mut self, operation: &Operation) {
         let op = Op::from_event(&operation.invocation).expect("it was validated");
         let ret = operation.success().map(|event| Ret::from_event(&op, event));
@@ -206,8 +206,8 @@ fn name(read: &FinalRead) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::Check;
-    use crate::check::Effort;
+    use crate::check::DEFAULT_BUDGET;
+    use crate::check::run;
     use crate::operation::Op;
 
     use crate::validation::tests::events;
@@ -238,7 +238,7 @@ mod tests {
         for event in events.iter_mut().rev().take(2) {
             event.phase = Some("final".into());
         }
-        let judgement = REGISTER_DURABILITY.judge(&events, &Effort::default());
+        let judgement = run(register_durability(), &events, &DEFAULT_BUDGET);
         judgement.unwrap().finding
     }
 
@@ -307,7 +307,7 @@ mod tests {
         for event in events.iter_mut().rev().take(2) {
             event.phase = Some("final".into());
         }
-        let judgement = REGISTER_DURABILITY.judge(&events, &Effort::default());
+        let judgement = run(register_durability(), &events, &DEFAULT_BUDGET);
         judgement.unwrap().finding
     }
 
@@ -352,7 +352,7 @@ mod tests {
             for event in events.iter_mut().rev().take(2) {
                 event.phase = Some("final".into());
             }
-            let judged = REGISTER_DURABILITY.judge(&events, &Effort::default());
+            let judged = run(register_durability(), &events, &DEFAULT_BUDGET);
             assert_eq!(judged.unwrap().finding.validity, validity, "{expect:?}");
         }
     }

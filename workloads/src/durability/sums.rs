@@ -13,9 +13,9 @@ mod monotonic;
 mod unknown;
 
 use super::{Acknowledgement, Acknowledgers, were};
-use crate::check::{Axis, Check, property};
+use crate::check::Checker;
 use crate::finding::Conclusion;
-use crate::pairing::{Operation, OperationJudge, paired};
+use crate::pairing::{Operation, OperationChecker, paired};
 use crate::window::FREE;
 use explain::TRIES_IN_ALL;
 use ordeal_checker::history::{Event, Time};
@@ -38,17 +38,15 @@ pub(crate) struct SumDurability {
 }
 
 impl SumDurability {
-    pub(crate) fn check(self) -> Box<dyn Check> {
-        property(Axis::Durability, move || {
-            paired(SumDurabilityJudge {
-                check: self,
-                acknowledgers: Acknowledgers::default(),
-                indices: BTreeMap::new(),
-                sums: Vec::new(),
-                changes: Vec::new(),
-                unknown: UnknownTotals::default(),
-                final_reads: Vec::new(),
-            })
+    pub(crate) fn checker(self) -> Box<dyn Checker> {
+        paired(SumDurabilityJudge {
+            check: self,
+            acknowledgers: Acknowledgers::default(),
+            indices: BTreeMap::new(),
+            sums: Vec::new(),
+            changes: Vec::new(),
+            unknown: UnknownTotals::default(),
+            final_reads: Vec::new(),
         })
     }
 }
@@ -92,7 +90,7 @@ struct SumDurabilityJudge {
     final_reads: Vec<SumRead>,
 }
 
-impl OperationJudge for SumDurabilityJudge {
+impl OperationChecker for SumDurabilityJudge {
     fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
         let added = (self.check.adds)(invocation).into_iter();
@@ -212,7 +210,7 @@ impl SumDurabilityJudge {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::Effort;
+    use crate::check::{Axis, DEFAULT_BUDGET};
     use crate::request::Request;
     use crate::samples::history;
     use crate::{Key, WorkloadName};
@@ -233,11 +231,11 @@ mod tests {
     }
 
     fn finding(name: &str, events: &[Event]) -> Finding {
-        let load = name.parse::<WorkloadName>().unwrap().load(2);
+        let load = name.parse::<WorkloadName>().unwrap().build(2);
         let mut checks = load.checks().into_iter();
         let sums = checks.find(|check| check.axis() == Axis::Durability);
-        let judged = sums.unwrap().judge(events, &Effort::default());
-        judged.unwrap().finding
+        let judged = sums.unwrap().run(events, &DEFAULT_BUDGET);
+        judged.unwrap().finding.into()
     }
 
     fn anomalies(finding: &Finding) -> Vec<(&str, &[u64])> {

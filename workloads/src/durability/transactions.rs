@@ -1,24 +1,24 @@
 //! Registers that transactions write: the same question as of registers that are written alone.
 
 use super::registers::RegisterDurabilityJudge;
-use crate::check::{Axis, Property};
+use crate::check::Checker;
 use crate::operation::{Op, Ret};
-use crate::pairing::{Operation, OperationJudge, paired};
+use crate::pairing::{Operation, OperationChecker, paired};
 use crate::request::steps_in;
 
 use ordeal_checker::verdict::Finding;
 
 /// Looks for acknowledged writes of transactions that the final reads have lost.
-pub(crate) const TXN_REGISTER_DURABILITY: Property = Property(Axis::Durability, || {
+pub(crate) fn txn_register_durability() -> Box<dyn Checker> {
     paired(TxnRegisterDurabilityJudge::default())
-});
+}
 
 #[derive(Default)]
 struct TxnRegisterDurabilityJudge {
     registers: RegisterDurabilityJudge,
 }
 
-impl OperationJudge for TxnRegisterDurabilityJudge {
+impl OperationChecker for TxnRegisterDurabilityJudge {
     /// Each step as an operation of its own, at the time of all.
     fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
@@ -43,8 +43,8 @@ impl OperationJudge for TxnRegisterDurabilityJudge {
 mod tests {
     use super::*;
     use crate::Key;
-    use crate::check::Check;
-    use crate::check::Effort;
+    use crate::check::DEFAULT_BUDGET;
+    use crate::check::run;
     use crate::request::{read, transaction};
     use crate::samples::history;
     use ordeal_checker::verdict::Validity;
@@ -65,7 +65,7 @@ mod tests {
                 "final",
             ),
         ]);
-        let judged = TXN_REGISTER_DURABILITY.judge(&history, &Effort::default());
+        let judged = run(txn_register_durability(), &history, &DEFAULT_BUDGET);
         judged.unwrap().finding.validity
     }
 

@@ -1,22 +1,21 @@
 //! Does every holder keep its lock until it releases it, and not longer?
 
 use super::is_refused;
-use crate::check::{Axis, Effort, Judge, Judgement, Property, Unjudgeable};
+use crate::check::{CheckResult, Checker, HistoryError};
 use crate::durability::{Acknowledgement, Acknowledgers, were};
 use crate::finding::{Conclusion, anomaly};
 use crate::pairing::{Operation, Pairing};
 use crate::window::FREE;
+use ordeal_checker::budget::Budget;
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_checker::verdict::Anomaly;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Asks who had a lock at the end, and who had released it.
-pub(super) const LOCK_DURABILITY: Property =
-    Property(
-        Axis::Durability,
-        || Box::new(LockDurabilityJudge::default()),
-    );
+pub(super) fn lock_durability() -> Box<dyn Checker> {
+    Box::new(LockDurabilityJudge::default())
+}
 
 const LOST_RELEASE: &str = "lost_release";
 
@@ -48,8 +47,8 @@ struct LockDurabilityJudge {
     lost: Vec<Anomaly>,
 }
 
-impl Judge for LockDurabilityJudge {
-    fn see(&mut self, _: usize, event: &Event) -> Result<(), Unjudgeable> {
+impl Checker for LockDurabilityJudge {
+    fn observe(&mut self, _: usize, event: &Event) -> Result<(), HistoryError> {
         if event.kind == EventKind::Invoke && event.f == "release" {
             let holder = event.value.as_u64();
             let held = holder.and_then(|holder| self.held.remove_entry(&holder));
@@ -61,7 +60,7 @@ impl Judge for LockDurabilityJudge {
         Ok(())
     }
 
-    fn finish(self: Box<Self>, _: &Effort) -> Judgement {
+    fn finish(self: Box<Self>, _: &Budget) -> CheckResult {
         let released = self.released;
         // Nobody asks for those that only show that a node serves.
         let is_worker = |held: &&HeldLock| held.key.parse().is_ok_and(|key: u64| key < FREE);
@@ -81,7 +80,7 @@ impl Judge for LockDurabilityJudge {
             valid: format!("each of {released} locks was its holder's until the release"),
             statistics: &[("released", released)],
         };
-        conclusion.with(self.lost).into()
+        ordeal_checker::finding::Finding::from(conclusion.with(self.lost)).into()
     }
 }
 
@@ -194,7 +193,7 @@ impl LockDurabilityJudge {
 mod tests {
     use super::*;
     use crate::Key;
-    use crate::check::Check;
+    use crate::check::run;
     use crate::request::Request;
     use crate::samples::history;
     use ordeal_checker::verdict::{Finding, Validity};
@@ -209,7 +208,7 @@ mod tests {
         // Whoever is refused has no answer here, which comes to the same.
         lines.push((8, ask("acquire", 2001), second, "final"));
         lines.push((9, ask("release", 1001), release, "final"));
-        let judged = LOCK_DURABILITY.judge(&history(&lines), &Effort::default());
+        let judged = run(lock_durability(), &history(&lines), &DEFAULT_BUDGET);
         judged.unwrap().finding
     }
 
@@ -237,7 +236,7 @@ mod tests {
                 (1, ask("release", 1001), Some(Value::Null), ""),
                 (8, ask("release", 1001), Some(again), "final"),
             ]);
-            let judged = LOCK_DURABILITY.judge(&history, &Effort::default()).unwrap();
+            let judged = run(lock_durability(), &history, &DEFAULT_BUDGET).unwrap();
             let anomalies = judged.finding.anomalies;
             assert_eq!(anomalies.first().map(|one| one.kind.as_str()), lost);
             let is_told = judged.finding.summary == "1 of 1 releases were lost";

@@ -1,35 +1,36 @@
 //! Is there one order of all operations that respects time and that each register could have?
 
 use crate::adapter::adapted;
-use crate::check::{Axis, Check, Property};
-use crate::model_check::ModelCheck;
-use crate::operation::{Foreign, Op};
+use crate::check::Checker;
+use crate::model_check::model_checker;
+use crate::operation::{InvalidEvent, Op};
 use ordeal_checker::history::EventKind;
 use ordeal_checker::judge::ModelName;
 use std::borrow::Cow;
 
 /// Linearizability, register by register.
-pub(crate) const LINEARIZABLE: Property = Property(Axis::Consistency, || {
-    adapted(ModelCheck::of(ModelName::Register).begin(), |event| {
+pub(crate) fn linearizable() -> Box<dyn Checker> {
+    adapted(model_checker(ModelName::Register, None), |event| {
         if event.kind == EventKind::Invoke {
             let op = Op::from_event(event)?.on_register();
-            op.ok_or_else(|| Foreign::new(event, "is no operation of this workload"))?;
+            op.ok_or_else(|| InvalidEvent::new(event, "is no operation of this workload"))?;
         }
         Ok(Cow::Borrowed(event))
     })
-});
+}
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::{Effort, Judgement};
+    use crate::check::run;
+    use crate::check::{CheckResult, DEFAULT_BUDGET};
     use crate::operation::Key;
     use crate::validation::tests::events;
     use ordeal_checker::history::EventKind::{Invoke, Ok};
     use ordeal_checker::verdict::Validity;
     use serde_json::json;
 
-    fn verdict(read: serde_json::Value) -> Judgement {
+    fn verdict(read: serde_json::Value) -> CheckResult {
         let key = Key(1);
         let write = |value| Op::Write { key, value };
         let none = json!(null);
@@ -41,7 +42,7 @@ mod tests {
             (2, Invoke, 5, &Op::Read { key }, none.clone()),
             (2, Ok, 6, &Op::Read { key }, read),
         ]);
-        LINEARIZABLE.judge(&history, &Effort::default()).unwrap()
+        run(linearizable(), &history, &DEFAULT_BUDGET).unwrap()
     }
 
     #[test]
@@ -81,11 +82,11 @@ mod tests {
             asked.push((1, Ok, at + 1, op, seen));
         }
         let validity = |bytes_max| {
-            let effort = Effort {
+            let budget = Budget {
                 bytes_max,
-                ..Effort::default()
+                ..DEFAULT_BUDGET
             };
-            let finding = LINEARIZABLE.judge(&events(&asked), &effort);
+            let finding = run(linearizable(), &events(&asked), &budget);
             finding.unwrap().finding.validity
         };
         assert_eq!(validity(1 << 20), Validity::Invalid);

@@ -3,12 +3,13 @@
 //! Workers take the time before they take an event down, so that events come nearly in the order of
 //! time. Each is held back until one comes that is [`SLACK`] younger.
 
-use crate::check::{Unjudgeable, Watch};
-use crate::operation::{Foreign, Key, Op, Ret};
+use crate::check::{HistoryError, Monitor};
+use crate::operation::{InvalidEvent, Key, Op, Ret};
 use crate::pairing::Pending;
 use ordeal_checker::budget::Budget;
+use ordeal_checker::finding::Finding;
 use ordeal_checker::history::{Event, EventKind, Outcome, Reason, Time};
-use ordeal_checker::linearizability::{Linearizability, Monitor};
+use ordeal_checker::linearizability::{self, Linearizability};
 use ordeal_checker::model::{CasRegister, Keyed, PerKey};
 use std::collections::BTreeMap;
 
@@ -19,7 +20,7 @@ const STATES_MAX: u64 = 200_000;
 
 /// Registers that are judged while they are used.
 pub(crate) struct LinearizabilityWatch {
-    monitor: Monitor<PerKey<Key, CasRegister>>,
+    monitor: linearizability::Monitor<PerKey<Key, CasRegister>>,
     /// Events that an older one may yet come before; by time, then as they came.
     delayed: BTreeMap<(Time, u64), Event>,
     received: u64,
@@ -30,7 +31,7 @@ pub(crate) struct LinearizabilityWatch {
 impl LinearizabilityWatch {
     pub(crate) fn new() -> Self {
         LinearizabilityWatch {
-            monitor: Monitor::new(PerKey::default(), Budget::states(STATES_MAX)),
+            monitor: linearizability::Monitor::new(PerKey::default(), Budget::states(STATES_MAX)),
             delayed: BTreeMap::new(),
             received: 0,
             newest: Time(0),
@@ -38,12 +39,12 @@ impl LinearizabilityWatch {
         }
     }
 
-    fn feed(&mut self, event: &Event) -> Result<(), Unjudgeable> {
-        let unwatched = |source| Unjudgeable::Unwatched {
+    fn feed(&mut self, event: &Event) -> Result<(), HistoryError> {
+        let unwatched = |source| HistoryError::Unwatched {
             index: event.index,
             source,
         };
-        let foreign = || Foreign::new(event, "is no operation of this workload");
+        let foreign = || InvalidEvent::new(event, "is no operation of this workload");
         if event.kind == EventKind::Invoke {
             let op = Op::from_event(event)?;
             let (key, asks) = op.key().zip(op.on_register()).ok_or_else(foreign)?;
@@ -69,8 +70,8 @@ impl LinearizabilityWatch {
     }
 }
 
-impl Watch for LinearizabilityWatch {
-    fn see(&mut self, event: &Event) -> Result<Option<String>, Unjudgeable> {
+impl Monitor for LinearizabilityWatch {
+    fn observe(&mut self, event: &Event) -> Result<Option<Finding>, HistoryError> {
         self.newest = self.newest.max(event.time);
         self.delayed
             .insert((event.time, self.received), event.clone());
@@ -84,18 +85,18 @@ impl Watch for LinearizabilityWatch {
         let now = Time(self.newest.0.saturating_sub(SLACK));
         self.monitor
             .advance(now)
-            .map_err(|source| Unjudgeable::Unwatched {
+            .map_err(|source| HistoryError::Unwatched {
                 index: event.index,
                 source,
             })?;
-        Ok(self.monitor.violation().map(in_words))
+        Ok(self.monitor.violation().map(finding))
     }
 }
 
-fn in_words(violation: &Linearizability) -> String {
-    let finding = violation.finding();
-    let first = finding.anomalies.into_iter().next();
-    first.map_or(finding.summary, |anomaly| anomaly.message)
+fn finding(violation: &Linearizability) -> Finding {
+    let mut finding = Finding::from(violation.finding());
+    finding.workload = Some(super::SPEC.name.to_owned());
+    finding
 }
 
 #[cfg(test)]
@@ -135,11 +136,11 @@ mod tests {
         let mut watched = LinearizabilityWatch::new();
         let told: Vec<bool> = history
             .iter()
-            .map(|event| watched.see(event).unwrap().is_some())
+            .map(|event| watched.observe(event).unwrap().is_some())
             .collect();
         let first = told.iter().position(|told| *told);
         assert_eq!(first, Some(7), "with the first event that is old enough");
-        let why = watched.see(&history[8]).unwrap().expect("it stays so");
+        let why = watched.observe(&history[8]).unwrap().expect("it stays so");
         assert!(why.contains("k1 is not linearizable"), "{why}");
     }
 
@@ -153,7 +154,7 @@ mod tests {
             (3, Invoke, 1, &write, json!(null)),
         ]);
         let mut watched = LinearizabilityWatch::new();
-        let seen: Vec<_> = history.iter().map(|event| watched.see(event)).collect();
+        let seen: Vec<_> = history.iter().map(|event| watched.observe(event)).collect();
         assert!(seen[0].is_ok() && seen[1].is_ok());
         let error = seen[2].as_ref().unwrap_err().to_string();
         assert!(error.contains("in the order of time"), "{error}");

@@ -1,19 +1,23 @@
 //! The two questions about a set: is anything lost, and is anything in it that cannot be?
 
-use crate::check::{Axis, Judge, Property};
+use crate::check::Checker;
 use crate::durability::{Acknowledgers, attempt, attempted_read};
 use crate::operation::Op;
-use crate::pairing::{Operation, OperationJudge, paired};
+use crate::pairing::{Operation, OperationChecker, paired};
 use crate::validation::validated;
 use ordeal_checker::anomaly::lost_write::{self, Add, SetRead};
 use ordeal_checker::verdict::{Finding, Validity};
 use serde::Deserialize;
 
 /// Is every acknowledged element in the final reads?
-pub(crate) const SET_DURABILITY: Property = Property(Axis::Durability, || judge(losses));
+pub(crate) fn set_durability() -> Box<dyn Checker> {
+    judge(losses)
+}
 
 /// Do the nodes agree, and is every element one that somebody added, once?
-pub(crate) const SET_CONSISTENCY: Property = Property(Axis::Consistency, || judge(contents));
+pub(crate) fn set_consistency() -> Box<dyn Checker> {
+    judge(contents)
+}
 
 const LOST: &str = "lost_write";
 
@@ -58,7 +62,7 @@ struct SetJudge {
     select: fn(Finding) -> Finding,
 }
 
-fn judge(select: fn(Finding) -> Finding) -> Box<dyn Judge> {
+fn judge(select: fn(Finding) -> Finding) -> Box<dyn Checker> {
     let judge = SetJudge {
         adds: Vec::new(),
         reads: Vec::new(),
@@ -68,7 +72,7 @@ fn judge(select: fn(Finding) -> Finding) -> Box<dyn Judge> {
     validated(|f| matches!(f, "add" | "read-set"), paired(judge))
 }
 
-impl OperationJudge for SetJudge {
+impl OperationChecker for SetJudge {
     fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
         if let Ok(Op::Add { element }) = Op::from_event(invocation) {
@@ -92,8 +96,8 @@ impl OperationJudge for SetJudge {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::Check;
-    use crate::check::Effort;
+    use crate::check::DEFAULT_BUDGET;
+    use crate::check::run;
     use crate::validation::tests::events;
     use ordeal_checker::history::EventKind::{Invoke, Ok};
     use serde_json::{Value, json};
@@ -115,10 +119,10 @@ mod tests {
         for event in &mut history[4..] {
             event.phase = Some("final".into());
         }
-        let effort = Effort::default();
+        let budget = DEFAULT_BUDGET;
         (
-            SET_DURABILITY.judge(&history, &effort).unwrap().finding,
-            SET_CONSISTENCY.judge(&history, &effort).unwrap().finding,
+            run(set_durability(), &history, &budget).unwrap().finding,
+            run(set_consistency(), &history, &budget).unwrap().finding,
         )
     }
 

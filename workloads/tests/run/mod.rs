@@ -2,7 +2,7 @@
 
 use ordeal_checker::history::{Event, EventKind, Outcome, Process, Reason, Time};
 use ordeal_workloads::catalogue::Mistake;
-use ordeal_workloads::{Axis, Key, Load, Request, Requests, WorkloadName, seed};
+use ordeal_workloads::{Axis, Generator, Key, Request, Workload, WorkloadName, seed};
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
 use serde_json::{Value, json};
@@ -25,7 +25,7 @@ struct PendingRequest {
 }
 
 struct Worker {
-    requests: Box<dyn Requests>,
+    requests: Box<dyn Generator>,
     process: u64,
     pending: Option<PendingRequest>,
 }
@@ -33,7 +33,7 @@ struct Worker {
 /// A run of a workload, and what it has left.
 pub(crate) struct Run<'a> {
     name: WorkloadName,
-    load: &'a dyn Load,
+    load: &'a dyn Workload,
     /// What the system holds, and has held.
     held: Value,
     past: Vec<Value>,
@@ -54,12 +54,12 @@ pub(crate) struct Run<'a> {
 impl<'a> Run<'a> {
     /// One in which the system is right, but for that mistake.
     pub(crate) fn new(
-        (name, load): (WorkloadName, &'a dyn Load),
+        (name, load): (WorkloadName, &'a dyn Workload),
         seed: u64,
         mistake: Option<Mistake>,
     ) -> Self {
         let worker = |number| Worker {
-            requests: load.requests(seed, number),
+            requests: load.generator(seed, number),
             process: u64::from(number),
             pending: None,
         };
@@ -171,13 +171,13 @@ impl<'a> Run<'a> {
 
     /// What the system answers: what is so, or was so some time ago.
     fn answer(&mut self, request: &Request) -> Option<Value> {
-        let answer = self.load.serve(&mut self.held, request);
+        let answer = self.load.apply(&mut self.held, request);
         if let Some((Mistake::OldAnswer, not_before)) = self.due
             && self.shown_on.is_none()
             && self.events.len() > not_before
         {
             let place = self.rng.random_range(0..self.past.len());
-            let old = self.load.serve(&mut self.past[place].clone(), request);
+            let old = self.load.apply(&mut self.past[place].clone(), request);
             if old.is_some() && old != answer {
                 self.shown_on = self.finds(Mistake::OldAnswer, request);
             }
@@ -231,7 +231,7 @@ impl<'a> Run<'a> {
             steps += 1;
             if !self.astray.is_empty() && self.rng.random_ratio(1, 10) {
                 let late = self.astray.swap_remove(0);
-                self.load.serve(&mut self.held, &late);
+                self.load.apply(&mut self.held, &late);
                 self.remember();
             }
             self.repeat();
@@ -252,7 +252,7 @@ impl<'a> Run<'a> {
         let place = self.rng.random_range(0..self.acknowledged.len());
         let request = &self.acknowledged[place];
         let mut after = self.held.clone();
-        if self.load.serve(&mut after, request).is_some() && after != self.held {
+        if self.load.apply(&mut after, request).is_some() && after != self.held {
             self.shown_on = self.finds(Mistake::SecondWrite, request);
             if self.shown_on.is_some() {
                 self.held = after;
@@ -297,12 +297,12 @@ impl<'a> Run<'a> {
         let process = u64::from(WORKERS);
         let from = self.events.len();
         let workers = self.workers.iter_mut();
-        let settling = workers.flat_map(|worker| worker.requests.settle());
+        let settling = workers.flat_map(|worker| worker.requests.final_requests());
         let settling: Vec<Request> = settling.collect();
-        let last = self.load.last_requests(&self.used).into_iter();
+        let last = self.load.final_requests(&self.used).into_iter();
         for request in last.chain(settling) {
             self.record(EventKind::Invoke, process, &request, request.value.clone());
-            let answer = self.load.serve(&mut self.held, &request);
+            let answer = self.load.apply(&mut self.held, &request);
             let end = answer.as_ref().map_or(EventKind::Fail, |_| EventKind::Ok);
             self.record(end, process, &request, answer.unwrap_or_default());
         }

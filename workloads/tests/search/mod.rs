@@ -1,7 +1,7 @@
 //! Could a system that is right have left this history? Every order is tried, but for those that
 //! what was seen rules out.
 //!
-//! An order counts only where [`Load::allows`] takes each answer of it. So whatever narrows the
+//! An order counts only where [`Workload::allows`] takes each answer of it. So whatever narrows the
 //! search can hide an order, and fail a test, but never invent one.
 
 mod constraint;
@@ -9,7 +9,7 @@ mod constraint;
 use constraint::Constraints;
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::pairing::{Operation, Pairing};
-use ordeal_workloads::{Load, Request};
+use ordeal_workloads::{Request, Workload};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -56,7 +56,7 @@ impl Candidate {
 
 /// Whether there is an order of all that is known to have happened, and of any part of what may
 /// have, in which each answer is one that a system that is right may give.
-pub(crate) fn explain(load: &dyn Load, events: &[Event], scope: Scope) -> Answer {
+pub(crate) fn explain(load: &dyn Workload, events: &[Event], scope: Scope) -> Answer {
     let mut pairing = Pairing::default();
     let mut operations: Vec<Operation> = Vec::new();
     for event in events {
@@ -104,7 +104,7 @@ fn candidate(operation: &Operation, scope: Scope) -> Option<Candidate> {
 }
 
 struct Search<'a> {
-    load: &'a dyn Load,
+    load: &'a dyn Workload,
     candidates: Vec<Candidate>,
     constraints: Constraints,
     /// What had happened, and the hash of what the system held then.
@@ -112,7 +112,7 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    fn new(load: &'a dyn Load, mut candidates: Vec<Candidate>) -> Self {
+    fn new(load: &'a dyn Workload, mut candidates: Vec<Candidate>) -> Self {
         constraint::leave_out_unseen(&mut candidates);
         // Who heard first comes first, and what nobody heard of only where nothing else does.
         candidates.sort_by_key(|candidate| candidate.returned.unwrap_or(u64::MAX));
@@ -173,7 +173,7 @@ impl<'a> Search<'a> {
         let mut after = held.clone();
         let is_right = match answer {
             Some(answer) => self.load.allows(&mut after, request, answer),
-            None => self.load.serve(&mut after, request).is_some(),
+            None => self.load.apply(&mut after, request).is_some(),
         };
         is_right.then_some(after)
     }

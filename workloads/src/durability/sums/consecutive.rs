@@ -96,7 +96,7 @@ impl SumDurabilityJudge {
 
 #[cfg(test)]
 mod tests {
-    use crate::check::{Axis, Effort};
+    use crate::check::{Axis, DEFAULT_BUDGET};
     use crate::request::Request;
     use crate::samples::history;
     use crate::{Key, WorkloadName};
@@ -110,10 +110,10 @@ mod tests {
         let read = Request::of("read", Key(1), Value::Null);
         let last = (8, read, Some(json!((1_i64 << 40) - 1 - missing)), "final");
         let lines: Vec<_> = adds.chain([last]).collect();
-        let load = "counter".parse::<WorkloadName>().unwrap().load(2);
+        let load = "counter".parse::<WorkloadName>().unwrap().build(2);
         let mut checks = load.checks().into_iter();
         let sums = checks.find(|check| check.axis() == Axis::Durability);
-        let judged = sums.unwrap().judge(&history(&lines), &Effort::default());
+        let judged = sums.unwrap().run(&history(&lines), &DEFAULT_BUDGET);
         let anomaly = judged.unwrap().finding.anomalies.remove(0);
         let words = "10 changes in a row, acknowledged from 41.000000 s to 59.000000 s, may be \
                      missing: 1048576 added to k1, acknowledged to p1";

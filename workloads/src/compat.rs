@@ -1,0 +1,5 @@
+//! Released APIs, kept as thin layers over the current ones. Current code does not use this module.
+#![allow(deprecated, reason = "this module defines the deprecated items")]
+
+pub(crate) mod check;
+pub(crate) mod load;

@@ -1,0 +1,143 @@
+//! The traits that every workload implements.
+
+use crate::check::{HistoryCheck, Monitor};
+use crate::intent::{Generator as OpGenerator, LastValues};
+use crate::observable_write::ObservableWrite;
+use crate::operation::{Key, Kind, Ret};
+use crate::request::Request;
+use ordeal_checker::history::{Event, Outcome};
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+/// The number of requests that [`Workload::kinds`] samples. It is enough to include every kind.
+pub(crate) const SAMPLE_SIZE: usize = 100;
+
+/// A set of client requests, together with the checks that apply to the resulting history.
+pub trait Workload: Send + Sync {
+    /// Returns the endless request stream of one worker. The stream is determined by `seed`,
+    /// `worker` and the outcomes passed to [`Generator::learn`].
+    fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator>;
+
+    /// Returns the request stream of a read-only worker, or `None` if the workload has no reads
+    /// before the final phase.
+    fn read_generator(&self, _seed: u64, _worker: u32) -> Option<Box<dyn Generator>> {
+        None
+    }
+
+    /// Returns the kinds of request that workers send throughout a run. A run proves little unless
+    /// at least one request of each kind succeeds.
+    fn kinds(&self) -> BTreeSet<Kind> {
+        let mut generator = self.generator(0, 0);
+        let kinds = std::iter::repeat_with(|| generator.next_request().kind());
+        kinds.take(SAMPLE_SIZE).collect()
+    }
+
+    /// Returns the name of the component workload that sent `invocation`. Returns `None` unless
+    /// this is a mix whose components are all active throughout the run.
+    fn part_of(&self, _invocation: &Event) -> Option<&'static str> {
+        None
+    }
+
+    /// Returns the requests to send to every node after the cluster has recovered. `used` contains
+    /// the keys that the run accessed.
+    fn final_requests(&self, used: &BTreeSet<Key>) -> Vec<Request>;
+
+    /// Returns a write and a read that test whether a node is serving. `count` numbers the probes
+    /// of a run, so that each can use a fresh value.
+    fn probes(&self, count: u64) -> [Request; 2];
+
+    /// Returns example requests of every type, each with the result that a correct system gives if
+    /// they are sent in order to a new cluster. The result `"*"` matches any value.
+    fn examples(&self) -> Vec<(Request, Value)>;
+
+    /// Returns one request of each mutating type, with reads that reveal whether it took effect.
+    /// Each `count` yields different keys and values.
+    fn observable_writes(&self, _count: u64) -> Vec<ObservableWrite> {
+        Vec::new()
+    }
+
+    /// Applies `request` to a sequential reference model and returns the result. `state` is
+    /// initially null. Returns `None`, with no effect, if a correct system declines the request.
+    fn apply(&self, state: &mut Value, request: &Request) -> Option<Value>;
+
+    /// Returns true if a correct system in `state` may respond to `request` with `result`, and
+    /// advances `state` accordingly. If it returns false, `state` is unspecified.
+    fn allows(&self, state: &mut Value, request: &Request, result: &Value) -> bool {
+        self.apply(state, request).as_ref() == Some(result)
+    }
+
+    /// Returns a monitor that detects violations during a run, if the workload has one.
+    fn monitor(&self) -> Option<Box<dyn Monitor>> {
+        None
+    }
+
+    /// Returns the checks to run on the complete history.
+    fn checks(&self) -> Vec<HistoryCheck>;
+}
+
+/// The request stream of one worker.
+pub trait Generator: Send {
+    /// Returns the next request to send.
+    fn next_request(&mut self) -> Request;
+
+    /// Records the outcome of the most recent request, on which later requests may depend.
+    fn learn(&mut self, _request: &Request, _outcome: &Outcome<Value>) {}
+
+    /// Returns the requests that finish this worker's work, such as releasing a lock that it still
+    /// holds. Each is sent once, to the worker's own node, after the cluster has recovered.
+    fn final_requests(&mut self) -> Vec<Request> {
+        Vec::new()
+    }
+
+    /// Advances the stream and describes the next request, for a dry run in which no outcomes are
+    /// known.
+    fn describe_next(&mut self) -> String {
+        self.next_request().to_string()
+    }
+}
+
+/// Any closure that returns requests is a generator that ignores outcomes.
+impl<F: FnMut() -> Request + Send> Generator for F {
+    fn next_request(&mut self) -> Request {
+        self()
+    }
+}
+
+/// A stream of intents, with what its worker has seen.
+pub(crate) struct Intents {
+    generator: Box<dyn OpGenerator>,
+    seen: LastValues,
+    longest: u32,
+}
+
+impl Intents {
+    /// Numbers may be stored as texts of so many letters.
+    pub(crate) fn of(generator: Box<dyn OpGenerator>, longest: u32) -> Box<dyn Generator> {
+        Box::new(Intents {
+            generator,
+            seen: LastValues::default(),
+            longest,
+        })
+    }
+}
+
+impl Generator for Intents {
+    fn next_request(&mut self) -> Request {
+        Request {
+            longest: self.longest,
+            ..(&self.generator.next_intent().with(&self.seen)).into()
+        }
+    }
+
+    fn learn(&mut self, request: &Request, outcome: &Outcome<Value>) {
+        if let (Some(op), Some(value)) = (request.op(), outcome.ok())
+            && let Ok(ret) = Ret::from_value(&op, value)
+        {
+            self.seen.learn(&op, &ret);
+        }
+    }
+
+    fn describe_next(&mut self) -> String {
+        self.generator.next_intent().to_string()
+    }
+}
