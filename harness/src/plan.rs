@@ -38,7 +38,8 @@ use ordeal_nemesis::disk::{Directories, DiskWanted};
 use ordeal_nemesis::network::{TcpBackoff, Wanted};
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::{FaultClass, Node, PlannedFault, Schedule};
-use ordeal_workloads::{Load, Mix, WorkloadName};
+use ordeal_workloads::workload::Workload as Load;
+use ordeal_workloads::{Mix, WorkloadName};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -155,8 +156,8 @@ impl Plan {
     /// What its clients do.
     pub(crate) fn load(&self) -> Box<dyn Load> {
         match &self.mix {
-            Some(mix) => mix.load(self.concurrency),
-            None => self.workload.load(self.concurrency),
+            Some(mix) => mix.build(self.concurrency),
+            None => self.workload.build(self.concurrency),
         }
     }
 

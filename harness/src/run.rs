@@ -66,7 +66,7 @@ use crate::target::Target;
 use ordeal_nemesis::disk::DiskBackend;
 use ordeal_nemesis::network::Backend;
 use ordeal_nemesis::sandbox::Sandbox;
-use ordeal_workloads::Load;
+use ordeal_workloads::workload::Workload as Load;
 use recording::Recordings;
 use std::sync::Arc;
 use trial::Trial;

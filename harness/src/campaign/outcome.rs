@@ -308,7 +308,10 @@ mod tests {
             "log_tail": ["/cases/a-1-0fe3/runs/a-1/nodes/n2/data/7.wal is corrupt; giving up"],
         });
         opened.evidence.record.deaths = vec![serde_json::from_value(death).unwrap()];
-        let (load, effort) = (opened.evidence.plan.load(), Default::default());
+        let (load, effort) = (
+            opened.evidence.plan.load(),
+            ordeal_workloads::check::DEFAULT_BUDGET,
+        );
         let judged = crate::run::judge("earlier", &opened.evidence, &*load, &effort);
         let mut verdict = judged.unwrap().verdict;
         verdict.consistency.validity = Validity::Valid;

@@ -12,14 +12,18 @@ use crate::console::{end, print};
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::verdict::{Exit, Verdict};
+use ordeal_checker::budget::Budget as Effort;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::format::{Format, Reading};
 use ordeal_checker::history::Event;
 use ordeal_checker::judge::{JudgeError, NotJudged, judge_file};
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::allocator::release_free_memory;
-use ordeal_workloads::check::{Check, Effort, Judgement, together};
-use ordeal_workloads::{Load, WorkloadName};
+use ordeal_workloads::WorkloadName;
+use ordeal_workloads::check::{
+    CheckResult as Judgement, DEFAULT_BUDGET, HistoryCheck, checks_per_pass,
+};
+use ordeal_workloads::workload::Workload as Load;
 use serde::Serialize;
 use std::fs::{File, Metadata};
 use std::io::BufReader;
@@ -230,7 +234,7 @@ impl RunWorkload {
         };
         Ok(name.map(|name| RunWorkload {
             name,
-            load: name.load(WORKERS),
+            load: name.build(WORKERS),
             is_guessed: args.workload.is_none(),
             unreadable_plan,
         }))
@@ -253,7 +257,7 @@ fn guessed_by_operations(history: &Path) -> Result<Option<WorkloadName>, Failure
 
 /// How hard to look.
 fn effort(args: &CheckArgs) -> Effort {
-    let mut effort = Effort::default();
+    let mut effort = DEFAULT_BUDGET;
     for limit in &args.limits {
         match limit {
             Limit::States(states) => effort.states_max = *states,
@@ -277,16 +281,16 @@ fn events_about(path: &Path) -> u64 {
 fn judge_together(
     path: &Path,
     workload: WorkloadName,
-    checks: &[Box<dyn Check>],
+    checks: &[HistoryCheck],
     effort: &Effort,
 ) -> Result<(Vec<Judgement>, usize, Option<usize>), Failure> {
-    let mut judges: Vec<_> = checks.iter().map(|check| check.begin()).collect();
+    let mut judges: Vec<_> = checks.iter().map(HistoryCheck::start).collect();
     let mut count = 0;
     let mut lines = reading(path)?;
     for event in lines.by_ref() {
         let (line, event) = event.map_err(|source| Failure::in_file(path, source))?;
         for judge in &mut judges {
-            let seen = judge.see(line, &event);
+            let seen = judge.observe(line, &event);
             let seen = seen.map_err(|why| format!("as a history of {workload}: {why}"));
             seen.map_err(|why| Failure::in_file(path, why))?;
         }
@@ -310,7 +314,7 @@ fn judge_run(
 ) -> Result<CheckedFile, Failure> {
     let (effort, checks) = (effort(args), workload.load.checks());
     let (mut judgements, mut events, mut torn_line) = (Vec::new(), 0, None);
-    for together in checks.chunks(together(checks.len(), events_about(path))) {
+    for together in checks.chunks(checks_per_pass(checks.len(), events_about(path))) {
         // Of a long history, what the checks before took note of.
         release_free_memory();
         let judged;
@@ -321,10 +325,7 @@ fn judge_run(
         .iter()
         .filter_map(|told| told.explanation.clone());
     let explanation = explanations.reduce(|all, next| format!("{all}\n{next}"));
-    let findings: Vec<Finding> = judgements
-        .into_iter()
-        .map(|told| told.finding.into())
-        .collect();
+    let findings: Vec<Finding> = judgements.into_iter().map(|told| told.finding).collect();
     Ok(CheckedFile {
         note: without_verdict(path),
         notes: Vec::from_iter(workload.unreadable_plan.clone()),

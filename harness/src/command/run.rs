@@ -19,8 +19,8 @@ use ordeal_nemesis::disk::DiskBackend;
 use ordeal_nemesis::doctor::{Row, choose, choose_disk};
 use ordeal_nemesis::network::Backend;
 use ordeal_nemesis::sandbox::{self, Sandbox, SandboxError};
-use ordeal_workloads::Load;
-use ordeal_workloads::check::Effort;
+use ordeal_workloads::check::DEFAULT_BUDGET;
+use ordeal_workloads::workload::Workload as Load;
 use rand::TryRng;
 use rand::rngs::SysRng;
 use std::fmt::{Display, Write as _};
@@ -190,7 +190,7 @@ fn dry_run(plan: &Plan, is_drawn: bool, workload: &dyn Load, operations: u32) ->
     for worker in plan.each_worker() {
         let (mut requests, worker) = (worker.requests(workload, plan.seed), worker.number);
         for _ in 0..operations {
-            let next = requests.next_in_words();
+            let next = requests.describe_next();
             writeln!(text, "# worker {worker}: {next}").expect("writing to a string");
         }
     }
@@ -315,7 +315,7 @@ fn judged(
     let mut stored = store(evidence);
     say(format_args!("checking {} events …", evidence.history.len()));
     let (name, workload) = (setting.folder.name(), &*setting.workload);
-    let mut verdict = run::judge(&name, evidence, workload, &Effort::default())?.verdict;
+    let mut verdict = run::judge(&name, evidence, workload, &DEFAULT_BUDGET)?.verdict;
     // Also one that came after the main phase asks for no further run.
     let signal = setting.interrupt.signal();
     if signal != evidence.record.signal {

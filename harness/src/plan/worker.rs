@@ -16,7 +16,8 @@ use super::{Draft, Plan, PlanError};
 use crate::target::system::UnsupportedOperation;
 use ordeal_checker::history::Outcome;
 use ordeal_workloads::set::WORKERS_MAX;
-use ordeal_workloads::{Load, Request, Requests, WorkloadName};
+use ordeal_workloads::workload::{Generator as Requests, Workload as Load};
+use ordeal_workloads::{Request, WorkloadName};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -101,13 +102,13 @@ impl Requests for Adapted {
         self.requests.learn(request, outcome);
     }
 
-    fn settle(&mut self) -> Vec<Request> {
-        self.requests.settle()
+    fn final_requests(&mut self) -> Vec<Request> {
+        self.requests.final_requests()
     }
 
-    fn next_in_words(&mut self) -> String {
+    fn describe_next(&mut self) -> String {
         if self.swaps {
-            self.requests.next_in_words()
+            self.requests.describe_next()
         } else {
             self.next_request().to_string()
         }
@@ -118,10 +119,10 @@ impl Worker {
     /// All that it is going to ask.
     pub(crate) fn requests(&self, load: &dyn Load, seed: u64) -> Box<dyn Requests> {
         let reads = match self.role {
-            Role::Reader => load.reads(seed, self.number),
+            Role::Reader => load.read_generator(seed, self.number),
             _ => None,
         };
-        let requests = reads.unwrap_or_else(|| load.requests(seed, self.number));
+        let requests = reads.unwrap_or_else(|| load.generator(seed, self.number));
         if self.swaps && self.has_texts {
             requests
         } else {
@@ -248,7 +249,7 @@ impl Draft {
         let concurrency = within("concurrency", self.concurrency.unwrap_or(10), CONCURRENCY)?;
         let is_told = self.concurrency.is_some() || self.scenario.is_some();
         let usual = if is_told { 0 } else { nodes };
-        let reads = load.reads(0, 0).is_some();
+        let reads = load.read_generator(0, 0).is_some();
         let more = 0..=WORKERS_MAX - concurrency;
         let patient = within(
             "patient",

@@ -5,7 +5,8 @@ use super::{Draft, PlanError};
 use crate::names;
 use crate::target::Target;
 use crate::target::system::Description;
-use ordeal_workloads::{Load, Mix, WorkloadName};
+use ordeal_workloads::workload::Workload as Load;
+use ordeal_workloads::{Mix, WorkloadName};
 use std::path::PathBuf;
 
 impl Draft {
@@ -48,14 +49,14 @@ impl Draft {
                 in_words(&served)
             ))),
             None => Ok(match &self.mix {
-                Some(mix) => (WorkloadName::MIXED, mix.load(1)),
+                Some(mix) => (WorkloadName::MIXED, mix.build(1)),
                 None if workload == WorkloadName::MIXED => {
                     let mix = Mix::of_served(&served);
-                    let load = mix.load(1);
+                    let load = mix.build(1);
                     self.mix = Some(mix);
                     (workload, load)
                 }
-                None => (workload, workload.load(1)),
+                None => (workload, workload.build(1)),
             }),
         }
     }
@@ -100,7 +101,7 @@ pub(super) fn watched(
     workload: WorkloadName,
     load: &dyn Load,
 ) -> Result<bool, PlanError> {
-    match load.watch() {
+    match load.monitor() {
         None if is_asked => Err(PlanError::Invalid(format!(
             "workload {workload} is judged only at the end, so a run with it cannot stop on a \
              violation; leave out stop_on_violation"

@@ -15,8 +15,8 @@ use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::injector::FaultRecord;
 use ordeal_nemesis::{Effect, FaultClass};
-use ordeal_workloads::Load;
 use ordeal_workloads::pairing::Operation;
+use ordeal_workloads::workload::Workload as Load;
 use rate::RequestRate;
 use request::TimedRequest;
 use serde_json::json;
@@ -293,8 +293,8 @@ mod tests {
         let at = &mut evidence.record.phases;
         (at.main, at.stopped, at.healed) = (Time(0), Time(20 * SECOND), Time(20 * SECOND));
         evidence.record.faults = vec![record("isolate n2", (5 * SECOND, 15 * SECOND))];
-        let mixed = WorkloadName::MIXED.load(4);
-        let mut streams: Vec<_> = (0..4).map(|worker| mixed.requests(1, worker)).collect();
+        let mixed = WorkloadName::MIXED.build(4);
+        let mut streams: Vec<_> = (0..4).map(|worker| mixed.generator(1, worker)).collect();
         let mut coverage = Coverage::new(&evidence, &*mixed);
         for number in 0..20 * rate {
             let request = streams[number as usize % 4].next_request();

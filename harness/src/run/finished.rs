@@ -4,7 +4,7 @@ use super::judge::judge;
 use crate::evidence::{Evidence, StoredRun};
 use crate::failure::Failure;
 use crate::verdict::Verdict;
-use ordeal_workloads::check::Effort;
+use ordeal_workloads::check::DEFAULT_BUDGET;
 use std::path::Path;
 
 /// Reads a run's folder back, with its verdict; judges it if that found no room on the disk.
@@ -17,7 +17,7 @@ pub(crate) fn open_judged(path: &Path) -> Result<(StoredRun, Verdict), Failure> 
         Some(verdict) => verdict.clone(),
         None => {
             let (name, evidence) = (opened.folder.name(), &opened.evidence);
-            judge(&name, evidence, &*evidence.plan.load(), &Effort::default())?.verdict
+            judge(&name, evidence, &*evidence.plan.load(), &DEFAULT_BUDGET)?.verdict
         }
     };
     Ok((opened, verdict))

@@ -66,7 +66,7 @@ async fn try_examples(
     tell: &mut (dyn FnMut(InspectionResult) + Send),
 ) -> Result<(), ClientError> {
     let served = target.serves().into_iter();
-    let examples = served.flat_map(|workload| workload.load(WORKERS).examples());
+    let examples = served.flat_map(|workload| workload.build(WORKERS).examples());
     for (request, wanted) in examples.filter(|(request, _)| has_cas || request.f != "cas") {
         let result = does(target, node, &request, &wanted).await?;
         let what = request.to_string();

@@ -22,9 +22,10 @@ use crate::verdict::{AxisVerdict, FORMAT, OperationCounts, Timing, Verdict};
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_nemesis::allocator::release_free_memory;
-use ordeal_workloads::check::{Effort, Unjudgeable, judge_all};
+use ordeal_workloads::check::{HistoryError as Unjudgeable, check_all};
 use ordeal_workloads::pairing::{Operation, Pairing};
-use ordeal_workloads::{Axis, Load, Request};
+use ordeal_workloads::workload::Workload as Load;
+use ordeal_workloads::{Axis, Request};
 use progress::ProgressJudge;
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -76,7 +77,7 @@ pub(crate) fn judge(
     run: &str,
     evidence: &Evidence,
     workload: &dyn Load,
-    effort: &Effort,
+    effort: &ordeal_checker::budget::Budget,
 ) -> Result<Judged, Failure> {
     let (begun, probe) = (Instant::now(), workload.probes(0));
     let (outcomes, coverage, progress) = observe(evidence, workload, &probe)?;
@@ -88,12 +89,9 @@ pub(crate) fn judge(
         release_free_memory();
         Ok::<_, Failure>(history.events()?.map(|event| Ok(event?)))
     };
-    let judgements = judge_all(&checks, effort, history.len(), events)?;
+    let judgements = check_all(&checks, effort, history.len(), events)?;
     for (check, told) in checks.iter().zip(judgements) {
-        findings
-            .entry(check.axis())
-            .or_default()
-            .push(told.finding.into());
+        findings.entry(check.axis()).or_default().push(told.finding);
         explanations.extend(told.explanation);
     }
     let mut found = |axis: Axis| findings.remove(&axis).unwrap_or_default();

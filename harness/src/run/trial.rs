@@ -77,7 +77,7 @@ impl<'a> Trial<'a> {
         };
         let observers = ClusterObservers::start(&rig, setting, &plan, &cluster, recordings)?;
         if plan.stop_on_violation
-            && let Some(watched) = setting.workload.watch()
+            && let Some(watched) = setting.workload.monitor()
         {
             let events = watch(watched, live.clone(), setting.violation.clone());
             history.watch = Some(events.map_err(RunError::Watch)?);

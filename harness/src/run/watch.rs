@@ -2,7 +2,7 @@
 
 use super::live::Live;
 use ordeal_checker::history::Event;
-use ordeal_workloads::Watch;
+use ordeal_workloads::check::Monitor as Watch;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
@@ -22,10 +22,10 @@ pub(super) fn watch(
 ) -> io::Result<Sender<Event>> {
     let (sender, events) = channel();
     let see_all = move || {
-        let mut seen = events.iter().map(|event| watch.see(&event));
+        let mut seen = events.iter().map(|event| watch.observe(&event));
         match seen.find_map(Result::transpose) {
             None => {}
-            Some(Ok(words)) => drop(found.set(words)),
+            Some(Ok(finding)) => drop(found.set(finding.anomalies[0].details.to_string())),
             Some(Err(error)) => live.print(&format!(
                 "not watched any further, judged at the end: {error}"
             )),

@@ -18,7 +18,8 @@ use crate::clock::RunClock;
 use crate::run::recorder::HistoryRecorder;
 use crate::target::{Client, ClientError, Reply, Target};
 use ordeal_checker::history::{Event, EventKind, Outcome, Process, Time};
-use ordeal_workloads::{Key, Request, Requests};
+use ordeal_workloads::workload::Generator as Requests;
+use ordeal_workloads::{Key, Request};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -219,7 +220,7 @@ pub(super) async fn work(
         tokio::select! {
             biased;
             () = control.stop.cancelled() => {
-                let to_settle = requests.settle();
+                let to_settle = requests.final_requests();
                 return Ok(FinishedWorker { used_keys, to_settle });
             }
             () = async { pace.turn().await; control.gate.pass().await } => {}

@@ -212,7 +212,7 @@ impl Target for Raft {
 /// The workloads all of whose requests a node serves that has these means.
 fn serves(offered: Capability) -> Vec<WorkloadName> {
     let is_served = |workload: &WorkloadName| {
-        let requests = workload.load(1).examples().into_iter();
+        let requests = workload.build(1).examples().into_iter();
         let mut needed = requests.map(|(request, _)| Capability::for_request(&request));
         needed.all(|needed| needed.is_some_and(|needed| needed <= offered))
     };

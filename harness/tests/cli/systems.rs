@@ -20,7 +20,7 @@ fn not_here(output: &Output) -> Option<String> {
 
 /// How many requests of each workload of a mix succeeded.
 fn successes(mix: &Mix, history: &Path) -> BTreeMap<String, usize> {
-    let (load, mut asked) = (mix.load(1), BTreeMap::new());
+    let (load, mut asked) = (mix.build(1), BTreeMap::new());
     let names = mix.parts().into_iter().map(|part| (part.to_string(), 0));
     let mut successes: BTreeMap<String, usize> = names.collect();
     for line in fs::read_to_string(history).unwrap().lines() {

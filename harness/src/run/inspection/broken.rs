@@ -15,7 +15,8 @@ use crate::run::namespace::spawn_inside;
 use crate::target::{ClientError, Reply, Target};
 use ordeal_checker::history::Outcome;
 use ordeal_nemesis::network::{Namespace, Network};
-use ordeal_workloads::{Load, ObservableWrite, Request};
+use ordeal_workloads::workload::Workload as Load;
+use ordeal_workloads::{ObservableWrite, Request};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -76,7 +77,7 @@ impl DisruptedOperation {
     fn all(target: &dyn Target, has_cas: bool) -> Vec<Self> {
         let (mut names, mut all) = (BTreeSet::new(), Vec::new());
         for workload in target.serves() {
-            let load: Arc<dyn Load> = workload.load(WORKERS).into();
+            let load: Arc<dyn Load> = workload.build(WORKERS).into();
             for (place, write) in load.observable_writes(0).into_iter().enumerate() {
                 let name = write.request.operation();
                 let is_served = has_cas || write.request.f != "cas";
@@ -355,7 +356,7 @@ mod tests {
         has_happened: impl Into<Option<bool>>,
         [has_responded, is_retried]: [bool; 2],
     ) -> String {
-        let loads = WorkloadName::all().map(|name| name.load(WORKERS));
+        let loads = WorkloadName::all().map(|name| name.build(WORKERS));
         let mut writes = loads.flat_map(|load| load.observable_writes(1));
         let write = writes.find(|write| write.request.operation() == operation);
         let disrupted = DisruptedWrite {

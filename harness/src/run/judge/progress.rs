@@ -156,7 +156,7 @@ mod tests {
         evidence.record.machine_load = serde_json::from_value(machine_load).unwrap();
         let statuses = json!([{ "node": "n2", "log_tail": "out of files" }]);
         evidence.record.statuses = serde_json::from_value(statuses).unwrap();
-        let probe = WorkloadName::REGISTER.load(1).probes(0);
+        let probe = WorkloadName::REGISTER.build(1).probes(0);
         ProgressJudge::new(&evidence, &probe).finish().0
     }
 

@@ -78,7 +78,7 @@ impl Trial<'_> {
     pub(in crate::run) async fn final_reads(&mut self) -> Result<(), RunError> {
         sleep(self.setting.target.times().settle).await;
         self.live.phase("final reads");
-        let reads = Arc::new(self.setting.workload.last_requests(&self.used_keys));
+        let reads = Arc::new(self.setting.workload.final_requests(&self.used_keys));
         // Whoever has answered its reads takes the next: a node that is cut off holds nothing up.
         let to_settle = Arc::new(Mutex::new(std::mem::take(&mut self.to_settle)));
         // A cluster that does not serve any more must not hold up its verdict.
