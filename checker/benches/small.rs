@@ -1,10 +1,9 @@
-//! How long a small file takes from opening it to the verdict and, of a violation, its explanation
-//! in words.
+//! Benchmarks small files, from opening the file to the verdict and its explanation.
 //!
-//! `cargo bench -p ordeal-checker --bench small -- FILE…`: the median of 20 repeats inside one
-//! process for each file, slowest first, and beside it the fastest of them, which tells what the
-//! machine's other work cost. `PASS` where the median is at most a millisecond; ends with 1 if one
-//! is above.
+//! `cargo bench -p ordeal-checker --bench small -- FILE…` checks each file 20 times in one process.
+//! It prints the median time, slowest file first, and the fastest time, which shows the noise from
+//! other work on the machine. A file passes if its median is at most 1 ms. The exit code is 1 if
+//! any file misses that.
 
 #![allow(missing_docs)]
 
@@ -32,9 +31,9 @@ fn main() -> ExitCode {
     medians.sort();
     println!("      median    fastest");
     for (median, fastest, file) in medians.iter().rev() {
-        let word = if *median > MEDIAN_MAX { "MISS" } else { "PASS" };
+        let status = if *median > MEDIAN_MAX { "MISS" } else { "PASS" };
         let [median, fastest] = [median, fastest].map(|time| time.as_secs_f64() * 1e3);
-        println!("{word} {median:>7.3} {fastest:>7.3} ms  {file}");
+        println!("{status} {median:>7.3} {fastest:>7.3} ms  {file}");
     }
     let slow = medians.iter().filter(|(median, ..)| *median > MEDIAN_MAX);
     let slow = slow.count();
@@ -42,13 +41,13 @@ fn main() -> ExitCode {
     ExitCode::from(u8::from(slow > 0))
 }
 
-/// The shortest first.
+/// Returns the durations of [`REPEATS`] checks of the file, in ascending order.
 fn times(path: &Path) -> Result<Vec<Duration>, JudgeError> {
     let mut times = Vec::new();
     for _ in 0..REPEATS {
-        let began = Instant::now();
+        let started = Instant::now();
         std::hint::black_box(check_file(path, &Options::default())?);
-        times.push(began.elapsed());
+        times.push(started.elapsed());
     }
     times.sort();
     Ok(times)

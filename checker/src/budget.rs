@@ -1,30 +1,31 @@
-//! How much a search may spend before it has to say that it does not know.
+//! Resource limits for a search.
 
 use std::time::Duration;
 
-/// Limits, enforced inside the search and per key: when one is reached the answer is unknown,
-/// with what is known by then.
+/// Per-key limits on a search. If the search reaches one, the result is unknown and describes how
+/// far the search got.
 ///
-/// The explanation of a violation is paid from what is left, and takes a small share of it: work
-/// for a second or two and 48 MiB per key. What that does not suffice for is told as far as it is
-/// known, and not called minimal.
+/// Explaining a violation uses the remaining budget, up to about two seconds of work and 48 MiB per
+/// key. If that is not enough, the explanation is not minimal and is marked as such.
 ///
-/// With the same input and no wall-clock limit the verdict is always the same.
+/// Without a wall-clock limit, the same input always gives the same verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
-    /// Configurations that may be visited.
+    /// The maximum number of search configurations to visit.
     pub states_max: u64,
-    /// Bytes that the search may take: visited configurations, and the tables of the near-linear
-    /// algorithms. An estimate, and without the history itself. Of several keys, which are judged
-    /// at once, each has a sixteenth of it first, and who wanted more all of it, alone; so that all
-    /// together take no more on up to 16 processors.
+    /// The maximum memory of the search, in bytes. The estimate covers visited configurations and
+    /// the tables of the near-linear algorithms, but not the history.
+    ///
+    /// Keys are checked in parallel, each with 1/16 of this limit. A key that exceeds its share is
+    /// checked again afterward, alone, with the full limit. Total memory therefore stays within the
+    /// limit on machines with up to 16 cores.
     pub bytes_max: u64,
-    /// How long it may take; `None` where the verdict must not depend on the machine's speed.
+    /// The wall-clock limit. Use `None` if the verdict must not depend on the machine's speed.
     pub wall_max: Option<Duration>,
 }
 
 impl Budget {
-    /// As many configurations as that, and otherwise the default.
+    /// Returns the default budget with the given limit on configurations.
     pub fn states(states_max: u64) -> Self {
         Budget {
             states_max,
@@ -34,7 +35,8 @@ impl Budget {
 }
 
 impl Default for Budget {
-    /// Enough for any history that a run of minutes leaves; about half a minute and 1 GiB at most.
+    /// Returns a budget of about 30 seconds of work and 1 GiB, which is enough for the history of a
+    /// run of several minutes.
     fn default() -> Self {
         Budget {
             states_max: 20_000_000,

@@ -1,15 +1,16 @@
-//! A sort and a map that work on places in a vector, and so are compiled once.
+//! A sort and a map that operate on indices, so that their code is compiled only once.
 //!
-//! The standard library's are compiled anew for each type and closure, some 10 kB of code each, and
-//! what reads a file is generic over a dozen models. Inner loops use the standard ones.
+//! The standard library's versions are monomorphized for each type and closure, at about 10 kB of
+//! code each, and the file reader is generic over a dozen models. Inner loops use the standard
+//! versions.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-/// Sorting through a permutation.
+/// Sorts a slice by computing and applying a permutation.
 pub(crate) trait SortIndirectly<T> {
-    /// As [`slice::sort_by_key`]: equal ones keep their order.
+    /// Sorts stably by `key`, like [`slice::sort_by_key`].
     fn sort_indirectly<K: Ord>(&mut self, key: impl Fn(&T) -> K);
 }
 
@@ -18,35 +19,35 @@ impl<T> SortIndirectly<T> for [T] {
         if self.is_sorted_by_key(&key) {
             return;
         }
-        let sources = sorted_places(self.len(), &|a, b| key(&self[a]).cmp(&key(&self[b])));
+        let sources = sorted_indices(self.len(), &|a, b| key(&self[a]).cmp(&key(&self[b])));
         permute(sources, &mut |a, b| self.swap(a, b));
     }
 }
 
 #[inline(never)]
-fn sorted_places(count: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
-    let mut places: Vec<usize> = (0..count).collect();
-    places.sort_by(|a, b| compare(*a, *b));
-    places
+fn sorted_indices(count: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
+    let mut indices: Vec<usize> = (0..count).collect();
+    indices.sort_by(|a, b| compare(*a, *b));
+    indices
 }
 
-/// Swaps until each place has what stood at its source, cycle by cycle.
+/// Moves the element at `sources[i]` to index `i`, for all `i`, one cycle at a time.
 #[inline(never)]
 fn permute(mut sources: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
     for start in 0..sources.len() {
-        let mut place = start;
-        while sources[place] != start {
-            let source = std::mem::replace(&mut sources[place], place);
-            swap(place, source);
-            place = source;
+        let mut index = start;
+        while sources[index] != start {
+            let source = std::mem::replace(&mut sources[index], index);
+            swap(index, source);
+            index = source;
         }
-        sources[place] = place;
+        sources[index] = index;
     }
 }
 
-/// An ordered map whose tree is the same for all kinds of values.
+/// An ordered map whose tree stores indices, so that it is shared by all value types.
 pub(crate) struct IndirectMap<K, V> {
-    places: BTreeMap<K, usize>,
+    indices: BTreeMap<K, usize>,
     values: Vec<Option<V>>,
     free: Vec<usize>,
 }
@@ -54,54 +55,56 @@ pub(crate) struct IndirectMap<K, V> {
 impl<K: Ord, V> IndirectMap<K, V> {
     pub(crate) fn new() -> Self {
         Self {
-            places: BTreeMap::new(),
+            indices: BTreeMap::new(),
             values: Vec::new(),
             free: Vec::new(),
         }
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = &K> {
-        self.places.keys()
+        self.indices.keys()
     }
 
     pub(crate) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
-        self.values[*self.places.get(key)?].as_ref()
+        self.values[*self.indices.get(key)?].as_ref()
     }
 
-    /// Where the key's value belongs; empty for a new key.
+    /// Returns the slot for the value of `key`, which is `None` if the key is new.
     pub(crate) fn slot(&mut self, key: K) -> &mut Option<V> {
-        let place = claim(&mut self.places, &mut self.free, key);
-        if place == self.values.len() {
+        let index = claim(&mut self.indices, &mut self.free, key);
+        if index == self.values.len() {
             self.values.push(None);
         }
-        &mut self.values[place]
+        &mut self.values[index]
     }
 
     pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
-        let place = self.places.remove(key)?;
-        self.free.push(place);
-        self.values[place].take()
+        let index = self.indices.remove(key)?;
+        self.free.push(index);
+        self.values[index].take()
     }
 
-    /// Takes everything out, in the order of the keys.
+    /// Removes and returns all entries, in key order.
     pub(crate) fn take_all(&mut self) -> Vec<(K, V)> {
         let Self {
-            places, mut values, ..
+            indices,
+            mut values,
+            ..
         } = std::mem::replace(self, Self::new());
-        places
+        indices
             .into_iter()
-            .filter_map(|(key, place)| Some((key, values[place].take()?)))
+            .filter_map(|(key, index)| Some((key, values[index].take()?)))
             .collect()
     }
 }
 
 #[inline(never)]
-fn claim<K: Ord>(places: &mut BTreeMap<K, usize>, free: &mut Vec<usize>, key: K) -> usize {
-    let next = places.len();
-    *places
+fn claim<K: Ord>(indices: &mut BTreeMap<K, usize>, free: &mut Vec<usize>, key: K) -> usize {
+    let next = indices.len();
+    *indices
         .entry(key)
         .or_insert_with(|| free.pop().unwrap_or(next))
 }
@@ -110,13 +113,13 @@ fn claim<K: Ord>(places: &mut BTreeMap<K, usize>, free: &mut Vec<usize>, key: K)
 mod tests {
     use super::*;
 
-    /// Every sequence of six digits below four.
+    /// Returns every sequence of six keys in `0..4`, each key paired with its position.
     fn sequences() -> impl Iterator<Item = Vec<(u32, u32)>> {
         (0..1 << 12).map(|bits: u32| (0..6).map(|at| (bits >> (2 * at) & 3, at)).collect())
     }
 
     #[test]
-    fn it_sorts_as_the_stable_sort_does() {
+    fn indirect_sort_is_stable() {
         for mut items in sequences() {
             let mut expected = items.clone();
             expected.sort_unstable();
@@ -126,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn it_holds_what_a_tree_holds() {
+    fn indirect_map_matches_btree_map() {
         for items in sequences() {
             let (mut map, mut tree) = (IndirectMap::new(), BTreeMap::new());
             for (key, at) in items {

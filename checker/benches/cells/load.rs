@@ -1,9 +1,10 @@
-//! Histories of an atomic object under closed-loop clients.
+//! Generates histories of atomic registers under closed-loop clients.
 //!
-//! `clients` operations are always in flight. At every tick one client, drawn at random, goes one
-//! step on: its operation takes effect, or returns and the next is asked. A third each are reads,
-//! writes and compare-and-sets. Of the latter two `crash_per_1000` never return; half of those take
-//! effect all the same, and the client goes on as a new process.
+//! `clients` operations are always in flight. At every tick, one random client advances: either its
+//! operation takes effect, or it returns and the client invokes the next one. Reads, writes and
+//! compare-and-sets are equally likely. Of every 1,000 writes and compare-and-sets,
+//! `crash_per_1000` never return. Half of those take effect anyway, and the client continues as a
+//! new process.
 
 #[path = "../../tests/all/support/random.rs"]
 #[allow(dead_code)]
@@ -21,7 +22,7 @@ pub(crate) struct Load {
     pub(crate) clients: usize,
     pub(crate) crash_per_1000: u64,
     pub(crate) keys: u64,
-    /// How many values there are; `None` where every written value is another.
+    /// The number of distinct values, or `None` if every written value is unique.
     pub(crate) values: Option<u64>,
     pub(crate) is_violated: bool,
 }
@@ -41,7 +42,7 @@ struct World {
     builder: HistoryBuilder<KvOp, RegisterRet>,
     registers: Vec<Option<i64>>,
     now: u64,
-    asked: u64,
+    invoked: u64,
     processes: u64,
 }
 
@@ -53,7 +54,7 @@ impl Load {
             builder: HistoryBuilder::new(),
             registers: vec![None; usize::try_from(self.keys).expect("few keys")],
             now: 0,
-            asked: 0,
+            invoked: 0,
             processes: 0,
         };
         let planted = if self.is_violated {
@@ -63,7 +64,7 @@ impl Load {
         };
         world.serve(planted);
         if self.is_violated {
-            world.lie();
+            world.plant_violation();
             world.serve(self.operations);
         }
         world.builder.finish()
@@ -71,16 +72,16 @@ impl Load {
 }
 
 impl World {
-    /// Clients work until so many operations were asked, and all have returned.
+    /// Runs the clients until `until` operations have been invoked and all have completed.
     fn serve(&mut self, until: u64) {
         let mut flights: Vec<Flight> = Vec::new();
-        while flights.len() < self.load.clients && self.asked < until {
+        while flights.len() < self.load.clients && self.invoked < until {
             let process = self.process();
-            flights.push(self.ask(process));
+            flights.push(self.invoke_next(process));
         }
         while !flights.is_empty() {
-            let place = self.random.place(flights.len());
-            let flight = &mut flights[place];
+            let index = self.random.index(flights.len());
+            let flight = &mut flights[index];
             if flight.ret.is_none() {
                 let state = &mut self.registers[usize::try_from(flight.op.key).expect("few keys")];
                 let takes_effect = !flight.crashes || self.random.below(2) == 0;
@@ -89,10 +90,10 @@ impl World {
                 flight.ret = Some(take_effect(state, flight.op.op));
                 continue;
             }
-            let flight = flights.swap_remove(place);
-            let process = self.answer(&flight);
-            if self.asked < until {
-                flights.push(self.ask(process));
+            let flight = flights.swap_remove(index);
+            let process = self.complete_flight(&flight);
+            if self.invoked < until {
+                flights.push(self.invoke_next(process));
             }
         }
     }
@@ -107,13 +108,13 @@ impl World {
         Time(self.now)
     }
 
-    fn ask(&mut self, process: u64) -> Flight {
-        self.asked += 1;
+    fn invoke_next(&mut self, process: u64) -> Flight {
+        self.invoked += 1;
         let key = self.random.below(self.load.keys);
         let held = self.registers[usize::try_from(key).expect("few keys")];
         let (expect, new) = match self.load.values {
             Some(values) => (Some(self.random.value(values)), self.random.value(values)),
-            None => (held, i64::try_from(self.asked).expect("few operations")),
+            None => (held, i64::try_from(self.invoked).expect("few operations")),
         };
         let op = match self.random.below(3) {
             0 => RegisterOp::Read,
@@ -134,14 +135,14 @@ impl World {
         }
     }
 
-    /// The process that the client goes on as.
-    fn answer(&mut self, flight: &Flight) -> u64 {
+    /// Completes the operation and returns the client's next process.
+    fn complete_flight(&mut self, flight: &Flight) -> u64 {
         let at = self.tick();
         let (outcome, process) = if flight.crashes {
             (Outcome::Info(Reason::default()), self.process())
         } else {
             (
-                Outcome::Ok(flight.ret.expect("it took effect")),
+                Outcome::Ok(flight.ret.expect("the operation took effect")),
                 flight.process,
             )
         };
@@ -151,9 +152,10 @@ impl World {
         process
     }
 
-    /// While nothing else is in flight: two writes, one after the other, and a read of the first.
-    /// Where a crashed write of the same value could explain that, a read of what nobody wrote.
-    fn lie(&mut self) {
+    /// Plants a stale read while nothing else is in flight: two sequential writes, then a read of
+    /// the first value. If an indeterminate write could explain that read, it returns a value that
+    /// was never written instead.
+    fn plant_violation(&mut self) {
         let fresh = i64::try_from(self.load.operations).expect("few operations") + 10;
         let (first, second) = match self.load.values {
             None => (fresh, fresh + 1),
@@ -176,7 +178,7 @@ impl World {
                 .expect("well-formed");
         }
         self.registers[0] = Some(second);
-        self.asked += 3;
+        self.invoked += 3;
     }
 }
 
@@ -184,18 +186,20 @@ fn take_effect(state: &mut Option<i64>, op: RegisterOp) -> RegisterRet {
     let before = *state;
     *state = CasRegister
         .step(state, &op, None)
-        .expect("a register answers everything");
+        .expect("an operation without a result is always legal");
     match op {
         RegisterOp::Read => RegisterRet::Value(before),
         RegisterOp::Write(_) => RegisterRet::Written,
         RegisterOp::Cas { expect, .. } => RegisterRet::Swapped(before == expect),
-        RegisterOp::WriteNil | RegisterOp::CasNil { .. } => unreachable!("nobody asks that"),
+        RegisterOp::WriteNil | RegisterOp::CasNil { .. } => {
+            unreachable!("the generator does not write nil")
+        }
     }
 }
 
 impl Random {
-    fn place(&mut self, bound: usize) -> usize {
-        usize::try_from(self.below(bound as u64)).expect("below a usize")
+    fn index(&mut self, bound: usize) -> usize {
+        usize::try_from(self.below(bound as u64)).expect("the value is below a usize bound")
     }
 
     fn value(&mut self, values: u64) -> i64 {

@@ -1,11 +1,13 @@
-//! The table of 640 cells: kind × length × clients × crashes × valid or violated.
+//! Benchmarks linearizability checking on 640 cells: kind × length × clients × crashes × validity.
 //!
-//! `cargo bench -p ordeal-checker --bench cells` runs all; words after `--` choose: kinds (`reg5`
-//! `regu` `kv10` `kv`), `n=1000,10000`, `c=5,10`, `crash=0,20`, `valid`, `violated`, `seconds=60`,
-//! `seed=1`. Every cell runs in a process of its own, so that its peak memory is its own: the time
-//! is that of the check, explanation included; the memory is the process's, the history and its
-//! making included. Both limits are hard: the kernel refuses more than [`MEGABYTES_MAX`] of data,
-//! and who takes [`GRACE`] longer than the time limit is killed.
+//! `cargo bench -p ordeal-checker --bench cells` runs all cells. Arguments after `--` select some:
+//! kinds (`reg5`, `regu`, `kv10`, `kv`), `n=1000,10000`, `c=5,10`, `crash=0,20`, `valid`,
+//! `violated`, `seconds=60`, `seed=1`.
+//!
+//! Each cell runs in its own process. The reported time covers the check and its explanation. The
+//! reported memory is the peak of the process, which includes the history. Both limits are
+//! enforced: the data segment is limited to [`MEGABYTES_MAX`], and a process that exceeds the time
+//! limit by [`GRACE`] is killed.
 
 #![allow(missing_docs)]
 
@@ -21,20 +23,17 @@ use ordeal_checker::budget::Budget;
 use ordeal_checker::linearizability::check;
 use ordeal_checker::model::{CasRegister, PerKey};
 
-/// A cell that takes more is not decided.
+/// The memory limit of a cell. A cell that exceeds it counts as undecided.
 const MEGABYTES_MAX: u64 = 2048;
-/// For making the history, which is not on the clock, and for the last look at it.
+/// Extra time for generating the history and for the checker's last look at the clock.
 const GRACE: Duration = Duration::from_secs(20);
 
 fn main() {
-    let words: Vec<String> = env::args()
-        .skip(1)
-        .filter(|word| word != "--bench")
-        .collect();
-    if words.first().is_some_and(|word| word == "--cell") {
-        run_cell(&words[1..]);
+    let args: Vec<String> = env::args().skip(1).filter(|arg| arg != "--bench").collect();
+    if args.first().is_some_and(|arg| arg == "--cell") {
+        run_cell(&args[1..]);
     } else {
-        run_table(&words);
+        run_table(&args);
     }
 }
 
@@ -46,21 +45,21 @@ fn load_of(kind: &str) -> (u64, Option<u64>) {
         "kv" => (100, None),
         "kv10-5" => (10, Some(5)),
         "kv-5" => (100, Some(5)),
-        other => panic!("no such kind: {other}"),
+        other => panic!("unknown kind {other}; expected reg5, regu, kv10, kv, kv10-5 or kv-5"),
     }
 }
 
-/// In the child: one history, one verdict, one line.
-fn run_cell(words: &[String]) {
-    let number = |place: usize| words[place].parse::<u64>().expect("a number");
-    let (keys, values) = load_of(&words[0]);
+/// Checks one history in the child process and prints the result on one line.
+fn run_cell(args: &[String]) {
+    let number = |index: usize| args[index].parse::<u64>().expect("a number");
+    let (keys, values) = load_of(&args[0]);
     let load = Load {
         operations: number(1),
         clients: usize::try_from(number(2)).expect("few clients"),
         crash_per_1000: number(3),
         keys,
         values,
-        is_violated: words[4] == "violated",
+        is_violated: args[4] == "violated",
     };
     let history = load.history(number(5));
     let budget = Budget {
@@ -68,63 +67,64 @@ fn run_cell(words: &[String]) {
         bytes_max: 1 << 30,
         wall_max: Some(Duration::from_secs(number(6))),
     };
-    let began = Instant::now();
+    let started = Instant::now();
     let verdict = check(&PerKey::<u64, CasRegister>::default(), &history, &budget);
     let states: u64 = verdict.keys.iter().map(|key| key.states).sum();
     println!(
         "{} {} {} {states}",
         verdict.validity(),
-        began.elapsed().as_micros(),
+        started.elapsed().as_micros(),
         peak_megabytes()
     );
 }
 
 fn peak_megabytes() -> u64 {
-    let status = fs::read_to_string("/proc/self/status").expect("this is Linux");
+    let status = fs::read_to_string("/proc is mounted").expect("this is Linux");
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let kilobytes = peak.and_then(|peak| peak.trim().split(' ').next()?.parse::<u64>().ok());
     kilobytes.expect("VmHWM is a number of kB") / 1024
 }
 
-struct Answer {
-    is_right: bool,
-    words: String,
+struct CellResult {
+    is_decided: bool,
+    label: String,
     microseconds: u64,
     megabytes: u64,
 }
 
-/// `cell` is its kind, operations, clients, crashes in 1000, and `valid` or `violated`.
-fn ask_child(cell: &str, seed: u64, seconds: u64) -> Answer {
+/// Runs one cell in a child process. `cell` lists the kind, the operations, the clients, the
+/// crashes per 1,000 operations, and `valid` or `violated`.
+fn run_in_child(cell: &str, seed: u64, seconds: u64) -> CellResult {
     let expected = if cell.ends_with("violated") {
         "invalid"
     } else {
         "valid"
     };
-    // The shell sets the limit of memory, as only a process can for itself.
-    let (kilobytes, patience) = (MEGABYTES_MAX * 1024, seconds + GRACE.as_secs());
+    // The shell sets the memory limit, which the child inherits.
+    let (kilobytes, timeout) = (MEGABYTES_MAX * 1024, seconds + GRACE.as_secs());
     let script = format!(
         "ulimit -d {kilobytes}; \
-         exec timeout --foreground -s KILL {patience} \"$0\" --cell {cell} {seed} {seconds}"
+         exec timeout --foreground -s KILL {timeout} \"$0\" --cell {cell} {seed} {seconds}"
     );
-    let this = env::current_exe().expect("we run");
+    let this = env::current_exe().expect("the benchmark has a path");
     let output = Command::new("sh").args(["-c", &script]).arg(this).output();
-    let line = String::from_utf8(output.expect("a child starts").stdout).expect("we wrote it");
+    let line = String::from_utf8(output.expect("sh starts").stdout).expect("the output is UTF-8");
     let parts: Vec<&str> = line.split_whitespace().collect();
     let [verdict, microseconds, megabytes, _states] = parts[..] else {
-        return Answer {
-            is_right: false,
-            words: "died".into(),
+        return CellResult {
+            is_decided: false,
+            label: "died".into(),
             microseconds: 0,
             megabytes: 0,
         };
     };
-    let microseconds: u64 = microseconds.parse().expect("we wrote it");
-    let megabytes: u64 = megabytes.parse().expect("we wrote it");
+    let microseconds: u64 = microseconds.parse().expect("the child prints numbers");
+    let megabytes: u64 = megabytes.parse().expect("the child prints numbers");
     assert!(
         verdict == expected || verdict == "unknown",
         "WRONG: {cell} seed {seed}: {verdict}"
     );
-    let is_right =
+    let is_decided =
         verdict == expected && megabytes <= MEGABYTES_MAX && microseconds <= seconds * 1_000_000;
     let time = match microseconds {
         0..1_000_000 => format!("{}.{}ms", microseconds / 1000, microseconds % 1000 / 100),
@@ -134,20 +134,20 @@ fn ask_child(cell: &str, seed: u64, seconds: u64) -> Answer {
             microseconds % 1_000_000 / 10_000
         ),
     };
-    let words = if is_right {
+    let label = if is_decided {
         format!("{time} {megabytes}M")
     } else {
         format!("?{time} {megabytes}M")
     };
-    Answer {
-        is_right,
-        words,
+    CellResult {
+        is_decided,
+        label,
         microseconds,
         megabytes,
     }
 }
 
-struct Choice {
+struct Selection {
     kinds: Vec<String>,
     operations: Vec<u64>,
     clients: Vec<u64>,
@@ -157,9 +157,9 @@ struct Choice {
     seed: u64,
 }
 
-fn choice(words: &[String]) -> Choice {
+fn selection(args: &[String]) -> Selection {
     let list = |name: &str, all: &[u64]| {
-        let given = words.iter().find_map(|word| word.strip_prefix(name));
+        let given = args.iter().find_map(|arg| arg.strip_prefix(name));
         given.map_or(all.to_vec(), |given| {
             given
                 .split(',')
@@ -167,16 +167,16 @@ fn choice(words: &[String]) -> Choice {
                 .collect()
         })
     };
-    let has = |name: &str| words.iter().any(|word| word == name);
-    let mut kinds: Vec<String> = words
+    let has = |name: &str| args.iter().any(|arg| arg == name);
+    let mut kinds: Vec<String> = args
         .iter()
-        .filter(|word| word.starts_with("reg") || word.starts_with("kv"))
+        .filter(|arg| arg.starts_with("reg") || arg.starts_with("kv"))
         .cloned()
         .collect();
     if kinds.is_empty() {
         kinds = ["reg5", "regu", "kv10", "kv"].map(String::from).to_vec();
     }
-    Choice {
+    Selection {
         kinds,
         operations: list("n=", &[1_000, 10_000, 100_000, 1_000_000]),
         clients: list("c=", &[5, 10, 20, 50, 100]),
@@ -191,7 +191,7 @@ fn choice(words: &[String]) -> Choice {
     }
 }
 
-/// Median and worst of time and peak memory.
+/// Formats the median and the maximum of time and peak memory.
 fn summary(largest: &[(u64, u64)]) -> String {
     let (mut times, mut peaks): (Vec<u64>, Vec<u64>) = largest.iter().copied().unzip();
     times.sort_unstable();
@@ -206,30 +206,30 @@ fn summary(largest: &[(u64, u64)]) -> String {
     )
 }
 
-fn run_table(words: &[String]) {
-    let choice = choice(words);
+fn run_table(args: &[String]) {
+    let selection = selection(args);
     let (mut decided, mut cells) = (0, 0);
-    for kind in &choice.kinds {
-        load_of(kind); // refuses what is no kind
-        for truth in choice.truths {
+    for kind in &selection.kinds {
+        load_of(kind); // Panics if the kind is unknown.
+        for truth in selection.truths {
             println!(
                 "\n{kind}, {truth}\n\n| crash/1000 | C | {:?} |",
-                choice.operations
+                selection.operations
             );
             let mut largest: Vec<(u64, u64)> = Vec::new();
             let before = (decided, cells);
-            for &crash_per_1000 in &choice.crashes {
-                for &clients in &choice.clients {
+            for &crash_per_1000 in &selection.crashes {
+                for &clients in &selection.clients {
                     let mut row = format!("| {crash_per_1000} | {clients} |");
-                    for &operations in &choice.operations {
+                    for &operations in &selection.operations {
                         let cell =
                             format!("{kind} {operations} {clients} {crash_per_1000} {truth}");
-                        let answer = ask_child(&cell, choice.seed, choice.seconds);
-                        row.push_str(&format!(" {} |", answer.words));
+                        let result = run_in_child(&cell, selection.seed, selection.seconds);
+                        row.push_str(&format!(" {} |", result.label));
                         cells += 1;
-                        decided += u32::from(answer.is_right);
-                        if Some(&operations) == choice.operations.last() {
-                            largest.push((answer.microseconds, answer.megabytes));
+                        decided += u32::from(result.is_decided);
+                        if Some(&operations) == selection.operations.last() {
+                            largest.push((result.microseconds, result.megabytes));
                         }
                     }
                     println!("{row}");

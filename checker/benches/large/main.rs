@@ -1,10 +1,16 @@
-//! What takes most memory, each in a process of its own: a million transactions, and a large file.
+//! Benchmarks the inputs that need the most memory: a million transactions, and a large file.
 //!
-//! `cargo bench -p ordeal-checker --bench large` runs all; words after `--` choose: `list-append`
-//! (four operations each on 100 lists at a time: valid, with one G-single, and with one stale read;
-//! `n=1000000`), `file` (own JSONL of registers, `megabytes=600`, `keys=100`), `transaction-file`
-//! (the same transactions as own JSONL, valid and with one G-single). The time is that of the
-//! check, for a file its reading included; the memory is the peak of the process.
+//! `cargo bench -p ordeal-checker --bench large` runs all cases, each in its own process. Arguments
+//! after `--` select some:
+//!
+//! - `list-append`: transactions of four operations on 100 active lists (`n=1000000`), once valid,
+//!   once with a G-single anomaly, and once with a stale read.
+//! - `file`: a JSON Lines file of register operations (`megabytes=600`, `keys=100`).
+//! - `transaction-file`: the same transactions as a JSON Lines file, valid and with a G-single
+//!   anomaly.
+//!
+//! The reported time covers the check, including reading the file. The reported memory is the peak
+//! of the process.
 
 #![allow(missing_docs)]
 
@@ -25,54 +31,51 @@ use ordeal_checker::transaction::{Kind, check};
 use transactions::Fault;
 
 fn main() {
-    let words: Vec<String> = env::args()
-        .skip(1)
-        .filter(|word| word != "--bench")
-        .collect();
+    let args: Vec<String> = env::args().skip(1).filter(|arg| arg != "--bench").collect();
     let number = |name: &str, or: u64| {
-        let given = words.iter().find_map(|word| word.strip_prefix(name));
+        let given = args.iter().find_map(|arg| arg.strip_prefix(name));
         given.map_or(or, |given| given.parse().expect("a number"))
     };
-    match words.first().map(String::as_str) {
-        Some("--list-append") => return list_append(number("n=", 0), &words[1]),
-        Some("--file") => return file(Path::new(&words[1])),
+    match args.first().map(String::as_str) {
+        Some("--list-append") => return list_append(number("n=", 0), &args[1]),
+        Some("--file") => return file(Path::new(&args[1])),
         _ => {}
     }
     let chosen = |name: &str| {
-        let is_named = |word: &String| !word.contains('=');
-        !words.iter().any(is_named) || words.iter().any(|word| word == name)
+        let is_named = |arg: &String| !arg.contains('=');
+        !args.iter().any(is_named) || args.iter().any(|arg| arg == name)
     };
     if chosen("list-append") {
         let count = format!("n={}", number("n=", 1_000_000));
         for fault in ["valid", "G-single", "G-single-realtime"] {
-            alone(&["--list-append", fault, &count]);
+            run_in_child(&["--list-append", fault, &count]);
         }
     }
     if chosen("file") {
         let (bytes, keys) = (number("megabytes=", 600) << 20, number("keys=", 100));
-        checked(|path| registers::write(path, bytes, keys));
+        check_generated_file(|path| registers::write(path, bytes, keys));
     }
     if chosen("transaction-file") {
         for fault in [Fault::Nothing, Fault::Skew] {
             let history = transactions::large(number("n=", 1_000_000), fault);
-            checked(|path| transaction_file::write(path, &history));
+            check_generated_file(|path| transaction_file::write(path, &history));
         }
     }
 }
 
-/// Writes a file, has it checked, and takes it away.
-fn checked(write: impl FnOnce(&Path) -> io::Result<()>) {
+/// Writes a temporary file with `write`, checks it in a child process, and removes it.
+fn check_generated_file(write: impl FnOnce(&Path) -> io::Result<()>) {
     let name = format!("ordeal-large-{}.jsonl", std::process::id());
     let path = env::temp_dir().join(name);
-    write(&path).expect("there is room for the file");
-    alone(&["--file", path.to_str().expect("we named it")]);
-    fs::remove_file(&path).expect("it is ours");
+    write(&path).expect("the file can be written");
+    run_in_child(&["the path is UTF-8", path.to_str().expect("we named it")]);
+    fs::remove_file(&path).expect("the file can be removed");
 }
 
-/// Runs that in a process of its own, which says what it took.
-fn alone(words: &[&str]) {
-    let this = env::current_exe().expect("we run");
-    let status = Command::new(this).args(words).status();
+/// Runs this benchmark with `args` in a child process, which prints its own measurements.
+fn run_in_child(args: &[&str]) {
+    let this = env::current_exe().expect("the benchmark has a path");
+    let status = Command::new(this).args(args).status();
     if !status.expect("a child starts").success() {
         exit(1);
     }
@@ -85,9 +88,9 @@ fn list_append(count: u64, kind: &str) {
         _ => (Fault::Nothing, &[]),
     };
     let history = transactions::large(count, fault);
-    let began = Instant::now();
+    let started = Instant::now();
     let verdict = check(Kind::ListAppend, &history, &Budget::default());
-    let took = began.elapsed();
+    let took = started.elapsed();
     let kinds: Vec<_> = verdict.violations.iter().map(|found| &found.kind).collect();
     assert_eq!(kinds, expected);
     println!(
@@ -98,7 +101,7 @@ fn list_append(count: u64, kind: &str) {
 }
 
 fn file(path: &Path) {
-    let began = Instant::now();
+    let started = Instant::now();
     let options = Options {
         budget: Budget {
             bytes_max: u64::MAX,
@@ -106,9 +109,9 @@ fn file(path: &Path) {
         },
         ..Options::default()
     };
-    let report = check_file(path, &options).expect("we wrote it");
-    let took = began.elapsed();
-    let size = fs::metadata(path).expect("we wrote it").len() >> 20;
+    let report = check_file(path, &options).expect("the generated file is well-formed");
+    let took = started.elapsed();
+    let size = fs::metadata(path).expect("the file exists").len() >> 20;
     let peak = peak_megabytes();
     println!(
         "file of {size} MB, {} events, {}: {:.2} s, peak {peak} MB, {} % of the file",
@@ -120,7 +123,7 @@ fn file(path: &Path) {
 }
 
 fn peak_megabytes() -> u64 {
-    let status = fs::read_to_string("/proc/self/status").expect("this is Linux");
+    let status = fs::read_to_string("/proc is mounted").expect("this is Linux");
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let kilobytes = peak.and_then(|peak| peak.trim().split(' ').next()?.parse::<u64>().ok());
     kilobytes.expect("VmHWM is a number of kB") / 1024

@@ -1,4 +1,4 @@
-//! A file of our own format, of any size: ten clients read and write registers, one after another.
+//! Generates a JSON Lines history of any size, in which ten clients read and write registers.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 const CLIENTS: u64 = 10;
 
-/// Events until the file has so many bytes. Every written value is another; each operation takes
-/// effect when it returns.
+/// Writes events until the file has at least `bytes` bytes. Written values are unique, and each
+/// operation takes effect when it returns.
 pub(crate) fn write(path: &Path, bytes: u64, keys: u64) -> io::Result<()> {
     let mut out = BufWriter::new(File::create(path)?);
     let count = usize::try_from(keys).expect("few keys");
@@ -36,7 +36,7 @@ pub(crate) fn write(path: &Path, bytes: u64, keys: u64) -> io::Result<()> {
                 }
                 let index =
                     2 * CLIENTS * rounds + client + if kind == EventKind::Ok { CLIENTS } else { 0 };
-                written += line(
+                written += write_line(
                     &mut out,
                     &event(index, client, kind, is_read, key % keys, value),
                 )?;
@@ -64,10 +64,10 @@ fn event(index: u64, client: u64, kind: EventKind, is_read: bool, key: u64, valu
     }
 }
 
-/// Gives its length.
-fn line(out: &mut impl Write, event: &Event) -> io::Result<u64> {
-    let mut line = serde_json::to_vec(event)?;
-    line.push(b'\n');
-    out.write_all(&line)?;
-    Ok(line.len() as u64)
+/// Writes `event` as one line and returns the number of bytes written.
+fn write_line(out: &mut impl Write, event: &Event) -> io::Result<u64> {
+    let mut write_line = serde_json::to_vec(event)?;
+    write_line.push(b'\n');
+    out.write_all(&write_line)?;
+    Ok(write_line.len() as u64)
 }

@@ -1,4 +1,4 @@
-//! A history of transactions as a file of our own format, each client's one after the other.
+//! Writes a history of transactions as a JSON Lines file.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -10,15 +10,17 @@ use serde_json::{Value, json};
 
 use super::transactions::Transactions;
 
-/// More than can be under way at once.
+/// The number of processes, which exceeds the number of concurrent transactions.
 const CLIENTS: u64 = 16;
 
-/// All of it in order of time. Transactions that were over before the first of the same client's
-/// next begins are all that may be in it.
+/// Writes the events of `history` in time order. Transactions are assigned to processes
+/// round-robin, so each must complete before the one [`CLIENTS`] positions later begins.
 pub(crate) fn write(path: &Path, history: &Transactions) -> io::Result<()> {
     let mut events = Vec::with_capacity(2 * history.len());
     for (number, transaction) in (0_u64..).zip(history.operations()) {
-        let completed = transaction.completed().expect("all are");
+        let completed = transaction
+            .completed()
+            .expect("every transaction completes");
         let process = Process(number % CLIENTS);
         events.push((transaction.invoked(), process, EventKind::Invoke, number));
         events.push((completed, process, EventKind::Ok, number));
@@ -26,10 +28,13 @@ pub(crate) fn write(path: &Path, history: &Transactions) -> io::Result<()> {
     events.sort_by_key(|(time, ..)| *time);
     let mut out = BufWriter::new(File::create(path)?);
     for (index, (time, process, kind, number)) in (0..).zip(events) {
-        let number = usize::try_from(number).expect("it is in memory");
+        let number = usize::try_from(number).expect("the index fits in memory");
         let transaction = &history.operations()[number];
         let steps = match kind {
-            EventKind::Ok => transaction.outcome().ok().expect("all are"),
+            EventKind::Ok => transaction
+                .outcome()
+                .ok()
+                .expect("every transaction commits"),
             _ => transaction.op(),
         };
         let event = Event {

@@ -1,57 +1,57 @@
-//! Histories of transactions as large as anybody has.
+//! Generates very large list-append histories.
 
 use ordeal_checker::history::{History, HistoryBuilder, Outcome, Process, Time};
 use ordeal_checker::transaction::{Name, Step};
 
-/// What clients asked, and what they saw.
+/// A history whose invocations and results are lists of transaction steps.
 pub(crate) type Transactions = History<Vec<Step>, Vec<Step>>;
 
-/// Adds `value` to that list.
+/// Returns a step that appends `value` to `list`.
 pub(crate) fn append(list: i64, value: i64) -> Step {
     Step::Append(Name::Number(list), value)
 }
 
-/// Sees those elements in that list.
+/// Returns a step that reads the elements `seen` from `list`.
 pub(crate) fn read(list: i64, seen: &[i64]) -> Step {
     Step::Read(Name::Number(list), Some(seen.into()))
 }
 
-/// What is asked where that is what comes of it.
-pub(crate) fn asked(steps: &[Step]) -> Vec<Step> {
-    let asked = steps.iter().map(|step| match step {
+/// Returns the invocation that corresponds to the completed `steps`: reads have no results yet.
+pub(crate) fn invocation(steps: &[Step]) -> Vec<Step> {
+    let invocation = steps.iter().map(|step| match step {
         Step::Read(name, _) => Step::Read(name.clone(), None),
         other => other.clone(),
     });
-    asked.collect()
+    invocation.collect()
 }
 
-/// What is wrong with a history, if anything.
+/// The anomaly to plant in a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
     Nothing,
-    /// Half of a transaction is read, in the end.
+    /// One of the last transactions sees only half of another transaction's appends.
     Skew,
-    /// In the end the first list is read as it was in the beginning: all of the history is in one
-    /// component.
+    /// The last transaction reads the first list as empty. This puts the entire history into one
+    /// strongly connected component.
     Stale,
 }
 
-/// Four operations each, on 100 lists at a time; a list that has 64 elements makes way for a new
-/// one, as in Elle's generator, for otherwise what is read grows with the square of the history.
+/// Generates `count` transactions of four operations on 100 active lists. As in Elle's generator, a
+/// list is retired at 64 elements; otherwise the total size of the reads would be quadratic.
 pub(crate) fn large(count: u64, fault: Fault) -> Transactions {
     let mut builder = HistoryBuilder::new();
     let mut push = |process: u64, from: u64, to: u64, steps: Vec<Step>| {
-        let invoked = builder.invoke(Process(process), Time(from), asked(&steps));
+        let invoked = builder.invoke(Process(process), Time(from), invocation(&steps));
         let completed = builder.complete(Process(process), Time(to), Outcome::Ok(steps));
         invoked.and(completed).expect("well-formed");
     };
     let mut lists: Vec<(i64, Vec<i64>)> = (0..100).map(|name| (name, Vec::new())).collect();
-    let (mut next_name, mut next_value, mut draw) = (100, 0, 1_u64);
+    let (mut next_name, mut next_value, mut rng_state) = (100, 0, 1_u64);
     let mut random = |bound: u64| {
-        draw = draw
+        rng_state = rng_state
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
-        (draw >> 33) % bound
+        (rng_state >> 33) % bound
     };
     for number in 0..count {
         let mut steps = Vec::new();

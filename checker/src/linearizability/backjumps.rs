@@ -1,20 +1,21 @@
-//! When a search that makes no progress jumps back, how far, and what it prefers from there on.
+//! The backjumping policy for a depth-first search that has stopped making progress.
 
 use super::class::mix;
 
-/// When and how far a search jumps back.
+/// Decides when a stalled search jumps back, how far, and how it reorders its choices afterward.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Backjumps {
-    /// Configurations visited since the latest front was reached.
+    /// The number of configurations visited since the last progress or jump.
     pub(super) visits: u32,
-    /// Positions to go back next time.
+    /// The number of steps to undo at the next jump.
     distance: usize,
-    /// Which preference; zero is the usual one. It counts the times since the latest front.
+    /// The number of jumps since the last progress. It seeds the order of choices; 0 selects the
+    /// default order.
     pub(super) salt: u32,
 }
 
-/// It jumps back after so many visits without progress.
-pub(super) const PATIENCE: u32 = 1_000;
+/// The number of visits without progress that triggers the first jump.
+pub(super) const STALL_VISITS: u32 = 1_000;
 const DISTANCE_MIN: usize = 32;
 const DISTANCE_MAX: usize = 1 << 15;
 
@@ -29,10 +30,10 @@ impl Default for Backjumps {
 }
 
 impl Backjumps {
-    /// Counts a configuration; how far to go back, when it is time.
+    /// Counts one visited configuration. If a jump is due, returns the number of steps to undo.
     pub(super) fn visit(&mut self) -> Option<usize> {
         self.visits += 1;
-        if self.visits < PATIENCE * (1 + self.salt / 8) {
+        if self.visits < STALL_VISITS * (1 + self.salt / 8) {
             return None;
         }
         self.visits = 0;
@@ -42,7 +43,7 @@ impl Backjumps {
         Some(distance)
     }
 
-    /// Another preference than the usual, if there is a salt.
+    /// Returns the sort key `(rank, returns)` of operation `index`, randomized if `salt` is not 0.
     pub(super) fn perturb(&self, index: u32, rank: u32, returns: u32) -> (u32, u32) {
         if self.salt == 0 {
             return (rank, returns);

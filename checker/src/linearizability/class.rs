@@ -1,42 +1,44 @@
-//! Equal operations are interchangeable: all of one kind, with one result, form a class.
+//! Groups interchangeable operations. Operations with the same request and result form a *class*.
 //!
 //! ```text
-//!   p1   ├── write 1 ──────────┤        two writes of 1, both possible now:
-//!   p2      ├── write 1 ──┤             use p2's, which must be done first
+//!   p1   ├── write 1 ──────────┤        both writes of 1 are candidates;
+//!   p2      ├── write 1 ──┤             use p2's, which returns first
 //! ```
 //!
-//! **Why that is enough.** If some order uses p1's now and p2's later, exchange the two: the steps
-//! are the same; p2's was called before now; p1's returns after p2's does, so it may come where
-//! p2's was. So only the first to return of each class has to be tried, and a hundred concurrent
-//! writes of five values are five possibilities. An open operation returns last of all, so it comes
-//! after every equal one, and among open ones the first called comes first.
+//! **Soundness.** Suppose that an order uses p1's write now and p2's later. Exchanging the two
+//! gives the same steps and still respects real time: p2's write has already been invoked, and p1's
+//! returns after p2's, so it can take the later position. A search therefore needs to try only the
+//! first operation of each class to return, and 100 concurrent writes of five values give only five
+//! choices. An indeterminate operation never returns, so it comes after the completed operations of
+//! its class. Among indeterminate operations, the earliest invocation comes first.
 
 use super::object::States;
 use super::problem::Problem;
 
-/// Steps are remembered up to that many pairs of class and state.
+/// The maximum number of (state, class) transitions to cache.
 const TABLE_MAX: usize = 1 << 22;
 const UNKNOWN: u32 = u32::MAX;
 const IMPOSSIBLE: u32 = u32::MAX - 1;
 
-/// The classes of a problem, its states by number, and the steps between them.
+/// The operation classes of a problem, with a cache of the transitions between numbered states.
 pub(crate) struct Classes<'p> {
     problem: &'p Problem<'p>,
-    /// Per operation: its class.
+    /// The class of each operation.
     pub(crate) of: Vec<u32>,
-    /// Per operation: one number for all that ask the same, whatever the result.
+    /// For each operation, a number that it shares with all operations that have the same request,
+    /// regardless of the result.
     pub(crate) op_number: Vec<u32>,
-    /// Per class: true where it changes no state.
+    /// For each class, whether its operations leave the state unchanged.
     pub(crate) is_read: Vec<bool>,
-    /// Per class: true once a step of it was impossible somewhere.
+    /// For each class, whether it has been found illegal in some state.
     pub(crate) can_fail: Vec<bool>,
     states: &'p mut dyn States,
-    /// Per state, per class: the state after. Empty where it would be too large.
+    /// The next state for each state and class. It stops growing at [`TABLE_MAX`] entries.
     table: Vec<u32>,
 }
 
 impl<'p> Classes<'p> {
-    /// Some of the states may have their numbers already.
+    /// Classifies the operations of `problem`. `states` may already contain states.
     pub(crate) fn new(problem: &'p Problem<'p>, states: &'p mut dyn States) -> Self {
         let kinds = problem.kinds();
         let mut classes = Classes {
@@ -52,7 +54,7 @@ impl<'p> Classes<'p> {
         classes
     }
 
-    /// What the states and the steps between them take.
+    /// Returns the memory used by the states and the transition cache, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.states.bytes() + self.table.len() * size_of::<u32>()
     }
@@ -61,19 +63,19 @@ impl<'p> Classes<'p> {
         self.is_read.len()
     }
 
-    /// The state before anything was done.
+    /// Returns the initial state.
     pub(crate) fn init(&mut self) -> u32 {
         let init = self.states.init();
         self.grow();
         init
     }
 
-    /// How many states are numbered.
+    /// Returns the number of states discovered so far.
     pub(crate) fn states_count(&self) -> usize {
         self.states.count()
     }
 
-    /// Makes room for the steps from every state, up to a limit.
+    /// Extends the transition cache to cover every known state, unless it would exceed the limit.
     fn grow(&mut self) {
         let cells = self.states.count() * self.count();
         if cells > self.table.len() && cells <= TABLE_MAX {
@@ -81,7 +83,7 @@ impl<'p> Classes<'p> {
         }
     }
 
-    /// One operation of each class.
+    /// Returns one operation from each class.
     pub(crate) fn examples(&self) -> Vec<u32> {
         let mut is_new = vec![true; self.count()];
         (0..)
@@ -91,7 +93,7 @@ impl<'p> Classes<'p> {
             .collect()
     }
 
-    /// The state after `index`, if it is possible.
+    /// Returns the state after operation `index`, or `None` if it is illegal in `state`.
     #[inline]
     pub(crate) fn step(&mut self, state: u32, index: u32) -> Option<u32> {
         let class = self.of[index as usize];
@@ -103,7 +105,7 @@ impl<'p> Classes<'p> {
         }
     }
 
-    /// The same where the table does not have it at `cell` yet.
+    /// Computes a transition that is not cached, and stores it at `cell` if the cache covers it.
     #[inline(never)]
     fn first_step(&mut self, state: u32, index: u32, cell: usize) -> Option<u32> {
         let class = self.of[index as usize];
@@ -119,8 +121,8 @@ impl<'p> Classes<'p> {
     }
 }
 
-/// Per operation, the bit that stands for it while it is live: free again after its return. Open
-/// operations have a sequence of their own.
+/// Assigns each operation a bit position, which is reused after the operation returns.
+/// Indeterminate operations are numbered separately.
 pub(crate) fn slots(problem: &Problem<'_>) -> Vec<u32> {
     let mut slots = vec![0; problem.calls.len()];
     let mut free: Vec<u32> = Vec::new();
@@ -142,14 +144,14 @@ pub(crate) fn slots(problem: &Problem<'_>) -> Vec<u32> {
     slots
 }
 
-/// Hash of anything, for callers that need one number.
+/// Returns a 128-bit hash of `value`.
 pub(crate) fn mix(value: u64) -> u128 {
     let low = scramble(value.wrapping_add(0x9E37_79B9_7F4A_7C15));
     let high = scramble(value ^ 0xD1B5_4A32_D192_ED03);
     u128::from(high) << 64 | u128::from(low)
 }
 
-/// The finalizer of SplitMix64 (Steele, Lea and Flood 2014): a bijection without visible pattern.
+/// Applies the SplitMix64 finalizer (Steele, Lea and Flood 2014), a bijective bit mixer.
 fn scramble(value: u64) -> u64 {
     let mixed = (value ^ (value >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);

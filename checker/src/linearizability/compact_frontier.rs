@@ -1,4 +1,4 @@
-//! A frontier search that fits in machine words, for short histories of few states.
+//! A frontier search on machine words, for short histories with few states.
 //!
 //! ```text
 //!   p1   ├── a ──┤                      a configuration   state 3, done 0b0101, x used once
@@ -7,19 +7,21 @@
 //!   p4        ├─ x ─ ─ ─ ─ ─ ▸
 //! ```
 //!
-//! The same as [`super::frontier`], made small: at most 64 operations are live at once, and at most
-//! 64 states can be reached, so that what is done is one word, and so is where open operations lead
-//! from a state. Nothing is allocated for a configuration, and all buffers are used again for the
-//! next run: an explanation takes some dozen runs on one history.
+//! This is the algorithm of [`super::frontier`], limited to 64 in-flight operations and 64
+//! reachable states. The set of linearized operations is then one word, and so is the set of states
+//! that indeterminate ("open") operations can reach from a given state. Configurations need no
+//! allocation, and the buffers are reused, because one explanation runs dozens of searches on the
+//! same history.
 //!
-//! At first open operations may be used any number of times. If the configuration that is left used
-//! one more often than there are equal ones, those are *counted*, and the search runs again
-//! (refinement by counterexamples: Clarke and others 2000).
+//! At first, each indeterminate operation may be used any number of times. If the surviving
+//! configuration uses a class more often than the history allows, that class becomes *counted* and
+//! the search runs again (counterexample-guided refinement; Clarke et al. 2000).
 //!
-//! **Sound for invalid:** using open operations more often than there are allows every order, and
-//! some more; the other cuts are those of [`super::search`] and the dominance of
-//! [`super::frontier`]. **Sound for valid:** each use of an open operation on the path that is
-//! left is matched with one of its own that was called by then.
+//! **Sound for invalid:** reusing indeterminate operations only adds orders. The other pruning
+//! rules are those of [`super::search`] and the dominance rule of [`super::frontier`].
+//!
+//! **Sound for valid:** each use of an indeterminate operation on the surviving path is matched
+//! with a distinct operation that had been invoked by then.
 
 mod configuration;
 mod matching;
@@ -35,46 +37,46 @@ use configuration::{
     USED_MAX, WORD, is_within,
 };
 
-/// How a run ended.
+/// The result of a compact frontier search.
 pub(super) enum CompactOutcome {
-    /// This order explains everything.
+    /// A linearization of all events.
     Order(Vec<u32>),
-    /// No configuration is left after the return of that operation.
+    /// No configuration survives the return of this operation.
     Refuted(u32),
-    /// Too much is live, or there are too many configurations.
+    /// The search exceeded its size limits or its budget.
     Undecided,
 }
 
-/// The buffers of a run, and the classes that have to be counted.
+/// The reusable state of a compact frontier search.
 #[derive(Default)]
 pub(super) struct CompactFrontier {
     init: u32,
-    /// Called and not returned, with a result, by return.
+    /// The in-flight operations that will return, ordered by return.
     live: Vec<LiveOperation>,
-    /// Which bits they use.
+    /// The bits assigned to `live`.
     taken: u64,
-    /// Open operations that were called.
+    /// The indeterminate operations invoked so far.
     open: Vec<u32>,
     counted: Vec<CountedClass>,
-    /// By state: where open operations lead that are not counted.
+    /// For each state, the states reachable by one uncounted indeterminate operation.
     edges: Vec<u64>,
-    /// By class: its edges are there.
+    /// For each class, whether `edges` includes its transitions.
     has_edges: Vec<bool>,
-    /// By class, of one that changes no state: the states in which it fits, once that was asked.
+    /// For each read-only class, the states in which it is legal, computed on demand.
     fits_in: Vec<Option<u64>>,
-    /// What may be true before the next return.
+    /// The configurations that are possible before the next return.
     configs: Vec<CompactConfiguration>,
-    /// What was tried at the last return.
+    /// The configurations examined at the previous return.
     tried: Vec<CompactConfiguration>,
     left: VecDeque<CompactConfiguration>,
-    /// By state: what is done, and how often what is counted was used.
+    /// For each state, the `(done, used)` pairs already visited.
     visited: Vec<Vec<(u64, u64)>>,
     nodes: Vec<PathNode>,
 }
 
 impl CompactFrontier {
-    /// Searches these events of the problem, of which no more than 64 states can be reached: those
-    /// that `classes` interned first.
+    /// Searches for a linearization of `events`. At most 64 states may be reachable, and `classes`
+    /// must have numbered them first.
     pub(super) fn run(
         &mut self,
         problem: &Problem<'_>,
@@ -95,7 +97,8 @@ impl CompactFrontier {
         }
     }
 
-    /// Of events that are refuted: an order that gets as far as any, if one is found.
+    /// Returns a longest legal order of `events`, which must not be linearizable. Returns `None` if
+    /// the search cannot find one.
     pub(super) fn furthest(
         &mut self,
         problem: &Problem<'_>,
@@ -118,7 +121,7 @@ impl CompactFrontier {
         }
     }
 
-    /// One run with what is counted by now: nothing if some configuration is left.
+    /// Searches once with the current counted classes. Returns `None` if a configuration survives.
     fn run_once(
         &mut self,
         problem: &Problem<'_>,
@@ -169,7 +172,7 @@ impl CompactFrontier {
         });
     }
 
-    /// False where no bit is left.
+    /// Adds operation `index` to the in-flight set. Returns false if all 64 bits are in use.
     fn call(&mut self, problem: &Problem<'_>, classes: &mut Classes<'_>, index: u32) -> bool {
         if self.live.len() == WORD {
             return false;
@@ -235,8 +238,8 @@ impl CompactFrontier {
         }
     }
 
-    /// Extends every configuration until that operation is done; false where none gets so far,
-    /// `None` if the budget ran out.
+    /// Extends every configuration until it includes operation `index`. Returns whether any
+    /// configuration survives, or `None` if the budget is exhausted.
     fn extend_to(
         &mut self,
         index: u32,
@@ -277,21 +280,21 @@ impl CompactFrontier {
             + self.tried.len() * 3 * size_of::<CompactConfiguration>()
     }
 
-    /// One step on, by one operation that changes the state.
+    /// Enqueues every successor of `config` by one state-changing operation.
     fn extend(&mut self, config: CompactConfiguration, classes: &mut Classes<'_>) {
-        let mut leads = |from: u32, index: u32| match from {
+        let mut step = |from: u32, index: u32| match from {
             NOWHERE => None,
             _ => classes.step(from, index),
         };
         for at in 0..self.live.len() {
             let live = self.live[at];
-            // Of equal ones the first to return is tried.
+            // Of each class, try only the first operation to return.
             let is_first = live.same & !config.done == 0;
             if config.done & live.bit != 0 || live.is_read || !is_first {
                 continue;
             }
-            let state = leads(config.state, live.index);
-            if let Some(state) = state.filter(|_| state != leads(config.before, live.index)) {
+            let state = step(config.state, live.index);
+            if let Some(state) = state.filter(|_| state != step(config.before, live.index)) {
                 let (before, done) = (NOWHERE, config.done | live.bit);
                 let next = CompactConfiguration {
                     state,
@@ -324,15 +327,15 @@ impl CompactFrontier {
                 called,
                 index,
             } = self.counted[at];
-            let shift = FIELD * u32::try_from(at).expect("there are few");
+            let shift = FIELD * u32::try_from(at).expect("at most 16 classes are counted");
             let used = config.used >> shift & USED_MAX;
             if used == called {
                 continue;
             }
-            // Beyond what can be counted it may be used any number of times.
+            // The count saturates at `USED_MAX`, after which the class can be used without limit.
             let one = u64::from(used < USED_MAX) << shift;
-            let state = leads(config.state, index);
-            let is_new = |to: &u32| *to != config.state && state != leads(config.before, index);
+            let state = step(config.state, index);
+            let is_new = |to: &u32| *to != config.state && state != step(config.before, index);
             if let Some(state) = state.filter(is_new) {
                 let used = config.used + one;
                 let next = CompactConfiguration {
@@ -347,8 +350,8 @@ impl CompactFrontier {
         }
     }
 
-    /// Adds a configuration, reached by that operation if any, with every operation that fits there
-    /// and changes no state.
+    /// Enqueues `config`, which was reached through `by`, after linearizing every in-flight read
+    /// that is legal in its state. Skips it if a visited configuration dominates it.
     fn reach(&mut self, mut config: CompactConfiguration, by: Option<Extension>) {
         let before = config.done;
         for live in &self.live {
@@ -371,7 +374,9 @@ impl CompactFrontier {
             let bit = read & read.wrapping_neg();
             read &= read - 1;
             let live = self.live.iter().find(|live| live.bit == bit);
-            let index = live.expect("its bit was set just now").index;
+            let index = live
+                .expect("the bit belongs to an in-flight operation")
+                .index;
             self.link(&mut config, Extension::Known(index));
         }
         match by {
@@ -381,7 +386,7 @@ impl CompactFrontier {
     }
 
     fn link(&mut self, config: &mut CompactConfiguration, by: Extension) {
-        let node = u32::try_from(self.nodes.len()).expect("the budget is spent long before");
+        let node = u32::try_from(self.nodes.len()).expect("the budget limits the number of nodes");
         self.nodes.push(PathNode {
             parent: config.node,
             by,

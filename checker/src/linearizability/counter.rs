@@ -1,26 +1,26 @@
-//! Counters: what a read must have seen at least, and can have seen at most.
+//! Refutes counter histories by computing lower and upper bounds for each read.
 //!
 //! ```text
-//!   p1  ├─ add 5 ─┤                          5 are in it for certain, and 2 perhaps:
-//!   p2               ├─ read → 4 ─┤          it saw 5 at least, and 7 at most
+//!   p1  ├─ add 5 ─┤                          the read must include the 5 and may include
+//!   p2               ├─ read → 4 ─┤          the 2, so it must return between 5 and 7
 //!   p3                   ├─ add 2 ─┤
 //!
-//!   p1  ├─ read → 9 ─┤                       nothing was ever taken away, so that a later
-//!   p2                 ├─ read → 8 ─┤        read sees no less
+//!   p1  ├─ read → 9 ─┤                       no add is negative, so a later read
+//!   p2                 ├─ read → 8 ─┤        cannot return less
 //! ```
 //!
-//! The bounds are those of Jepsen's checker for counters (Kingsbury, `jepsen.checker/counter`), and
-//! the same between two reads of which one returned before the other was called. They are found in
-//! one pass, however many adds there are; which of them a read contradicts is then told by few
-//! operations.
+//! The bounds are those of Jepsen's `jepsen.checker/counter`, extended to pairs of reads in which
+//! one precedes the other. One pass computes them, and a violated bound yields a small conflict
+//! set.
 //!
-//! **Sound for invalid:** in any order the sum before a read is made up of all that returned before
-//! it was called, and of some of what was called before it returned. So it is no less than what is
-//! sure and positive, and all that is negative. Between two reads lies all that was called after
-//! the first returned, and that returned before the second was called. What is at most is the same
-//! with all signs changed. Sums are exact: where they could overflow, nothing is said.
+//! **Sound for invalid:** in any linearization, a read includes every add that returned before the
+//! read was invoked, and some of the adds invoked before it returned. Its result is therefore at
+//! least the sum of the positive adds that precede it and all negative adds invoked so far.
+//! Likewise, two sequential reads are separated by every add that follows the first and precedes
+//! the second. The upper bound is the same with all signs reversed. Sums are exact; if they could
+//! overflow, the result is undecided.
 //!
-//! Nothing is said of valid: that is for [`sum`](super::sum).
+//! This module never proves a history valid. [`sum`](super::sum) does that.
 
 use super::meter::Meter;
 use super::problem::{ConflictSet, MonitorOutcome, Problem};
@@ -28,7 +28,7 @@ use super::sum::steps;
 use crate::indirect::SortIndirectly;
 use crate::model::CounterStep;
 
-/// Looks for a read that saw too little or too much.
+/// Returns a conflict set if some read is outside its bounds.
 pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome {
     let Some(steps) = steps(problem) else {
         return MonitorOutcome::Undecided;
@@ -37,7 +37,7 @@ pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome
         return MonitorOutcome::Undecided;
     }
     let negated: Vec<CounterStep> = steps.iter().map(negate).collect();
-    let refutations = [steps, negated].map(|steps| saw_too_little(problem, &steps));
+    let refutations = [steps, negated].map(|steps| first_read_below_bound(problem, &steps));
     match refutations
         .into_iter()
         .flatten()
@@ -63,22 +63,26 @@ struct ReturnedRead {
     rank: usize,
 }
 
-/// What had returned at some moment.
+/// A summary of the operations that had returned at some point.
 #[derive(Clone, Copy, Default)]
 struct Past {
-    /// What is positive of its adds.
+    /// The sum of the positive adds.
     sure: i64,
-    /// The read that saw most, and the last one.
+    /// The read with the largest result.
     highest: Option<ReturnedRead>,
     latest: Option<ReturnedRead>,
 }
 
-/// The first read that saw too little: the rank of its return; what it contradicts, and itself.
-fn saw_too_little(problem: &Problem<'_>, steps: &[CounterStep]) -> Option<(usize, ConflictSet)> {
+/// Finds the first read below its lower bound. Returns the rank of its return, and a conflict set
+/// that includes the read.
+fn first_read_below_bound(
+    problem: &Problem<'_>,
+    steps: &[CounterStep],
+) -> Option<(usize, ConflictSet)> {
     let mut past = Past::default();
-    // Reads in flight, each with the past of its call.
+    // The in-flight reads, each with the summary at its invocation.
     let mut pending: Vec<(u32, Past)> = Vec::new();
-    // What is negative of all that was called.
+    // The sum of the negative adds invoked so far.
     let mut least = 0;
     for (rank, event) in problem.events.iter().enumerate() {
         let index = event.operation();
@@ -88,7 +92,7 @@ fn saw_too_little(problem: &Problem<'_>, steps: &[CounterStep]) -> Option<(usize
             (CounterStep::Read(_), false) => pending.push((index, past)),
             (CounterStep::Read(seen), true) => {
                 let at = pending.iter().position(|(read, _)| *read == index);
-                let (_, before) = pending.swap_remove(at.expect("it was called"));
+                let (_, before) = pending.swap_remove(at.expect("the read is in flight"));
                 let call = problem.calls[index as usize] as usize;
                 let adds_since = |from| adds(problem, steps, from, call);
                 if let Some(mut core) = before.more_than(seen - least, adds_since) {
@@ -106,7 +110,7 @@ fn saw_too_little(problem: &Problem<'_>, steps: &[CounterStep]) -> Option<(usize
 }
 
 impl Past {
-    /// The fewest operations which show that more than `missing` was added for certain.
+    /// Returns the fewest operations that prove that the positive adds exceed `missing`.
     fn more_than(
         &self,
         missing: i64,
@@ -127,13 +131,13 @@ impl Past {
             core.push(read.index);
             Some(core)
         });
-        // Of as many rather adds than a read, which takes adds to be explained.
+        // On a tie, prefer adds: explaining a read would require further adds.
         let cores = [by_adds, by_highest, by_latest];
         cores.into_iter().flatten().min_by_key(Vec::len)
     }
 }
 
-/// What is positive of the adds that were called and returned between these ranks.
+/// Returns the positive adds that were invoked and returned between the ranks `from` and `to`.
 fn adds(problem: &Problem<'_>, steps: &[CounterStep], from: usize, to: usize) -> Vec<(i64, u32)> {
     let returns = problem.events[from..to]
         .iter()
@@ -149,7 +153,7 @@ fn adds(problem: &Problem<'_>, steps: &[CounterStep], from: usize, to: usize) ->
     adds.collect()
 }
 
-/// The fewest of these that come to more than `missing`; none of them could be left out.
+/// Returns a smallest subset of `adds` whose sum exceeds `missing`.
 fn enough(mut adds: Vec<(i64, u32)>, missing: i64) -> Option<Vec<u32>> {
     adds.sort_indirectly(|(by, index)| (-by, *index));
     let (mut sum, mut chosen) = (0, Vec::new());
@@ -171,15 +175,17 @@ mod tests {
     use crate::model::{Counter, CounterOp, CounterRet};
     use crate::verdict::Validity;
 
-    /// Eight hundred adds of `by`, a read after every tenth; one of them is `off`.
+    /// Returns 800 adds of `by` with a read after every tenth. One read is wrong by `off`.
     fn history(by: i64, off: i64) -> History<CounterOp, CounterRet> {
         let (mut builder, mut now, mut sum) = (HistoryBuilder::new(), 0, 0);
         let mut call = |op, ret| {
             now += 10;
             let process = Process(now / 10 % 3);
-            builder.invoke(process, Time(now), op).expect("it is idle");
+            builder
+                .invoke(process, Time(now), op)
+                .expect("the process is idle");
             let end = builder.complete(process, Time(now + 5), Outcome::Ok(ret));
-            end.expect("it is busy");
+            end.expect("the process has an open operation");
         };
         for number in 1..=800 {
             sum += by;
@@ -192,41 +198,41 @@ mod tests {
         builder.finish()
     }
 
-    /// How many operations show that it is wrong.
-    fn outcome(by: i64, off: i64) -> usize {
+    /// Returns the size of the minimal conflict set for `history(by, off)`.
+    fn conflict_size(by: i64, off: i64) -> usize {
         let verdict: Linearizability =
             check(&Counter, &history(by, off), &Budget::states(10_000_000));
         assert_eq!(verdict.validity(), Validity::Invalid, "{by} {off}");
         let Decision::Invalid(contradiction) = &verdict.keys[0].decision else {
-            panic!("it is invalid");
+            panic!("expected a violation");
         };
-        let is_told = (contradiction.is_minimal, contradiction.is_whole);
+        let flags = (contradiction.is_minimal, contradiction.is_whole);
         assert_eq!(
-            is_told,
+            flags,
             (true, true),
             "{by} {off}: {}",
             contradiction.minimal.len()
         );
-        let text = verdict.explain().expect("it is told");
+        let text = verdict.explain().expect("a violation has an explanation");
         assert!(text.lines().count() < 50, "{by} {off}: {text}");
         contradiction.minimal.len()
     }
 
     #[test]
-    fn of_a_long_history_few_operations_show_that_a_read_saw_too_little() {
-        // A read before it saw more.
-        assert_eq!(outcome(2, -22), 2);
-        assert_eq!(outcome(-2, 22), 2);
-        // Ten adds, and the read before them, or what is left of those.
-        assert_eq!(outcome(2, -2), 12);
-        assert_eq!(outcome(2, -20), 3);
-        // Nobody added as much, and no twos come to an odd sum.
-        assert_eq!(outcome(2, 50_000), 1);
-        assert_eq!(outcome(2, -21), 1);
+    fn conflict_sets_of_long_histories_are_small() {
+        // An earlier read returned more.
+        assert_eq!(conflict_size(2, -22), 2);
+        assert_eq!(conflict_size(-2, 22), 2);
+        // The previous read, and enough of the ten adds since then.
+        assert_eq!(conflict_size(2, -2), 12);
+        assert_eq!(conflict_size(2, -20), 3);
+        // The sum is larger than all adds together, or odd although every add is even.
+        assert_eq!(conflict_size(2, 50_000), 1);
+        assert_eq!(conflict_size(2, -21), 1);
     }
 
     #[test]
-    fn a_sum_at_the_end_of_the_range_is_just_wrong() {
+    fn extreme_read_results_are_invalid() {
         for seen in [i64::MIN, i64::MIN + 1, i64::MAX] {
             let mut builder = HistoryBuilder::new();
             let op = [
@@ -237,31 +243,25 @@ mod tests {
             ];
             for (at, (op, ret)) in (0..).zip(op) {
                 let pending = builder.invoke(Process(1), Time(10 * at), op);
-                pending.expect("it is idle");
+                pending.expect("the process is idle");
                 let end = builder.complete(Process(1), Time(10 * at + 5), Outcome::Ok(ret));
-                end.expect("it is busy");
+                end.expect("the process has an open operation");
             }
             let verdict = check(&Counter, &builder.finish(), &Budget::default());
             assert_eq!(verdict.validity(), Validity::Invalid, "{seen}");
-            let text = verdict.explain().expect("it is told");
-            assert!(text.contains(&format!("read → {seen}")), "{text}");
+            let text = verdict.explain().expect("a violation has an explanation");
+            assert!(text.contains(&seen.to_string()), "{text}");
         }
     }
 
     #[test]
-    fn what_helps_and_repeats_itself_is_one_row_and_one_line() {
+    fn explanation_collapses_repeated_adds() {
         let verdict = check(&Counter, &history(2, -22), &Budget::states(10_000_000));
-        let text = verdict.explain().expect("it is told");
-        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        for outcome in ["(1) to (590) p1 …", "590 × add 2", "(1–590) let p1's add 2"] {
-            assert!(text.contains(outcome), "{outcome}: {text}");
-        }
-        let last = "and 589 more like it, the last";
-        assert!(text.contains(last) && text.contains("holds 1180"), "{text}");
+        insta::assert_snapshot!(verdict.explain().expect("a violation has an explanation"));
     }
 
     #[test]
-    fn what_is_right_stays_so() {
+    fn correct_history_is_valid() {
         let verdict = check(&Counter, &history(3, 0), &Budget::states(100_000));
         assert_eq!(verdict.validity(), Validity::Valid);
     }

@@ -1,28 +1,25 @@
-//! Cut points: where nothing is in flight a history splits, and of its past only a few states
-//! matter.
+//! Splits a history at quiescent points, at which no operation is in flight.
 //!
 //! ```text
-//!   p1  ├── write 1 ──┤  ┊              before the cut: either write may be the last,
-//!   p2    ├─ write 2 ──┤ ┊              so the object holds 1 or 2
+//!   p1  ├── write 1 ──┤  ┊                    before the split, either write may be last,
+//!   p2    ├─ write 2 ──┤ ┊                    so the object holds 1 or 2
 //!   p1                   ┊ ├ read → 1 ┤
-//!   p2                   ┊   ├ cas 2→3 no ┤   after it: all of this from 1, or all from 2
-//!                       cut
+//!   p2                   ┊   ├ cas 2→3 no ┤   the next piece is searched from both states
 //! ```
 //!
-//! (Horn and Kroening 2015, "Faster linearizability checking via P-compositionality", split by
-//! object; this splits by time.)
+//! P-compositionality (Horn and Kroening 2015) splits a history by object. This splits it by time.
 //!
-//! **Sound for both verdicts.** Every operation before the cut returned before every one after it
-//! was called. So any order of all is an order of those before, which ends in some state, and then
-//! one of those after, from that state; and any two such make one. It is enough to carry on the
-//! *closed* set of end states, which [`super::frontier`] finds: its cuts drop only orders that end
-//! in the same state as one that is kept.
+//! **Sound for both verdicts.** Every operation before a split point precedes every operation after
+//! it. A linearization is therefore a linearization of the first piece, followed by one of the
+//! second piece from the resulting state, and any such pair is a linearization. It suffices to
+//! carry over the complete set of end states. [`super::frontier`] finds that set, because it prunes
+//! only orders that end in the same state as an order that it keeps.
 //!
-//! An operation of unknown result is in flight for ever: after it there is no cut. What was seen is
-//! known, though ([`super::tighten`]).
+//! An indeterminate operation stays in flight forever, so no split point follows it, unless
+//! [`super::tighten`] has bounded it by a read of its value.
 //!
-//! Pieces are short, so that what is hard costs only there: each has a budget of its own, and what
-//! was tried is forgotten at its end. A cut at which too many states are possible is none.
+//! Each piece has its own budget, and its search state is dropped at its end, so a hard section
+//! costs nothing elsewhere. A split point with too many possible states is skipped.
 
 use super::class::Classes;
 use super::frontier::{Frontier, FrontierOutcome, Path, Scope};
@@ -30,13 +27,13 @@ use super::meter::Meter;
 use super::object::States;
 use super::problem::{Answer, PackedEvent, Problem};
 
-/// A piece has at least so many operations, but the last.
+/// The minimum number of operations in each piece except the last.
 pub(super) const PIECE_MIN: u32 = 32;
-/// With more end states than that, a cut point is none.
+/// The maximum number of possible states at a split point.
 pub(super) const STATES_MAX: usize = 64;
 
-/// Decides piece by piece, each of at least `piece_min` operations and with `slice` configurations
-/// at most; `None` where there is no cut, or the budget ran out.
+/// Checks `problem` in pieces of at least `piece_min` operations, visiting at most `slice`
+/// configurations per piece. Returns `None` if there is no split point or the budget is exhausted.
 pub(super) fn decide(
     problem: &Problem<'_>,
     piece_min: u32,
@@ -85,10 +82,10 @@ pub(super) fn decide(
     }
 }
 
-/// Every state that these operations can end in, begun in any of those that are numbered already:
-/// none where no order explains them. `None` if the budget ran out.
+/// Returns every state in which `problem` can end if it starts in any of `states`. The list is
+/// empty if there is no linearization. Returns `None` if the budget is exhausted.
 ///
-/// Operations that are still open may be used or not; the states are all only if there are none.
+/// The list is complete only if `problem` has no indeterminate operations.
 pub(super) fn ends(
     problem: &Problem<'_>,
     states: &mut dyn States,
@@ -101,12 +98,12 @@ pub(super) fn ends(
     }
 }
 
-/// All that are numbered.
+/// Returns the numbers of all states in `states`.
 fn starts(states: &dyn States) -> Vec<u32> {
     (0..).take(states.count()).collect()
 }
 
-/// Begins in any of the states that are numbered.
+/// Runs a frontier search that starts in any of `states`.
 fn from(problem: &Problem<'_>, states: &mut dyn States, meter: &mut Meter) -> FrontierOutcome {
     let scope = Scope {
         events: 0..problem.events.len(),
@@ -117,8 +114,8 @@ fn from(problem: &Problem<'_>, states: &mut dyn States, meter: &mut Meter) -> Fr
     Frontier::new(problem, &mut classes, scope).run(meter)
 }
 
-/// Where to cut, in events: the beginning, then after every so many operations the next point at
-/// which nothing is in flight, and the end.
+/// Returns the ranks at which to split: 0, the first quiescent point after every `piece_min`
+/// operations, and the end.
 fn cuts(events: &[PackedEvent], piece_min: u32, is_open: impl Fn(u32) -> bool) -> Vec<usize> {
     let mut cuts = vec![0];
     let (mut in_flight, mut called) = (0_u32, 0);
@@ -141,17 +138,17 @@ fn cuts(events: &[PackedEvent], piece_min: u32, is_open: impl Fn(u32) -> bool) -
     cuts
 }
 
-/// Pieces that are over: how each state at the end of one came about.
+/// The paths through the finished pieces, from which the full order is reconstructed.
 #[derive(Default)]
 struct PiecePaths {
-    /// Per piece, for each state that the next one may begin in.
+    /// For each piece, a path to each of its end states.
     links: Vec<Vec<Path>>,
-    /// What the links take.
+    /// The memory used by `links`, in bytes.
     bytes: usize,
 }
 
 impl PiecePaths {
-    /// Adds a piece, whose operations are counted from `first` on.
+    /// Adds the paths of a piece whose first operation has the index `first`.
     fn push(&mut self, mut paths: Vec<Path>, first: u32) {
         for path in &mut paths {
             path.order.iter_mut().for_each(|index| *index += first);
@@ -160,7 +157,8 @@ impl PiecePaths {
         self.links.push(paths);
     }
 
-    /// An order of all, up to and with that path through a piece that comes next.
+    /// Returns the order of all finished pieces, followed by the path `last` through the next
+    /// piece, whose first operation has the index `first`.
     fn order(&self, mut last: Path, first: u32) -> Vec<u32> {
         last.order.iter_mut().for_each(|index| *index += first);
         let mut paths = vec![&last];
@@ -177,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cut_is_where_nothing_is_in_flight() {
+    fn splits_only_at_quiescent_points() {
         let pair = |index| [PackedEvent::call(index), PackedEvent::ret(index)];
         let one_by_one: Vec<PackedEvent> = (0..100).flat_map(pair).collect();
         assert_eq!(cuts(&one_by_one, 32, |_| false), [0, 64, 128, 192, 200]);

@@ -1,7 +1,6 @@
-//! What is still to be done: a list from which any index can be taken out, and put back in reverse
-//! order of taking, each in constant time (Knuth's dancing links).
+//! A list of indices with constant-time removal and undo (Knuth's dancing links).
 
-/// Indices, in the order in which they were given.
+/// A doubly linked list of indices. Removals must be undone in reverse order.
 pub(crate) struct DancingLinks {
     next: Vec<u32>,
     previous: Vec<u32>,
@@ -9,7 +8,7 @@ pub(crate) struct DancingLinks {
 }
 
 impl DancingLinks {
-    /// A list of those indices, of `total` that there are.
+    /// Creates a list of `indices`, all of which must be less than `total`.
     pub(crate) fn new(indices: impl Iterator<Item = u32>, total: u32) -> Self {
         let mut list = DancingLinks {
             next: vec![total; total as usize + 1],
@@ -26,13 +25,14 @@ impl DancingLinks {
         list
     }
 
-    /// The first, or the one after `index`, which must be in; `None` at the end.
+    /// Returns the successor of `index`, which must be in the list, or the first index if `index`
+    /// is `None`. Returns `None` at the end.
     pub(crate) fn after(&self, index: Option<u32>) -> Option<u32> {
         let next = self.next[index.unwrap_or(self.end) as usize];
         (next != self.end).then_some(next)
     }
 
-    /// Those that are in.
+    /// Iterates over the indices in the list.
     pub(crate) fn iter(&self) -> impl Iterator<Item = u32> + '_ {
         std::iter::successors(self.after(None), |index| self.after(Some(*index)))
     }
@@ -43,7 +43,7 @@ impl DancingLinks {
         self.previous[next as usize] = previous;
     }
 
-    /// Puts back the last one taken.
+    /// Reinserts `index`, which must be the most recently removed index.
     pub(crate) fn restore(&mut self, index: u32) {
         let (previous, next) = (self.previous[index as usize], self.next[index as usize]);
         self.next[previous as usize] = index;

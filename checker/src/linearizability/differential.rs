@@ -1,7 +1,7 @@
-//! Each algorithm alone, on small random histories of every model, against exhaustive search: so
-//! against every other too.
+//! Compares each algorithm, run alone, with exhaustive search on small random histories of every
+//! model.
 
-// Less of it is used here than by the tests from outside.
+// Shared with the integration tests, which use more of it.
 #[path = "../../tests/all/support/mod.rs"]
 #[allow(dead_code, unused_imports)]
 mod support;
@@ -18,7 +18,7 @@ use super::object::Modelled;
 use super::portfolio;
 use super::problem::{Answer, MonitorOutcome, Problem, counts};
 use super::reachable::{impossible, reachable};
-use super::search::{Cuts, DepthFirstSearch, SearchOutcome};
+use super::search::{DepthFirstSearch, Heuristics, SearchOutcome};
 use super::sum;
 use super::tighten::tightened;
 use super::{counter, queue, set, zone};
@@ -29,20 +29,20 @@ use support::generator::{HistoryGenerator, NAMES, Visit, random_history, visit};
 pub(super) use support::seeds;
 use support::{exhaustive, exhaustive_on};
 
-/// How often each algorithm said valid, and invalid.
+/// For each algorithm, the number of valid and invalid verdicts.
 type AlgorithmCounts = BTreeMap<&'static str, [u64; 2]>;
 
 fn meter() -> Meter {
     Meter::new(Budget::states(20_000), Instant::now())
 }
 
-/// One history of one key, and what is true of it.
+/// The history of one key and its true verdict.
 struct Case<'h, M: Model> {
     model: &'h M,
     operations: &'h [&'h Operation<M::Op, M::Ret>],
     problem: &'h Problem<'h>,
     is_valid: bool,
-    told_of: &'h str,
+    label: &'h str,
     tally: &'h mut AlgorithmCounts,
 }
 
@@ -51,26 +51,26 @@ where
     M::Op: Clone,
     M::Ret: Clone,
 {
-    /// Nothing, or an answer, which is right.
-    fn says(&mut self, algorithm: &'static str, is_valid: Option<bool>) {
+    /// Asserts that the algorithm's verdict, if it has one, is correct, and counts it.
+    fn verdict(&mut self, algorithm: &'static str, is_valid: Option<bool>) {
         let Some(is_valid) = is_valid else { return };
-        let told_of = self.told_of;
-        assert_eq!(is_valid, self.is_valid, "{algorithm}: {told_of}");
+        let label = self.label;
+        assert_eq!(is_valid, self.is_valid, "{algorithm}: {label}");
         self.tally.entry(algorithm).or_default()[usize::from(!is_valid)] += 1;
     }
 
     fn order(&mut self, algorithm: &'static str, order: &[u32]) {
-        let told_of = self.told_of;
+        let label = self.label;
         assert!(
             self.problem.replays(order),
-            "{algorithm}: {order:?} of {told_of}"
+            "{algorithm}: {order:?} of {label}"
         );
-        self.says(algorithm, Some(true));
+        self.verdict(algorithm, Some(true));
     }
 
-    /// Those operations contradict each other by themselves.
+    /// Asserts that the operations in `core` are not linearizable by themselves.
     fn core(&mut self, algorithm: &'static str, core: &[u32]) {
-        self.says(algorithm, Some(false));
+        self.verdict(algorithm, Some(false));
         let mut core = core.to_vec();
         core.sort_unstable();
         core.dedup();
@@ -86,18 +86,18 @@ where
             }
         }
         let is_explained = exhaustive(self.model, &alone.finish());
-        assert!(!is_explained, "{algorithm}: the core of {}", self.told_of);
+        assert!(!is_explained, "{algorithm}: the core of {}", self.label);
     }
 
     fn monitors(&mut self) {
         let problem = self.problem;
-        for (name, told) in [
+        for (name, outcome) in [
             ("zones", zone::decide(problem, &mut meter())),
             ("queue", queue::decide(problem, &mut meter())),
             ("set", set::decide(problem, &mut meter())),
             ("bounds", counter::decide(problem, &mut meter())),
         ] {
-            match told {
+            match outcome {
                 MonitorOutcome::Order(order) => self.order(name, &order),
                 MonitorOutcome::Contradiction(core) => self.core(name, &core),
                 MonitorOutcome::Undecided => {}
@@ -108,25 +108,25 @@ where
     fn sums(&mut self) {
         match sum::decide(self.problem, &mut meter()) {
             Some(Answer::Order(order)) => self.order("sums", &order),
-            Some(Answer::Refuted { .. }) => self.says("sums", Some(false)),
+            Some(Answer::Refuted { .. }) => self.verdict("sums", Some(false)),
             Some(Answer::Spent { .. }) | None => {}
         }
     }
 
     fn searches(&mut self) {
-        let narrow = Cuts {
+        let narrow = Heuristics {
             is_narrow: true,
             jumps_max: 3,
         };
-        for (name, cuts) in [("depth-first", Cuts::default()), ("narrow", narrow)] {
+        for (name, cuts) in [("depth-first", Heuristics::default()), ("narrow", narrow)] {
             let table = &mut *self.problem.object.states();
             let mut classes = Classes::new(self.problem, table);
             match DepthFirstSearch::new(self.problem, &mut classes, cuts).run(&mut meter()) {
                 SearchOutcome::Order(order) => self.order(name, &order),
                 _ if name == "narrow" => {}
-                SearchOutcome::Exhausted { .. } => self.says(name, Some(false)),
+                SearchOutcome::Exhausted { .. } => self.verdict(name, Some(false)),
                 SearchOutcome::Spent { .. } => {
-                    panic!("{name}: so few operations: {}", self.told_of)
+                    panic!("{name} exhausted its budget: {}", self.label)
                 }
             }
         }
@@ -144,7 +144,8 @@ where
     fn frontiers(&mut self) {
         let all = 0..self.problem.events.len();
         for (name, is_relaxed) in [("frontier", false), ("relaxed frontier", true)] {
-            // Where there is no end of states, there is none of using an open operation again.
+            // With an unbounded state space, reusing indeterminate operations would never
+            // terminate.
             let scope = |init, states: &[u32]| {
                 let scope = Scope {
                     events: all.clone(),
@@ -159,12 +160,12 @@ where
                         self.order(name, &end_states.path(rank).order);
                     }
                 }
-                Some(FrontierOutcome::Refuted(_)) => self.says(name, Some(false)),
-                _ => assert!(is_relaxed, "{name}: so few operations: {}", self.told_of),
+                Some(FrontierOutcome::Refuted(_)) => self.verdict(name, Some(false)),
+                _ => assert!(is_relaxed, "{name} exhausted its budget: {}", self.label),
             }
         }
         for start in all.clone() {
-            let end = (start + 1 + self.told_of.len() % 9).min(all.end);
+            let end = (start + 1 + self.label.len() % 9).min(all.end);
             let window = |_, states: &[u32]| {
                 let scope = Scope {
                     events: start..end,
@@ -174,7 +175,7 @@ where
                 (!states.is_empty()).then_some(scope)
             };
             if let Some(FrontierOutcome::Refuted(_)) = self.frontier(window) {
-                self.says("windows", Some(false));
+                self.verdict("windows", Some(false));
             }
         }
     }
@@ -183,7 +184,7 @@ where
         for piece_min in 1..4 {
             match cut::decide(self.problem, piece_min, &mut meter(), 5_000) {
                 Some(Answer::Order(order)) => self.order("pieces", &order),
-                Some(Answer::Refuted { .. }) => self.says("pieces", Some(false)),
+                Some(Answer::Refuted { .. }) => self.verdict("pieces", Some(false)),
                 Some(Answer::Spent { .. }) | None => {}
             }
         }
@@ -199,7 +200,7 @@ where
         }
     }
 
-    /// Twice with the same buffers and what was found to be counted.
+    /// Runs the compact frontier twice, to test the reuse of its buffers and counted classes.
     fn compact_frontiers(&mut self) {
         let table = &mut *self.problem.object.states();
         let mut classes = Classes::new(self.problem, table);
@@ -211,7 +212,7 @@ where
             let events = self.problem.events.iter().copied();
             match compact_frontier.run(self.problem, &mut classes, &events, &mut meter()) {
                 CompactOutcome::Order(order) => self.order(name, &order),
-                CompactOutcome::Refuted(_) => self.says(name, Some(false)),
+                CompactOutcome::Refuted(_) => self.verdict(name, Some(false)),
                 CompactOutcome::Undecided => {}
             }
         }
@@ -226,8 +227,8 @@ where
         self.impossible();
         match portfolio::decide(self.problem, &mut meter()) {
             Answer::Order(order) => self.order("portfolio", &order),
-            Answer::Refuted { .. } => self.says("portfolio", Some(false)),
-            Answer::Spent { .. } => panic!("so few operations: {}", self.told_of),
+            Answer::Refuted { .. } => self.verdict("portfolio", Some(false)),
+            Answer::Spent { .. } => panic!("the budget is exhausted: {}", self.label),
         }
     }
 }
@@ -248,13 +249,13 @@ impl Visit for AlgorithmCounts {
                 }
             }
             for (key, operations) in keys {
-                judge(generator, &history, &key, &operations, self, seed);
+                check_key(generator, &history, &key, &operations, self, seed);
             }
         }
     }
 }
 
-fn judge<M: Model>(
+fn check_key<M: Model>(
     generator: &HistoryGenerator<M>,
     history: &History<M::Op, M::Ret>,
     key: &M::Key,
@@ -265,7 +266,7 @@ fn judge<M: Model>(
     M::Op: Clone,
     M::Ret: Clone,
 {
-    let told_of = format!("seed {seed}: {operations:?}");
+    let label = format!("seed {seed}: {operations:?}");
     let object = Modelled::new(&generator.model, operations);
     let problem = Problem::new(&object);
     let mut case = Case {
@@ -273,7 +274,7 @@ fn judge<M: Model>(
         operations,
         problem: &problem,
         is_valid: exhaustive_on(&generator.model, history, key),
-        told_of: &told_of,
+        label: &label,
         tally,
     };
     case.monitors();
@@ -282,23 +283,24 @@ fn judge<M: Model>(
         Err(core) => case.core("tightening", &core),
         Ok(None) => {}
         Ok(Some(tight)) => {
-            let told_of = format!("tight, {told_of}");
+            let label = format!("tight, {label}");
             let is_valid = case.is_valid;
             let mut case = Case {
                 model: &generator.model,
                 operations,
                 problem: &tight,
                 is_valid,
-                told_of: &told_of,
+                label: &label,
                 tally,
             };
-            case.says("tight", Some(is_valid));
+            case.verdict("tight", Some(is_valid));
             case.all();
         }
     }
 }
 
-/// Who must have said something of a model: valid and invalid at least so often in 600 histories.
+/// For a model and an algorithm, the minimum numbers of valid and invalid verdicts per 600
+/// histories. These guard against an algorithm that passes by never deciding.
 const EXPECTED: [(&str, &str, [u64; 2]); 17] = [
     ("registers_with_cas", "compact frontier", [50, 20]),
     ("registers_with_cas", "second compact frontier", [50, 20]),
@@ -319,7 +321,7 @@ const EXPECTED: [(&str, &str, [u64; 2]); 17] = [
     ("transactions_on_registers", "tight", [10, 1]),
 ];
 
-/// With `ORDEAL_SEEDS=0..100000` on as many as that for each model (in release).
+/// For a longer run, set `ORDEAL_SEEDS=0..100000` and use a release build.
 #[test]
 fn every_algorithm_alone_agrees_with_exhaustive_search() {
     let mut silent = Vec::new();
@@ -334,10 +336,10 @@ fn every_algorithm_alone_agrees_with_exhaustive_search() {
             assert!(valid * 50 > all && invalid * 50 > all, "{name}: {tally:?}");
         }
         for (_, algorithm, least) in EXPECTED.iter().filter(|(of, ..)| *of == name) {
-            let said = tally.get(algorithm).copied().unwrap_or_default();
-            // Of few histories some have nothing for whoever speaks once in fifty.
-            if (0..2).any(|at| (said[at] + 1) * 600 < least[at] * all) {
-                silent.push(format!("{name}: {algorithm} said {said:?} of {all}"));
+            let decided = tally.get(algorithm).copied().unwrap_or_default();
+            // The `+ 1` allows a small sample to miss an algorithm that rarely applies.
+            if (0..2).any(|at| (decided[at] + 1) * 600 < least[at] * all) {
+                silent.push(format!("{name}: {algorithm} decided {decided:?} of {all}"));
             }
         }
     }

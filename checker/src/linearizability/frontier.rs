@@ -1,26 +1,29 @@
-//! Frontier search: all ways that the past can have gone, kept up to date return by return.
+//! Frontier search: maintains the set of all possible configurations, one return at a time.
 //!
 //! ```text
-//!   returns in order of time       r1        r2        r3
+//!   returns, in time order         r1        r2        r3
 //!                                   │         │         │
-//!   what may be true then    { 1 ⟶ ●━━━━━━━━━●━━━━━━━━━○  dead: nothing leads on
+//!   configurations           { 1 ⟶ ●━━━━━━━━━●━━━━━━━━━○  no successor: dropped
 //!                            { 2 ⟶ ●━━┓      ╷
-//!                            { 2′ ─ ●──┛ same configuration, or a worse one: dropped
+//!                            { 2′ ─ ●──┛ equal or dominated: dropped
 //! ```
 //!
-//! (Lowe 2017, "just-in-time linearization"; Knossos does the same.) At each return every
-//! configuration is extended, in all ways, until the returning operation is done. A configuration
-//! is the state, the live operations that are done, and how many open operations of each class were
-//! used: its size depends on concurrency, and so does the cost, not on the length of the history.
+//! This is Lowe's just-in-time linearization (2017), which Knossos also uses. At each return, every
+//! configuration is extended in all possible ways until it includes the returning operation. A
+//! configuration consists of the state, the linearized in-flight operations, and the number of
+//! indeterminate operations used from each class. The cost therefore depends on the concurrency of
+//! the history rather than its length.
 //!
-//! **Sound for both verdicts:** configurations are compared exactly, and the cuts are those of
-//! [`super::search`]. One more: of two configurations with the same state and the same live
-//! operations done, the one that used no more open operations of any class can do whatever the
-//! other can (*dominance*), and the other is dropped.
+//! **Sound for both verdicts:** configurations are compared exactly, and the pruning rules are
+//! those of [`super::search`] plus *dominance*. Of two configurations with the same state and
+//! linearized operations, one dominates the other if it has used no more indeterminate operations
+//! of any class. It can take every step that the other can, so the other is dropped.
 //!
-//! Two relaxations, **sound for invalid only**, because they allow every order and some more:
-//! open operations may be used any number of times; and a search may begin in the middle, at any
-//! state that could ever be reached, where the operations that were live may be done or not.
+//! Two relaxations only add orders, and so are **sound for invalid only**:
+//!
+//! - Indeterminate operations may be used any number of times.
+//! - The search may start in the middle of the history, in any reachable state. Operations in
+//!   flight at that point may or may not have taken effect.
 
 mod configuration;
 
@@ -33,49 +36,48 @@ use configuration::{
     Antichains, Bits, Configuration, NOWHERE, UsedOpenOps, clear, count_up, has, set,
 };
 
-/// How a frontier search ended.
+/// The result of a frontier search.
 pub(crate) enum FrontierOutcome {
-    /// Every return was explained.
+    /// At least one configuration survived every return.
     Survived(EndStates),
-    /// No configuration is left after some return. The longest path up to there.
+    /// No configuration survived some return. Holds the longest path up to that return.
     Refuted(Path),
-    /// The budget ran out.
+    /// The budget is exhausted.
     Spent,
 }
 
-/// The operations that led to a state, from one of the states at the beginning: `2: write 1, read →
-/// 1`.
+/// A sequence of operations from one of the start states.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Path {
-    /// Which of the states at the beginning it began with.
+    /// The position of the start state in [`Scope::states`].
     pub(crate) start: usize,
-    /// What was done then.
+    /// The operations, in order.
     pub(crate) order: Vec<u32>,
 }
 
-/// Every state that the operations can end in, each with a path that leads there.
+/// Every state in which the operations can end, each with a path to it.
 pub(crate) struct EndStates {
     pub(crate) states: Vec<u32>,
-    /// Per state: the last node of its path.
+    /// For each state, the last node of its path.
     last: Vec<u32>,
     nodes: Vec<(u32, u32)>,
 }
 
 impl EndStates {
-    /// A path that leads to the state of that rank.
+    /// Returns a path to `self.states[rank]`.
     pub(crate) fn path(&self, rank: usize) -> Path {
         path(&self.nodes, self.last[rank])
     }
 }
 
-/// What to search.
+/// The part of a problem to search.
 #[derive(Clone, Debug)]
 pub(crate) struct Scope {
-    /// Events from here to there.
+    /// The ranks of the events.
     pub(crate) events: std::ops::Range<usize>,
-    /// States that may be true at the beginning.
+    /// The possible start states.
     pub(crate) states: Vec<u32>,
-    /// Open operations can be used again.
+    /// Whether an indeterminate operation may be used more than once.
     pub(crate) is_relaxed: bool,
 }
 
@@ -84,13 +86,14 @@ pub(crate) struct Frontier<'c, 'p> {
     classes: &'c mut Classes<'p>,
     scope: Scope,
     slots: Vec<u32>,
-    /// Called and not returned, with a result, by return.
+    /// The in-flight operations that will return, ordered by return.
     live: Vec<u32>,
-    /// Live at the beginning of a scope that begins in the middle: may be done before.
+    /// For each operation, whether it was in flight at the start of the scope, and so may already
+    /// have taken effect.
     is_optional: Vec<bool>,
-    /// Open operations that were called, by class.
+    /// The indeterminate operations invoked so far, by class.
     open: Vec<(u32, Vec<u32>)>,
-    /// Parent and operation; of each beginning [`NOWHERE`] and its rank.
+    /// The tree of paths, as (parent, operation). A root is ([`NOWHERE`], position of its state).
     nodes: Vec<(u32, u32)>,
 }
 
@@ -182,7 +185,8 @@ impl<'c, 'p> Frontier<'c, 'p> {
         }
     }
 
-    /// Every configuration after `index` returned; `None` if the budget ran out.
+    /// Returns the configurations after operation `index` returns, or `None` if the budget is
+    /// exhausted.
     fn after_return(
         &mut self,
         index: u32,
@@ -194,7 +198,7 @@ impl<'c, 'p> Frontier<'c, 'p> {
         let is_optional = self.is_optional[index as usize];
         let before = frontier.capacity() * size_of::<Configuration>();
         for mut configuration in frontier {
-            self.read(&mut configuration);
+            self.linearize_reads(&mut configuration);
             if here.insert(&configuration) {
                 left.push(configuration);
             }
@@ -214,12 +218,12 @@ impl<'c, 'p> Frontier<'c, 'p> {
                 clear(&mut after_return.done, self.slots[index as usize]);
                 next.insert(&after_return);
             }
-            // An optional operation that is not done by now never will be: this is its last chance.
+            // An optional operation that is not linearized yet is still tried in the successors.
             if is_done {
                 continue;
             }
             for mut successor in self.successors(&configuration) {
-                self.read(&mut successor);
+                self.linearize_reads(&mut successor);
                 if !here.insert(&successor) {
                     continue;
                 }
@@ -240,8 +244,8 @@ impl<'c, 'p> Frontier<'c, 'p> {
             + self.nodes.len() * size_of::<(u32, u32)>()
     }
 
-    /// Puts in every operation that fits and changes no state.
-    fn read(&mut self, configuration: &mut Configuration) {
+    /// Linearizes every in-flight read that is legal in `configuration`.
+    fn linearize_reads(&mut self, configuration: &mut Configuration) {
         loop {
             let fitting = self.live.iter().copied().find(|index| {
                 let class = self.classes.of[*index as usize];
@@ -263,12 +267,12 @@ impl<'c, 'p> Frontier<'c, 'p> {
     }
 
     fn link(&mut self, configuration: &mut Configuration, index: u32) {
-        let node = u32::try_from(self.nodes.len()).expect("the budget is spent long before");
+        let node = u32::try_from(self.nodes.len()).expect("the budget limits the number of nodes");
         self.nodes.push((configuration.node, index));
         configuration.node = node;
     }
 
-    /// One step on, by one operation that changes the state, in all ways worth trying.
+    /// Returns the successors of `from` by one state-changing operation, after pruning.
     fn successors(&mut self, from: &Configuration) -> Vec<Configuration> {
         let mut successors = Vec::new();
         let mut tried: SmallVec<[(u32, bool); 8]> = SmallVec::new();
@@ -328,7 +332,7 @@ impl<'c, 'p> Frontier<'c, 'p> {
     }
 }
 
-/// The operations up to that node.
+/// Returns the path from a root to `node`.
 fn path(nodes: &[(u32, u32)], mut node: u32) -> Path {
     let mut order = Vec::new();
     loop {
@@ -343,7 +347,8 @@ fn path(nodes: &[(u32, u32)], mut node: u32) -> Path {
     }
 }
 
-/// The state after `index`, if it is possible and, after an open one, shows that it was needed.
+/// Returns the state after operation `index`. Returns `None` if the operation is illegal, or if it
+/// makes the preceding indeterminate operation unnecessary.
 fn fits(classes: &mut Classes<'_>, from: &Configuration, index: u32) -> Option<u32> {
     let after = classes.step(from.state, index)?;
     let matters = from.before == NOWHERE || classes.step(from.before, index) != Some(after);

@@ -1,12 +1,12 @@
-//! What a search has spent of its budget.
+//! Tracks a search's use of its budget.
 
 use std::time::Instant;
 
 use crate::budget::Budget;
 
-/// So many configurations are visited between two looks at the clock.
+/// The number of visited configurations between two reads of the clock.
 const VISITS: u64 = 256;
-/// So many cheap steps likewise.
+/// The number of cheap steps between two checks of the limits.
 const TICKS: u64 = 4096;
 
 /// Counts configurations and bytes against a [`Budget`].
@@ -17,11 +17,11 @@ pub(crate) struct Meter {
     states: u64,
     ticks: u64,
     spent: Option<Limit>,
-    /// Some attempt would have got further with more bytes.
+    /// Whether some attempt stopped at the memory limit.
     is_short_of_bytes: bool,
 }
 
-/// What ran out.
+/// The limit that a search has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Limit {
     States,
@@ -29,9 +29,9 @@ pub(crate) enum Limit {
     Wall,
 }
 
-/// What a hash table takes: its buckets, and a byte each to find them by. Where it will have to
-/// grow before anybody looks again, the table of twice the size counts too, which is filled beside
-/// it.
+/// Estimates the memory of a hash table in bytes: its buckets plus one control byte each. If the
+/// table may grow before the next check, the estimate includes the doubled table, because both
+/// exist during the resize.
 pub(crate) fn table_bytes(len: usize, capacity: usize, entry: usize) -> usize {
     let buckets = (capacity + capacity / 7).next_power_of_two();
     let will_grow = capacity.saturating_sub(len) as u64 <= VISITS;
@@ -39,11 +39,11 @@ pub(crate) fn table_bytes(len: usize, capacity: usize, entry: usize) -> usize {
     tables * buckets * (entry + 1)
 }
 
-/// What the allocator adds to each piece.
-pub(crate) const PIECE: usize = 16;
+/// The allocator's overhead per allocation, in bytes.
+pub(crate) const ALLOCATION_OVERHEAD: usize = 16;
 
 impl Meter {
-    /// The wall clock runs from `started` on, which several meters can share.
+    /// Creates a meter whose wall-clock limit counts from `started`. Meters can share that instant.
     pub(crate) fn new(budget: Budget, started: Instant) -> Self {
         Meter {
             budget,
@@ -55,22 +55,22 @@ impl Meter {
         }
     }
 
-    /// A meter for one attempt among several: that many configurations at most, and no more than
-    /// what is left.
+    /// Returns a meter for one attempt, limited to `states_max` configurations or the remaining
+    /// budget, whichever is less.
     pub(crate) fn slice(&self, states_max: u64) -> Meter {
         let mut budget = self.budget;
         budget.states_max = states_max.min(budget.states_max.saturating_sub(self.states));
         Meter::new(budget, self.started)
     }
 
-    /// Adds what an attempt spent.
+    /// Adds the consumption of a finished attempt.
     pub(crate) fn add(&mut self, attempt: &Meter) {
         self.states += attempt.states;
         self.is_short_of_bytes |= attempt.spent == Some(Limit::Bytes);
         self.spent = self.spent.or_else(|| self.limit(0));
     }
 
-    /// The budget, and when its clock began.
+    /// Returns the budget and the instant from which its wall-clock limit counts.
     pub(crate) fn terms(&self) -> (Budget, Instant) {
         (self.budget, self.started)
     }
@@ -79,12 +79,12 @@ impl Meter {
         self.states
     }
 
-    /// True where more bytes might have led to another answer.
+    /// Returns true if a higher memory limit might have changed the result.
     pub(crate) fn is_short_of_bytes(&self) -> bool {
         self.is_short_of_bytes || self.spent == Some(Limit::Bytes)
     }
 
-    /// The same with one part in so many of the bytes.
+    /// Returns a new meter whose memory limit is divided by `parts`.
     pub(crate) fn share(&self, parts: u64) -> Meter {
         let mut budget = self.budget;
         budget.bytes_max /= parts;
@@ -95,12 +95,13 @@ impl Meter {
         self.spent.is_some()
     }
 
-    /// What ran out, if anything did.
+    /// Returns the limit that was reached, if any.
     pub(crate) fn spent(&self) -> Option<Limit> {
         self.spent
     }
 
-    /// Counts one configuration, with so many bytes in use; false when the budget is spent.
+    /// Counts one configuration, with `bytes` of memory in use. Returns false if the budget is
+    /// exhausted.
     pub(crate) fn visit(&mut self, bytes: usize) -> bool {
         self.states += 1;
         let is_due = self.states.is_multiple_of(VISITS);
@@ -111,8 +112,8 @@ impl Meter {
         !self.is_spent()
     }
 
-    /// Counts a step that visits no configuration, and of which there are only so many as the
-    /// history is long; false when the budget is spent.
+    /// Counts a step that visits no configuration. The number of such steps must be linear in the
+    /// length of the history. Returns false if the budget is exhausted.
     pub(crate) fn tick(&mut self, bytes: usize) -> bool {
         self.ticks += 1;
         if self.ticks.is_multiple_of(TICKS) {

@@ -1,11 +1,11 @@
-//! Open operations that may still be used: equal ones are used in the order of their calls.
+//! The indeterminate operations that a depth-first search has not used yet.
 
 use super::class::Classes;
 use super::problem::Problem;
 
 const NONE: u32 = u32::MAX;
 
-/// Open operations, one queue for each class, first called first.
+/// One queue of indeterminate operations per class, in invocation order.
 pub(super) struct OpenQueues {
     queues: Vec<(Vec<u32>, usize)>,
     of: Vec<u32>,

@@ -1,8 +1,8 @@
-//! The algorithms in growing slices of the budget, cheapest first, until one decides.
+//! Runs the algorithms, cheapest first, with growing slices of the budget until one decides.
 //!
 //! ```text
 //!   zones, queue, set, or bounds of a counter
-//!     └─▶ what was seen is known
+//!     └─▶ bounds on observed writes
 //!           └─▶ impossible results
 //!                 └─▶ compact frontier ─▶ ┌ sums, of a counter                 (both)    ┐
 //!                                         │ piece by piece, if it is long      (both)    │
@@ -14,12 +14,12 @@
 //!                                         └ frontier, exact                    (both)    ┘
 //! ```
 //!
-//! Every one of them counts against the budget inside its loops: configurations, bytes, time. What
-//! a slice is too small for gets a larger one in the next round; when no attempt of a round ended
-//! for want of configurations, a further round would end the same way, and there is none.
+//! Every algorithm counts configurations, bytes and time against the budget. An algorithm that
+//! exhausts its slice gets a larger one in the next round. If no algorithm of a round was limited
+//! by its number of configurations, another round would give the same result, so the search stops.
 //!
-//! Each is sound for the verdicts beside it, and an order is replayed before it is believed, so
-//! that nothing here has to be trusted to be clever.
+//! Each algorithm is sound for the verdicts shown next to it. As a safeguard, an order that a
+//! search finds is replayed through the model before it is returned.
 
 use super::class::Classes;
 use super::compact_frontier::{CompactFrontier, CompactOutcome};
@@ -30,23 +30,24 @@ use super::meter::{Limit, Meter};
 use super::problem::{Answer, MonitorOutcome, Problem};
 use super::queue;
 use super::reachable::{impossible, reachable};
-use super::search::{Cuts, DepthFirstSearch, SearchOutcome};
+use super::search::{DepthFirstSearch, Heuristics, SearchOutcome};
 use super::set;
 use super::sum;
 use super::tighten::tightened;
 use super::zone;
 
-/// Configurations in the first slice of each algorithm, and the factor from round to round.
+/// The number of configurations that each algorithm may visit in the first round.
 const FIRST_SLICE: u64 = 4_000;
+/// The factor by which the slice grows in each round.
 const GROWTH: u64 = 8;
-/// A history of more operations than that is long.
+/// A history with more operations than this counts as long.
 const LONG: u32 = 5_000;
-/// How often the first search with jumps goes back from one position.
+/// The number of backjumps allowed without progress in the first round.
 const FIRST_JUMPS: u32 = 24;
-/// Windows before the point where a search got stuck, in events.
+/// The sizes, in events, of the windows searched before the point at which a search got stuck.
 const WINDOWS: [usize; 5] = [16, 64, 256, 1024, 4096];
 
-/// The answer for one key.
+/// Decides whether the operations of one key are linearizable.
 pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> Answer {
     for monitor in [zone::decide, queue::decide, set::decide, counter::decide] {
         match monitor(problem, meter) {
@@ -62,11 +63,11 @@ pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> Answer {
     }
     match tightened(problem) {
         Err(core) => Answer::refuted_by(core),
-        Ok(tight) => searched(tight.as_ref().unwrap_or(problem), meter),
+        Ok(tight) => run_searches(tight.as_ref().unwrap_or(problem), meter),
     }
 }
 
-fn searched(problem: &Problem<'_>, meter: &mut Meter) -> Answer {
+fn run_searches(problem: &Problem<'_>, meter: &mut Meter) -> Answer {
     let table = &mut *problem.object.states();
     let mut classes = Classes::new(problem, table);
     let states = reachable(&mut classes);
@@ -86,23 +87,27 @@ fn searched(problem: &Problem<'_>, meter: &mut Meter) -> Answer {
     };
     let answer = portfolio.run();
     if let Answer::Order(order) = &answer {
-        assert!(problem.replays(order), "a search only takes possible steps");
+        assert!(
+            problem.replays(order),
+            "the search returned an order that does not replay"
+        );
     }
     answer
 }
 
-/// Each algorithm is a method, which gives `None` where it decides nothing in its slice.
+/// The state of the portfolio. Each algorithm is a method that returns `None` if it cannot decide
+/// within its slice.
 struct Portfolio<'s, 'p> {
     problem: &'p Problem<'p>,
     classes: Classes<'p>,
     meter: &'s mut Meter,
-    /// Configurations for each attempt of this round.
+    /// The number of configurations that each attempt may visit in this round.
     slice: u64,
-    /// All states that can be reached, if they are few.
+    /// All reachable states, if there are few.
     states: Option<Vec<u32>>,
-    /// The longest order that was found so far.
+    /// The longest legal order found so far.
     deepest: Vec<u32>,
-    /// An attempt of this round would have got further with more configurations.
+    /// Whether an attempt of this round was limited by its number of configurations.
     is_short: bool,
 }
 
@@ -114,7 +119,7 @@ impl<'p> Portfolio<'_, 'p> {
         let mut jumps_max = FIRST_JUMPS;
         loop {
             self.is_short = false;
-            let narrow = Cuts {
+            let narrow = Heuristics {
                 is_narrow: true,
                 jumps_max,
             };
@@ -125,7 +130,7 @@ impl<'p> Portfolio<'_, 'p> {
                 .or_else(|| self.windows())
                 .or_else(|| self.frontier(true))
                 .or_else(|| self.pieces(false))
-                .or_else(|| self.search(Cuts::default()))
+                .or_else(|| self.search(Heuristics::default()))
                 .or_else(|| self.frontier(false));
             if let Some(answer) = decided {
                 return answer;
@@ -140,7 +145,7 @@ impl<'p> Portfolio<'_, 'p> {
         }
     }
 
-    /// Runs an algorithm with the slice, and so many more configurations for each operation.
+    /// Runs one algorithm with the current slice plus `per_operation` configurations per operation.
     fn attempt<T>(
         &mut self,
         per_operation: u64,
@@ -154,7 +159,7 @@ impl<'p> Portfolio<'_, 'p> {
         outcome
     }
 
-    /// Short histories of few states.
+    /// Runs the compact frontier search, if the history is short and has few states.
     fn compact_frontier(&mut self) -> Option<Answer> {
         if self.states.is_none() || self.problem.len() > LONG {
             return None;
@@ -170,13 +175,13 @@ impl<'p> Portfolio<'_, 'p> {
         }
     }
 
-    /// Counters.
+    /// Runs the search for counters.
     fn sums(&mut self) -> Option<Answer> {
         self.attempt(2, |problem, _, meter| sum::decide(problem, meter))
     }
 
-    /// At first or later: a search through a long history meets many hard places, and most short
-    /// histories have none.
+    /// Checks the history piece by piece. This runs early (`is_first`) for long histories, which
+    /// tend to have many hard sections, and late for short ones, which usually have none.
     fn pieces(&mut self, is_first: bool) -> Option<Answer> {
         if self.meter.is_spent() || is_first != (self.problem.len() > LONG) {
             return None;
@@ -191,17 +196,17 @@ impl<'p> Portfolio<'_, 'p> {
         Answer::refuted_after(std::mem::take(&mut self.deepest))
     }
 
-    fn search(&mut self, cuts: Cuts) -> Option<Answer> {
+    fn search(&mut self, cuts: Heuristics) -> Option<Answer> {
         if self.meter.is_spent() {
             return None;
         }
-        // To get through at all it takes one configuration for each operation.
+        // Even a search without backtracking visits one configuration per operation.
         let through = 2 * u64::from(1 + cuts.jumps_max);
         let (outcome, is_spent) = self.attempt(through, |problem, classes, meter| {
             let outcome = DepthFirstSearch::new(problem, classes, cuts).run(meter);
             (outcome, meter.is_spent())
         });
-        // It went back as often as it may, which is more often in the next round.
+        // The search used all its backjumps, and the next round allows more.
         self.is_short |= matches!(outcome, SearchOutcome::Spent { .. }) && !is_spent;
         match outcome {
             SearchOutcome::Order(order) => Some(Answer::Order(order)),
@@ -214,10 +219,10 @@ impl<'p> Portfolio<'_, 'p> {
         }
     }
 
-    /// The whole history.
+    /// Runs a frontier search on the whole history.
     fn frontier(&mut self, is_relaxed: bool) -> Option<Answer> {
         let has_open = (0..self.problem.len()).any(|index| self.problem.is_open(index));
-        // Where there is no end of states, there is none of using an open operation again.
+        // With an unbounded state space, reusing indeterminate operations would never terminate.
         let is_worth_it = !is_relaxed || has_open && self.states.is_some();
         if self.meter.is_spent() || !is_worth_it {
             return None;
@@ -230,7 +235,7 @@ impl<'p> Portfolio<'_, 'p> {
         match self.scope(scope) {
             FrontierOutcome::Survived(end_states) => {
                 let order = end_states.path(0).order;
-                // Relaxed, it may have used an open operation twice.
+                // A relaxed search may have used an indeterminate operation twice.
                 (!is_relaxed || self.problem.replays(&order)).then_some(Answer::Order(order))
             }
             FrontierOutcome::Refuted(deepest) => {
@@ -249,15 +254,16 @@ impl<'p> Portfolio<'_, 'p> {
         })
     }
 
-    /// Around the point where the search got stuck, from where little was going on.
+    /// Tries to refute windows around the point at which the search got stuck. Each window starts
+    /// at the point with the least concurrency.
     fn windows(&mut self) -> Option<Answer> {
         let states = self.states.clone()?;
         let stuck = self.stuck_at();
         let live = live_counts(self.problem);
         let mut last_start = usize::MAX;
         for window in WINDOWS {
-            let calmest = (stuck.saturating_sub(window)..=stuck).min_by_key(|at| live[*at]);
-            let start = calmest.unwrap_or(stuck);
+            let quietest = (stuck.saturating_sub(window)..=stuck).min_by_key(|at| live[*at]);
+            let start = quietest.unwrap_or(stuck);
             if self.meter.is_spent() || start == last_start {
                 continue;
             }
@@ -275,7 +281,7 @@ impl<'p> Portfolio<'_, 'p> {
         None
     }
 
-    /// The first return that the deepest order does not explain.
+    /// Returns the rank of the first return whose operation is missing from the longest order.
     fn stuck_at(&self) -> usize {
         let mut is_done = vec![false; self.problem.calls.len()];
         for index in &self.deepest {
@@ -290,7 +296,7 @@ impl<'p> Portfolio<'_, 'p> {
     }
 }
 
-/// Before each event: how many operations of known result are live.
+/// Returns, for each rank, the number of operations in flight that will return.
 fn live_counts(problem: &Problem<'_>) -> Vec<u32> {
     let mut live = 0;
     let mut counts = Vec::with_capacity(problem.events.len() + 1);

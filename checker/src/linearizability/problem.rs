@@ -1,4 +1,4 @@
-//! One key's operations, as the algorithms want them: ranked on one line of events.
+//! The operations of one key as a sequence of ranked call and return events.
 //!
 //! ```text
 //!   time        10      12      12      15      20
@@ -6,7 +6,8 @@
 //!   rank        0       1       2       3       4
 //! ```
 //!
-//! At equal times calls rank before returns, so that operations which only touch are concurrent.
+//! An indeterminate operation has no return, and is called *open* in this module's identifiers. At
+//! equal times, calls rank before returns, so operations that only touch are concurrent.
 
 use std::ops::Range;
 
@@ -14,52 +15,53 @@ use super::object::{ClassNumbers, Object};
 use crate::history::{Operation, OperationId, Outcome, Time};
 use crate::model::{Mark, Model};
 
-/// Operations that contradict each other.
+/// The indices of operations that cannot be linearized together.
 pub(super) type ConflictSet = Vec<u32>;
 
-/// What a search says of a problem. Orders are indices into it.
+/// The result of a search. Orders are lists of operation indices.
 pub(crate) enum Answer {
-    /// This order explains every known result.
+    /// A linearization that is consistent with every known result.
     Order(Vec<u32>),
-    /// There is no such order.
+    /// No linearization exists.
     Refuted {
-        /// Operations that show it by themselves, if such are known.
+        /// A subset of the operations that proves this, if one is known.
         core: Option<ConflictSet>,
-        /// The longest order that was found.
+        /// The longest legal order found.
         deepest: Vec<u32>,
     },
-    /// The budget ran out; so far an order got.
+    /// The budget is exhausted. `deepest` is the longest legal order found.
     Spent { deepest: Vec<u32> },
 }
 
 impl Answer {
-    /// Refuted by these operations, before any order was looked for.
+    /// Returns a refutation by the conflict set `core`, found without a search.
     pub(super) fn refuted_by(core: ConflictSet) -> Self {
         let (core, deepest) = (Some(core), Vec::new());
         Answer::Refuted { core, deepest }
     }
 
-    /// Refuted by a search that got so far.
+    /// Returns a refutation by a search whose longest legal order was `deepest`.
     pub(super) fn refuted_after(deepest: Vec<u32>) -> Self {
         let core = None;
         Answer::Refuted { core, deepest }
     }
 }
 
-/// What an algorithm says that needs no search: of a register, a queue, a set or a counter.
+/// The result of a specialized algorithm for registers, queues, sets or counters.
 pub(crate) enum MonitorOutcome {
-    /// This order explains everything.
+    /// A linearization of all operations.
     Order(Vec<u32>),
-    /// These operations contradict each other, whatever the others did.
+    /// These operations cannot be linearized, regardless of the others.
     Contradiction(ConflictSet),
-    /// It is another kind of object, or the history is none of those that the algorithm decides.
+    /// The algorithm does not apply to this model or history.
     Undecided,
 }
 
-/// The rank of a return that never comes.
+/// The return rank of an indeterminate operation.
 pub(crate) const OPEN: u32 = u32::MAX;
 
-/// True where the operation has to be explained, or may explain others.
+/// Returns true if `operation` matters to the check. Failed operations and indeterminate reads do
+/// not.
 pub(crate) fn counts<M: Model>(model: &M, operation: &Operation<M::Op, M::Ret>) -> bool {
     match operation.outcome() {
         Outcome::Ok(_) => true,
@@ -68,21 +70,22 @@ pub(crate) fn counts<M: Model>(model: &M, operation: &Operation<M::Op, M::Ret>) 
     }
 }
 
-/// The operations of one key. Everywhere below an operation is its *index* among them.
+/// The operations of one key. The algorithms identify an operation by its *index* in invocation
+/// order.
 pub(crate) struct Problem<'a> {
-    /// In order of invocation.
+    /// The operations and their model.
     pub(crate) object: &'a dyn Object,
-    /// Where these operations begin among the object's.
+    /// The index of this problem's first operation in `object`.
     first: u32,
-    /// All events in their order.
+    /// All calls and returns, in order. The position of an event is its *rank*.
     pub(crate) events: Vec<PackedEvent>,
-    /// Per operation: the rank of its call.
+    /// The rank of each operation's call.
     pub(crate) calls: Vec<u32>,
-    /// Per operation: the rank of its return; [`OPEN`] where it has none.
+    /// The rank of each operation's return, or [`OPEN`] if it is indeterminate.
     pub(crate) returns: Vec<u32>,
 }
 
-/// A call or a return, in four bytes.
+/// A call or a return, packed into four bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PackedEvent(u32);
 
@@ -95,7 +98,7 @@ impl PackedEvent {
         PackedEvent(index << 1 | 1)
     }
 
-    /// The index of the operation that is called, or returns.
+    /// Returns the index of the event's operation.
     pub(crate) fn operation(self) -> u32 {
         self.0 >> 1
     }
@@ -104,20 +107,22 @@ impl PackedEvent {
         self.0 & 1 == 1
     }
 
-    /// The same, where operations are counted from that index on.
-    fn moved(self, first: u32) -> Self {
+    /// Returns the event with its operation index made relative to `first`.
+    fn relative_to(self, first: u32) -> Self {
         PackedEvent(self.0 - (first << 1))
     }
 }
 
 impl<'a> Problem<'a> {
+    /// Ranks the events of `object`.
+    ///
     /// # Panics
-    /// With 2³¹ operations or more on one key.
+    /// If `object` has 2³¹ operations or more.
     pub(crate) fn new(object: &'a dyn Object) -> Self {
         let count = object.count();
         assert!(
             count < 1 << 31,
-            "an event is 31 bits of index and one of kind"
+            "a key must have fewer than 2^31 operations"
         );
         let mut returned: Vec<(Time, u32)> = (0..count)
             .filter_map(|index| Some((object.returned(index)?, index)))
@@ -138,7 +143,7 @@ impl<'a> Problem<'a> {
         problem
     }
 
-    /// These operations of an object, without any event.
+    /// Creates a problem for the operations `indices`, with capacity for `events` events.
     fn empty(object: &'a dyn Object, indices: Range<u32>, events: usize) -> Self {
         Problem {
             object,
@@ -149,14 +154,14 @@ impl<'a> Problem<'a> {
         }
     }
 
-    /// The same operations with other events, in that order.
+    /// Returns a problem with the same operations and the given sequence of events.
     pub(crate) fn with_events(&self, events: impl Iterator<Item = PackedEvent>) -> Self {
         let mut problem = Problem::empty(self.object, self.indices(), self.events.len());
         events.for_each(|event| problem.push(event));
         problem
     }
 
-    /// A part of it, which begins and ends where nothing is in flight.
+    /// Returns the subproblem of the ranks `events`. No operation may be in flight at either end.
     pub(crate) fn part(&self, events: Range<usize>) -> Self {
         let calls = events.clone().filter(|at| !self.events[*at].is_return());
         let count = u32::try_from(calls.count()).expect("asserted by Problem::new");
@@ -164,7 +169,7 @@ impl<'a> Problem<'a> {
         let begin = self.first + first;
         let mut problem = Problem::empty(self.object, begin..begin + count, events.len());
         for event in &self.events[events] {
-            problem.push(event.moved(first));
+            problem.push(event.relative_to(first));
         }
         problem
     }
@@ -184,23 +189,23 @@ impl<'a> Problem<'a> {
         u32::try_from(self.calls.len()).expect("asserted by Problem::new")
     }
 
-    /// Where they stand among the object's operations.
+    /// Returns the indices of this problem's operations in `object`.
     pub(crate) fn indices(&self) -> Range<u32> {
         self.first..self.first + self.len()
     }
 
-    /// Where that operation stands among the object's.
+    /// Converts an index in this problem to an index in `object`.
     pub(crate) fn of_object(&self, index: u32) -> u32 {
         self.first + index
     }
 
-    /// True where the operation's result is unknown, so that it may be left out.
+    /// Returns true if operation `index` is indeterminate, so that an order may omit it.
     pub(crate) fn is_open(&self, index: u32) -> bool {
         self.returns[index as usize] == OPEN
     }
 
-    pub(crate) fn marks(&self, index: u32, say: &mut dyn FnMut(Mark)) {
-        self.object.marks(self.of_object(index), say);
+    pub(crate) fn marks(&self, index: u32, visit: &mut dyn FnMut(Mark)) {
+        self.object.marks(self.of_object(index), visit);
     }
 
     pub(crate) fn kinds(&self) -> ClassNumbers {
@@ -214,19 +219,19 @@ impl<'a> Problem<'a> {
         ids.collect()
     }
 
-    /// True where the object can go through that order.
+    /// Returns true if `order` is a legal sequence of operations for the model.
     pub(crate) fn allows(&self, order: &[u32]) -> bool {
         let mut order = order.iter().map(|index| self.of_object(*index));
         self.object.allows(&mut order)
     }
 
-    /// True where the order gives every result, holds every operation that has one, and puts
-    /// nothing before what preceded it.
+    /// Returns true if `order` is a linearization: it is legal for the model, includes every
+    /// completed operation, and respects real-time order.
     pub(crate) fn replays(&self, order: &[u32]) -> bool {
         self.is_in_time(order) && self.allows(order)
     }
 
-    /// [`Problem::replays`], but for the results.
+    /// Like [`Problem::replays`], but does not consult the model.
     pub(crate) fn is_in_time(&self, order: &[u32]) -> bool {
         let mut latest = 0;
         let mut is_done = vec![false; self.calls.len()];

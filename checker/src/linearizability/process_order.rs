@@ -1,19 +1,20 @@
-//! Each client's own order, where the clock is too coarse to tell it.
+//! Enforces each process's own order if timestamps are too coarse to show it.
 //!
 //! ```text
 //!   time      10        20        30
-//!   p1        ├─ a ─────┤├─ b ────┤        a before b, c before d: one client did one, then the
-//!   p2        ├─ c ─────┤├─ d ────┤        other. Between a and d, and c and b, nobody knows
+//!   p1        ├─ a ─────┤├─ b ────┤        a precedes b and c precedes d, by process order;
+//!   p2        ├─ c ─────┤├─ d ────┤        the order of a and d, and of c and b, is unknown
 //! ```
 //!
-//! No line of events says just that. So a history is first judged with all events in one order, as
-//! the file has them: if that is linearizable, so is the history. Then with equal times as
-//! concurrent, within a process too: if that is not, neither is the history. What lies between the
-//! two is searched with the order of each process as a condition of its own. An operation of
-//! unknown result comes after what its process had done, and may come after what that did next.
+//! No single sequence of events expresses this partial order, so the check has three stages:
 //!
-//! **Sound for both:** a configuration that was met before is told by all that is done in it, not
-//! by a hash.
+//! 1. Order all events as the file does. If that is linearizable, so is the history.
+//! 2. Treat equal times as concurrent, even within a process. If that is not linearizable, neither
+//!    is the history.
+//! 3. Otherwise, search with process order as an extra constraint. An indeterminate operation
+//!    follows the earlier operations of its process, and may also follow the later ones.
+//!
+//! **Sound for both verdicts:** visited configurations are compared exactly, not by hash.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -27,8 +28,8 @@ use crate::indirect::SortIndirectly;
 use crate::model::Model;
 use crate::verdict::Validity;
 
-/// The verdict, where `strict` is that on one order of all events, and in `loose` only what the
-/// times tell apart is in order.
+/// Returns the final verdict for a key, and whether more memory might change it. `strict` is the
+/// result with events in file order. `loose` has the same operations, ordered by timestamps only.
 pub(super) fn settle<M: Model>(
     model: &M,
     strict: (KeyVerdict, bool),
@@ -51,7 +52,7 @@ pub(super) fn settle<M: Model>(
         Answer::Order(order) => Decision::Valid {
             order: problem.ids(&order),
         },
-        // All of its orders are refuted, and so is that of the file, which can be told.
+        // No order exists, and the verdict for file order already has an explanation.
         Answer::Refuted { .. } if strict.0.validity() == Validity::Invalid => {
             return strict;
         }
@@ -69,7 +70,7 @@ pub(super) fn settle<M: Model>(
     (verdict, meter.is_short_of_bytes())
 }
 
-/// True where no process does anything before what it had heard the end of.
+/// Returns true if `order` puts each completed operation before the later ones of its process.
 fn keeps_own_order<O, R>(order: &[OperationId], operations: &[&Operation<O, R>]) -> bool {
     let mut latest: FxHashMap<Process, OperationId> = FxHashMap::default();
     order.iter().all(|id| {
@@ -81,13 +82,13 @@ fn keeps_own_order<O, R>(order: &[OperationId], operations: &[&Operation<O, R>])
     })
 }
 
-/// Where the search stands.
+/// A position of the search.
 #[derive(Clone, Copy)]
 struct Position {
     state: u32,
-    /// How many events are behind: the next is the first return still to be explained.
+    /// The rank of the first return whose operation is not yet linearized.
     front: u32,
-    /// Every operation before this index is done.
+    /// All operations with a lower index are linearized.
     low: u32,
 }
 
@@ -99,13 +100,13 @@ struct Frame {
 
 const NONE: u32 = u32::MAX;
 
-/// A configuration: a state, a front, a low, and what is done after that and need not be yet.
+/// A visited configuration: state, front, low, and the operations linearized ahead of the front.
 type VisitedConfiguration = (u32, u32, u32, Box<[u32]>);
 
 struct ProcessOrderSearch<'p> {
     problem: &'p Problem<'p>,
     states: Box<dyn States + 'p>,
-    /// Per operation: the last that its process had heard the end of.
+    /// For each operation, the previous completed operation of the same process.
     previous: Vec<u32>,
     is_done: Vec<bool>,
     stack: Vec<Frame>,
@@ -151,7 +152,7 @@ impl<'p> ProcessOrderSearch<'p> {
             }
             if let Some(index) = alternatives.pop() {
                 let state = self.states.step(here.state, index);
-                let state = state.expect("it was possible when it was looked for");
+                let state = state.expect("only legal operations are candidates");
                 self.stack.push(Frame {
                     position: here,
                     applied: index,
@@ -199,13 +200,14 @@ impl<'p> ProcessOrderSearch<'p> {
         }
     }
 
-    /// Operations that were called before the front, from the first that is not done.
+    /// Returns the operations from `here.low` on that were invoked before the front.
     fn called(&self, here: Position) -> impl Iterator<Item = u32> + '_ {
         let is_called = move |index: &u32| self.problem.calls[*index as usize] < here.front;
         (here.low..self.problem.len()).take_while(is_called)
     }
 
-    /// What may come next, the first to return last. One that changes no state comes alone.
+    /// Returns the candidates for the next step, with the first to return at the end. A legal read
+    /// is returned alone.
     fn next(&mut self, here: Position) -> Vec<u32> {
         let is_free = |index: &u32| {
             let previous = self.previous[*index as usize];
@@ -223,7 +225,7 @@ impl<'p> ProcessOrderSearch<'p> {
         next
     }
 
-    /// Takes note of a configuration; false where it was met before.
+    /// Records a configuration. Returns false if it was already visited.
     fn is_new(&mut self, here: Position) -> bool {
         let is_ahead = |index: &u32| {
             self.is_done[*index as usize] && self.problem.returns[*index as usize] > here.front

@@ -1,38 +1,36 @@
-//! Queues whose values are all distinct: decided from the order of values alone.
+//! Checks FIFO queues with distinct values in O(n log n), from the order of the values alone.
 //!
 //! ```text
-//!   put 1 ├──┤                          1 went in before 2 and came out after it: no order
+//!   put 1 ├──┤                          1 is enqueued before 2 and dequeued after it
 //!   put 2       ├──┤
 //!   take → 2            ├──┤
 //!   take → 1                  ├──┤
 //!
-//!   put 1 ├──┤       take → 1 ├──┤      1 is certainly in from the return of its put to the
-//!   take → nothing    ├─┤               call of its take: nowhere to find the queue empty
+//!   put 1 ├──┤       take → 1 ├──┤      1 is in the queue from the return of its put to the
+//!   take → nothing    ├─┤               call of its take, so the queue cannot be empty
 //! ```
 //!
-//! These two, a value that comes out before it goes in, twice, or out of nowhere, are all that can
-//! be wrong (Henzinger, Sezgin and Vafeiadis 2013, "Aspect-oriented linearizability proofs",
+//! The only other violations are a value that is dequeued before it is enqueued, twice, or without
+//! being enqueued (Henzinger, Sezgin and Vafeiadis 2013, "Aspect-oriented linearizability proofs",
 //! section 4; Bouajjani, Emmi, Enea and Hamza 2015, "On reducing linearizability to state
 //! reachability", section 4).
 //!
-//! **Sound for invalid:** value `a` goes before `b` if its put returned before `b`'s was called, or
-//! its take before `b`'s. A put takes effect before its value's take returns, and a take after its
-//! put was called, so both are tightened so first. Values are taken off one at a time: any one
-//! that nothing left over goes before. If there is none, look at `w`, whose put is the first to
-//! return, and `u`, whose take is: `w` may be put next, so its take was called after `u`'s had
-//! returned; and `u`'s put after `w`'s. Those two contradict each other by themselves.
+//! **Sound for invalid.** Value `a` precedes `b` if its put returned before `b`'s put was called,
+//! or its take returned before `b`'s take was called. The intervals are first tightened: a put
+//! takes effect before its take returns, and a take after its put is called. The algorithm then
+//! repeatedly removes a value that no remaining value precedes. If there is none, let `w` be the
+//! value whose put returns first, and `u` the value whose take returns first. No put precedes
+//! `w`'s, so `u`'s take must precede `w`'s take, and likewise `w`'s put precedes `u`'s put. Those
+//! two values are a contradiction by themselves.
 //!
-//! **Sound for valid:** the order of values gives each put the latest call up to it, and each take
-//! likewise, but not before its put. That order is replayed before it is believed. To fit in takes
-//! that found nothing, the values are split in those before and those after; where that does not
-//! work out nothing is said, and the search decides.
+//! **Sound for valid.** Each put is placed at the latest call among the puts up to it in the order
+//! of values. Each take is placed likewise, but not before its put. The resulting order is replayed
+//! before it is returned. Empty takes split the values into those before and those after them. If
+//! that fails, the result is undecided and a search takes over.
 //!
-//! **Takes of unknown result** are left out, which any order may do, until somebody has to have
-//! taken a value that nobody is known to have taken: then the first of them did. What values say
-//! that are known to be taken, they say whatever else was taken; where others contradict each other
-//! the search decides.
-//!
-//! Everything is sorting and heaps: O(n log n).
+//! **Indeterminate takes** are omitted until a value without a known take must have been removed;
+//! the earliest one is then assigned to it. A contradiction among values with known takes holds
+//! regardless of indeterminate takes. Other contradictions are left to the search.
 
 #[cfg(test)]
 mod tests;
@@ -46,10 +44,11 @@ use super::meter::Meter;
 use super::problem::{MonitorOutcome, OPEN, Problem};
 use crate::model::QueueStep;
 
-/// The call and the return of a take that never comes; the return is later.
+/// The call and return bounds of a value that is never taken.
 const NEVER: (u64, u64) = (u64::MAX - 1, u64::MAX);
 
-/// A value that was put for certain. Bounds are ranks doubled, so that there is room between.
+/// A value that was certainly enqueued. Its bounds are doubled ranks, which leaves room between
+/// events.
 #[derive(Clone, Copy, Debug)]
 struct QueuedValue {
     put: u32,
@@ -60,29 +59,29 @@ struct QueuedValue {
     take_return: u64,
 }
 
-/// A history of a queue.
+/// The operations of a queue, grouped by value.
 struct QueueHistory<'p> {
     calls: &'p [u32],
     returns: &'p [u32],
     items: Vec<QueuedValue>,
-    /// Takes of unknown result that are given to no value yet, the first called last.
+    /// The indeterminate takes not yet assigned to a value, in reverse invocation order.
     spare: Vec<u32>,
 }
 
-/// What a value takes in all tables, about.
+/// The approximate memory per value, in bytes.
 const BYTES: usize = 200;
-/// So often an empty queue is looked for again, where a take of unknown result may have emptied it.
+/// The maximum number of attempts to explain empty takes by assigning indeterminate takes.
 const ROUNDS_MAX: usize = 16;
 
-/// What each operation did; `None` for a take of unknown result.
+/// The effect of each operation, or `None` for an indeterminate take.
 type Steps = [Option<QueueStep>];
 
-/// The call or the return of that operation, as a bound.
+/// Returns the rank of operation `index` in `ranks`, doubled.
 fn bound(ranks: &[u32], index: u32) -> u64 {
     2 * u64::from(ranks[index as usize])
 }
 
-/// Decides, if the model is a queue whose values are all distinct.
+/// Checks `problem` if its model is a FIFO queue and all enqueued values are distinct.
 pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome {
     let as_queue = |index| problem.object.as_queue(problem.of_object(index));
     let steps = (0..problem.len()).map(|index| match as_queue(index) {
@@ -103,12 +102,12 @@ pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome
     match empties.and_then(|empties| queue.order(&empties, problem.events.len(), meter)) {
         Ok(order) if replays(problem, &steps, &order) => MonitorOutcome::Order(order),
         Ok(_) => MonitorOutcome::Undecided,
-        Err(told) => told,
+        Err(outcome) => outcome,
     }
 }
 
 impl QueueHistory<'_> {
-    /// Puts every value with its take; gives the takes that found nothing.
+    /// Pairs each put with its take. Returns the takes that found the queue empty.
     fn fill(&mut self, steps: &Steps, meter: &mut Meter) -> Result<Vec<u32>, MonitorOutcome> {
         let mut values: FxHashMap<i64, (u32, Option<u32>)> = FxHashMap::default();
         for (index, step) in (0..).zip(steps) {
@@ -144,7 +143,7 @@ impl QueueHistory<'_> {
         Ok(empties)
     }
 
-    /// Nothing for an open put whose value was never seen: it may be left out.
+    /// Returns the bounds of a value, or `None` if its put is indeterminate and it was never taken.
     fn item(&self, put: u32, take: Option<u32>) -> Result<Option<QueuedValue>, MonitorOutcome> {
         let is_open = self.returns[put as usize] == OPEN;
         let (take_call, take_return) = match take {
@@ -168,9 +167,9 @@ impl QueueHistory<'_> {
         }))
     }
 
-    /// Gives a take of unknown result to a value that nobody is known to have taken, if one was
-    /// called before then.
-    fn give_spare(&mut self, value: usize, before: u64) -> bool {
+    /// Assigns the earliest unused indeterminate take to `value`. Returns false if the value
+    /// already has a take, or no such take was called before the bound `before`.
+    fn assign_spare_take(&mut self, value: usize, before: u64) -> bool {
         let item = &mut self.items[value];
         let first = self.spare.last().map(|take| bound(self.calls, *take));
         let (None, Some(call)) = (item.take, first.filter(|call| *call < before)) else {
@@ -181,7 +180,7 @@ impl QueueHistory<'_> {
         true
     }
 
-    /// Every operation that is needed, in an order that explains them.
+    /// Returns a candidate linearization, given the empty takes and the number of events.
     fn order(
         &mut self,
         empties: &[u32],
@@ -190,7 +189,7 @@ impl QueueHistory<'_> {
     ) -> Result<Vec<u32>, MonitorOutcome> {
         let order = self.order_of_values(meter)?;
         if empties.is_empty() {
-            return Ok(self.write_down(&order, &[]));
+            return Ok(self.linearize(&order, &[]));
         }
         self.drain_before(empties);
         for _ in 0..ROUNDS_MAX {
@@ -200,14 +199,17 @@ impl QueueHistory<'_> {
             };
             let chain = self.covered(empty)?;
             let before = bound(self.returns, empty);
-            if !chain.iter().any(|value| self.give_spare(*value, before)) {
+            if !chain
+                .iter()
+                .any(|value| self.assign_spare_take(*value, before))
+            {
                 return Err(self.contradiction(&chain, Some(empty)));
             }
         }
         Err(MonitorOutcome::Undecided)
     }
 
-    /// What was in before a take that found nothing was taken by somebody.
+    /// Assigns indeterminate takes to the untaken values that were enqueued before an empty take.
     fn drain_before(&mut self, empties: &[u32]) {
         if self.spare.is_empty() {
             return;
@@ -216,17 +218,17 @@ impl QueueHistory<'_> {
         left.retain(|value| self.items[*value].take.is_none());
         left.sort_unstable_by_key(|value| self.items[*value].put_return);
         let mut left = left.into_iter().peekable();
-        // In the order of their calls.
+        // `empties` is in invocation order.
         for empty in empties {
             let (call, returned) = (bound(self.calls, *empty), bound(self.returns, *empty));
             while let Some(value) = left.next_if(|value| self.items[*value].put_return < call) {
-                self.give_spare(value, returned);
+                self.assign_spare_take(value, returned);
             }
         }
     }
 
-    /// What the operations of these values say by themselves, with a take that found nothing if it
-    /// is about that; nothing, where a take of unknown result can have to do with it.
+    /// Returns the operations of `values`, and the empty take if any, as a contradiction. The
+    /// result is undecided if an indeterminate take might resolve it.
     fn contradiction(&self, values: &[usize], empty: Option<u32>) -> MonitorOutcome {
         let items = || values.iter().map(|value| &self.items[*value]);
         let is_known = |item: &QueuedValue| item.take_return != NEVER.1;
@@ -239,8 +241,8 @@ impl QueueHistory<'_> {
         MonitorOutcome::Contradiction(indices.chain(empty).collect())
     }
 
-    /// For every take that found nothing: right after which event the queue may be empty. Or else
-    /// the first such take during which it cannot be.
+    /// For each empty take, returns a point during it at which the queue can be empty. Fails with
+    /// the first take for which there is none.
     fn moments(&self, empties: &[u32], events: usize) -> Result<Vec<(u64, u32)>, u32> {
         let mut entered: Vec<i64> = vec![0; events + 1];
         let event_at = |bound: u64| usize::try_from(bound / 2).map_or(events, |at| at.min(events));
@@ -257,7 +259,7 @@ impl QueueHistory<'_> {
         });
         let mut free = free.peekable();
         let mut moments = Vec::with_capacity(empties.len());
-        // In the order of their calls, and so of their moments.
+        // `empties` is in invocation order, so the points never decrease.
         for &empty in empties {
             let (call, ret) = (self.calls[empty as usize], self.returns[empty as usize]);
             while free.next_if(|rank| *rank < call).is_some() {}
@@ -267,7 +269,8 @@ impl QueueHistory<'_> {
         Ok(moments)
     }
 
-    /// A chain of values, each in before the one before it may be out, all along that take.
+    /// Returns a chain of values that together keep the queue non-empty throughout the take
+    /// `empty`.
     fn covered(&self, empty: u32) -> Result<Vec<usize>, MonitorOutcome> {
         let (mut reached, end) = (bound(self.calls, empty), bound(self.returns, empty));
         let mut by_entry: Vec<usize> = (0..self.items.len()).collect();
@@ -290,8 +293,9 @@ impl QueueHistory<'_> {
         Ok(chain)
     }
 
-    /// What certainly went in before an empty moment is out by then; the rest comes after it. An
-    /// order of all, if there is one like that.
+    /// Orders all operations around the points at which the queue is empty. A value that was
+    /// certainly enqueued before such a point is dequeued before it; other values are enqueued
+    /// after it.
     fn split(
         &mut self,
         moments: &[(u64, u32)],
@@ -308,14 +312,15 @@ impl QueueHistory<'_> {
             item.put_return = item.put_return.min(item.take_return);
             item.take_call = item.take_call.max(item.put_call);
         }
-        // These bounds are a guess, so that what contradicts them says nothing.
+        // These bounds are only a guess, so a contradiction with them proves nothing.
         let order = self.order_of_values(meter);
         let order = order.map_err(|_| MonitorOutcome::Undecided)?;
-        Ok(self.write_down(&order, moments))
+        Ok(self.linearize(&order, moments))
     }
 
-    /// Every operation at its moment: at the same one what found nothing, then puts, then takes.
-    fn write_down(&self, order: &[usize], moments: &[(u64, u32)]) -> Vec<u32> {
+    /// Sorts the operations by their linearization points. At the same point, empty takes come
+    /// first, then puts, then takes.
+    fn linearize(&self, order: &[usize], moments: &[(u64, u32)]) -> Vec<u32> {
         let (mut put_at, mut take_at) = (0, 0);
         let mut puts = Vec::with_capacity(order.len());
         let mut takes = Vec::with_capacity(order.len());
@@ -330,15 +335,15 @@ impl QueueHistory<'_> {
         }
         let empties = moments.iter().map(|(at, index)| (*at, 0, *index));
         let mut all: Vec<(u64, u8, u32)> = empties.chain(puts).chain(takes).collect();
-        // Stable: values at the same moment stay in their order.
+        // The sort is stable, so values at the same point keep their order.
         all.sort_by_key(|(at, kind, _)| (*at, *kind));
         all.into_iter().map(|(.., index)| index).collect()
     }
 
-    /// An order of the values.
+    /// Returns a FIFO order of the values.
     ///
     /// # Errors
-    /// With what two of them say that contradict each other; undecided, if the budget is spent.
+    /// A contradiction between two values, or undecided if the budget is exhausted.
     fn order_of_values(&mut self, meter: &mut Meter) -> Result<Vec<usize>, MonitorOutcome> {
         let items = &self.items;
         let sorted = |key: fn(&QueuedValue) -> u64| {
@@ -354,7 +359,7 @@ impl QueueHistory<'_> {
         let mut order = Vec::with_capacity(items.len());
         let mut is_done = vec![false; items.len()];
         let (mut called, mut put, mut take) = (0, 0, 0);
-        // May be put next; the first that may be taken on top.
+        // The values that can be enqueued next, with the earliest take on top.
         let mut ready = BinaryHeap::new();
         while order.len() < self.items.len() {
             let items = &self.items;
@@ -382,8 +387,8 @@ impl QueueHistory<'_> {
             }
             let value = match ready.peek() {
                 Some(Reverse((take_call, value))) if *take_call < taken => *value,
-                // It may be put next, and must be taken before another one.
-                _ if self.give_spare(first, taken) => first,
+                // `first` can be enqueued next, and an indeterminate take can remove it in time.
+                _ if self.assign_spare_take(first, taken) => first,
                 _ => return Err(self.contradiction(&[first, by_take[take]], None)),
             };
             is_done[value] = true;
@@ -393,7 +398,7 @@ impl QueueHistory<'_> {
     }
 }
 
-/// As [`Problem::replays`], on one queue in place of a copy for each step.
+/// Like [`Problem::replays`], but mutates one queue instead of copying it at each step.
 fn replays(problem: &Problem<'_>, steps: &Steps, order: &[u32]) -> bool {
     let mut held = VecDeque::new();
     let mut fits = |index: &u32| match steps[*index as usize] {
@@ -403,7 +408,7 @@ fn replays(problem: &Problem<'_>, steps: &Steps, order: &[u32]) -> bool {
         }
         Some(QueueStep::Taken(value)) => held.pop_front() == Some(value),
         Some(QueueStep::Empty) => held.is_empty(),
-        // Whatever it took.
+        // An indeterminate take may return any value.
         None => held.pop_front().is_some(),
     };
     problem.is_in_time(order) && order.iter().all(&mut fits)

@@ -1,11 +1,12 @@
-//! The states of an object that has few.
+//! Enumerates the states of an object with a small state space.
 
 use super::class::Classes;
 
-/// A model with more states than that is not searched from the middle.
+/// The maximum number of states to enumerate.
 const STATES_MAX: usize = 64;
 
-/// Every state that the operations could lead to in any order and number, if there are few.
+/// Returns every state that the operations can reach in any order, with repetition, or `None` if
+/// there are more than [`STATES_MAX`].
 pub(super) fn reachable(classes: &mut Classes<'_>) -> Option<Vec<u32>> {
     let examples = classes.examples();
     if examples.len() > STATES_MAX * STATES_MAX {
@@ -29,7 +30,7 @@ pub(super) fn reachable(classes: &mut Classes<'_>) -> Option<Vec<u32>> {
     Some(states)
 }
 
-/// An operation of known result that is possible in no state.
+/// Returns an operation that is illegal in all of `states`, if there is one.
 pub(super) fn impossible(classes: &mut Classes<'_>, states: &[u32]) -> Option<u32> {
     let examples = classes.examples();
     examples.into_iter().find(|index| {

@@ -1,19 +1,19 @@
-//! Numbers grouped by row, in two vectors however many rows there are (compressed sparse rows).
+//! Integers grouped by row, stored in two vectors (compressed sparse rows).
 //!
 //! ```text
 //!   pairs    (1, 7) (0, 5) (1, 9)        begins   0  1     3
 //!                                        items    5  7  9
 //! ```
 
-/// For each row its items, in the order in which they were given.
+/// The items of each row, in insertion order.
 pub(super) struct Rows {
-    /// Where each row begins in `items`, and the end.
+    /// The offset of each row in `items`, followed by the total length.
     begins: Vec<u32>,
     items: Vec<u32>,
 }
 
 impl Rows {
-    /// So many rows, from pairs of a row and an item.
+    /// Creates `count` rows from (row, item) pairs.
     pub(super) fn new(count: usize, pairs: impl Iterator<Item = (u32, u32)> + Clone) -> Self {
         let mut begins = vec![0_u32; count + 1];
         for (row, _) in pairs.clone() {

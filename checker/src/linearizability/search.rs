@@ -1,111 +1,116 @@
-//! Depth-first search for an order (Wing and Gong 1993), remembering dead ends (Lowe 2017).
+//! Depth-first search for a linearization (Wing and Gong 1993), with a cache of dead ends (Lowe
+//! 2017).
 //!
 //! ```text
-//!            first return still to be explained: the front
+//!            the front: the first return whose operation is not yet linearized
 //!                     ▼
-//!   p1   ├── a ──┤    ┊            done: a
-//!   p2      ├──── b ──┤            may come next: b, c, x
-//!   p3          ├──── c ────┤      not yet: d
-//!   p4        ├─ x ─ ─┊─ ─ ─ ▸     open: may come, need not
+//!   p1   ├── a ──┤    ┊            linearized: a
+//!   p2      ├──── b ──┤            candidates: b, c, x
+//!   p3          ├──── c ────┤      not yet invoked: d
+//!   p4        ├─ x ─ ─┊─ ─ ─ ▸     x is indeterminate ("open"), and therefore optional
 //!   p5                ┊  ├─ d ─┤
 //! ```
 //!
-//! **Sound for valid:** what comes out is an order that replays. **For invalid only a hint:** dead
-//! ends are remembered by a 128-bit hash (Zobrist 1970: the xor of a random number per operation
-//! done), so that a collision, however unlikely, could hide an order. [`super::frontier`] proves
-//! it.
+//! **Sound for valid:** the result is an order that can be replayed. **Not sound for invalid:**
+//! dead ends are cached by a 128-bit Zobrist hash of the linearized operations, so a collision
+//! could hide an order. [`super::frontier`] proves invalidity.
 //!
-//! Cuts that lose no order:
+//! These pruning rules never lose a linearization:
 //!
-//! - An operation called after the front cannot come before the one that returns there.
-//! - An operation that changes no state is put in as soon as it fits: moving it there from later
-//!   in an order leaves every other step as it was.
-//! - Of equal operations only the first to return is tried ([`super::class`]).
-//! - An open operation is used only where it matters at once: if the next step gives the same with
-//!   and without it, the order without it is as good.
+//! - An operation invoked after the front cannot precede the operation that returns at the front.
+//! - A read is linearized as soon as it is legal. Moving it there from later in an order leaves
+//!   every other step unchanged.
+//! - Of each class, only the first operation to return is tried ([`super::class`]).
+//! - An indeterminate operation is used only if it affects the next step. If that step gives the
+//!   same state without it, the order that omits it is as good.
 //!
-//! **What comes first** is what is needed just in time. Operations that fit in few states go as
-//! soon as they fit; then the one that must return next; then whatever makes that one possible. A
-//! *narrow* search tries nothing else: it misses orders, but it is wrong early and cheaply.
+//! **Candidates are tried in this order:** operations that are illegal in some states, then the
+//! operation at the front, then operations that make that one legal. A *narrow* search tries
+//! nothing else. It can miss linearizations, but it fails quickly.
 
 use std::cmp::Reverse;
 
 use rustc_hash::FxHashSet;
 use smallvec::SmallVec;
 
-use super::backjumps::Backjumps;
+use super::backjumps::{Backjumps, STALL_VISITS};
 use super::class::{Classes, mix};
 use super::dancing_links::DancingLinks;
 use super::meter::{Meter, table_bytes};
 use super::open_queue::OpenQueues;
 use super::problem::{OPEN, Problem};
 
-/// How a search ended. Orders are indices into the problem.
+/// The result of a depth-first search. Orders are lists of operation indices.
 pub(crate) enum SearchOutcome {
-    /// This order explains every known result.
+    /// A linearization that is consistent with every known result.
     Order(Vec<u32>),
-    /// Every branch ends dead; so far it got.
+    /// Every branch is a dead end. `deepest` is the longest legal order found.
     Exhausted { deepest: Vec<u32> },
-    /// The budget ran out; so far it got.
+    /// The budget is exhausted. `deepest` is the longest legal order found.
     Spent { deepest: Vec<u32> },
 }
 
-/// Which branches are left out.
+/// Heuristics that make the search faster but incomplete.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Cuts {
-    /// Try only what the operation that must return next needs.
+pub(crate) struct Heuristics {
+    /// Try only the candidates that the operation at the front needs.
     pub(crate) is_narrow: bool,
-    /// Where it makes no progress, jump back and try in another order of preference, so many
-    /// times. That forgets branches, so it is only for finding an order. Zero for never.
+    /// The maximum number of backjumps without progress, or 0 to disable them. A backjump skips
+    /// branches, so it is useful only for finding an order.
     pub(crate) jumps_max: u32,
 }
 
 type Indices = SmallVec<[u32; 4]>;
 
-/// Rank, rank of the return, index: the best is the greatest.
+/// A candidate's priority, the rank of its return, and its index. The best candidate sorts last.
 type RankedCandidate = (Reverse<u32>, Reverse<u32>, u32);
 
 const NOWHERE: u32 = u32::MAX;
 
-/// Where the search stands; everything older is done, everything newer is not.
+/// A position of the search.
 #[derive(Clone, Copy)]
 struct Position {
     state: u32,
-    /// Directly after an open operation: the state before it. What follows must differ.
+    /// The previous state, if the last step was an indeterminate operation. The next step must
+    /// depend on that operation.
     before: u32,
-    /// How many events are behind: the next is the first return still to be explained.
+    /// The rank of the first return whose operation is not yet linearized.
     front: u32,
 }
 
 struct Frame {
     position: Position,
     applied: u32,
-    /// What else could be tried, best last.
+    /// The untried candidates, best last.
     alternatives: Indices,
-    /// Open operations are still to be tried too.
+    /// Whether the indeterminate candidates remain to be generated.
     has_more: bool,
 }
 
 pub(crate) struct DepthFirstSearch<'c, 'p> {
     problem: &'p Problem<'p>,
     classes: &'c mut Classes<'p>,
-    cuts: Cuts,
+    cuts: Heuristics,
     remaining: DancingLinks,
     open: OpenQueues,
     is_done: Vec<bool>,
-    /// Hash of the set of operations done.
+    /// The hash of the set of linearized operations.
     done: u128,
     dead_ends: FxHashSet<u128>,
     stack: Vec<Frame>,
     deepest: Vec<u32>,
     deepest_front: u32,
-    /// How much of `deepest` is also the stack's beginning.
+    /// The length of the common prefix of `deepest` and the stack.
     shared: usize,
     backjumps: Backjumps,
 }
 
 impl<'c, 'p> DepthFirstSearch<'c, 'p> {
-    pub(crate) fn new(problem: &'p Problem<'p>, classes: &'c mut Classes<'p>, cuts: Cuts) -> Self {
+    pub(crate) fn new(
+        problem: &'p Problem<'p>,
+        classes: &'c mut Classes<'p>,
+        cuts: Heuristics,
+    ) -> Self {
         let required = (0..problem.len()).filter(|index| !problem.is_open(*index));
         DepthFirstSearch {
             remaining: DancingLinks::new(required, problem.len()),
@@ -139,7 +144,7 @@ impl<'c, 'p> DepthFirstSearch<'c, 'p> {
             }
             if alternatives.is_empty() && has_more {
                 has_more = false;
-                alternatives = self.open_ones(here);
+                alternatives = self.open_candidates(here);
             } else if let Some(index) = alternatives.pop() {
                 let Some(next) = self.apply(here, index) else {
                     continue;
@@ -184,8 +189,8 @@ impl<'c, 'p> DepthFirstSearch<'c, 'p> {
         self.classes.is_read[self.classes.of[index as usize] as usize]
     }
 
-    /// Operations of known result that may come next, the best last. One that changes no state
-    /// comes alone.
+    /// Returns the completed operations that can come next, best last. A legal read is returned
+    /// alone.
     fn known(&mut self, here: Position) -> Indices {
         let mut firsts: SmallVec<[(u32, u32); 8]> = SmallVec::new();
         let mut at = self.remaining.after(None);
@@ -214,8 +219,9 @@ impl<'c, 'p> DepthFirstSearch<'c, 'p> {
         self.ranked(here, &firsts)
     }
 
-    /// Open operations that may come next, where no equal one of known result may.
-    fn open_ones(&mut self, here: Position) -> Indices {
+    /// Returns the indeterminate operations that can come next, except those for which a completed
+    /// operation has the same request and effect.
+    fn open_candidates(&mut self, here: Position) -> Indices {
         let mut firsts: SmallVec<[(u32, u32); 8]> = SmallVec::new();
         let known = self.known_ops(here);
         for queue in 0..self.open.len() {
@@ -234,7 +240,7 @@ impl<'c, 'p> DepthFirstSearch<'c, 'p> {
         self.ranked(here, &firsts)
     }
 
-    /// What operations of known result ask and bring about here.
+    /// Returns the request number and next state of each completed operation that is legal here.
     fn known_ops(&mut self, here: Position) -> SmallVec<[(u32, u32); 8]> {
         let mut known = SmallVec::new();
         let mut at = self.remaining.after(None);
@@ -248,7 +254,7 @@ impl<'c, 'p> DepthFirstSearch<'c, 'p> {
         known
     }
 
-    /// Puts the best last; a narrow search drops what the front does not need.
+    /// Sorts the candidates, best last. A narrow search drops those that the front does not need.
     fn ranked(&mut self, here: Position, firsts: &[(u32, u32)]) -> Indices {
         let Some(urgent) = self.problem.events.get(here.front as usize) else {
             return Indices::new();
@@ -276,8 +282,8 @@ impl<'c, 'p> DepthFirstSearch<'c, 'p> {
         ranked.into_iter().map(|(.., index)| index).collect()
     }
 
-    /// The state after `index`, if it is possible here and, after an open one, shows that the open
-    /// one was needed.
+    /// Returns the state after operation `index`. Returns `None` if the operation is illegal, or if
+    /// it makes the preceding indeterminate operation unnecessary.
     fn fits(&mut self, here: Position, index: u32) -> Option<u32> {
         let after = self.classes.step(here.state, index)?;
         let matters =
@@ -285,7 +291,7 @@ impl<'c, 'p> DepthFirstSearch<'c, 'p> {
         matters.then_some(after)
     }
 
-    /// The position after `index`, unless it is a dead end.
+    /// Linearizes operation `index` and returns the new position, unless that is a known dead end.
     fn apply(&mut self, here: Position, index: u32) -> Option<Position> {
         let state = self.classes.step(here.state, index)?;
         self.done ^= mix(u64::from(index));
@@ -319,11 +325,12 @@ impl<'c, 'p> DepthFirstSearch<'c, 'p> {
         }
     }
 
-    /// After long without progress, a position further back, with other preferences from there on.
+    /// Returns `here`, or an earlier position if the search has stalled. A jump also changes the
+    /// order of candidates.
     fn maybe_jump_back(&mut self, here: Position) -> Position {
         let backjumps = &mut self.backjumps;
         if here.front > self.deepest_front {
-            if backjumps.salt > 0 && here.front - self.deepest_front > super::backjumps::PATIENCE {
+            if backjumps.salt > 0 && here.front - self.deepest_front > STALL_VISITS {
                 *backjumps = Backjumps::default();
             }
             if backjumps.salt == 0 {
@@ -338,7 +345,7 @@ impl<'c, 'p> DepthFirstSearch<'c, 'p> {
         self.dead_ends.clear();
         let mut here = here;
         while self.stack.len() > keep {
-            let frame = self.stack.pop().expect("it is longer");
+            let frame = self.stack.pop().expect("the stack is longer than `keep`");
             self.undo(frame.applied);
             here = frame.position;
         }
@@ -346,7 +353,7 @@ impl<'c, 'p> DepthFirstSearch<'c, 'p> {
         here
     }
 
-    /// Moves the front to the first return that is still to be explained.
+    /// Advances the front to the first return whose operation is not yet linearized.
     fn advance(&self, here: &mut Position) {
         while let Some(event) = self.problem.events.get(here.front as usize) {
             if event.is_return() && !self.is_done[event.operation() as usize] {
@@ -356,7 +363,7 @@ impl<'c, 'p> DepthFirstSearch<'c, 'p> {
         }
     }
 
-    /// The set of operations done determines the front.
+    /// Returns the cache key of `here`. It omits the front, which the linearized set determines.
     fn key(&self, here: Position) -> u128 {
         let states = u64::from(here.state) << 32 | u64::from(here.before);
         self.done ^ mix(states).rotate_left(64)
@@ -376,7 +383,7 @@ impl<'c, 'p> DepthFirstSearch<'c, 'p> {
         self.stack.iter().map(|frame| frame.applied).collect()
     }
 
-    /// Remembers how far the search got: to the latest front, by the longest way.
+    /// Saves the current order if it has a later front than `deepest`, or is longer.
     fn keep_deepest(&mut self) {
         let front = self.stack.last().map_or(0, |frame| frame.position.front);
         if (front, self.stack.len()) > (self.deepest_front, self.deepest.len()) {

@@ -1,38 +1,40 @@
-//! Sets in which no element is added twice or removed twice: decided from who saw what.
+//! Checks sets in which no element is added twice or removed twice, in near-linear time.
 //!
 //! ```text
-//!   add 1  ├──┤                         both reads saw 1, so both are after its add;
-//!   add 2    ├─────────┤                the first did not see 2, so it is before that add:
+//!   add 1  ├──┤                         both reads contain 1, so both follow its add;
+//!   add 2    ├─────────┤                the first lacks 2, so it precedes that add:
 //!   read → 1    ├───┤                   add 1 · read → 1 · add 2 · read → 1 2
 //!   read → 1 2          ├───┤
 //!
-//!   read → 1 2  ├──┤                    whoever sees less is earlier: but this one returned before
-//!   read → 1          ├──┤              that one was called. No order.
+//!   read → 1 2  ├──┤                    the smaller read must come first, but it was
+//!   read → 1          ├──┤              invoked after the larger one returned
 //! ```
 //!
-//! (The same idea as in Lee and Mathur 2025, "Efficient decrease-and-conquer linearizability
-//! monitoring", section 5, and Abdulla and others 2025, "Efficient linearizability monitoring",
-//! section 6, whose sets answer for one element at a time. Reads of the whole set are added.)
+//! The approach is that of Lee and Mathur 2025, "Efficient decrease-and-conquer linearizability
+//! monitoring", section 5, and Abdulla et al. 2025, "Efficient linearizability monitoring", section
+//! 6, extended from membership tests to reads of the whole set.
 //!
-//! Who sees an element comes after its add, and before its remove. Who does not see one that is
-//! never removed comes before its add. That is a partial order, and with the calls and returns it
-//! is all there is to know: [`precedence`] finds moments for all, or a path from an operation that
-//! is called too late to one that returns too early.
+//! An operation that observes an element follows its add and precedes its remove. One that misses
+//! an element that is never removed precedes its add. This partial order and the real-time
+//! intervals are the only constraints. [`precedence`] either finds a linearization point for every
+//! operation, or a path from an operation that is called too late to one that returns too early.
 //!
-//! **Near-linear:** what reads saw of the elements that stay must grow from read to read, so that
-//! "before the add of all others" is one link from each group of equal reads to the next.
+//! **Near-linear:** restricted to the elements that are never removed, the reads must form a chain
+//! under inclusion. One edge from each group of equal reads to the next therefore orders them
+//! against all adds.
 //!
-//! **Sound for invalid:** every pair in the order is implied by two results, or one result and that
-//! each element comes and goes once. An add of unknown result happened if somebody saw it. A remove
-//! of unknown result may as well come last of all. One that may have come before its add, and so
-//! done nothing, is taken as effective at first, and then, if need be, as not; no contradiction is
-//! built on it.
+//! **Sound for invalid:** every edge follows from the results and from each element being added and
+//! removed at most once. An indeterminate add took effect if its element was observed. An
+//! indeterminate remove can always come last. A remove that may have preceded its add, and so had
+//! no effect, is first assumed to be effective and then, if necessary, ineffective. No
+//! contradiction depends on either assumption.
 //!
-//! **Who misses an element that is removed** comes before the add or after the remove
-//! ([`absence`]): where time leaves one possibility, that is a pair like the others; where it
-//! leaves none, a contradiction; where it leaves both, first all are tried before, then all after.
-//! **Sound for valid:** what comes out is replayed before it is believed. Without removes the
-//! answer is always found; else, where neither try fits, nothing is said, and the search decides.
+//! **A read that misses a removed element** precedes the add or follows the remove ([`absence`]).
+//! If the intervals allow only one of these, it becomes an edge; if neither, a contradiction. Reads
+//! that allow both are all tried before the add, and then all after the remove.
+//!
+//! **Sound for valid:** the order is replayed before it is returned. Without removes, the algorithm
+//! always decides. With removes it may not, and a search takes over.
 
 mod absence;
 mod contradiction;
@@ -48,40 +50,40 @@ use crate::model::SetStep;
 use precedence::{Precedence, Windows};
 
 const NONE: u32 = u32::MAX;
-/// What an operation takes in all tables, about.
+/// The approximate memory per operation, in bytes.
 const BYTES: usize = 150;
 
-/// What is known of one element.
+/// The operations that involve one element.
 #[derive(Clone, Copy, Debug)]
 struct Element {
     add: u32,
     remove: u32,
-    /// The first to return of its add and those who saw it.
+    /// Of the add and the operations that observed the element, the first to return.
     first: u32,
-    /// The last to be called of those who saw it.
+    /// Of the operations that observed the element, the last to be invoked.
     last: u32,
     lifetime: Lifetime,
-    /// Its remove came after its add, or surely did nothing.
+    /// Whether the remove, if any, certainly followed the add or certainly had no effect.
     is_sure: bool,
-    /// The group of reads that saw it first; only of those that stay.
+    /// For a permanent element, the first group of reads that contains it.
     group: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Lifetime {
-    /// Never there, as far as anybody knows.
+    /// There is no evidence that the element was ever in the set.
     Never,
-    /// There from its add on.
+    /// The element is in the set from its add on.
     Permanent,
-    /// There from its add to its remove.
+    /// The element is in the set from its add to its remove.
     Removed,
 }
 
-/// A read of all that is in.
+/// A read of the whole set.
 struct Snapshot {
     index: u32,
     elements: Vec<u32>,
-    /// Reads that saw the same of what stays, by how much that is.
+    /// The rank of this read by the number of permanent elements that it contains.
     group: u32,
 }
 
@@ -90,7 +92,7 @@ struct SetHistory<'p> {
     returns: &'p [u32],
     elements: Vec<Element>,
     reads: Vec<Snapshot>,
-    /// Per operation: the element that it is about, or the number of the read.
+    /// For each operation, the index of its element in `elements`, or of the read in `reads`.
     about: Vec<u32>,
     kinds: Vec<OpKind>,
     groups: u32,
@@ -100,15 +102,15 @@ struct SetHistory<'p> {
 enum OpKind {
     Add,
     Remove,
-    /// A `contains` that was answered with yes.
+    /// A `contains` that returned true.
     Present,
-    /// A `contains` that was answered with no.
+    /// A `contains` that returned false.
     Absent,
     /// A read of the whole set.
     Snapshot,
 }
 
-/// Decides, if the model is a set in which no element is added or removed twice.
+/// Checks `problem` if its model is a set and no element is added twice or removed twice.
 pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome {
     let steps = problem.indices().map(|index| problem.object.as_set(index));
     let Some(steps) = steps.collect::<Option<Vec<SetStep<'_>>>>() else {
@@ -117,10 +119,12 @@ pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome
     let result = SetHistory::new(problem, &steps, meter).and_then(|mut set| {
         set.find_lifetimes();
         match set.order(meter) {
-            Err(MonitorOutcome::Undecided) if set.doubt() => match set.order(meter) {
-                Ok(order) => Ok(order),
-                Err(_) => Err(MonitorOutcome::Undecided),
-            },
+            Err(MonitorOutcome::Undecided) if set.assume_ineffective_removes() => {
+                match set.order(meter) {
+                    Ok(order) => Ok(order),
+                    Err(_) => Err(MonitorOutcome::Undecided),
+                }
+            }
             result => result,
         }
     });
@@ -168,11 +172,11 @@ impl<'p> SetHistory<'p> {
                 _ => 0,
             };
             bytes += seen * size_of::<u32>();
-            // A read is as many steps as it has elements.
+            // A read costs one step per element.
             if (0..=seen).any(|_| !meter.tick(bytes)) {
                 return Err(MonitorOutcome::Undecided);
             }
-            set.note(&mut numbers, index, *step)?;
+            set.record(&mut numbers, index, *step)?;
         }
         Ok(set)
     }
@@ -194,7 +198,7 @@ impl<'p> SetHistory<'p> {
         number
     }
 
-    fn note(
+    fn record(
         &mut self,
         numbers: &mut FxHashMap<i64, u32>,
         index: u32,
@@ -243,7 +247,7 @@ impl<'p> SetHistory<'p> {
             return Err(MonitorOutcome::Contradiction(vec![index]));
         }
         self.saw(element, index);
-        // Operations are in order of call.
+        // Operations arrive in invocation order.
         self.elements[element as usize].last = index;
         Ok(())
     }
@@ -256,7 +260,7 @@ impl<'p> SetHistory<'p> {
         }
     }
 
-    /// Who was ever there, and who left.
+    /// Determines the [`Lifetime`] of each element.
     fn find_lifetimes(&mut self) {
         for element in &mut self.elements {
             if element.add == NONE || self.returns[element.first as usize] == OPEN {
@@ -273,7 +277,8 @@ impl<'p> SetHistory<'p> {
             let is_early = ret < self.calls[element.add as usize];
             let is_seen_after = element.last != NONE && ret < self.calls[element.last as usize];
             if is_early || is_seen_after {
-                // It was seen afterwards, or added: the remove found nothing.
+                // The element was added or observed after the remove, which therefore had no
+                // effect.
                 continue;
             }
             element.lifetime = Lifetime::Removed;
@@ -281,8 +286,9 @@ impl<'p> SetHistory<'p> {
         }
     }
 
-    /// Takes it that no remove did anything where that is possible; false if there is none such.
-    fn doubt(&mut self) -> bool {
+    /// Assumes that every remove that may have had no effect had none. Returns false if there is no
+    /// such remove.
+    fn assume_ineffective_removes(&mut self) -> bool {
         let mut is_any = false;
         self.groups = 0;
         for element in &mut self.elements {
@@ -302,10 +308,10 @@ impl<'p> SetHistory<'p> {
             .windows()
             .map_err(|path| self.contradiction(&[path]))?;
         let windows = absence::settle(self, &mut precedence, windows, meter)?;
-        Ok(self.write_down(&windows))
+        Ok(self.linearize(&windows))
     }
 
-    /// Puts reads and the adds of what stays into one line: what was seen must grow.
+    /// Orders the reads and the adds of permanent elements into one chain, by inclusion.
     fn grow(&mut self, precedence: &mut Precedence) -> Result<(), MonitorOutcome> {
         let mut by_size: Vec<(usize, u32)> = (0..)
             .zip(&self.reads)
@@ -366,7 +372,7 @@ impl<'p> SetHistory<'p> {
         read.elements.iter().copied().filter(stays)
     }
 
-    /// Everything else that is certain: an element is seen while it is there.
+    /// Adds the remaining certain edges: an element is observed only while it is in the set.
     fn pair(&self, precedence: &mut Precedence) {
         let mut seen = |index: u32, element: &Element| {
             precedence.put(element.add, index);
@@ -404,8 +410,8 @@ impl<'p> SetHistory<'p> {
         }
     }
 
-    /// Everything that happened, each at its earliest moment.
-    fn write_down(&self, windows: &Windows) -> Vec<u32> {
+    /// Returns the operations that took effect, sorted by their earliest linearization points.
+    fn linearize(&self, windows: &Windows) -> Vec<u32> {
         let mut order: Vec<u32> = (0..)
             .zip(self.kinds.iter().zip(&self.about))
             .filter(|(index, (kind, about))| match kind {
@@ -429,7 +435,7 @@ impl<'p> SetHistory<'p> {
     }
 }
 
-/// As [`Problem::replays`], on one set in place of a copy for each step.
+/// Like [`Problem::replays`], but mutates one set instead of copying it at each step.
 fn replays(problem: &Problem<'_>, steps: &[SetStep<'_>], order: &[u32]) -> bool {
     let mut held: FxHashSet<i64> = FxHashSet::default();
     let mut fits = |index: &u32| match steps[*index as usize] {

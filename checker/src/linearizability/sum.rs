@@ -1,34 +1,33 @@
-//! Counters: adds commute, so that only which of them come before a read matters.
+//! Checks counters. Adds commute, so only the set of adds that precedes each read matters.
 //!
 //! ```text
-//!   p1  ├─ add 5 ─┤                         before the read: add 5, as it returned, and of what
-//!   p2       ├── add 4 ──────────┤          else was called those that make up 12 − 5 = 7:
+//!   p1  ├─ add 5 ─┤                         the read includes add 5, which has returned, and
+//!   p2       ├── add 4 ──────────┤          concurrent adds that sum to 12 − 5 = 7:
 //!   p3   ├─ add 7 ─ ─ ─ ─ ─ ─ ─ ─ ─ ▸       add 7 alone, or add 4 and add 3
 //!   p4    ├─ add 3 ─ ─ ─ ─ ─ ─ ─ ─ ─ ▸
-//!   p5               ├ read → 12 ┤          (after it 4 is still to come in one of these two)
+//!   p5               ├ read → 12 ┤
 //! ```
 //!
-//! Just-in-time linearization (Lowe 2017) with all that lies between two reads as one step: return
-//! by return it keeps every configuration that may be true, which is what is done of those in
-//! flight, and how many open adds of each amount were used. To get to a read it looks for the sums
-//! that are missing (subset sum, by branch and bound: Horowitz and Sahni 1974), not through all
-//! orders.
+//! This is just-in-time linearization (Lowe 2017) in which all adds between two reads form one
+//! step. A configuration consists of the linearized in-flight operations and the number of
+//! indeterminate adds used of each amount. To reach a read, the search solves a subset-sum problem
+//! by branch and bound (Horowitz and Sahni 1974) instead of trying all orders.
 //!
-//! **Sound for both verdicts.** An order is taken apart at its reads. Adds between two of them may
-//! change places; one that is not needed for the next read may come after it, if it has not
-//! returned; and a read may come as soon as the sum is what it saw. So if there is an order there
-//! is one whose steps are those tried here: at a return, any number of reads in flight, each after
-//! the adds that make up its sum, and then what returns. Four things are left out:
+//! **Sound for both verdicts.** Split any linearization at its reads. Adds between two reads can be
+//! permuted. An add that the next read does not need can follow that read if it has not returned. A
+//! read can be linearized as soon as the sum matches. So if a linearization exists, one exists that
+//! consists of the steps tried here: at each return, any number of in-flight reads, each preceded
+//! by the adds that complete its sum, and then the returning operation. The search skips:
 //!
-//! - Of equal open adds the later ones: once called they are the same.
-//! - Open adds beyond a choice that has the sum already: they come to nothing together, and who
-//!   does not use them can go on in the same way.
-//! - Adds of nothing in a choice: they fit anywhere.
-//! - What no later read allows. Every add that returned before a read was called is in its sum, so
-//!   what it leaves for open adds is bounded, and so is what they can still become.
+//! - All but the earliest of equal indeterminate adds, since they are interchangeable once invoked.
+//! - Further indeterminate adds once the sum is reached. They would sum to zero, and a
+//!   configuration that leaves them unused can take the same steps.
+//! - Adds of zero, which are legal anywhere.
+//! - Configurations that a later read rules out. A read includes every add that precedes it, which
+//!   bounds the total of the indeterminate adds.
 //!
-//! Sums are exact: where all amounts together could overflow, nothing is said. An order is replayed
-//! before it is believed.
+//! Sums are exact; if the amounts could overflow, the result is undecided. An order is replayed
+//! before it is returned.
 
 mod open_bounds;
 mod subset_sum;
@@ -43,17 +42,18 @@ use crate::model::CounterStep;
 use open_bounds::{OpenBounds, open_bounds};
 use subset_sum::{Amount, SubsetSum, UsedAdds};
 
-/// So many operations of known result may be in flight at once.
+/// The maximum number of concurrent operations with known results.
 const LIVE_MAX: u32 = 64;
 
-/// So many may be open.
+/// The maximum number of indeterminate operations.
 const OPEN_MAX: u32 = 60_000;
 
-/// Decides a counter; `None` of any other object, or if the budget ran out.
+/// Checks `problem` if its model is a counter. Returns `None` for other models, or if the budget is
+/// exhausted.
 pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> Option<Answer> {
     let steps = steps(problem)?;
     let slots = super::class::slots(problem);
-    // Open operations have slots of their own, so that theirs count them.
+    // Indeterminate operations never free their slots, so the slot number counts them.
     let has_room = |(index, slot): (u32, &u32)| {
         if problem.is_open(index) {
             *slot < OPEN_MAX
@@ -67,11 +67,11 @@ pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> Option<Answer>
     CounterFrontier::new(problem, steps, slots).run(meter)
 }
 
-/// All amounts together are less, so that no sum overflows; and what is seen is not more.
+/// The bound on the total of all amounts and on read results, which prevents overflow.
 const SUM_MAX: i64 = i64::MAX / 4;
 
-/// Every operation as one on a counter, unless their sum could overflow. What no sum can be is told
-/// as the largest that is none, or the smallest.
+/// Returns each operation as a counter step, or `None` if the model is not a counter or sums could
+/// overflow. Read results are clamped to ±[`SUM_MAX`], which no sum can reach.
 pub(super) fn steps(problem: &Problem<'_>) -> Option<Vec<CounterStep>> {
     let steps = problem.indices().map(|index| {
         let step = problem.object.as_counter(index)?;
@@ -90,7 +90,7 @@ pub(super) fn steps(problem: &Problem<'_>) -> Option<Vec<CounterStep>> {
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct CounterKey {
-    /// By slot: what is done of those in flight.
+    /// The linearized in-flight operations, one bit per slot.
     done: u64,
     used: UsedAdds,
 }
@@ -99,9 +99,9 @@ struct CounterKey {
 struct CounterConfiguration {
     key: CounterKey,
     sum: i64,
-    /// The sum of the open adds that were used.
+    /// The sum of the indeterminate adds used.
     open_sum: i64,
-    /// How it came about.
+    /// The last node of the path to this configuration.
     node: u32,
 }
 
@@ -111,18 +111,18 @@ struct CounterFrontier<'p> {
     problem: &'p Problem<'p>,
     steps: Vec<CounterStep>,
     slots: Vec<u32>,
-    /// Called and not returned, with a known result.
+    /// The in-flight operations that will return.
     live: Vec<u32>,
-    /// The largest first.
+    /// The amounts of the indeterminate adds, by decreasing magnitude.
     amounts: Vec<Amount>,
-    /// By amount, where it stands in `amounts`.
+    /// The index of each amount in `amounts`.
     indices: FxHashMap<i64, usize>,
-    /// By rank of an event.
+    /// The bounds that later reads impose, for each event rank.
     open_bounds: Vec<OpenBounds>,
-    /// What all open adds that are positive come to, and all that are negative.
+    /// The totals of the positive and of the negative indeterminate adds.
     gains: i64,
     losses: i64,
-    /// Parent, and what was done then.
+    /// The tree of paths, as (parent, operations of this step).
     nodes: Vec<(u32, SmallVec<[u32; 2]>)>,
     bytes: usize,
 }
@@ -206,7 +206,7 @@ impl<'p> CounterFrontier<'p> {
         }
     }
 
-    /// Reads in flight that see the sum there is.
+    /// Linearizes the in-flight reads that returned the current sum.
     fn read(&mut self, one: &mut CounterConfiguration) {
         let mut seen = SmallVec::new();
         for index in &self.live {
@@ -222,7 +222,7 @@ impl<'p> CounterFrontier<'p> {
     }
 
     fn node(&mut self, parent: u32, done: SmallVec<[u32; 2]>) -> u32 {
-        let node = u32::try_from(self.nodes.len()).expect("the budget of bytes is spent before");
+        let node = u32::try_from(self.nodes.len()).expect("the memory limit bounds the nodes");
         self.bytes += size_of::<(u32, SmallVec<[u32; 2]>)>() + 4 * done.len();
         self.nodes.push((parent, done));
         node
@@ -239,7 +239,8 @@ impl<'p> CounterFrontier<'p> {
         order
     }
 
-    /// All that may be true once `index` has returned; `None` if the budget ran out.
+    /// Returns the configurations after operation `index` returns, or `None` if the budget is
+    /// exhausted.
     fn returned(
         &mut self,
         rank: usize,
@@ -275,11 +276,11 @@ impl<'p> CounterFrontier<'p> {
             found.retain(|one| is_known.insert(one.key.clone()));
             todo.append(&mut found);
         }
-        // `next` is a vector beside the set, so that its order does not depend on hashes.
+        // `next` is kept apart from the hash set so that its order is deterministic.
         Some(next)
     }
 
-    /// What every later read leaves for open adds can still be met.
+    /// Returns true if the unused indeterminate adds can still satisfy every later read.
     fn fits_later_reads(&self, rank: usize, one: &CounterConfiguration) -> bool {
         let mut left = [self.losses, self.gains];
         for (amount, used) in self.amounts.iter().zip(&one.key.used) {
@@ -289,7 +290,8 @@ impl<'p> CounterFrontier<'p> {
         one.open_sum + left[0] <= open_bounds.most && one.open_sum + left[1] >= open_bounds.least
     }
 
-    /// Each read in flight, after each choice of adds that makes up what it saw.
+    /// Appends a successor to `found` for each in-flight read and each subset of adds that
+    /// completes its sum.
     fn reach_reads(
         &mut self,
         rank: usize,
@@ -328,7 +330,8 @@ impl<'p> CounterFrontier<'p> {
         Some(())
     }
 
-    /// After those adds, and so many more open ones.
+    /// Returns the configuration after the adds `chosen`, `more` indeterminate adds of each amount,
+    /// and the reads of `value`.
     fn at_read(
         &mut self,
         from: &CounterConfiguration,
@@ -362,8 +365,8 @@ mod tests {
     use crate::model::{Counter, CounterOp, CounterRet};
     use crate::verdict::Validity;
 
-    /// Forty adds of different amounts that nobody knows of, every fourth of which took effect; and
-    /// a client that adds and reads, and is `off` in its last read but one.
+    /// Returns 40 indeterminate adds of different amounts, of which every fourth took effect, and
+    /// one client that alternates adds and reads. Its second-to-last read is wrong by `off`.
     fn history(off: i64) -> History<CounterOp, CounterRet> {
         let (mut builder, mut now, mut sum) = (HistoryBuilder::new(), 0, 0);
         let open: Vec<i64> = (0..40).map(|number| 1_000_000 + 7_919 * number).collect();
@@ -384,23 +387,23 @@ mod tests {
                 now += 10;
                 builder
                     .invoke(Process(1), Time(now), op)
-                    .expect("it is idle");
+                    .expect("the process is idle");
                 let end = builder.complete(Process(1), Time(now + 5), Outcome::Ok(ret));
-                end.expect("it is busy");
+                end.expect("the process has an open operation");
             }
         }
         builder.finish()
     }
 
-    fn judged(off: i64) -> Linearizability {
+    fn verdict(off: i64) -> Linearizability {
         check(&Counter, &history(off), &Budget::states(20_000))
     }
 
     #[test]
-    fn forty_adds_of_unknown_result_take_few_configurations() {
-        assert_eq!(judged(0).validity(), Validity::Valid);
-        assert_eq!(judged(1).validity(), Validity::Invalid);
-        // It would have to be taken back.
-        assert_eq!(judged(1_007_919).validity(), Validity::Invalid);
+    fn indeterminate_adds_need_few_configurations() {
+        assert_eq!(verdict(0).validity(), Validity::Valid);
+        assert_eq!(verdict(1).validity(), Validity::Invalid);
+        // This read would include an add that the next read excludes.
+        assert_eq!(verdict(1_007_919).validity(), Validity::Invalid);
     }
 }

@@ -1,37 +1,36 @@
-//! What was seen by then had happened by then: windows that shrink, and results that become known.
+//! Shrinks the interval of a write whose value was observed.
 //!
 //! ```text
-//!   p1   ├── write 7 ─ ─ ─ ─ ─ ─ ─ ▸          nobody knows whether it happened, or when
+//!   p1   ├── write 7 ─ ─ ─ ─ ─ ─ ─ ▸          indeterminate
 //!   p2          ├── read → 7 ──┤
 //!                              ┊
-//!   p1   ├── write 7 ──────────┤              only p1 can have written the 7 that p2 saw:
-//!   p2          ├── read → 7 ──┤              it happened, before p2's read returned
+//!   p1   ├── write 7 ──────────┤              only p1 writes 7, so its write took effect
+//!   p2          ├── read → 7 ──┤              before p2's read returned
 //! ```
 //!
-//! (Gibbons and Korach 1997, section 4, call the first return among a value's operations the end of
-//! its write; this is the same for any object, and for values of which only some are distinct.)
+//! Gibbons and Korach (1997, section 4) use this bound for registers with distinct values. Here it
+//! applies to any model, and to histories in which only some values are distinct.
 //!
-//! A model says which [marks](Mark) an operation leaves, and which its result shows. Where one
-//! operation alone can have left a mark that was seen, it comes before whoever saw it in every
-//! order; so it is in every order, and whatever was called after the observer had returned comes
-//! after it too. Its return can be moved to just before the observer's, and then the same holds for
-//! what it has seen itself.
+//! A model reports the [marks](Mark) that each operation leaves and observes. If only one operation
+//! can have left an observed mark, it precedes the observer in every linearization. Its return can
+//! therefore move to just before the observer's return, and the same applies, transitively, to the
+//! marks that it observed itself. An operation that observes a mark that no operation leaves is a
+//! contradiction by itself.
 //!
-//! What no operation can have left contradicts by itself whoever saw it.
-//!
-//! **Sound for both verdicts:** no order is lost, for each that explains the results obeys that
-//! already; and none is gained, for an earlier return only forbids. An operation that returns
-//! before it is called is a contradiction, together with those who saw it.
+//! **Sound for both verdicts.** No linearization is lost, because each already satisfies the new
+//! bounds. None is gained, because an earlier return only adds constraints. If a return would move
+//! before its call, the operation and its chain of observers are a contradiction.
 
 use rustc_hash::FxHashMap;
 
 use super::problem::{ConflictSet, PackedEvent, Problem};
 use crate::model::Mark;
 
-/// Marks that several operations can have left.
+/// The writer recorded for a mark that several operations leave.
 const MANY: u32 = u32::MAX;
 
-/// The same problem with earlier returns; `None` where there is nothing to gain.
+/// Returns `problem` with earlier returns, or `None` if no return can move. Fails with a conflict
+/// set if it finds a contradiction.
 pub(super) fn tightened<'a>(problem: &Problem<'a>) -> Result<Option<Problem<'a>>, ConflictSet> {
     let mut writers: FxHashMap<(i64, i64), u32> = FxHashMap::default();
     for index in 0..problem.len() {
@@ -44,7 +43,8 @@ pub(super) fn tightened<'a>(problem: &Problem<'a>) -> Result<Option<Problem<'a>>
     }
     let returns = || problem.events.iter().filter(|event| event.is_return());
     let mut observers = returns().map(|event| event.operation());
-    if let Some(index) = observers.find(|index| saw_nothing_left(problem, &writers, *index)) {
+    if let Some(index) = observers.find(|index| observes_unwritten_mark(problem, &writers, *index))
+    {
         return Err(vec![index]);
     }
     if writers.is_empty() {
@@ -66,34 +66,34 @@ pub(super) fn tightened<'a>(problem: &Problem<'a>) -> Result<Option<Problem<'a>>
     Ok(Some(problem.with_events(events(problem, &returns, &moved))))
 }
 
-/// True where it has seen what no operation can have left.
-fn saw_nothing_left(
+/// Returns true if operation `index` observed a mark that no operation leaves.
+fn observes_unwritten_mark(
     problem: &Problem<'_>,
     writers: &FxHashMap<(i64, i64), u32>,
     index: u32,
 ) -> bool {
-    let mut is_so = false;
+    let mut is_unwritten = false;
     problem.marks(index, &mut |mark| {
         if let Mark::Seen(part, value) = mark {
-            is_so |= !writers.contains_key(&(part, value));
+            is_unwritten |= !writers.contains_key(&(part, value));
         }
     });
-    is_so
+    is_unwritten
 }
 
 struct ReturnBounds<'p> {
     problem: &'p Problem<'p>,
-    /// The one operation that can have left each mark, or [`MANY`].
+    /// The only operation that leaves each mark, or [`MANY`].
     writers: FxHashMap<(i64, i64), u32>,
-    /// The earliest return known of each operation, as a rank of the problem's.
+    /// The earliest known return of each operation, as a rank in `problem`.
     returns: Vec<u32>,
-    /// What returns earlier, by rank: each before those that it was moved for.
+    /// The operations whose returns moved, by new rank. A writer precedes its observers.
     moved: Vec<u32>,
 }
 
 impl ReturnBounds<'_> {
-    /// Whoever left what `observer` has seen returned before it did. Observers come in the order of
-    /// their returns, so that each operation is moved once.
+    /// Moves the returns of the writers that `observer` depends on up to its own return. Observers
+    /// are visited in return order, so each operation moves at most once.
     fn spread(&mut self, observer: u32) -> Result<(), ConflictSet> {
         let rank = self.problem.returns[observer as usize];
         if self.returns[observer as usize] < rank {
@@ -119,7 +119,7 @@ impl ReturnBounds<'_> {
         Ok(())
     }
 
-    /// The only ones that can have left what this operation has seen.
+    /// Returns the unique writers of the marks that operation `index` observed or needed.
     fn seen_by(&self, index: u32) -> Vec<u32> {
         let mut seen = Vec::new();
         self.problem.marks(index, &mut |mark| {
@@ -132,7 +132,7 @@ impl ReturnBounds<'_> {
     }
 }
 
-/// From the writer that was called too late to the observer, by who saw whom.
+/// Returns the chain of observations from `writer`, which was invoked too late, to the observer.
 fn path(chain: &[(u32, u32)], mut index: u32, writer: u32) -> ConflictSet {
     let mut core = vec![writer, index];
     while let Some((_, by)) = chain.iter().find(|(of, by)| *of == index && of != by) {
@@ -142,7 +142,7 @@ fn path(chain: &[(u32, u32)], mut index: u32, writer: u32) -> ConflictSet {
     core
 }
 
-/// The events in their new order.
+/// Returns the events of `problem` with the `moved` returns at their new ranks.
 fn events<'p>(
     problem: &'p Problem<'p>,
     returns: &'p [u32],
@@ -181,7 +181,7 @@ mod tests {
         builder.finish()
     }
 
-    /// Who returns, in that order.
+    /// Returns the operations in the order of their returns after tightening.
     fn returns(operations: &[TimedOperation]) -> Result<Vec<u32>, ConflictSet> {
         let history = history(operations);
         let operations: Vec<_> = history.operations().iter().collect();
@@ -202,14 +202,14 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_write_that_was_seen_is_known() {
+    fn observed_indeterminate_write_gets_a_return() {
         let read = (2, Some(5), RegisterOp::Read, saw(7));
         let write = (1, None, RegisterOp::Write(7), None);
         assert_eq!(returns(&[write, read]), Ok(vec![0, 1]));
     }
 
     #[test]
-    fn swaps_that_led_to_what_was_seen_are_known_one_before_the_other() {
+    fn chain_of_observed_swaps_is_ordered() {
         let cas = |expect, new| RegisterOp::Cas {
             expect: Some(expect),
             new,
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn where_two_can_have_written_it_nothing_is_known() {
+    fn value_with_two_writers_tightens_nothing() {
         let history = [
             (1, None, RegisterOp::Write(7), None),
             (1, None, RegisterOp::Write(7), None),
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_can_have_left_is_a_contradiction_by_itself() {
+    fn unwritten_value_is_a_contradiction() {
         let writes = [(1, Some(9), RegisterOp::Write(7), WRITTEN); 2];
         let read = (2, Some(5), RegisterOp::Read, saw(8));
         assert_eq!(returns(&[writes[0], writes[1], read]), Err(vec![2]));
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_seen_before_it_was_asked_is_a_contradiction() {
+    fn read_before_its_write_is_a_contradiction() {
         let history = [
             (1, Some(5), RegisterOp::Read, saw(7)),
             (8, None, RegisterOp::Write(7), None),

@@ -1,30 +1,35 @@
-//! Zones: near-linear where every written value is another (Gibbons and Korach 1997, section 4).
+//! Checks registers with distinct written values in near-linear time, using zones (Gibbons and
+//! Korach 1997, section 4).
 //!
 //! ```text
-//!   write a  ├───┤                              zone of a: from f, the first return, to s, the
-//!   read a          ├────┤                      last call among a's operations. Forward (f < s):
-//!   cas a→b               ├───┤                 a was certainly there all the time between.
-//!   read b                  ├──┤                a and b are one block: b directly follows a.
+//!   write a  ├───┤                              the zone of a spans f, the first return, and s,
+//!   the
+//!   read a          ├────┤                      last call of its operations; if f < s, the
+//!   cas a→b               ├───┤                 register held a from f to s.
+//!   read b                  ├──┤                b directly follows a, so they form one block.
 //!            call  f     s
 //! ```
 //!
-//! Each value is there once, from its write to the next. Values joined by a successful
-//! compare-and-set follow one another directly: they form a *block*. Block A must come before B if
-//! some operation of A returns before some operation of B is called: `f(A) < s(B)`.
+//! The register holds each value once, from its write to the next. Values linked by successful
+//! compare-and-sets follow each other directly and form a *block*. Block A precedes block B if an
+//! operation of A returns before an operation of B is called: `f(A) < s(B)`.
 //!
-//! **Sound for invalid.** A read of what nobody wrote, two swaps away from one value, a block whose
-//! own operations are in the wrong order in time, and two blocks that each must come before the
-//! other are contradictions by themselves. **Complete without failed compare-and-sets:** a cycle
-//! A before B before C before A always contains such a pair (take the one with the least `f`), so
-//! that else some order of the blocks fits, and [`sequence`] writes it down.
+//! **Sound for invalid.** Each of these is a contradiction by itself: a read of an unwritten value,
+//! two successful swaps from one value, a block whose own order violates real time, and two blocks
+//! that each precede the other.
 //!
-//! An operation of unknown result happened if its value was seen. One whose value nobody saw may
-//! be taken as never happened, or be put between two blocks.
+//! **Complete without failed compare-and-sets.** Every cycle of blocks contains two that precede
+//! each other (take the block with the least `f`). If there is no such pair, the blocks can be
+//! ordered, and [`sequence`] constructs the linearization.
 //!
-//! A failed compare-and-set from `a` says: at some moment `a` was not there. If a was certainly
-//! there throughout, that is a contradiction; if `a` was seen before it and not after, `a` must
-//! have gone before it returned, and so on: such bounds tighten the zones. What is left over,
-//! [`sequence`] tries to fit in, and if it cannot, it says nothing.
+//! An indeterminate write took effect if its value was observed. Otherwise it can be omitted, or
+//! placed between two blocks.
+//!
+//! A failed compare-and-set from `a` proves that the register did not hold `a` at some point in its
+//! interval. That is a contradiction if the zone of `a` covers the interval. Otherwise it tightens
+//! the zone: for example, if `a` was observed before the call, it must have been replaced before
+//! the return. [`sequence`] tries to place the failed operations, and the result is undecided if it
+//! cannot.
 
 mod block;
 mod sequence;
@@ -37,37 +42,37 @@ use crate::model::RegisterStep;
 use block::Blocks;
 
 const NONE: u32 = u32::MAX;
-/// What a value and its operations take in all tables, about.
+/// The approximate memory per value, in bytes.
 const BYTES: usize = 160;
-/// The initial value.
+/// The number of the initial value.
 const NIL: u32 = 0;
 
-/// An operation, with its values numbered.
+/// A register operation whose values are replaced by their numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ZoneOp {
     Read(u32),
     Write(u32),
-    /// From, to; open ones too.
+    /// A successful or indeterminate compare-and-set, as (from, to).
     Cas(u32, u32),
-    /// It found something else.
+    /// A compare-and-set that did not find this expected value.
     FailedCas(u32),
 }
 
-/// What is known of one value.
+/// The operations and the zone of one value.
 #[derive(Clone, Copy, Debug)]
 struct ValueZone {
     writer: u32,
-    /// The swap away from it.
+    /// The compare-and-set that replaced the value.
     consumer: u32,
-    /// It was certainly there at some time.
+    /// Whether the register certainly held the value at some time.
     is_present: bool,
-    /// The first return among its writer and its readers, and whose it is.
+    /// The first return among its writer and its readers.
     early: Bound,
     /// The last call among its writer, its readers and its consumer.
     late: Bound,
 }
 
-/// A rank, and the operation that it comes from.
+/// An event rank and the operation that determines it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Bound {
     rank: i64,
@@ -85,7 +90,7 @@ impl Bound {
     };
 }
 
-/// Decides, if the model is a register whose written values are all distinct.
+/// Checks `problem` if its model is a register and all written values are distinct.
 pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome {
     let Some(mut register) = RegisterHistory::new(problem, meter) else {
         return MonitorOutcome::Undecided;
@@ -94,7 +99,7 @@ pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> MonitorOutcome
         Ok(blocks) => blocks,
         Err(contradiction) => return MonitorOutcome::Contradiction(register.close(contradiction)),
     };
-    match sequence::write_down(&register, &blocks, meter) {
+    match sequence::linearize(&register, &blocks, meter) {
         Some(order) if problem.replays(&order) => MonitorOutcome::Order(order),
         _ => MonitorOutcome::Undecided,
     }
@@ -106,12 +111,13 @@ struct RegisterHistory<'p> {
     events: &'p [super::problem::PackedEvent],
     steps: Vec<ZoneOp>,
     values: Vec<ValueZone>,
-    /// Per value that was certainly there: who shows that.
+    /// For each value that the register certainly held, an operation that proves it.
     witnesses: Vec<u32>,
 }
 
 impl<'p> RegisterHistory<'p> {
-    /// `None` where it is no register, a value has two possible writers, or the budget is spent.
+    /// Returns `None` if the model is not a register, a value has two writers, or the budget is
+    /// exhausted.
     fn new(problem: &'p Problem<'p>, meter: &mut Meter) -> Option<Self> {
         let unknown = ValueZone {
             writer: NONE,
@@ -173,10 +179,9 @@ impl<'p> RegisterHistory<'p> {
         })
     }
 
-    /// Finds the zone of each value, and joins the values to blocks.
+    /// Computes the zone of each value and groups the values into blocks.
     fn blocks(&mut self) -> Result<Blocks, ConflictSet> {
         self.find_present()?;
-        // The first return and the last call of each value.
         for index in (0..).take(self.steps.len()) {
             if self.takes_part(index) {
                 self.bound_by(index, self.call(index), self.ret(index));
@@ -186,10 +191,10 @@ impl<'p> RegisterHistory<'p> {
         Blocks::new(self)
     }
 
-    /// With the writers of all that they saw, for without them they would not even be possible;
-    /// and with those who show that what is of unknown result happened.
+    /// Extends `indices` with the writers of the values that they observe, without which they would
+    /// be illegal for another reason, and with a witness for each indeterminate write.
     fn close(&self, mut indices: ConflictSet) -> ConflictSet {
-        // Nil has no writer, so that some of the indices may be none.
+        // The initial value has no writer, so some indices may be `NONE`.
         indices.retain(|index| *index != NONE);
         let mut at = 0;
         while at < indices.len() {
@@ -221,7 +226,7 @@ impl<'p> RegisterHistory<'p> {
         i64::from(self.calls[index as usize])
     }
 
-    /// The rank of the return, beyond all others where there is none.
+    /// Returns the rank of the operation's return, which exceeds all others if it is indeterminate.
     fn ret(&self, index: u32) -> i64 {
         i64::from(self.returns[index as usize])
     }
@@ -230,7 +235,8 @@ impl<'p> RegisterHistory<'p> {
         (0..).zip(self.steps.iter().copied())
     }
 
-    /// True where the operation takes part: it has a result, or its value was seen.
+    /// Returns true if the operation certainly took effect: it completed, or its value was
+    /// observed.
     fn takes_part(&self, index: u32) -> bool {
         match self.steps[index as usize] {
             ZoneOp::Write(new) | ZoneOp::Cas(_, new) => self.values[new as usize].is_present,
@@ -238,7 +244,7 @@ impl<'p> RegisterHistory<'p> {
         }
     }
 
-    /// Marks every value that was certainly there: written, seen, or swapped away from.
+    /// Marks every value that the register certainly held, because it was written, read or swapped.
     fn find_present(&mut self) -> Result<(), ConflictSet> {
         let mut seen: Vec<(u32, u32)> = self
             .indices()
@@ -273,7 +279,8 @@ impl<'p> RegisterHistory<'p> {
         Ok(())
     }
 
-    /// Takes it that `index` lies within `call` and `ret`.
+    /// Updates the zones, given that operation `index` takes effect between the ranks `call` and
+    /// `ret`.
     fn bound_by(&mut self, index: u32, call: i64, ret: i64) {
         let (early, late) = (Bound { rank: ret, index }, Bound { rank: call, index });
         let mut touch = |value: u32, early: Option<Bound>| {
@@ -291,8 +298,7 @@ impl<'p> RegisterHistory<'p> {
         }
     }
 
-    /// Uses failed compare-and-sets to narrow when values came and went, until nothing changes or
-    /// four rounds are done.
+    /// Narrows the zones using failed compare-and-sets, for at most four rounds.
     fn tighten(&mut self) -> Result<(), ConflictSet> {
         let failed: Vec<(u32, u32)> = self
             .indices()
@@ -308,8 +314,8 @@ impl<'p> RegisterHistory<'p> {
             for (index, value) in &failed {
                 let known = self.values[*value as usize];
                 let (call, ret) = (self.call(*index), self.ret(*index));
-                let (was_there, is_there) = (known.early.rank < call, known.late.rank > ret);
-                if was_there && is_there {
+                let (held_before, held_after) = (known.early.rank < call, known.late.rank > ret);
+                if held_before && held_after {
                     return Err(vec![
                         known.writer,
                         known.early.index,
@@ -317,10 +323,11 @@ impl<'p> RegisterHistory<'p> {
                         known.late.index,
                     ]);
                 }
-                // It came only after the miss was called; or it was gone before the miss returned.
-                if is_there && known.writer != NONE {
+                // The value was written after the failed operation's call, or replaced before its
+                // return.
+                if held_after && known.writer != NONE {
                     self.bound_by(known.writer, call, i64::MAX);
-                } else if was_there && known.consumer != NONE {
+                } else if held_before && known.consumer != NONE {
                     self.bound_by(known.consumer, -1, ret);
                 }
                 let after = self.values[*value as usize];

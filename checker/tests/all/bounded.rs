@@ -1,4 +1,4 @@
-//! What is wrong in a long history is told in short, and in little time.
+//! Violations in long histories get short explanations within a bounded budget.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -7,8 +7,8 @@ use ordeal_checker::history::{History, HistoryBuilder, Outcome, Process, Reason,
 use ordeal_checker::linearizability::{Contradiction, Decision, check};
 use ordeal_checker::model::{FifoQueue, Model, SequenceOp, SequenceRet, Set, SetOp, SetRet};
 
-/// Operations of one process, or each of its own, one after the other.
-fn in_turn<O: Clone, R: Clone>(operations: &[(O, R)]) -> History<O, R> {
+/// Returns a history in which one process performs `operations` sequentially.
+fn sequential<O: Clone, R: Clone>(operations: &[(O, R)]) -> History<O, R> {
     let mut builder = HistoryBuilder::new();
     for (at, (op, ret)) in (0..).zip(operations) {
         builder
@@ -24,39 +24,49 @@ fn in_turn<O: Clone, R: Clone>(operations: &[(O, R)]) -> History<O, R> {
 
 fn contradiction<M: Model>(model: &M, history: &History<M::Op, M::Ret>) -> (Contradiction, String) {
     let verdict = check(model, history, &Budget::default());
-    let told = verdict.explain().expect("it is wrong");
+    let explanation = verdict.explain().expect("a violation has an explanation");
     let again = check(model, history, &Budget::default());
-    assert_eq!(verdict, again, "the same budget, the same words");
+    assert_eq!(verdict, again, "the explanation must be deterministic");
     match verdict.keys.into_iter().next().unwrap().decision {
-        Decision::Invalid(contradiction) => (contradiction, told),
+        Decision::Invalid(contradiction) => (contradiction, explanation),
         other => panic!("{other:?}"),
     }
 }
 
-/// `count` values go in and come out; the first comes out once more in the end.
+/// Enqueues and dequeues `count` values, then dequeues the first value again.
 fn twice(count: i64) -> History<SequenceOp, SequenceRet> {
     let mut operations: Vec<_> = (0..count)
         .map(|value| (SequenceOp::Put(value), SequenceRet::Done))
         .collect();
     operations.extend((0..count).map(|value| (SequenceOp::Take, SequenceRet::Taken(Some(value)))));
     operations.push((SequenceOp::Take, SequenceRet::Taken(Some(0))));
-    in_turn(&operations)
+    sequential(&operations)
 }
 
 #[test]
-fn a_value_that_comes_out_twice_of_a_long_queue_is_told_by_itself() {
+fn duplicate_dequeue_is_isolated_in_long_history() {
     for count in [100, 10_000] {
-        let (contradiction, told) = contradiction(&FifoQueue, &twice(count));
-        let what: Vec<&str> = contradiction.minimal.iter().map(|op| &*op.what).collect();
-        let all = ["enqueue 0", "dequeue → 0", "dequeue → 0"];
-        assert!(what.iter().all(|what| all.contains(what)), "{told}");
-        assert!((2..=3).contains(&what.len()), "{told}");
-        assert!(contradiction.is_minimal && contradiction.is_whole, "{told}");
+        let (contradiction, explanation) = contradiction(&FifoQueue, &twice(count));
+        let ids: Vec<usize> = contradiction
+            .minimal
+            .iter()
+            .map(|op| op.operation.0)
+            .collect();
+        let count = usize::try_from(count).unwrap();
+        assert!(
+            ids.iter().all(|id| [0, count, 2 * count].contains(id)),
+            "{explanation}"
+        );
+        assert!((2..=3).contains(&ids.len()), "{explanation}");
+        assert!(
+            contradiction.is_minimal && contradiction.is_whole,
+            "{explanation}"
+        );
     }
 }
 
-/// What goes in comes out in order, one operation after the other, and of some of it nobody knows
-/// who took it; but the last to take gets the second value before the first.
+/// Returns a sequential queue history in which the operations `unknown` are indeterminate, and the
+/// last dequeue returns the second value instead of the first.
 fn wrong_at_last(values: i64, unknown: &[u64]) -> History<SequenceOp, SequenceRet> {
     let (mut builder, mut held, mut next) = (HistoryBuilder::new(), VecDeque::new(), 0);
     for at in 0..538 {
@@ -82,19 +92,19 @@ fn wrong_at_last(values: i64, unknown: &[u64]) -> History<SequenceOp, SequenceRe
 }
 
 #[test]
-fn where_nothing_can_be_forgotten_the_operation_is_named_at_which_every_order_ends() {
+fn unminimized_violation_names_the_blocked_operation() {
     for (values, unknown) in [(7, &[][..]), (1_000, &[101, 201, 301])] {
         let history = wrong_at_last(values, unknown);
-        let (contradiction, told) = contradiction(&FifoQueue, &history);
+        let (contradiction, explanation) = contradiction(&FifoQueue, &history);
         let stuck = contradiction.prefix.stuck.iter();
         let stuck: Vec<usize> = stuck.map(|stuck| stuck.telling.operation.0).collect();
-        assert_eq!(stuck, [537], "{told}");
-        assert!(told.contains("An order explains all others."), "{told}");
-        assert!(told.lines().count() < 12, "{told}");
+        assert_eq!(stuck, [537], "{explanation}");
+        insta::assert_snapshot!(format!("unminimized_queue_of_{values}_values"), explanation);
+        assert!(explanation.lines().count() < 12, "{explanation}");
     }
 }
 
-/// Elements are added and read in turn; one of them is in no read.
+/// Alternates adds and reads. Element 17 is missing from every read.
 fn lost(count: i64) -> History<SetOp, SetRet> {
     let (mut operations, mut there) = (Vec::new(), BTreeSet::new());
     for element in 0..count {
@@ -104,27 +114,29 @@ fn lost(count: i64) -> History<SetOp, SetRet> {
         }
         operations.push((SetOp::Read, SetRet::Elements(there.clone())));
     }
-    in_turn(&operations)
+    sequential(&operations)
 }
 
 #[test]
-fn a_lost_element_of_a_large_set_is_named() {
+fn lost_element_of_large_set_is_named() {
     for count in [20, 300] {
-        let (contradiction, told) = contradiction(&Set, &lost(count));
-        let what: Vec<&str> = contradiction.minimal.iter().map(|op| &*op.what).collect();
-        assert_eq!(what.len(), 2, "{told}");
-        assert_eq!(what[0], "add 17", "{told}");
-        assert!(what[1].ends_with(", without 17"), "{told}");
-        assert!(contradiction.is_minimal && contradiction.is_whole, "{told}");
-        let flat = told.split_whitespace().collect::<Vec<_>>().join(" ");
-        let words = "cannot come next: there it would return 17 too";
-        assert!(flat.contains(words), "{told}");
-        assert!(told.contains("): the object holds 17\n"), "{told}");
+        let (contradiction, explanation) = contradiction(&Set, &lost(count));
+        assert_eq!(contradiction.minimal.len(), 2, "{explanation}");
+        assert_eq!(
+            contradiction.minimal[0].operation.0,
+            2 * 17,
+            "{explanation}"
+        );
+        assert!(
+            contradiction.is_minimal && contradiction.is_whole,
+            "{explanation}"
+        );
+        insta::assert_snapshot!(format!("lost_element_of_{count}"), explanation);
     }
 }
 
 #[test]
-fn two_reads_of_a_large_set_that_disagree_are_told_by_two_elements() {
+fn incomparable_reads_are_projected_onto_two_elements() {
     let mut builder = HistoryBuilder::new();
     for element in 0..40 {
         let process = Process(u64::try_from(element).unwrap());
@@ -146,22 +158,21 @@ fn two_reads_of_a_large_set_that_disagree_are_told_by_two_elements() {
             .complete(process, Time(4), Outcome::Ok(SetRet::Done))
             .unwrap();
     }
-    let (contradiction, told) = contradiction(&Set, &builder.finish());
-    assert_eq!(contradiction.minimal.len(), 2, "{told}");
-    assert!(told.contains(", with 5, but no 3"), "{told}");
-    assert!(told.contains(", with 3, but no 5"), "{told}");
+    let (contradiction, explanation) = contradiction(&Set, &builder.finish());
+    assert_eq!(contradiction.minimal.len(), 2, "{explanation}");
+    insta::assert_snapshot!(explanation);
 }
 
 #[test]
-fn without_a_budget_to_search_the_reason_is_that_of_the_order_of_values() {
+fn queue_conflict_set_needs_no_search_budget() {
     let budget = Budget::states(1);
     let verdict = check(&FifoQueue, &twice(200), &budget);
     let Decision::Invalid(contradiction) = &verdict.keys[0].decision else {
-        panic!("decided by the order of values alone");
+        panic!("the queue algorithm needs no search budget");
     };
-    let told = verdict.explain().unwrap();
+    let explanation = verdict.explain().unwrap();
     assert!(
         contradiction.minimal.len() <= 3,
-        "the monitor's own reason: {told}"
+        "expected the queue algorithm's conflict set: {explanation}"
     );
 }

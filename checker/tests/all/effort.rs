@@ -1,4 +1,5 @@
-//! Histories of the size that a run leaves on one key are decided within the default budget.
+//! The checker decides realistic histories within its budget, and stops when the budget is
+//! exhausted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,14 +15,14 @@ use ordeal_checker::model::{
 };
 use ordeal_checker::verdict::Validity;
 
-/// Closed-loop clients on one register: the next answer is drawn among those in flight.
+/// Closed-loop clients on one register. A random in-flight operation advances at each step.
 struct RegisterLoad {
     operations: u64,
     clients: usize,
     crash_per_1000: u64,
     values: u64,
-    /// A read of the last tenth that returns what was never written.
-    lie: bool,
+    /// Whether one read in the last tenth of the history returns an unwritten value.
+    has_bad_read: bool,
 }
 
 impl RegisterLoad {
@@ -29,19 +30,19 @@ impl RegisterLoad {
         let mut random = Random(seed);
         let mut builder = HistoryBuilder::new();
         let mut flight: BTreeMap<u64, (RegisterOp, Option<RegisterRet>)> = BTreeMap::new();
-        let (mut state, mut begun, mut now) = (None, 0, 0);
-        let mut lie = self.lie;
-        while begun < self.operations || !flight.is_empty() {
+        let (mut state, mut invoked, mut now) = (None, 0, 0);
+        let mut has_bad_read = self.has_bad_read;
+        while invoked < self.operations || !flight.is_empty() {
             now += 1;
-            if begun < self.operations && flight.len() < self.clients {
+            if invoked < self.operations && flight.len() < self.clients {
                 let op = self.operation(&mut random);
-                builder.invoke(Process(begun), Time(now), op).unwrap();
-                flight.insert(begun, (op, None));
-                begun += 1;
+                builder.invoke(Process(invoked), Time(now), op).unwrap();
+                flight.insert(invoked, (op, None));
+                invoked += 1;
                 continue;
             }
-            let place = usize::try_from(random.below(flight.len() as u64)).unwrap();
-            let process = *flight.keys().nth(place).unwrap();
+            let index = usize::try_from(random.below(flight.len() as u64)).unwrap();
+            let process = *flight.keys().nth(index).unwrap();
             let (op, ret) = flight.get_mut(&process).unwrap();
             if ret.is_none() {
                 *ret = Some(take_effect(&mut state, *op));
@@ -51,9 +52,9 @@ impl RegisterLoad {
             let mut outcome = Outcome::Ok(ret.unwrap());
             if op != RegisterOp::Read && random.below(1000) < self.crash_per_1000 {
                 outcome = Outcome::Info(Reason::default());
-            } else if op == RegisterOp::Read && lie && begun * 10 > self.operations * 9 {
+            } else if op == RegisterOp::Read && has_bad_read && invoked * 10 > self.operations * 9 {
                 outcome = Outcome::Ok(RegisterRet::Value(Some(-1)));
-                lie = false;
+                has_bad_read = false;
             }
             builder
                 .complete(Process(process), Time(now), outcome)
@@ -85,7 +86,9 @@ fn take_effect(state: &mut Option<i64>, op: RegisterOp) -> RegisterRet {
             *state = CasRegister.step(state, &op, None).unwrap();
             RegisterRet::Swapped(swaps)
         }
-        RegisterOp::WriteNil | RegisterOp::CasNil { .. } => panic!("not asked here"),
+        RegisterOp::WriteNil | RegisterOp::CasNil { .. } => {
+            panic!("the generator does not write nil")
+        }
     }
 }
 
@@ -102,22 +105,28 @@ fn decided(load: &RegisterLoad, expected: Validity) {
 }
 
 #[test]
-fn a_key_with_crashed_writes_is_decided() {
+fn key_with_indeterminate_writes_is_decided() {
     for values in [5, 1_000_000] {
         let load = RegisterLoad {
             operations: 200,
             clients: 10,
             crash_per_1000: 150,
             values,
-            lie: false,
+            has_bad_read: false,
         };
         decided(&load, Validity::Valid);
-        decided(&RegisterLoad { lie: true, ..load }, Validity::Invalid);
+        decided(
+            &RegisterLoad {
+                has_bad_read: true,
+                ..load
+            },
+            Validity::Invalid,
+        );
     }
 }
 
-/// Key 1 is easy. On key 2 twelve writes of three values overlap with reads that want them in an
-/// order of their own, and one write is of unknown result.
+/// Returns a history with an easy key and a hard one. On the hard key, twelve completed writes of
+/// three values and one indeterminate write overlap with six sequential reads.
 fn one_easy_key_and_a_tangled_one() -> History<Keyed<u8, RegisterOp>, RegisterRet> {
     let mut builder = HistoryBuilder::new();
     let write = |value| Keyed::new(2, RegisterOp::Write(value));
@@ -153,21 +162,19 @@ fn one_easy_key_and_a_tangled_one() -> History<Keyed<u8, RegisterOp>, RegisterRe
 }
 
 #[test]
-fn a_spent_budget_says_what_is_known_by_then() {
+fn exhausted_budget_reports_partial_progress() {
     let model = PerKey::<u8, CasRegister>::default();
     let history = one_easy_key_and_a_tangled_one();
     let whole = check(&model, &history, &Budget::default());
     assert_eq!(whole.validity(), Validity::Valid);
     let finding = check(&model, &history, &Budget::states(1)).finding();
     assert_eq!(finding.validity, Validity::Unknown);
-    assert_eq!(
-        finding.summary,
-        "1 of 2 keys valid; key 2 undecided, 1 operation open, longest consistent prefix up to \
-         3.000001 s"
-    );
+    assert_eq!(finding.statistics["keys_valid"], 1);
+    assert_eq!(finding.statistics["keys_unknown"], 1);
+    insta::assert_snapshot!(finding.details);
 }
 
-/// Plays that between them go through every algorithm: zones, queue, set, and the searches.
+/// Generators that together exercise every algorithm: zones, queue, set and the searches.
 const KINDS: [&str; 6] = [
     "registers_of_distinct_values",
     "registers_with_cas",
@@ -177,7 +184,7 @@ const KINDS: [&str; 6] = [
     "transactions_on_registers",
 ];
 
-/// What the verdicts on long histories were, within budgets from small to large.
+/// Counts the verdicts on long histories under a range of budgets.
 struct BudgetedVerdicts {
     unknown: u64,
     decided: u64,
@@ -217,7 +224,7 @@ impl Visit for BudgetedVerdicts {
 }
 
 #[test]
-fn the_same_input_and_states_give_the_same_verdict_within_them() {
+fn state_budget_is_deterministic_and_respected() {
     for name in KINDS {
         let mut verdicts = BudgetedVerdicts {
             unknown: 0,
@@ -232,7 +239,7 @@ fn the_same_input_and_states_give_the_same_verdict_within_them() {
     }
 }
 
-/// How often there was no answer.
+/// Counts unknown verdicts.
 struct UnknownVerdicts(u32);
 
 impl Visit for UnknownVerdicts {
@@ -252,7 +259,7 @@ impl Visit for UnknownVerdicts {
         };
         for budget in [no_time, no_bytes] {
             let verdict = check(&generator.model, &history, &budget);
-            // A lie may be found at once; that there is none takes time and memory.
+            // A violation may be found immediately, but proving validity needs time and memory.
             assert_ne!(verdict.validity(), Validity::Valid, "{budget:?}");
             self.0 += u32::from(verdict.validity() == Validity::Unknown);
         }
@@ -264,17 +271,17 @@ fn every_algorithm_stops_without_time_or_bytes() {
     for name in KINDS {
         let mut unknown = UnknownVerdicts(0);
         visit(name, &mut unknown);
-        assert!(unknown.0 > 0, "{name}: decided all the same");
+        assert!(unknown.0 > 0, "{name}: the budget never stopped the check");
     }
 }
 
-/// Ten clients at once on one object. Whoever asks for an operation that crashes is never answered,
-/// and if its number is even it takes effect all the same.
+/// Ten concurrent clients on one object. An operation for which `crashes` is true never returns,
+/// and takes effect only if its number is even.
 struct ConcurrentLoad<M: Model> {
     model: M,
     operations: u64,
-    ask: fn(&mut Random, u64) -> M::Op,
-    answer: fn(&M::State, &M::Op) -> M::Ret,
+    request: fn(&mut Random, u64) -> M::Op,
+    response: fn(&M::State, &M::Op) -> M::Ret,
     crashes: fn(u64, &M::Op) -> bool,
 }
 
@@ -284,15 +291,15 @@ where
 {
     fn history(&self, seed: u64) -> History<M::Op, M::Ret> {
         let (mut random, mut builder) = (Random(seed), HistoryBuilder::new());
-        let (mut state, mut begun, mut flight) = (self.model.init(), 0, Vec::new());
+        let (mut state, mut invoked, mut flight) = (self.model.init(), 0, Vec::new());
         for now in 0.. {
-            if begun < self.operations && flight.len() < 10 {
-                let op = (self.ask)(&mut random, begun);
+            if invoked < self.operations && flight.len() < 10 {
+                let op = (self.request)(&mut random, invoked);
                 builder
-                    .invoke(Process(begun), Time(now), op.clone())
+                    .invoke(Process(invoked), Time(now), op.clone())
                     .unwrap();
-                flight.push((begun, op, None));
-                begun += 1;
+                flight.push((invoked, op, None));
+                invoked += 1;
                 continue;
             }
             if flight.is_empty() {
@@ -309,10 +316,10 @@ where
                 continue;
             }
             if !is_crashed || process.is_multiple_of(2) {
-                let answer = (self.answer)(&state, op);
+                let response = (self.response)(&state, op);
                 let next = self.model.step(&state, op, None);
-                state = next.expect("whatever came back");
-                *ret = Some(answer);
+                state = next.expect("an operation without a result is always legal");
+                *ret = Some(response);
             }
             if is_crashed {
                 flight.swap_remove(at);
@@ -321,8 +328,8 @@ where
         builder.finish()
     }
 
-    /// So many histories, or a few of them where nothing asks for thoroughness, are decided with no
-    /// more configurations than that each.
+    /// Asserts that `histories` histories (2 unless `ORDEAL_SEEDS=all`) are each found valid within
+    /// `states` configurations.
     fn decided_within(&self, histories: u64, states: u64) {
         let histories = if is_thorough() { histories } else { 2 };
         for seed in 0..histories {
@@ -339,13 +346,13 @@ where
     }
 }
 
-/// Some nine writes of each history may have happened or not.
+/// Each history has about nine indeterminate writes.
 #[test]
-fn strings_with_appends_that_never_returned_take_few_configurations() {
+fn indeterminate_appends_need_few_configurations() {
     let strings = ConcurrentLoad {
         model: AppendString,
         operations: 140,
-        ask: |random, _| {
+        request: |random, _| {
             let letter = ["a", "b", "c", "d", "e"][usize::try_from(random.below(5)).unwrap()];
             match random.below(8) {
                 0 => AppendOp::Put(letter.to_owned()),
@@ -353,32 +360,32 @@ fn strings_with_appends_that_never_returned_take_few_configurations() {
                 _ => AppendOp::Get,
             }
         },
-        answer: |state, op| match op {
+        response: |state, op| match op {
             AppendOp::Get => AppendRet::Value(state.clone()),
             AppendOp::Put(_) | AppendOp::Append(_) => AppendRet::Done,
         },
-        crashes: |begun, op| begun % 8 == 3 && *op != AppendOp::Get,
+        crashes: |invoked, op| invoked % 8 == 3 && *op != AppendOp::Get,
     };
     strings.decided_within(6, 200_000);
 }
 
 #[test]
-fn a_queue_with_a_dequeue_that_never_returned_takes_no_search() {
+fn indeterminate_dequeue_needs_no_search() {
     let queue = ConcurrentLoad {
         model: FifoQueue,
         operations: 300,
-        ask: |random, begun| {
-            if random.chance(2) || begun == 100 {
+        request: |random, invoked| {
+            if random.chance(2) || invoked == 100 {
                 SequenceOp::Take
             } else {
-                SequenceOp::Put(i64::try_from(begun).unwrap())
+                SequenceOp::Put(i64::try_from(invoked).unwrap())
             }
         },
-        answer: |state, op| match op {
+        response: |state, op| match op {
             SequenceOp::Take => SequenceRet::Taken(state.front().copied()),
             SequenceOp::Put(_) => SequenceRet::Done,
         },
-        crashes: |begun, _| begun == 100,
+        crashes: |invoked, _| invoked == 100,
     };
     queue.decided_within(20, 0);
 }

@@ -1,4 +1,4 @@
-//! The search against exhaustive search, on many small random histories.
+//! Compares the checker with exhaustive search on many small random register histories.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -12,7 +12,7 @@ use ordeal_checker::verdict::Validity;
 
 type Op = Keyed<u8, RegisterOp>;
 
-/// A history of up to eight operations on up to two keys, of a register that sometimes lies.
+/// Returns up to eight operations on up to two registers, which sometimes return wrong results.
 fn random_history(seed: u64) -> History<Op, RegisterRet> {
     let mut random = Random(seed);
     let keys = 1 + random.below(2);
@@ -20,25 +20,25 @@ fn random_history(seed: u64) -> History<Op, RegisterRet> {
     let mut builder = HistoryBuilder::new();
     let mut registers: BTreeMap<u8, Option<i64>> = BTreeMap::new();
     let mut open: BTreeMap<u64, (Op, RegisterRet)> = BTreeMap::new();
-    let (mut now, mut next_process, mut begun) = (0, 0, 0);
+    let (mut now, mut next_process, mut invoked) = (0, 0, 0);
     let operations = 2 + random.below(7);
-    while begun < operations || !open.is_empty() {
+    while invoked < operations || !open.is_empty() {
         now += random.below(2);
-        if begun < operations && (open.len() < 4 && random.below(2) == 0 || open.is_empty()) {
+        if invoked < operations && (open.len() < 4 && random.below(2) == 0 || open.is_empty()) {
             let key = u8::try_from(random.below(keys)).unwrap();
             let op = random_op(&mut random, values);
             let state = registers.entry(key).or_default();
-            let ret = answer(state, op, &mut random, values);
+            let ret = respond(state, op, &mut random, values);
             let op = Keyed::new(key, op);
             builder
                 .invoke(Process(next_process), Time(now), op.clone())
                 .unwrap();
             open.insert(next_process, (op, ret));
             next_process += 1;
-            begun += 1;
+            invoked += 1;
         } else {
-            let place = usize::try_from(random.below(open.len() as u64)).unwrap();
-            let process = *open.keys().nth(place).unwrap();
+            let index = usize::try_from(random.below(open.len() as u64)).unwrap();
+            let process = *open.keys().nth(index).unwrap();
             let (_, ret) = open.remove(&process).unwrap();
             let outcome = match random.below(8) {
                 0 => Outcome::Info(Reason::default()),
@@ -66,16 +66,16 @@ fn random_op(random: &mut Random, values: u64) -> RegisterOp {
     }
 }
 
-fn answer(
+fn respond(
     state: &mut Option<i64>,
     op: RegisterOp,
     random: &mut Random,
     values: u64,
 ) -> RegisterRet {
-    let lies = random.chance(8);
+    let is_wrong = random.chance(8);
     let other = i64::try_from(random.below(values)).unwrap();
     match op {
-        RegisterOp::Read if lies => RegisterRet::Value((other > 0).then_some(other)),
+        RegisterOp::Read if is_wrong => RegisterRet::Value((other > 0).then_some(other)),
         RegisterOp::Read => RegisterRet::Value(*state),
         RegisterOp::Write(new) => {
             *state = Some(new);
@@ -86,13 +86,15 @@ fn answer(
             if swaps {
                 *state = Some(new);
             }
-            RegisterRet::Swapped(swaps != lies)
+            RegisterRet::Swapped(swaps != is_wrong)
         }
-        RegisterOp::WriteNil | RegisterOp::CasNil { .. } => panic!("not asked here"),
+        RegisterOp::WriteNil | RegisterOp::CasNil { .. } => {
+            panic!("the generator does not write nil")
+        }
     }
 }
 
-/// Exhaustive search over the whole history, keys and all, by a model that is one map.
+/// Models all registers as one map, so that a history is checked without splitting it by key.
 struct Registers;
 
 impl Model for Registers {
@@ -144,7 +146,7 @@ fn agrees(seed: u64) -> Validity {
     expected
 }
 
-/// A witness order gives every result, holds every known operation and respects real time.
+/// Asserts that `order` is legal for a register and respects real-time order.
 fn replays(history: &History<Op, RegisterRet>, order: &[ordeal_checker::history::OperationId]) {
     let mut state = None;
     for (rank, id) in order.iter().enumerate() {
@@ -162,7 +164,7 @@ fn replays(history: &History<Op, RegisterRet>, order: &[ordeal_checker::history:
     }
 }
 
-/// With `ORDEAL_SEEDS=0..10000000` on as many as that (minutes, in release).
+/// For a run of several minutes, set `ORDEAL_SEEDS=0..10000000` and use a release build.
 #[test]
 fn verdicts_agree_with_exhaustive_search_on_random_histories() {
     let std::ops::Range {
@@ -179,10 +181,10 @@ fn verdicts_agree_with_exhaustive_search_on_random_histories() {
     println!(
         "seeds {from}..{to}: {valid} valid, {invalid} invalid, no disagreement; {rate} a second"
     );
-    assert_eq!(unknown, 0, "so small a history is always decided");
+    assert_eq!(unknown, 0, "small histories must always be decided");
     let few = (to - from) / 8;
     assert!(
         valid > few && invalid > few,
-        "both kinds are there: {seen:?}"
+        "too few valid or invalid histories: {seen:?}"
     );
 }

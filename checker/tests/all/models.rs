@@ -1,7 +1,7 @@
-//! Every model, on small random histories, against exhaustive search.
+//! Compares every model with exhaustive search on small random histories.
 //!
-//! A valid verdict's witness is replayed through the model; an invalid one's explanation is checked
-//! to be enough and minimal, by exhaustive search too.
+//! The order of a valid verdict is replayed through the model. The contradiction of an invalid
+//! verdict is verified, also by exhaustive search, to be sufficient and minimal.
 
 use std::time::Instant;
 
@@ -12,7 +12,6 @@ use ordeal_checker::linearizability::{Decision, check};
 use ordeal_checker::model::Model;
 use ordeal_checker::verdict::Validity;
 
-/// How many were valid, and how many invalid.
 #[derive(Default)]
 struct VerdictCounts {
     valid: u64,
@@ -29,9 +28,9 @@ impl Visit for VerdictCounts {
         let is_long = seeds.end - seeds.start > 10_000;
         for seed in seeds {
             let history = random_history(generator, seed);
-            let is_right = exhaustive(&generator.model, &history);
+            let is_valid = exhaustive(&generator.model, &history);
             let verdict = check(&generator.model, &history, &Budget::default());
-            let expected = if is_right {
+            let expected = if is_valid {
                 Validity::Valid
             } else {
                 Validity::Invalid
@@ -43,7 +42,7 @@ impl Visit for VerdictCounts {
                         replays(&generator.model, &history, order),
                         "seed {seed}: {order:?}"
                     ),
-                    // That takes twenty times as long as the verdict.
+                    // Verifying minimality takes twenty times as long as the check.
                     Decision::Invalid(contradiction) if !is_long || seed.is_multiple_of(16) => {
                         let seed = format!("seed {seed}");
                         assert_minimal(&generator.model, &history, contradiction, &seed);
@@ -51,13 +50,13 @@ impl Visit for VerdictCounts {
                     Decision::Invalid(_) | Decision::Unknown(_) => {}
                 }
             }
-            self.valid += u64::from(is_right);
-            self.invalid += u64::from(!is_right);
+            self.valid += u64::from(is_valid);
+            self.invalid += u64::from(!is_valid);
         }
     }
 }
 
-/// With `ORDEAL_SEEDS=0..1000000` on as many as that for each model (in release).
+/// For a longer run, set `ORDEAL_SEEDS=0..1000000` and use a release build.
 #[test]
 fn every_model_agrees_with_exhaustive_search() {
     for name in NAMES {
@@ -67,7 +66,7 @@ fn every_model_agrees_with_exhaustive_search() {
         let all = valid + invalid;
         let rate = u128::from(all) * 1000 / started.elapsed().as_millis().max(1);
         println!("{name}: {valid} valid, {invalid} invalid, no disagreement; {rate} a second");
-        // Of either kind there are enough to mean something.
+        // Guard against a sample that has almost only one verdict.
         assert!(valid * 40 > all, "{name}: only {valid} of {all} are valid");
         assert!(
             invalid * 40 > all,

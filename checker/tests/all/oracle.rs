@@ -1,10 +1,10 @@
-//! Other people's checkers on the same histories: stateright's tester for model checking, and the
-//! checker of todc-utils.
+//! Compares the checker with two independent ones: stateright's `LinearizabilityTester` and
+//! todc-utils' `WGLChecker`.
 //!
-//! Both are made for small histories. Stateright's takes operations that never returned and tries
-//! every order; todc's is Wing and Gong's search with Lowe's cache, of complete histories. They
-//! walk a model of ours; stateright has objects of its own too, on which nothing here is ours but
-//! the question.
+//! Both suit only small histories. Stateright tries every order and supports indeterminate
+//! operations. Todc implements Wing and Gong's search with Lowe's cache, for complete histories
+//! only. Most tests give them this crate's models; two use stateright's own register and stack, so
+//! that they share no code with the checker.
 
 use std::marker::PhantomData;
 
@@ -18,12 +18,12 @@ use ordeal_checker::history::{History, Operation, Outcome};
 use ordeal_checker::linearizability::check;
 use ordeal_checker::model::{Model, RegisterOp, RegisterRet, SequenceOp, SequenceRet};
 use ordeal_checker::verdict::Validity;
-use stateright::semantics::register::{Register, RegisterOp as Asked, RegisterRet as Answered};
+use stateright::semantics::register::{Register, RegisterOp as OracleOp, RegisterRet as OracleRet};
 use stateright::semantics::vec::{VecOp, VecRet};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester, SequentialSpec};
 use todc_utils::{Action, History as Actions, Specification, WGLChecker};
 
-/// One of our models as an object of stateright's. What is in flight answers nothing.
+/// Adapts a [`Model`] to stateright. An indeterminate operation has the result `None`.
 struct StaterightSpec<'m, M: Model> {
     model: &'m M,
     state: M::State,
@@ -48,7 +48,7 @@ where
 
     fn invoke(&mut self, op: &M::Op) -> Option<M::Ret> {
         let next = self.model.step(&self.state, op, None);
-        self.state = next.expect("the models here answer every question");
+        self.state = next.expect("an operation without a result is always legal");
         None
     }
 
@@ -63,21 +63,22 @@ where
     }
 }
 
-/// Calls and returns in their order; at one time calls come first.
+/// Returns the calls and returns as (operation, is return), in time order. Calls come first on
+/// ties.
 fn events<O, R>(operations: &[&Operation<O, R>]) -> Vec<(usize, bool)> {
     let mut events = Vec::new();
-    for (place, operation) in operations.iter().enumerate() {
-        events.push((operation.invoked(), false, place));
-        events.extend(operation.returned().map(|at| (at, true, place)));
+    for (index, operation) in operations.iter().enumerate() {
+        events.push((operation.invoked(), false, index));
+        events.extend(operation.returned().map(|at| (at, true, index)));
     }
     events.sort_unstable();
     let events = events.into_iter();
     events
-        .map(|(_, is_return, place)| (place, is_return))
+        .map(|(_, is_return, index)| (index, is_return))
         .collect()
 }
 
-/// Stateright's verdict, each operation on a thread of its own.
+/// Returns stateright's verdict. Each operation gets its own stateright thread.
 fn by_stateright<O, R, S: SequentialSpec + Clone>(
     object: S,
     operations: &[&Operation<O, R>],
@@ -89,19 +90,19 @@ where
     S::Ret: Clone + std::fmt::Debug,
 {
     let mut tester = LinearizabilityTester::new(object);
-    for (place, is_return) in events(operations) {
-        let operation = operations[place];
+    for (index, is_return) in events(operations) {
+        let operation = operations[index];
         if is_return {
-            let answer = operation.outcome().ok().unwrap();
-            tester.on_return(place, ret(answer)).unwrap();
+            let result = operation.outcome().ok().unwrap();
+            tester.on_return(index, ret(result)).unwrap();
         } else {
-            tester.on_invoke(place, op(operation.op())).unwrap();
+            tester.on_invoke(index, op(operation.op())).unwrap();
         }
     }
     tester.is_consistent()
 }
 
-/// One of our models as an object of todc's.
+/// Adapts a [`Model`] to todc.
 struct TodcSpec<M>(PhantomData<M>);
 
 impl<M: Model + Default> Specification for TodcSpec<M>
@@ -124,26 +125,26 @@ where
     }
 }
 
-/// Todc's verdict, of a history in which everything returned.
+/// Returns todc's verdict on a history without indeterminate operations.
 fn by_todc<M: Model + Default>(operations: &[&Operation<M::Op, M::Ret>]) -> bool
 where
     M::Op: Clone,
     M::Ret: Clone,
 {
-    let actions = events(operations).into_iter().map(|(place, is_return)| {
-        let operation = operations[place];
+    let actions = events(operations).into_iter().map(|(index, is_return)| {
+        let operation = operations[index];
         let both = (operation.op().clone(), operation.outcome().ok().cloned());
         let action = if is_return {
             Action::Response(both)
         } else {
             Action::Call(both)
         };
-        (place, action)
+        (index, action)
     });
     WGLChecker::<TodcSpec<M>>::is_linearizable(Actions::from_actions(actions.collect()))
 }
 
-/// How many histories each of them judged, valid and invalid.
+/// The numbers of valid and invalid verdicts of each oracle.
 #[derive(Default)]
 struct Oracles {
     stateright: [u64; 2],
@@ -164,19 +165,19 @@ impl Visit for Oracles {
                 model: &generator.model,
                 state: generator.model.init(),
             };
-            let told = keys.iter().all(|operations| {
+            let verdict = keys.iter().all(|operations| {
                 let ret = |ret: &M::Ret| Some(ret.clone());
                 by_stateright(object.clone(), operations, M::Op::clone, ret)
             });
-            assert_eq!(told, is_valid, "stateright, seed {seed}: {history:?}");
-            self.stateright[usize::from(!told)] += 1;
+            assert_eq!(verdict, is_valid, "stateright, seed {seed}: {history:?}");
+            self.stateright[usize::from(!verdict)] += 1;
             let is_open = |op: &&Operation<M::Op, M::Ret>| op.returned().is_none();
             if keys.iter().flatten().any(is_open) {
                 continue;
             }
-            let told = keys.iter().all(|operations| by_todc::<M>(operations));
-            assert_eq!(told, is_valid, "todc, seed {seed}: {history:?}");
-            self.todc[usize::from(!told)] += 1;
+            let verdict = keys.iter().all(|operations| by_todc::<M>(operations));
+            assert_eq!(verdict, is_valid, "todc, seed {seed}: {history:?}");
+            self.todc[usize::from(!verdict)] += 1;
         }
     }
 }
@@ -187,7 +188,7 @@ fn is_valid<M: Model>(model: &M, history: &History<M::Op, M::Ret>) -> bool {
     verdict.validity() == Validity::Valid
 }
 
-/// What may have happened, key by key.
+/// Groups the operations that did not fail by key.
 fn by_key<'h, M: Model>(
     model: &M,
     history: &'h History<M::Op, M::Ret>,
@@ -202,9 +203,9 @@ fn by_key<'h, M: Model>(
     keys.into_values().collect()
 }
 
-/// With `ORDEAL_SEEDS=0..10000` on as many as that for each model (in release).
+/// For a longer run, set `ORDEAL_SEEDS=0..10000` and use a release build.
 #[test]
-fn two_checkers_of_others_agree_on_every_model() {
+fn independent_checkers_agree_on_every_model() {
     for name in NAMES {
         let mut oracles = Oracles::default();
         visit(name, &mut oracles);
@@ -212,8 +213,11 @@ fn two_checkers_of_others_agree_on_every_model() {
         println!("{name}: stateright {stateright:?}, todc {todc:?} (valid, invalid)");
         let all = stateright[0] + stateright[1];
         assert!(
-            stateright.iter().chain(&todc).all(|said| said * 200 > all),
-            "{name}: of either kind there are enough to mean something"
+            stateright
+                .iter()
+                .chain(&todc)
+                .all(|count| count * 200 > all),
+            "{name}: too few valid or invalid histories"
         );
     }
 }
@@ -225,22 +229,22 @@ fn stateright_agrees_on_its_own_register() {
         let history = random_history(&generator_of_registers(), seed);
         let operations = by_key(&generator_of_registers().model, &history).concat();
         let op = |op: &RegisterOp| match op {
-            RegisterOp::Write(new) => Asked::Write(Some(*new)),
-            RegisterOp::Read => Asked::Read,
-            RegisterOp::WriteNil => Asked::Write(None),
-            RegisterOp::Cas { .. } | RegisterOp::CasNil { .. } => panic!("its register has none"),
+            RegisterOp::Write(new) => OracleOp::Write(Some(*new)),
+            RegisterOp::Read => OracleOp::Read,
+            RegisterOp::WriteNil => OracleOp::Write(None),
+            RegisterOp::Cas { .. } | RegisterOp::CasNil { .. } => panic!("stateright has no cas"),
         };
         let ret = |ret: &RegisterRet| match ret {
-            RegisterRet::Value(seen) => Answered::ReadOk(*seen),
-            _ => Answered::WriteOk,
+            RegisterRet::Value(seen) => OracleRet::ReadOk(*seen),
+            _ => OracleRet::WriteOk,
         };
-        let told = by_stateright(Register(None), &operations, op, ret);
+        let verdict = by_stateright(Register(None), &operations, op, ret);
         assert_eq!(
-            told,
+            verdict,
             is_valid(&generator_of_registers().model, &history),
             "seed {seed}: {history:?}"
         );
-        seen[usize::from(!told)] += 1;
+        seen[usize::from(!verdict)] += 1;
     }
     let few = seen.iter().sum::<u64>() / 20;
     assert!(seen.iter().all(|seen| *seen > few), "{seen:?}");
@@ -260,13 +264,13 @@ fn stateright_agrees_on_its_own_stack() {
             SequenceRet::Taken(taken) => VecRet::PopOk(*taken),
             SequenceRet::Done => VecRet::PushOk,
         };
-        let told = by_stateright(Vec::new(), &operations, op, ret);
+        let verdict = by_stateright(Vec::new(), &operations, op, ret);
         assert_eq!(
-            told,
+            verdict,
             is_valid(&generator_of_stacks().model, &history),
             "seed {seed}: {history:?}"
         );
-        seen[usize::from(!told)] += 1;
+        seen[usize::from(!verdict)] += 1;
     }
     let few = seen.iter().sum::<u64>() / 20;
     assert!(seen.iter().all(|seen| *seen > few), "{seen:?}");

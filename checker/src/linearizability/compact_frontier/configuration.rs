@@ -1,14 +1,11 @@
-//! What may be true at one moment of a run, in few machine words.
+//! Search configurations packed into a few machine words.
 //!
-//! ```text
-//!   used   …|0010|0001     a field of three bits and a guard for each class that is counted:
-//!   and    …|0011|0001     each guard set before, and left after subtracting, nothing more in one
-//! ```
+//! The `used` word has a 4-bit field for each counted class: a 3-bit count and a guard bit. The
+//! guard bits let [`is_within`] compare all counts with one subtraction.
 
-/// Bits of a word: for live operations, and for states.
+/// The bits in a word, which limits the number of in-flight operations and of states.
 pub(super) const WORD: usize = 64;
-/// How often a counted class was used takes three bits of a word, with one to compare them all at
-/// once.
+/// The width of one field of `used`: three bits for the count, and a guard bit.
 pub(super) const FIELD: u32 = 4;
 pub(super) const GUARDS: u64 = 0x8888_8888_8888_8888;
 pub(super) const USED_MAX: u64 = 7;
@@ -19,43 +16,44 @@ pub(super) struct LiveOperation {
     pub(super) index: u32,
     pub(super) class: u32,
     pub(super) bit: u64,
-    /// Those of its class that return before it.
+    /// The bits of the in-flight operations of the same class that return earlier.
     pub(super) same: u64,
     pub(super) is_read: bool,
-    /// Of one that changes no state: the states in which it fits.
+    /// If the operation is a read, the states in which it is legal.
     pub(super) reads: u64,
 }
 
-/// A class of open operations, and how many of it were called.
+/// A class of indeterminate operations whose uses are counted, and its number of invocations.
 #[derive(Clone, Copy)]
 pub(super) struct CountedClass {
     pub(super) class: u32,
     pub(super) called: u64,
-    /// One of them.
+    /// One operation of the class.
     pub(super) index: u32,
 }
 
 #[derive(Clone, Copy)]
 pub(super) struct CompactConfiguration {
     pub(super) state: u32,
-    /// Directly after an open operation: the state before it. What follows must differ.
+    /// The previous state, if the last step was an indeterminate operation. The next step must
+    /// depend on that operation.
     pub(super) before: u32,
     pub(super) done: u64,
-    /// How often what is counted was used.
+    /// The number of uses of each counted class.
     pub(super) used: u64,
-    /// How it came about.
+    /// The last node of the path to this configuration.
     pub(super) node: u32,
-    /// How many open operations it used.
+    /// The number of indeterminate operations on the path.
     pub(super) opens: u32,
 }
 
-/// What led from one configuration to the next.
+/// The step from one configuration to the next.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Extension {
     Known(u32),
-    /// An open operation that leads to the state, and is not counted.
+    /// An indeterminate operation of any uncounted class.
     Open,
-    /// One of that class.
+    /// An indeterminate operation of this counted class.
     Counted(u32),
 }
 
@@ -65,11 +63,12 @@ pub(super) struct PathNode {
     pub(super) parent: u32,
     pub(super) by: Extension,
     pub(super) state: u32,
-    /// How many open operations had been called.
+    /// The number of indeterminate operations invoked before this step.
     pub(super) called: u32,
 }
 
-/// True where nothing was used more often in `one`: no guard had to lend to its field.
+/// Returns true if no count in `one` exceeds that in `other`, that is, if the subtraction borrows
+/// from no guard bit.
 pub(super) fn is_within(one: u64, other: u64) -> bool {
     ((other | GUARDS) - one) & GUARDS == GUARDS
 }

@@ -1,8 +1,9 @@
-//! From a configuration to an order: each use of an open operation is matched with one of its own.
+//! Turns a configuration into a linearization by matching each use of an indeterminate operation
+//! with a distinct operation of the history.
 //!
 //! ```text
-//!   path    write 1 · open → 2 · read → 2 · open → 2          open: write 2, once
-//!                     write 2               nothing is left   so that writes of 2 are counted
+//!   path     write 1 · open → 2 · read → 2 · open → 2     the history has one open write of 2,
+//!   match              write 2               none left    so that class must be counted
 //! ```
 
 use smallvec::SmallVec;
@@ -13,16 +14,16 @@ use super::configuration::{
 };
 use crate::linearizability::class::Classes;
 
-/// How many configurations that are left are matched with open operations before some are counted.
+/// The number of surviving configurations to try to match before counting more classes.
 const MATCHED_MAX: usize = 8;
 const COUNTED_MAX: usize = WORD / FIELD as usize;
 
-/// What more must be counted.
+/// The classes that a path uses more often than the history allows.
 pub(super) type OverusedClasses = SmallVec<[u32; 2]>;
 
 impl CompactFrontier {
-    /// The order of the first of these configurations that has one, or what the first uses too
-    /// often.
+    /// Returns the order of the first of `configs` that can be matched. If none can, returns the
+    /// classes that the first one overuses.
     pub(super) fn first_matched(
         &self,
         configs: &[CompactConfiguration],
@@ -38,8 +39,8 @@ impl CompactFrontier {
         Err(first.unwrap_or_default())
     }
 
-    /// The order that led there, each use of an open operation matched with one of its own; or the
-    /// classes of which there are too few.
+    /// Returns the order that leads to `config`, with a distinct operation for each indeterminate
+    /// step, or the classes that have too few operations.
     fn matched(
         &self,
         config: &CompactConfiguration,
@@ -71,7 +72,7 @@ impl CompactFrontier {
         Ok(order)
     }
 
-    /// True where that open operation may be the one of the step.
+    /// Returns true if the indeterminate operation `self.open[open]` can perform `step`.
     fn fits(&self, open: usize, state: u32, step: &PathNode, classes: &mut Classes<'_>) -> bool {
         let index = self.open[open];
         let class = classes.of[index as usize];
@@ -82,7 +83,7 @@ impl CompactFrontier {
         }
     }
 
-    /// The classes of all that may be the one of the step.
+    /// Returns the classes of the indeterminate operations that can perform `step`.
     fn overused(&self, state: u32, step: &PathNode, classes: &mut Classes<'_>) -> OverusedClasses {
         let called = 0..step.called as usize;
         let few = called.filter(|at| self.fits(*at, state, step, classes));
@@ -92,7 +93,8 @@ impl CompactFrontier {
             .collect()
     }
 
-    /// Counts those classes from now on; false where none is new, or that is too many.
+    /// Starts counting the `overused` classes. Returns false if none is new or the limit is
+    /// reached.
     pub(super) fn count(&mut self, overused: &[u32]) -> bool {
         let before = self.counted.len();
         for class in overused {

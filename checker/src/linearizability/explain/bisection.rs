@@ -1,16 +1,18 @@
-//! Forgets what can be forgotten, by bisection (as in delta debugging: Zeller and Hildebrandt
-//! 2002): all of a range, or else each half of it, down to one.
+//! Minimizes a contradiction by bisection, as in delta debugging (Zeller and Hildebrandt 2002).
+//!
+//! It tries to [forget](super::core) a whole range of operations, then each half, and so on down to
+//! single operations.
 //!
 //! ```text
-//!   a b c d e f g h     without a b c d, is there an order?
-//!   · · · · e f g h     no: they are forgotten
+//!   a b c d e f g h     is there a linearization without a b c d?
+//!   · · · · e f g h     no, so they stay forgotten
 //!   · · · · e f g h     without e f: yes; without g h: no
 //!   · · · · e f · ·     without e: yes; without f: no
 //!   · · · · e · · ·     e is needed
 //! ```
 //!
-//! Where one cannot be forgotten, it cannot be later either, when even less is known; so the rest
-//! is minimal after one pass.
+//! An operation that is needed remains needed when others are forgotten, so one pass gives a
+//! minimal set.
 
 use std::collections::VecDeque;
 
@@ -19,19 +21,19 @@ use crate::history::Time;
 use crate::indirect::SortIndirectly;
 use crate::verdict::Validity;
 
-/// Configurations of all re-checks together; from then on facts are kept unseen, unless there are
-/// few.
+/// The total number of configurations for all rechecks. Beyond it, the remaining operations are
+/// kept untested, unless the history is small.
 const EFFORT_MAX: u64 = 400_000;
-/// A re-check costs at least as much, per operation, as so many configurations.
+/// The fixed cost of a recheck per operation, in configurations.
 pub(super) const CHECK_COST: u64 = 1;
-/// So many equal operations at most are not bisected: often all are needed.
+/// Up to this many equal operations are tested one by one, because often all of them are needed.
 const ONE_BY_ONE_MAX: usize = 16;
 
-/// What remains a contradiction while more and more is forgotten.
+/// The state of a minimization. Its known facts are always a contradiction.
 pub(super) struct Bisection<'r, 'p> {
     pub(super) recheck: Recheck<'p>,
     pub(super) effort: &'r mut u64,
-    /// What is kept because it could not be decided whether it is needed.
+    /// Operations that are kept only because their recheck was undecided.
     pub(super) doubtful: Vec<usize>,
 }
 
@@ -42,7 +44,8 @@ impl Bisection<'_, '_> {
         validity
     }
 
-    /// Forgets all that is not known, if the rest is a contradiction.
+    /// Forgets the operations for which `is_known` is false. Returns `None` if the rest is not a
+    /// contradiction.
     pub(super) fn forget_others(&mut self, is_known: impl Fn(u32) -> bool) -> Option<()> {
         let universe = self.recheck.universe.iter();
         let is_forgotten: Vec<bool> = universe.map(|index| !is_known(*index)).collect();
@@ -57,14 +60,14 @@ impl Bisection<'_, '_> {
         (self.judge_without(&[]) == Validity::Invalid).then_some(())
     }
 
-    /// Leaves out what was learned after it was first a contradiction.
-    pub(super) fn cut(&mut self) {
+    /// Truncates the history at the earliest return at which it is a contradiction.
+    pub(super) fn truncate(&mut self) {
         let is_forgotten = &self.recheck.known.is_forgotten;
         let mut ends: Vec<Time> = self.recheck.returns(is_forgotten).collect();
         ends.sort_unstable();
         ends.dedup();
         let (mut low, mut high) = (0, ends.len().saturating_sub(1));
-        // When nothing leads on, it has most often just become one.
+        // The return that the frontier search refutes is usually the answer, so try it first.
         let refuted = self.recheck.refuted_at();
         let guess = refuted.map(|at| ends.partition_point(|end| *end < at));
         let mut guesses = guess.into_iter().flat_map(|at| [at, at.saturating_sub(1)]);
@@ -85,16 +88,16 @@ impl Bisection<'_, '_> {
         self.recheck.keep(KnownFacts { until, ..known });
     }
 
-    /// Forgets what can be forgotten; true where all that is left is needed.
+    /// Forgets as many operations as possible. Returns true if the result is proven minimal.
     pub(super) fn forget(&mut self) -> bool {
         let Recheck { known, times, .. } = &self.recheck;
-        let is_begun = |at: &usize| times[*at].0 <= known.until && !known.is_forgotten[*at];
-        let mut begun: Vec<usize> = (0..times.len()).filter(is_begun).collect();
-        self.forget_beginning(&mut begun);
-        // Of equal operations often either all are needed or none.
-        begun.sort_indirectly(|number| self.recheck.kinds[*number]);
-        // When nothing is known, there is an order.
-        let mut ranges = VecDeque::from([(&begun[..], Validity::Valid)]);
+        let is_invoked = |at: &usize| times[*at].0 <= known.until && !known.is_forgotten[*at];
+        let mut invoked: Vec<usize> = (0..times.len()).filter(is_invoked).collect();
+        self.forget_beginning(&mut invoked);
+        // Group equal operations: often either all or none of them are needed.
+        invoked.sort_indirectly(|number| self.recheck.kinds[*number]);
+        // With every operation forgotten, the history is trivially linearizable.
+        let mut ranges = VecDeque::from([(&invoked[..], Validity::Valid)]);
         while let Some((range, validity)) = ranges.pop_front() {
             self.halve(range, validity, &mut ranges);
         }
@@ -110,20 +113,20 @@ impl Bisection<'_, '_> {
         self.doubtful.is_empty()
     }
 
-    /// Forgets what was over long before, half of what is left at a time: most contradictions are
-    /// of one moment. Where that takes too long to find out, what was read earlier may be why.
-    fn forget_beginning(&mut self, begun: &mut Vec<usize>) {
+    /// Repeatedly forgets the older half of the operations, since most contradictions are local. If
+    /// a recheck is undecided, tries to forget the earlier reads first.
+    fn forget_beginning(&mut self, invoked: &mut Vec<usize>) {
         let mut has_reads = true;
         loop {
-            let half = begun.len() / 2;
+            let half = invoked.len() / 2;
             let without = match half {
                 0 => Validity::Valid,
-                _ => self.forget_all(&begun[..half]),
+                _ => self.forget_all(&invoked[..half]),
             };
             match without {
-                Validity::Invalid => drop(begun.drain(..half)),
+                Validity::Invalid => drop(invoked.drain(..half)),
                 Validity::Unknown if has_reads => {
-                    self.forget_reads(begun);
+                    self.forget_reads(invoked);
                     has_reads = false;
                 }
                 Validity::Valid | Validity::Unknown => break,
@@ -131,9 +134,9 @@ impl Bisection<'_, '_> {
         }
     }
 
-    /// Forgets all that was read before the last moment, if the rest remains a contradiction: it is
-    /// open operations between many reads that there are many orders of.
-    fn forget_reads(&mut self, begun: &mut Vec<usize>) {
+    /// Forgets all reads that returned before the end, if the rest is still a contradiction.
+    /// Indeterminate operations between many reads are the main cause of slow rechecks.
+    fn forget_reads(&mut self, invoked: &mut Vec<usize>) {
         let recheck = &self.recheck;
         let is_early_read = |number: &usize| {
             let (_, returned) = recheck.times[*number];
@@ -141,14 +144,14 @@ impl Bisection<'_, '_> {
             is_early && recheck.object.is_read(recheck.universe[*number])
         };
         let (reads, others): (Vec<usize>, Vec<usize>) =
-            begun.iter().copied().partition(is_early_read);
+            invoked.iter().copied().partition(is_early_read);
         if !reads.is_empty() && self.forget_all(&reads) == Validity::Invalid {
-            *begun = others;
+            *invoked = others;
         }
     }
 
-    /// Forgets one half or the other of a range that cannot be forgotten as a whole, of which it
-    /// was said what is left without it; and keeps for later what has to be halved again.
+    /// Tries to forget each half of `range`, and enqueues the halves that must be split further.
+    /// `validity` is the verdict with all of `range` forgotten.
     fn halve<'n>(
         &mut self,
         range: &'n [usize],
@@ -167,7 +170,7 @@ impl Bisection<'_, '_> {
         }
         let (first, second) = range.split_at(range.len() / 2);
         let without_first = self.forget_all(first);
-        // Without both there would be an order.
+        // The first half is forgotten, and forgetting both is known to be valid.
         let is_needed = validity == Validity::Valid && without_first == Validity::Invalid;
         let without_second = if is_needed {
             Validity::Valid
@@ -181,7 +184,8 @@ impl Bisection<'_, '_> {
         );
     }
 
-    /// Of equal operations, which cannot all be forgotten.
+    /// Tries to forget each operation of `range`, which holds equal operations that cannot all be
+    /// forgotten.
     fn forget_one_by_one(&mut self, range: &[usize], validity: Validity) {
         let mut is_kept = false;
         for (index, number) in range.iter().enumerate() {
@@ -197,7 +201,7 @@ impl Bisection<'_, '_> {
         }
     }
 
-    /// Forgets these, if the rest remains a contradiction; what it is without them.
+    /// Returns the verdict with `numbers` forgotten. They stay forgotten if it is invalid.
     fn forget_all(&mut self, numbers: &[usize]) -> Validity {
         let is_small = self.recheck.universe.len() <= SMALL;
         if self.recheck.budget.is_spent() || *self.effort >= EFFORT_MAX && !is_small {

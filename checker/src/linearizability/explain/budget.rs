@@ -1,8 +1,8 @@
-//! What an explanation may spend: what judging left of its budget, and only a small share of it.
+//! The budget for explaining a violation.
 //!
-//! Most of an explanation is the same question asked again and again of a little less. All of them
-//! draw on one account, in configurations and in work, so that the same history with the same
-//! budget is always explained in the same words. Only where a budget has a clock, that counts too.
+//! An explanation consists mostly of rechecks of ever smaller histories. They share one budget of
+//! configurations and work units, so the same history and budget always give the same explanation,
+//! unless the budget has a wall-clock limit.
 
 use std::cell::Cell;
 use std::time::Instant;
@@ -11,16 +11,16 @@ use crate::budget::Budget;
 use crate::linearizability::meter::Meter;
 use crate::linearizability::problem::Problem;
 
-/// Work for all of one explanation: about as many nanoseconds.
+/// The work limit of one explanation. A unit takes roughly a nanosecond.
 const WORK_MAX: u64 = 1_500_000_000;
-/// Bytes that a search of an explanation may take.
+/// The memory limit of each search in an explanation, in bytes.
 const BYTES_MAX: u64 = 48 << 20;
-/// Work to take one operation into a problem.
+/// The work to add one operation to a problem.
 const OPERATION_WORK: u64 = 300;
-/// So many different changes are taken to be tried in a configuration, at most.
+/// The cap on the estimated number of successors of a configuration.
 const BREADTH_MAX: usize = 64;
 
-/// What is left to one explanation.
+/// The remaining budget of one explanation.
 pub(in crate::linearizability) struct ExplanationBudget {
     budget: Budget,
     started: Instant,
@@ -29,7 +29,7 @@ pub(in crate::linearizability) struct ExplanationBudget {
 }
 
 impl ExplanationBudget {
-    /// What judging left of its budget.
+    /// Returns the budget that remains after the check that `spent` measured.
     pub(in crate::linearizability) fn after(spent: &Meter) -> Self {
         let (mut budget, started) = spent.terms();
         budget.bytes_max = budget.bytes_max.min(BYTES_MAX);
@@ -41,7 +41,7 @@ impl ExplanationBudget {
         }
     }
 
-    /// A meter for one search.
+    /// Returns a meter for one search of at most `states_max` configurations.
     pub(super) fn meter(&self, states_max: u64) -> Meter {
         let mut budget = self.budget;
         budget.states_max = states_max.min(self.states.get());
@@ -60,8 +60,8 @@ impl ExplanationBudget {
             || wall.is_some_and(|wall| self.started.elapsed() >= wall)
     }
 
-    /// Runs a search of that problem as far as the work that is left goes, and pays for it; gives
-    /// its answer, and the configurations that it took.
+    /// Runs a search of `problem` within the remaining budget and charges for it. Returns its
+    /// result and the number of configurations that it visited.
     pub(super) fn search<T>(
         &self,
         problem: &Problem<'_>,
@@ -70,7 +70,7 @@ impl ExplanationBudget {
     ) -> (T, u64) {
         let (count, classes) = (u64::from(problem.len()), problem.kinds().is_read);
         let changes = classes.iter().filter(|is_read| !**is_read).count();
-        // A model's fold goes through all operations at each step.
+        // `Model::fold` may examine every operation at each step.
         let visit = 1 + count * changes.clamp(1, BREADTH_MAX) as u64;
         let mut meter = self.meter(states_max.min(self.work.get() / visit));
         let answer = run(&mut meter);

@@ -1,26 +1,22 @@
-//! The fewest facts that are still a contradiction.
+//! Reduces a non-linearizable history to a minimal contradiction.
 //!
 //! ```text
-//!   needed       p1  ├─ write 1 ─┤                       what is known of them is used
+//!   needed       p1  ├─ write 1 ─┤                       their times and results are used
 //!                p2                ├─ write 2 ─┤
 //!                p3                              ├─ read → 1 ─┤
-//!   forgotten    write 3, write 4, …                     may have happened at any time, or never
-//!   not begun                                                        ├─ write 1 ─┤
+//!   forgotten    write 3, write 4, …                     may take effect at any time, or never
+//!   too late                                                         ├─ write 1 ─┤
 //! ```
 //!
-//! To *forget* an operation is to keep what it asked and nothing else: it may have happened at any
-//! time or never, with whatever result. Whatever order explains all facts explains fewer facts, so
-//! that a contradiction stays one when facts are added, and one that is left when all but a few
-//! operations are forgotten is a proof: nothing that the others did can help. What began only after
-//! the contradiction was complete cannot either (linearizability is prefix-closed: Herlihy and Wing
-//! 1990, section 3), and is left out.
+//! To *forget* an operation is to keep only its request: it may take effect at any time or never,
+//! with any result. Forgetting only adds linearizations. If the history is still not linearizable
+//! with all but a few operations forgotten, those few therefore prove the violation, regardless of
+//! the others. Operations invoked after the contradiction is complete are dropped, because
+//! linearizability is prefix-closed (Herlihy and Wing 1990, section 3).
 //!
-//! First the beginning is forgotten, as much of it as can be, and then operations by
-//! [`bisection`](super::bisection). The rest is **minimal**: forget any one more, and there is an
-//! order.
-//!
-//! Where a model has too many states to decide whether a fact is needed, the fact is kept, and the
-//! contradiction is not called minimal.
+//! The oldest operations are forgotten first, and the others by [`bisection`](super::bisection).
+//! The result is **minimal**: forgetting any one more operation makes it linearizable. If a recheck
+//! is undecided, the operation is kept and the result is not marked as minimal.
 
 use std::collections::BTreeSet;
 
@@ -35,36 +31,37 @@ use crate::linearizability::problem::Problem;
 use crate::model::RegisterStep;
 use crate::verdict::Validity;
 
-/// Longer histories are not bisected as a whole: too slow, and nobody would read them.
+/// The maximum number of operations for bisecting a whole history. More would be too slow.
 const BISECTED_MAX: u32 = 5_000;
-/// The same, where it is known which few of them are wrong.
-const BESIDE_MAX: u32 = 200_000;
+/// The maximum number of operations for minimizing a known conflict set within its history.
+const IN_CONTEXT_MAX: u32 = 200_000;
 
-/// What is left of a history when nothing more can be forgotten.
+/// A contradiction in which no more operations can be forgotten.
 pub(super) struct Core<'o> {
-    /// The whole history.
+    /// The complete history of the key.
     pub(super) object: &'o dyn Object,
-    /// What is left for telling it.
+    /// The remaining budget for the explanation.
     pub(super) budget: &'o ExplanationBudget,
-    /// What is needed, and what is forgotten; in order of call.
+    /// The needed and the forgotten operations, in invocation order.
     pub(super) facts: Vec<Fact>,
-    /// False where operations outside of `facts` were left out, not forgotten.
+    /// Whether the contradiction holds in the complete history. If false, it holds only with the
+    /// operations outside `facts` removed.
     pub(super) is_whole: bool,
-    /// When that was first a contradiction: nothing learned later is used.
+    /// The time at which the contradiction is complete. No later event is used.
     pub(super) until: Time,
-    /// What began only when all of that was over.
+    /// The state-changing operations invoked after `until`.
     pub(super) late: Vec<u32>,
-    /// False where some fact is kept only because it could not be decided.
+    /// Whether every kept operation is proven to be needed.
     pub(super) is_minimal: bool,
 }
 
-/// Of what is only timed it is known that it was over early, and of what is forgotten nothing.
+/// Returns true if `recall` makes an operation part of the contradiction itself.
 pub(super) fn is_needed(recall: Recall) -> bool {
     !matches!(recall, Recall::Forgotten | Recall::Timed)
 }
 
 impl Core<'_> {
-    /// The fact about that operation.
+    /// Returns the fact about operation `id`.
     pub(super) fn find(&self, id: OperationId) -> Option<Fact> {
         let mut facts = self.facts.iter();
         facts
@@ -72,12 +69,12 @@ impl Core<'_> {
             .copied()
     }
 
-    /// The verdict on other facts about the same history.
+    /// Checks another set of facts about the same history.
     pub(super) fn judge(&self, facts: &[Fact]) -> Validity {
         judge(self.object, facts, self.budget).0
     }
 
-    /// Who, what, when; but where its result is not used, what was asked, whatever came of it.
+    /// Summarizes an operation, omitting its result if the contradiction does not use it.
     pub(super) fn tell(&self, (index, recall): Fact) -> Telling {
         let mut telling = self.object.tell(index);
         let is_open = telling.returned.is_some_and(|at| at > self.until);
@@ -87,15 +84,15 @@ impl Core<'_> {
         telling
     }
 
-    /// What cannot be forgotten.
+    /// Returns the facts that cannot be forgotten.
     pub(super) fn needed(&self) -> impl Iterator<Item = Fact> + '_ {
         let needed = |(_, recall): &&Fact| is_needed(*recall);
         self.facts.iter().filter(needed).copied()
     }
 }
 
-/// Forgets what can be forgotten of operations, which are a contradiction, as `core` may be by
-/// itself. `None` where there are too many. An order that gets far is `deepest`.
+/// Minimizes the contradiction in `object`. `core` is a conflict set, if the check found one, and
+/// `deepest` is the longest legal order found. Returns `None` if the history is too long.
 pub(super) fn narrow<'o>(
     object: &'o dyn Object,
     core: Option<&[u32]>,
@@ -107,14 +104,15 @@ pub(super) fn narrow<'o>(
         budget,
         effort: 0,
     };
-    // A sum that was seen contradicts itself as soon as what it is made up of is left out.
+    // A counter read is illegal as soon as its adds are removed, so a counter's conflict set must
+    // be minimized within the complete history.
     let is_counted = |core: &&[u32]| {
         let mut steps = core.iter().map(|index| object.as_counter(*index));
         steps.all(|step| step.is_some())
     };
     let counted = core.filter(is_counted);
-    if let Some(beside) = counted.and_then(|core| narrowing.beside(core)) {
-        return Some(beside);
+    if let Some(in_context) = counted.and_then(|core| narrowing.in_context(core)) {
+        return Some(in_context);
     }
     let core = core.filter(|_| counted.is_none());
     let alone = core.and_then(|core| {
@@ -142,8 +140,8 @@ pub(super) fn narrow<'o>(
     alone.filter(is_better).or(Some(whole))
 }
 
-/// The first that returned without a position in that order: what many contradictions are about,
-/// and some of them by itself.
+/// Returns the first operation to return that `deepest` does not include. It is often a
+/// contradiction by itself.
 fn missed(object: &dyn Object, deepest: &[u32]) -> Option<u32> {
     let explained: BTreeSet<u32> = deepest.iter().copied().collect();
     let missed = (0..object.count()).filter_map(|index| {
@@ -167,8 +165,8 @@ impl<'o> Narrowing<'o> {
         validity
     }
 
-    /// What is needed of `core`, if that is a contradiction by itself: whole, if it remains one
-    /// beside all others, forgotten.
+    /// Minimizes `core` in isolation, then tests whether the result also holds with all other
+    /// operations forgotten. Returns `None` if `core` is not a contradiction by itself.
     fn alone(&mut self, core: &[u32]) -> Option<Core<'o>> {
         let known: Vec<Fact> = core.iter().map(|index| (*index, Recall::Known)).collect();
         if self.judge(&known) != Validity::Invalid {
@@ -190,9 +188,10 @@ impl<'o> Narrowing<'o> {
         Some(narrowed)
     }
 
-    /// What is needed of `core` while all others are there, forgotten, if it is a contradiction so.
-    fn beside(&mut self, core: &[u32]) -> Option<Core<'o>> {
-        if self.object.count() > BESIDE_MAX {
+    /// Minimizes `core` with all other operations forgotten. Returns `None` if that is not a
+    /// contradiction.
+    fn in_context(&mut self, core: &[u32]) -> Option<Core<'o>> {
+        if self.object.count() > IN_CONTEXT_MAX {
             return None;
         }
         let core: BTreeSet<u32> = core.iter().copied().collect();
@@ -200,7 +199,8 @@ impl<'o> Narrowing<'o> {
         self.forget(&all, |index| core.contains(&index))
     }
 
-    /// What is needed of those that are known, if that is a contradiction.
+    /// Minimizes the operations of `universe` that satisfy `is_known`, with the rest forgotten.
+    /// Returns `None` if they are not a contradiction.
     fn forget(&mut self, universe: &[u32], is_known: impl Fn(u32) -> bool) -> Option<Core<'o>> {
         let object = self.object;
         let pairs = FactPairs::new(object, universe);
@@ -213,7 +213,7 @@ impl<'o> Narrowing<'o> {
             doubtful: Vec::new(),
         };
         bisection.forget_others(is_known)?;
-        bisection.cut();
+        bisection.truncate();
         let is_minimal = bisection.forget();
         let known = &bisection.recheck.known;
         let is_late = |index: &&u32| object.invoked(**index) > known.until;
@@ -231,8 +231,8 @@ impl<'o> Narrowing<'o> {
     }
 }
 
-/// Of a register: only what could have put a value there that was seen, if that is all that
-/// matters.
+/// For a register, keeps only those of `others` that can produce a value that `core` observes. Does
+/// nothing if other operations might matter.
 fn keep_writes(core: &Core<'_>, others: &mut Vec<u32>) {
     let mut values = BTreeSet::new();
     for (index, _) in &core.facts {
@@ -244,7 +244,7 @@ fn keep_writes(core: &Core<'_>, others: &mut Vec<u32>) {
                 swapped: Some(true),
                 ..
             }) => values.extend(expect),
-            // Whatever there was, it was something else; or it is no register.
+            // A failed compare-and-set depends on every write, and other models are unknown.
             _ => return,
         }
     }

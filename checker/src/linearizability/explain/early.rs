@@ -1,22 +1,21 @@
-//! Of what is needed, that which is needed only because it was over early.
+//! Sets aside operations that belong to a contradiction only because they returned too early.
 //!
 //! ```text
-//!   write 2   write 2   write 2   write 1   read → 2     "3 × write 2 were over too early to help"
-//!   └──────── over before ────────┘
+//!   write 2   write 2   write 2   write 1   read → 2
+//!   └──── return before write 1 ────┘
 //! ```
 //!
-//! If any of these writes of 2 could have happened at any time, it would explain the read; so all
-//! of them are needed, and a reader who is shown all of them loses the thread. Of a group that
-//! asked the same it is enough to know when they were. They are set aside, if
+//! Any of these writes of 2 would explain the read if it could take effect at any time. All of them
+//! are therefore in the minimal contradiction, but listing them would distract the reader. A group
+//! of operations with the same request is summarized by its times if:
 //!
-//! - the rest is a contradiction **without** them, so that it can be told as if there were none,
-//! - it is one **with** them, each at some moment between its call and its return, with whatever
-//!   result, so that nothing that they did can help, and
-//! - the order that is told gets as far without them as with them, and leaves the object as it was
-//!   left with them, so that nothing in it is missing.
+//! - the rest is a contradiction **without** the group, so the explanation can ignore it;
+//! - the rest is a contradiction **with** the group, whatever the results of its operations, as
+//!   long as each takes effect between its call and its return; and
+//! - the longest legal order reaches the same point and the same state with and without the group.
 //!
-//! The rest stays minimal: with more known of those there was an order already when any one of the
-//! rest was forgotten.
+//! The rest remains minimal: forgetting any of its operations gave a linearization even when the
+//! group's results were known.
 
 use std::collections::BTreeSet;
 
@@ -26,18 +25,18 @@ use crate::history::{OperationId, Recall};
 use crate::linearizability::object::{Fact, States};
 use crate::verdict::Validity;
 
-/// So many groups of operations that asked the same are looked at.
+/// The maximum number of groups to consider.
 const GROUPS_MAX: usize = 64;
-/// A reader can follow fewer, and to look whether they can be set aside takes time.
+/// The minimum size of a group. A single operation is easier to read in place.
 const GROUP_MIN: usize = 2;
 
-/// Operations that asked the same, and had returned when that other one was invoked.
+/// Operations with the same request that all returned before the operation `before` was invoked.
 pub(super) struct EarlyGroup {
     pub(super) operations: Vec<u32>,
     pub(super) before: u32,
 }
 
-/// Sets aside what can be, of a contradiction whose longest order that is, and finds the rest's.
+/// Removes the groups that can be set aside from `core`, updates `longest`, and returns the groups.
 pub(super) fn set_aside(
     core: &mut Core<'_>,
     states: &mut dyn States,
@@ -48,8 +47,8 @@ pub(super) fn set_aside(
         let Some(group) = early_group(core, op) else {
             continue;
         };
-        let is_told = |index: &u32| aside.iter().any(|early| early.before == *index);
-        if group.operations.len() < GROUP_MIN || group.operations.iter().any(is_told) {
+        let is_referenced = |index: &u32| aside.iter().any(|early| early.before == *index);
+        if group.operations.len() < GROUP_MIN || group.operations.iter().any(is_referenced) {
             continue;
         }
         if let Some(rest) = without(core, states, longest, &group.operations) {
@@ -60,8 +59,8 @@ pub(super) fn set_aside(
     aside
 }
 
-/// Those that asked the same as `op`, and were over when the last other one of the contradiction
-/// began.
+/// Returns the operations with the same request as `op` that returned before the contradiction's
+/// last other operation was invoked.
 fn early_group(core: &Core<'_>, op: u32) -> Option<EarlyGroup> {
     let object = core.object;
     let others = || {
@@ -74,24 +73,24 @@ fn early_group(core: &Core<'_>, op: u32) -> Option<EarlyGroup> {
         object.has_same_op(*index, op) && returned.is_some_and(|returned| returned < last)
     };
     let operations: Vec<u32> = known(core).filter(is_early).collect();
-    let over = operations
+    let returned = operations
         .iter()
         .filter_map(|index| object.returned(*index));
-    let over = over.max()?;
-    let before = others().find(|index| object.invoked(*index) > over)?;
+    let returned = returned.max()?;
+    let before = others().find(|index| object.invoked(*index) > returned)?;
     Some(EarlyGroup { operations, before })
 }
 
-/// Those whose results are used.
+/// Returns the operations whose results the contradiction uses.
 fn known(core: &Core<'_>) -> impl Iterator<Item = u32> {
     core.facts.iter().filter_map(|&(index, recall)| {
-        let is_over = core.object.returned(index)? <= core.until;
-        (recall == Recall::Known && is_over).then_some(index)
+        let has_returned = core.object.returned(index)? <= core.until;
+        (recall == Recall::Known && has_returned).then_some(index)
     })
 }
 
-/// Of the operations that are known one for each `Op`; but for mere reads, which when they are
-/// forgotten are as good as not there.
+/// Returns one known operation for each distinct request. Reads are skipped, because a forgotten
+/// read has no effect.
 fn distinct_ops(core: &Core<'_>) -> Vec<u32> {
     let object = core.object;
     let mut distinct_ops: Vec<u32> = Vec::new();
@@ -107,8 +106,8 @@ fn distinct_ops(core: &Core<'_>) -> Vec<u32> {
     distinct_ops
 }
 
-/// The facts without what is known of a group but its times, and their longest, if the group can be
-/// set aside.
+/// If `group` can be set aside, returns the facts with only its times known, and their longest
+/// legal order.
 fn without(
     core: &Core<'_>,
     states: &mut dyn States,
@@ -126,19 +125,19 @@ fn without(
     let timed: Vec<Fact> = timed.collect();
     let rest = timed.iter().filter(|(_, recall)| *recall != Recall::Timed);
     let rest: Vec<Fact> = rest.copied().collect();
-    let is_wrong = |facts: &[Fact]| core.judge(facts) == Validity::Invalid;
-    if !is_wrong(&rest) || !is_wrong(&timed) {
+    let is_invalid = |facts: &[Fact]| core.judge(facts) == Validity::Invalid;
+    if !is_invalid(&rest) || !is_invalid(&timed) {
         return None;
     }
-    let told = LongestOrder::of(core, states, &rest);
+    let shorter = LongestOrder::of(core, states, &rest);
     let group: BTreeSet<OperationId> = group.iter().map(|index| core.object.id(*index)).collect();
     let needed = |longest: &LongestOrder| -> BTreeSet<OperationId> {
         let steps = longest.steps.iter().filter(|step| step.is_needed);
         let steps = steps.map(|step| step.telling.operation);
         steps.filter(|id| !group.contains(id)).collect()
     };
-    let is_same = needed(longest) == needed(&told)
-        && longest.stuck() == told.stuck()
-        && longest.state == told.state;
-    is_same.then_some((timed, told))
+    let is_same = needed(longest) == needed(&shorter)
+        && longest.stuck() == shorter.stuck()
+        && longest.state == shorter.state;
+    is_same.then_some((timed, shorter))
 }

@@ -1,4 +1,5 @@
-//! How far an order of the facts gets, step by step, and what cannot follow.
+//! Finds the longest legal order of a contradiction's operations, and the operations that cannot
+//! follow it.
 
 use rustc_hash::FxHashSet;
 
@@ -12,26 +13,26 @@ use crate::linearizability::compact_frontier::CompactFrontier;
 use crate::linearizability::object::{Fact, States};
 use crate::linearizability::problem::Problem;
 use crate::linearizability::reachable::reachable;
-use crate::linearizability::search::{Cuts, DepthFirstSearch, SearchOutcome};
+use crate::linearizability::search::{DepthFirstSearch, Heuristics, SearchOutcome};
 use crate::linearizability::{OrderStep, Prefix, Telling};
 use crate::verdict::Validity;
 
-/// Configurations for finding the order.
+/// The maximum number of configurations for finding the order.
 const STATES_MAX: u64 = 20_000;
-/// So many of those that began too late are asked whether they would have explained it.
+/// The maximum number of late operations to test for whether they would explain the contradiction.
 const LATE_MAX: usize = 4;
 
-/// The longest order of some facts.
+/// The longest legal order of a set of facts.
 pub(super) struct LongestOrder {
     pub(super) steps: Vec<OrderStep>,
     pub(super) prefix: Prefix,
-    /// The object at its end.
+    /// The state after the last step.
     pub(super) state: u32,
 }
 
 impl LongestOrder {
-    /// Of these facts, which are all or some of a contradiction's. States are those of the object,
-    /// the same for all its orders.
+    /// Finds the longest legal order of `facts`, a subset of the facts of `core`. All orders of one
+    /// object must share `states`, so that their end states are comparable.
     pub(super) fn of(core: &Core<'_>, states: &mut dyn States, facts: &[Fact]) -> Self {
         let Core { object, budget, .. } = *core;
         let relevant = relevant(object, facts);
@@ -43,7 +44,7 @@ impl LongestOrder {
         let by = order.iter().map(|index| relevant[*index as usize]);
         let (steps, state) = steps(core, states, by);
         let mut prefix = prefix(&problem, &order);
-        let told = |telling: &mut Telling| {
+        let summarize = |telling: &mut Telling| {
             if let Some(fact) = core.find(telling.operation) {
                 *telling = core.tell(fact);
             }
@@ -51,10 +52,10 @@ impl LongestOrder {
         for stuck in &mut prefix.stuck {
             let fact = core.find(stuck.telling.operation);
             stuck.instead = fact.and_then(|(index, _)| states.instead(state, index));
-            told(&mut stuck.telling);
+            summarize(&mut stuck.telling);
         }
         prefix.state = states.describe(state);
-        prefix.writer.iter_mut().for_each(told);
+        prefix.writer.iter_mut().for_each(summarize);
         LongestOrder {
             steps,
             prefix,
@@ -62,14 +63,14 @@ impl LongestOrder {
         }
     }
 
-    /// At which operations the order ends.
+    /// Returns the operations that might come next, at which the order ends.
     pub(super) fn stuck(&self) -> Vec<OperationId> {
         let stuck = self.prefix.stuck.iter();
         stuck.map(|stuck| stuck.telling.operation).collect()
     }
 
-    /// The first operation that began too late, and would explain it all, as what it was and with
-    /// what came of it, had it begun at first.
+    /// Returns the first late operation that would make the history linearizable if it had been
+    /// invoked at the start.
     pub(super) fn helpful(&self, core: &Core<'_>, states: &mut dyn States) -> Option<u32> {
         let stuck = self.prefix.stuck.first()?;
         let (stuck, _) = core.find(stuck.telling.operation)?;
@@ -88,8 +89,7 @@ impl LongestOrder {
     }
 }
 
-/// Without what is forgotten and makes no difference: all of it, or else each half, the later one
-/// first.
+/// Removes the forgotten operations that `order` does not need, by bisection, later halves first.
 fn needed_only(
     problem: &Problem<'_>,
     is_helper: impl Fn(&u32) -> bool,
@@ -116,7 +116,7 @@ fn needed_only(
     order
 }
 
-/// The order step by step, and the state after it.
+/// Returns the steps of `order` and its final state.
 fn steps(
     core: &Core<'_>,
     states: &mut dyn States,
@@ -126,10 +126,10 @@ fn steps(
     let mut steps = Vec::new();
     for by in order {
         let next = states.step_by(state, by);
-        let next = next.expect("the search only takes possible steps");
+        let next = next.expect("the search takes only legal steps");
         let mut facts = core.facts.iter();
         let fact = facts.find(|(index, _)| *index == by.0);
-        let fact = *fact.expect("the order is one of these facts");
+        let fact = *fact.expect("the order contains only these facts");
         steps.push(OrderStep {
             telling: core.tell(fact),
             is_needed: is_needed(fact.1),
@@ -140,8 +140,7 @@ fn steps(
     (steps, state)
 }
 
-/// The longest order that can be had, of few operations: by the compact frontier, or else
-/// depth-first.
+/// Returns the longest legal order that the compact frontier finds, or else a depth-first search.
 fn longest(problem: &Problem<'_>, budget: &ExplanationBudget) -> Vec<u32> {
     let table = &mut *problem.object.states();
     let mut classes = Classes::new(problem, table);
@@ -153,7 +152,7 @@ fn longest(problem: &Problem<'_>, budget: &ExplanationBudget) -> Vec<u32> {
             return order;
         }
     }
-    let search = DepthFirstSearch::new(problem, &mut classes, Cuts::default());
+    let search = DepthFirstSearch::new(problem, &mut classes, Heuristics::default());
     let (outcome, _) = budget.search(problem, STATES_MAX, |meter| search.run(meter));
     match outcome {
         SearchOutcome::Order(order) => order,

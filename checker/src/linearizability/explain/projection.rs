@@ -1,4 +1,4 @@
-//! A set, as far as a few of its elements go.
+//! Projects the history of a set onto a few elements.
 //!
 //! ```text
 //!   add 1  ├──┤
@@ -6,11 +6,9 @@
 //!   read → 1           ├──┤                              read, without 2   ├──┤
 //! ```
 //!
-//! What a set does with some of its elements is what a set of only these would do. So a history in
-//! which two elements cannot be explained is wrong, whatever becomes of the thousands beside them,
-//! and is told by those two: with states that fit in a word.
-//!
-//! The elements that the refutation names are tried first, alone and in pairs.
+//! The projection of a linearizable set history is linearizable. A violation in a projection onto
+//! one or two elements therefore proves a violation of the whole, and is far easier to search and
+//! to read. The elements of the conflict set are tried first, alone and in pairs.
 
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
@@ -21,19 +19,18 @@ use crate::history::Operation;
 use crate::linearizability::object::{Modelled, Object};
 use crate::model::{Mark, Model, SetStep};
 
-/// A set of only these elements, at most as many as a word has bits.
+/// The model of a set restricted to `elements`, of which there are fewer than 64.
 pub(super) struct SetProjection<'a> {
     whole: &'a dyn Object,
     elements: Vec<i64>,
 }
 
-/// An operation on a set, as far as it is about the chosen elements: of `add 2` for elements 2 and
-/// 5 `Add(0b01)`.
+/// A set operation on the chosen elements. For the elements 2 and 5, `add 2` is `Add(0b01)`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ProjectedOp {
     of: u32,
     step: MaskOp,
-    /// It read the whole set.
+    /// Whether the original operation read the whole set.
     is_whole: bool,
 }
 
@@ -41,7 +38,7 @@ pub(super) struct ProjectedOp {
 enum MaskOp {
     Add(u64),
     Remove(u64),
-    /// Which of these are in the set?
+    /// A membership test for each of these elements.
     Contains(u64),
 }
 
@@ -59,19 +56,19 @@ impl Hash for ProjectedOp {
     }
 }
 
-/// Which of those elements a read found in the set.
+/// A subset of the chosen elements, one bit each.
 type ElementMask = u64;
 type ProjectedOperation = Operation<ProjectedOp, ElementMask>;
 
-/// The part of a history that is about a few elements.
+/// The operations of a history that involve the chosen elements.
 pub(super) struct ProjectedHistory<'a> {
     pub(super) model: SetProjection<'a>,
     pub(super) operations: Vec<ProjectedOperation>,
-    /// Which of those may be a contradiction by themselves.
+    /// The candidates for a conflict set, as indices into `operations`.
     pub(super) core: Vec<u32>,
 }
 
-/// The part that is wrong, if the object is a set of more than these elements.
+/// Returns a non-linearizable projection of `object`, if it is a large set and one is found.
 pub(super) fn project<'a>(
     object: &'a dyn Object,
     core: &[u32],
@@ -90,36 +87,38 @@ pub(super) fn project<'a>(
     })
 }
 
-/// A set of no more elements than that is told as a whole.
+/// A set with at most this many elements is not projected.
 const WHOLE_MAX: usize = 8;
-/// So many elements of a refutation are tried, and so many choices in all.
+/// The maximum number of elements taken from the conflict set.
 const NAMED_MAX: usize = 6;
+/// The maximum number of projections to try.
 const TRIED_MAX: usize = 64;
 
-/// Elements that may be wrong by themselves, the likeliest first; none of a small set.
+/// Returns the sets of elements to project onto, most promising first. Returns none for a small
+/// set.
 fn candidates(steps: &[SetStep<'_>], core: &[u32]) -> Vec<Vec<i64>> {
     let element = |step: &SetStep<'_>| match *step {
         SetStep::Add(one) | SetStep::Remove(one) | SetStep::Contains(one, _) => Some(one),
         SetStep::Read(_) => None,
     };
-    let asked: BTreeSet<i64> = steps.iter().filter_map(element).collect();
-    let mut invented = BTreeSet::new();
+    let requested: BTreeSet<i64> = steps.iter().filter_map(element).collect();
+    let mut unwritten = BTreeSet::new();
     for step in steps {
         if let SetStep::Read(seen) = step {
-            invented.extend(seen.difference(&asked).copied());
+            unwritten.extend(seen.difference(&requested).copied());
         }
     }
-    if asked.len() + invented.len() <= WHOLE_MAX {
+    if requested.len() + unwritten.len() <= WHOLE_MAX {
         return Vec::new();
     }
     let named = core.iter().filter_map(|at| element(&steps[*at as usize]));
     let named: Vec<i64> = named.take(NAMED_MAX).collect();
     let alone = |one: &i64| vec![*one];
-    let mut choices: Vec<_> = invented.iter().chain(&named).map(alone).collect();
+    let mut choices: Vec<_> = unwritten.iter().chain(&named).map(alone).collect();
     for (at, one) in named.iter().enumerate() {
         choices.extend(named[..at].iter().map(|other| vec![*one, *other]));
     }
-    choices.extend(asked.iter().map(alone));
+    choices.extend(requested.iter().map(alone));
     choices.truncate(TRIED_MAX);
     choices
 }
@@ -129,7 +128,7 @@ impl<'a> SetProjection<'a> {
         self.elements.sort_unstable();
         self.elements.dedup();
         let (mut part, mut core) = (Vec::new(), Vec::new());
-        // The last change, if it is an add: its element, and when it returned.
+        // If the last change was an acknowledged add, its element and return time.
         let mut added = None;
         for (of, known) in (0..).zip(steps) {
             let Some((step, seen)) = self.step_of(*known) else {
@@ -141,20 +140,20 @@ impl<'a> SetProjection<'a> {
                 MaskOp::Remove(_) => added = None,
                 MaskOp::Contains(_) => {}
             }
-            // An acknowledged add is a better witness than a read that only repeats it.
+            // An acknowledged add is better evidence than a later read that only confirms it.
             let repeats =
                 seen == self.all() && added.is_some_and(|(bit, at)| bit == seen && at < invoked);
             if witnesses.contains(&of) && !repeats {
                 core.push(u32::try_from(part.len()).expect("indices are 32 bits"));
             }
-            let asked = ProjectedOp {
+            let requested = ProjectedOp {
                 of,
                 step,
                 is_whole: matches!(known, SetStep::Read(_)),
             };
             let answer = self.whole.returned(of).map(|at| (at, seen));
             let (id, process) = (self.whole.id(of), self.whole.process(of));
-            part.push(Operation::new(id, process, asked, invoked, answer));
+            part.push(Operation::new(id, process, requested, invoked, answer));
         }
         ProjectedHistory {
             model: self,
@@ -163,7 +162,7 @@ impl<'a> SetProjection<'a> {
         }
     }
 
-    /// What of a step is about these elements.
+    /// Projects `step` onto the chosen elements. Returns `None` if it involves none of them.
     fn step_of(&self, step: SetStep<'_>) -> Option<(MaskOp, ElementMask)> {
         let bit = |element| Some(1_u64 << self.elements.binary_search(&element).ok()?);
         match step {

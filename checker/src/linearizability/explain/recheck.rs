@@ -1,17 +1,17 @@
-//! Is what is left of a history still a contradiction? Asked some dozen times of one history, so
-//! that everything that stays the same is made once.
+//! Rechecks a history with some operations forgotten. One explanation does this dozens of times, so
+//! the shared structures are built once.
 //!
 //! ```text
-//!   indices  0 1 2 …      every operation as it is when forgotten: open from the beginning
-//!            n n+1 …      every operation as it is known
+//!   indices  0 1 2 …      each operation as forgotten: indeterminate, invoked at the start
+//!            n n+1 …      each operation as recorded
 //!
 //!   events   call 0 · call 2 ·┊· call n+1 · ret n+1 · call n+3 · ret n+3
 //!            forgotten: 0, 2  ┊  known: 1, 3
 //! ```
 //!
-//! One problem holds each operation twice, with one table of classes, states and steps. A re-check
-//! is a choice of its events, and a run of the [`CompactFrontier`] on them. What that leaves
-//! undecided goes through all algorithms, as a history of its own.
+//! One problem holds both copies of each operation, with one table of classes, states and
+//! transitions. A recheck selects some of its events and runs the [`CompactFrontier`] on them. If
+//! that is undecided, the selection becomes a separate history for the full portfolio.
 
 use super::budget::ExplanationBudget;
 use crate::history::{Recall, Time};
@@ -24,28 +24,28 @@ use crate::linearizability::problem::{Answer, PackedEvent, Problem};
 use crate::linearizability::reachable::reachable;
 use crate::verdict::Validity;
 
-/// Configurations for each re-check; a fact that takes more to be found needless is kept.
+/// The maximum number of configurations per recheck. If it is exceeded, the operation is kept.
 const STATES_MAX: u64 = 20_000;
-/// So few operations are told minimally whatever that takes; and for each of their re-checks.
+/// A history of at most this many operations is always minimized, with a larger limit per recheck.
 pub(super) const SMALL: usize = 16;
 const SMALL_STATES_MAX: u64 = 1_000_000;
-/// Of those, for the compact frontier.
+/// The maximum number of configurations for the compact frontier in a recheck.
 const COMPACT_STATES_MAX: u64 = 4_000;
-/// Work for one event, or one configuration, of the compact frontier.
+/// The work per event or configuration of the compact frontier.
 const COMPACT_WORK: u64 = 30;
 
-/// Every operation twice.
+/// The forgotten and the known copy of each operation.
 pub(super) struct FactPairs {
-    /// What the problem is made of.
+    /// The operations of the problem.
     pub(super) facts: Vec<Fact>,
-    /// Per index in the problem: which operation that is.
+    /// For each index in the problem, the number of the original operation.
     of: Vec<usize>,
-    /// Per operation: its index when forgotten, if it then means anything.
+    /// For each operation, the index of its forgotten copy. A read has none.
     forgotten: Vec<Option<u32>>,
 }
 
 impl FactPairs {
-    /// Of operations in order of call.
+    /// Creates both copies of the operations in `universe`, which is in invocation order.
     pub(super) fn new(object: &dyn Object, universe: &[u32]) -> Self {
         let mut pairs = FactPairs {
             facts: Vec::with_capacity(2 * universe.len()),
@@ -70,11 +70,12 @@ impl FactPairs {
     }
 }
 
-/// What is taken as known: all that was learned by then, but for what is forgotten.
+/// The part of the history that is treated as known: all events up to `until`, except those of
+/// forgotten operations.
 #[derive(Clone, Debug)]
 pub(super) struct KnownFacts {
     pub(super) until: Time,
-    /// Per operation.
+    /// For each operation, whether it is forgotten.
     pub(super) is_forgotten: Vec<bool>,
 }
 
@@ -87,7 +88,7 @@ impl KnownFacts {
         }
     }
 
-    /// The same, with these forgotten too.
+    /// Returns a copy in which the operations `numbers` are also forgotten.
     pub(super) fn without(&self, numbers: &[usize]) -> KnownFacts {
         let mut fewer = self.clone();
         for number in numbers {
@@ -96,11 +97,11 @@ impl KnownFacts {
         fewer
     }
 
-    /// Those facts, in order of call.
+    /// Returns the facts about the operations invoked by `until`, in invocation order.
     pub(super) fn facts(&self, object: &dyn Object, universe: &[u32]) -> Vec<Fact> {
-        let begun = universe.iter().enumerate();
-        let begun = begun.filter(|(_, index)| object.invoked(**index) <= self.until);
-        let facts = begun.map(|(number, index)| {
+        let invoked_ops = universe.iter().enumerate();
+        let invoked_ops = invoked_ops.filter(|(_, index)| object.invoked(**index) <= self.until);
+        let facts = invoked_ops.map(|(number, index)| {
             let recall = self.recall(number, object.returned(*index));
             (*index, recall)
         });
@@ -108,33 +109,34 @@ impl KnownFacts {
     }
 }
 
-/// Re-checks of one history. An operation is its *number* in `universe`.
+/// The reusable state for rechecking one history. An operation's *number* is its position in
+/// `universe`.
 pub(super) struct Recheck<'p> {
-    /// The whole history.
+    /// The complete history of the key.
     pub(super) object: &'p dyn Object,
-    /// Those of its operations that there are to be forgotten.
+    /// The operations that are candidates for forgetting.
     pub(super) universe: &'p [u32],
     pairs: &'p FactPairs,
     problem: &'p Problem<'p>,
     pub(super) budget: &'p ExplanationBudget,
     classes: Classes<'p>,
-    /// False where there are too many for the compact frontier.
+    /// Whether the model has few enough states for the compact frontier.
     has_few_states: bool,
     compact_frontier: CompactFrontier,
-    /// Changed only by [`Recheck::keep`].
+    /// The current facts. Only [`Recheck::keep`] may change them.
     pub(super) known: KnownFacts,
-    /// Per operation: one number for all that ask the same, with the same result.
+    /// For each operation, a number shared by all operations with the same request and result.
     pub(super) kinds: Vec<u32>,
-    /// Per operation: when it was invoked, and when it returned.
+    /// The invocation and return time of each operation.
     pub(super) times: Vec<(Time, Option<Time>)>,
-    /// Per operation: forgotten during this run.
+    /// For each operation, whether it is forgotten in the current recheck only.
     is_out: Vec<bool>,
-    /// What is left of the problem's events by what is known.
+    /// The events of the problem that `known` selects.
     events: Vec<PackedEvent>,
 }
 
 impl<'p> Recheck<'p> {
-    /// `problem` is made of the facts of `pairs`.
+    /// Creates a recheck in which everything is known. `problem` must consist of `pairs.facts`.
     pub(super) fn new(
         object: &'p dyn Object,
         universe: &'p [u32],
@@ -172,13 +174,13 @@ impl<'p> Recheck<'p> {
         recheck
     }
 
-    /// When each of those returned that are not forgotten.
+    /// Returns the return times of the operations that are not forgotten.
     pub(super) fn returns(&self, is_forgotten: &[bool]) -> impl Iterator<Item = Time> {
         let times = self.times.iter().zip(is_forgotten);
         times.filter_map(|((_, returned), is_forgotten)| returned.filter(|_| !is_forgotten))
     }
 
-    /// The return at which all is refuted, if the compact frontier finds it.
+    /// Returns the time of the return that the compact frontier refutes, if it refutes one.
     pub(super) fn refuted_at(&mut self) -> Option<Time> {
         match self.run_compact(&[]).0 {
             CompactOutcome::Refuted(index) => self.problem.object.returned(index),
@@ -186,7 +188,7 @@ impl<'p> Recheck<'p> {
         }
     }
 
-    /// From now on no more than that is known.
+    /// Makes `known` the current facts.
     pub(super) fn keep(&mut self, known: KnownFacts) {
         let pairs = self.pairs;
         let chosen = |event: &PackedEvent| {
@@ -212,7 +214,8 @@ impl<'p> Recheck<'p> {
         self.known = known;
     }
 
-    /// The verdict on what is known but for these, and the configurations that it took.
+    /// Checks the current facts with `numbers` also forgotten. Returns the verdict and the number
+    /// of configurations visited.
     pub(super) fn judge_without(&mut self, numbers: &[usize]) -> (Validity, u64) {
         let (outcome, states) = self.run_compact(numbers);
         match outcome {
@@ -254,7 +257,8 @@ impl<'p> Recheck<'p> {
     }
 }
 
-/// Those facts, what may have been at any time first. What cannot help is left out.
+/// Returns the facts that can affect the verdict. Those that may take effect at any time come
+/// first.
 pub(super) fn relevant(object: &dyn Object, facts: &[Fact]) -> Vec<Fact> {
     let is_early = |(_, recall): &&Fact| matches!(recall, Recall::Forgotten | Recall::Early);
     let early = facts.iter().filter(is_early);
@@ -264,7 +268,7 @@ pub(super) fn relevant(object: &dyn Object, facts: &[Fact]) -> Vec<Fact> {
         .copied()
         .filter(|fact| object.counts(*fact))
         .collect();
-    // What is only known to have happened may have done whatever the others make possible.
+    // An operation whose result is ignored could depend on any other, so keep them all then.
     if facts.iter().all(|(_, recall)| *recall != Recall::Timed) {
         let known = facts
             .iter()
@@ -276,19 +280,20 @@ pub(super) fn relevant(object: &dyn Object, facts: &[Fact]) -> Vec<Fact> {
     relevant
 }
 
-/// True where it certainly happened.
+/// Returns true if the fact requires the operation to take effect.
 fn is_known(object: &dyn Object, (index, recall): Fact) -> bool {
     let is_used = matches!(recall, Recall::Known | Recall::Early | Recall::Timed);
     is_used && object.returned(index).is_some()
 }
 
-/// True where these operations, all known, are one for certain.
+/// Returns true if `object`, with all facts known, is proven not to be linearizable.
 pub(super) fn is_contradiction(object: &dyn Object, budget: &ExplanationBudget) -> bool {
     let known = (0..object.count()).map(|index| (index, Recall::Known));
     judge(object, &known.collect::<Vec<Fact>>(), budget).0 == Validity::Invalid
 }
 
-/// The verdict on those facts, and the configurations that it took.
+/// Checks `facts` with the full portfolio. Returns the verdict and the number of configurations
+/// visited.
 pub(super) fn judge(
     object: &dyn Object,
     facts: &[Fact],

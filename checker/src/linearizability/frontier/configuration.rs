@@ -1,17 +1,17 @@
-//! What may be true at one moment of a frontier search, and sets of that without the dominated.
+//! Configurations of a frontier search, and sets that keep only the undominated ones.
 //!
 //! ```text
-//!   state 3, b and d done, write 1 used twice     ─┐ the same state and the same done: the second
-//!   state 3, b and d done, write 1 used once      ─┘ can do whatever the first can
+//!   state 3, b and d linearized, write 1 used twice   ─┐ the second dominates the first:
+//!   state 3, b and d linearized, write 1 used once    ─┘ it has one more write to spare
 //! ```
 
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
-use crate::linearizability::meter::{PIECE, table_bytes};
+use crate::linearizability::meter::{ALLOCATION_OVERHEAD, table_bytes};
 
 pub(super) type Bits = SmallVec<[u64; 2]>;
-/// Per class, by number: how many open operations of it were used.
+/// The number of indeterminate operations used, as (class, count) pairs.
 pub(super) type UsedOpenOps = SmallVec<[(u32, u32); 2]>;
 type Key = (u32, u32, Bits);
 
@@ -20,42 +20,44 @@ pub(super) const NOWHERE: u32 = u32::MAX;
 #[derive(Clone)]
 pub(super) struct Configuration {
     pub(super) state: u32,
-    /// Directly after an open operation: the state before it. What follows must differ.
+    /// The previous state, if the last step was an indeterminate operation. The next step must
+    /// depend on that operation.
     pub(super) before: u32,
     pub(super) done: Bits,
     pub(super) used: UsedOpenOps,
-    /// How it came about.
+    /// The last node of the path to this configuration.
     pub(super) node: u32,
 }
 
-/// Configurations, none of which dominates another.
+/// A set of configurations in which none dominates another.
 #[derive(Default)]
 pub(super) struct Antichains {
     of: FxHashMap<Key, Antichain>,
-    /// What they take beyond the table: long chains, much that is done or used.
+    /// The heap memory of the entries, in bytes, excluding the table itself.
     heap: usize,
 }
 
 type Antichain = SmallVec<[(UsedOpenOps, u32); 1]>;
 
 impl Configuration {
-    /// What it takes in all.
+    /// Returns the memory used by this configuration, including its heap allocations.
     pub(super) fn bytes(&self) -> usize {
         size_of::<Configuration>() + spilled(&self.done) + spilled(&self.used)
     }
 }
 
-/// What does not fit inline.
+/// Returns the size of the vector's heap allocation in bytes, or 0 if it is stored inline.
 fn spilled<A: smallvec::Array>(indices: &SmallVec<A>) -> usize {
     if indices.spilled() {
-        indices.capacity() * size_of::<A::Item>() + PIECE
+        indices.capacity() * size_of::<A::Item>() + ALLOCATION_OVERHEAD
     } else {
         0
     }
 }
 
 impl Antichains {
-    /// False where one that is at least as good is there already.
+    /// Inserts `configuration` and removes those that it dominates. Returns false, without
+    /// inserting, if it is dominated itself.
     pub(super) fn insert(&mut self, configuration: &Configuration) -> bool {
         let key = (
             configuration.state,
@@ -72,35 +74,35 @@ impl Antichains {
             return false;
         }
         let before = spilled(chain);
-        let mut gone = 0;
+        let mut freed = 0;
         chain.retain(|(used, _)| {
-            let is_left = !is_within(&configuration.used, used);
-            gone += if is_left { 0 } else { spilled(used) };
-            is_left
+            let is_kept = !is_within(&configuration.used, used);
+            freed += if is_kept { 0 } else { spilled(used) };
+            is_kept
         });
         let used = configuration.used.clone();
         let more = spilled(&used);
         chain.push((used, configuration.node));
         self.heap += more + spilled(chain) - before;
-        self.heap -= gone;
+        self.heap -= freed;
         if self.of.len() > count {
             self.heap += done;
         }
         true
     }
 
-    /// What they take.
+    /// Returns the memory used by the set, in bytes.
     pub(super) fn bytes(&self) -> usize {
         let entry = size_of::<(Key, Antichain)>();
         table_bytes(self.of.len(), self.of.capacity(), entry) + self.heap
     }
 
-    /// What they take once more, as configurations: those of a table that is given up for them.
+    /// Returns the additional memory that [`Antichains::into_configurations`] needs, in bytes.
     pub(super) fn bytes_in_order(&self) -> usize {
         self.of.len() * size_of::<Configuration>() + self.heap
     }
 
-    /// In an order that depends on nothing but what they are.
+    /// Returns the configurations in a deterministic order.
     pub(super) fn into_configurations(self) -> Vec<Configuration> {
         let mut all: Vec<Configuration> = Vec::with_capacity(self.of.len());
         for ((state, before, done), chain) in self.of {
@@ -119,12 +121,12 @@ impl Antichains {
     }
 }
 
-/// True where no class was used more often in `one`.
+/// Returns true if `one` uses no class more often than `other` does.
 fn is_within(one: &UsedOpenOps, other: &UsedOpenOps) -> bool {
     one.iter().all(|(class, count)| {
         other
             .iter()
-            .any(|(there, as_often)| there == class && count <= as_often)
+            .any(|(other_class, other_count)| other_class == class && count <= other_count)
     })
 }
 
@@ -148,7 +150,7 @@ pub(super) fn set(bits: &mut Bits, slot: u32) {
     bits[word] |= 1 << (slot % 64);
 }
 
-/// Equal sets must be equal bits, so trailing zeros go.
+/// Clears bit `slot`, and drops trailing zero words so that equal sets compare equal.
 pub(super) fn clear(bits: &mut Bits, slot: u32) {
     if let Some(word) = bits.get_mut(slot as usize / 64) {
         *word &= !(1 << (slot % 64));

@@ -4,7 +4,7 @@ use rustc_hash::FxHashMap;
 
 use super::modelled::known_result;
 use super::{Fact, Modelled, number};
-use crate::linearizability::meter::{PIECE, table_bytes};
+use crate::linearizability::meter::{ALLOCATION_OVERHEAD, table_bytes};
 use crate::model::Model;
 
 /// States by number, and the steps between them.
@@ -76,7 +76,7 @@ impl<'o, 'a, M: Model> StateTable<'o, 'a, M> {
         let copy = state.clone();
         for state in [&state, &copy] {
             let bytes = self.object.model.state_bytes(state);
-            self.heap += bytes + if bytes == 0 { 0 } else { PIECE };
+            self.heap += bytes + if bytes == 0 { 0 } else { ALLOCATION_OVERHEAD };
         }
         self.states.push(copy);
         self.numbers.insert(state, number);

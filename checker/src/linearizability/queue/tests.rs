@@ -1,4 +1,4 @@
-//! Queues by the order of their values, against exact search.
+//! Compares the queue algorithm with exact search.
 
 use super::super::differential::seeds;
 use super::super::monitor_check::{
@@ -8,7 +8,7 @@ use super::*;
 use crate::history::History;
 use crate::model::{FifoQueue, SequenceOp, SequenceRet};
 
-/// What the queue holds.
+/// A queue that can misbehave on request.
 #[derive(Default)]
 struct SimulatedObject(VecDeque<i64>);
 
@@ -43,7 +43,12 @@ impl SimulatedSystem<FifoQueue> for SimulatedObject {
     }
 }
 
-fn played(seed: u64, count: u64, clients: usize, honest: u64) -> History<SequenceOp, SequenceRet> {
+fn generate(
+    seed: u64,
+    count: u64,
+    clients: usize,
+    honest: u64,
+) -> History<SequenceOp, SequenceRet> {
     random_history(
         &mut SimulatedObject::default(),
         seed,
@@ -54,10 +59,10 @@ fn played(seed: u64, count: u64, clients: usize, honest: u64) -> History<Sequenc
 }
 
 #[test]
-fn the_order_of_values_agrees_with_the_exact_search() {
+fn queue_algorithm_agrees_with_exact_search() {
     let (mut seen, mut open) = (OutcomeCounts::default(), 0);
     for seed in seeds(0..20_000) {
-        let history = played(seed, 4 + seed % 9, 5, 7);
+        let history = generate(seed, 4 + seed % 9, 5, 7);
         let outcome = verified_outcome(&FifoQueue, decide, &history);
         let has_spare = history
             .operations()
@@ -73,8 +78,8 @@ fn the_order_of_values_agrees_with_the_exact_search() {
 }
 
 #[test]
-fn a_long_history_is_decided_without_a_search() {
-    let outcome = |honest| outcome(&FifoQueue, decide, &played(1, 100_000, 30, honest));
+fn long_history_is_decided_without_search() {
+    let outcome = |honest| outcome(&FifoQueue, decide, &generate(1, 100_000, 30, honest));
     assert!(matches!(outcome(u64::MAX), MonitorOutcome::Order(_)));
     assert!(matches!(outcome(50_000), MonitorOutcome::Contradiction(_)));
 }

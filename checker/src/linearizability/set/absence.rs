@@ -1,15 +1,15 @@
-//! Who misses an element that is added and removed: before the one, or after the other?
+//! Decides whether a read that misses an element precedes the element's add or follows its remove.
 //!
 //! ```text
 //!   add 1        ├────┤
 //!   remove 1               ├────┤
 //!   read → {} ├────────────────────┤    before the add, or after the remove
-//!   read → {}         ├───────────┤     its call is after the add's return: after the remove
-//!   read → {}          ├──┤             and it returned before the remove was called: neither
+//!   read → {}         ├───────────┤     invoked after the add returned: after the remove
+//!   read → {}          ├──┤             also returned before the remove was invoked: neither
 //! ```
 //!
-//! Only pairs whose windows overlap matter, and there are few of them where few operations are in
-//! flight at a time. Where there are more than [`PAIRS_PER_OPERATION`], nothing is said.
+//! Only reads and elements whose windows overlap matter, and at low concurrency there are few such
+//! pairs. With more than [`PAIRS_PER_OPERATION`], the result is undecided.
 
 use super::super::meter::Meter;
 use super::super::problem::MonitorOutcome;
@@ -17,12 +17,12 @@ use super::precedence::{Precedence, Windows};
 use super::{Lifetime, OpKind, SetHistory};
 use crate::indirect::SortIndirectly;
 
-/// So many pairs of a read and an element that it missed, for each operation and element seen.
+/// The maximum number of (read, missing element) pairs per operation and observed element.
 const PAIRS_PER_OPERATION: usize = 8;
-/// How often what is settled narrows the windows of what is not.
+/// The maximum number of rounds in which settled pairs narrow the windows of the others.
 const ROUNDS: usize = 16;
 
-/// Somebody who did not see an element.
+/// An operation that did not observe an element, with that element's add and remove.
 #[derive(Clone, Copy)]
 struct Absence {
     index: u32,
@@ -30,7 +30,8 @@ struct Absence {
     remove: u32,
 }
 
-/// Windows in which everybody who missed an element did so while it was not there.
+/// Returns windows in which every operation that missed an element is outside that element's
+/// lifetime.
 pub(super) fn settle(
     set: &SetHistory<'_>,
     precedence: &mut Precedence,
@@ -90,7 +91,7 @@ pub(super) fn settle(
 }
 
 impl Absence {
-    /// Whether it can be before the add, and after the remove.
+    /// Returns whether the operation can precede the add, and whether it can follow the remove.
     fn possible(self, windows: &Windows) -> (bool, bool) {
         let can_be =
             |before: u32, after: u32| windows.early[before as usize] < windows.late[after as usize];
@@ -131,7 +132,7 @@ fn absences(
     let mut reads: Vec<usize> = (0..set.reads.len()).collect();
     reads.sort_indirectly(|read| early(set.reads[*read].index));
     let mut seen_by = vec![usize::MAX; set.elements.len()];
-    let (mut came, mut there): (usize, Vec<u32>) = (0, Vec::new());
+    let (mut came, mut present): (usize, Vec<u32>) = (0, Vec::new());
     for number in reads {
         let read = &set.reads[number];
         for element in &read.elements {
@@ -140,13 +141,13 @@ fn absences(
         while let Some(element) = coming.get(came)
             && early(of(*element).add) <= early(read.index)
         {
-            there.push(*element);
+            present.push(*element);
             came += 1;
         }
-        there.retain(|element| late(of(*element).remove) > early(read.index));
+        present.retain(|element| late(of(*element).remove) > early(read.index));
         let soon = coming[came..].iter();
         let soon = soon.take_while(|element| early(of(**element).add) < late(read.index));
-        for element in there.iter().chain(soon) {
+        for element in present.iter().chain(soon) {
             if seen_by[*element as usize] != number {
                 absences.push(Absence {
                     index: read.index,

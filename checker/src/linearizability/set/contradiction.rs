@@ -1,4 +1,4 @@
-//! From a path through the order to the operations that contradict each other by themselves.
+//! Turns an infeasible path in the precedence graph into a self-contained conflict set.
 
 use rustc_hash::FxHashSet;
 
@@ -6,12 +6,13 @@ use super::super::problem::{MonitorOutcome, OPEN};
 use super::{Element, Lifetime, NONE, OpKind, SetHistory};
 
 impl SetHistory<'_> {
-    /// Two reads that each saw what the other missed.
+    /// Returns the conflict set for two reads of which each contains an element that the other
+    /// lacks.
     pub(super) fn incomparable_reads(&self, one: u32, other: u32) -> MonitorOutcome {
         let only = |one: u32, other: u32| {
-            let there: FxHashSet<u32> = self.staying(&self.reads[other as usize]).collect();
+            let in_other: FxHashSet<u32> = self.staying(&self.reads[other as usize]).collect();
             self.staying(&self.reads[one as usize])
-                .find(|element| !there.contains(element))
+                .find(|element| !in_other.contains(element))
         };
         let elements = [only(one, other), only(other, one)];
         let adds = elements.into_iter().flatten();
@@ -20,8 +21,8 @@ impl SetHistory<'_> {
         MonitorOutcome::Contradiction(self.close(adds.chain(reads).collect()))
     }
 
-    /// Operations along these paths contradict each other, if all the removes among them did
-    /// something.
+    /// Returns the conflict set for `paths`, or undecided if it involves a remove that may have had
+    /// no effect.
     pub(super) fn contradiction(&self, paths: &[Vec<u32>]) -> MonitorOutcome {
         let core: Vec<u32> = paths.iter().flat_map(|path| self.shortened(path)).collect();
         let is_sure = |index: &u32| {
@@ -35,17 +36,17 @@ impl SetHistory<'_> {
         }
     }
 
-    /// A path's operations. Where it leads along reads and the adds of what stays, first and last
-    /// are enough, with one that shows which comes first.
+    /// Returns the operations of `path`. A stretch along the chain of reads and permanent adds is
+    /// reduced to its ends and one operation that orders them.
     fn shortened(&self, path: &[u32]) -> Vec<u32> {
         let mut path: Vec<u32> = path
             .iter()
             .copied()
             .filter(|node| (*node as usize) < self.kinds.len())
             .collect();
-        // In a circle somebody is not in that line: begin there.
+        // A cycle includes an operation outside the chain. Start there.
         let start = path.iter().position(|index| self.level(*index).is_none());
-        if self.is_circle(&path) {
+        if self.is_cycle(&path) {
             path.rotate_left(start.unwrap_or(0));
         }
         let mut core = Vec::new();
@@ -63,15 +64,16 @@ impl SetHistory<'_> {
         core
     }
 
-    /// True where not even the windows of first and last show why they contradict each other.
-    fn is_circle(&self, path: &[u32]) -> bool {
+    /// Returns true if `path` is a cycle, that is, if the intervals of its ends do not conflict.
+    fn is_cycle(&self, path: &[u32]) -> bool {
         match path {
             [first, .., last] => self.calls[*first as usize] < self.returns[*last as usize],
             _ => false,
         }
     }
 
-    /// Where in the line of reads and adds of what stays, if there.
+    /// Returns the position of an operation in the chain of reads and permanent adds, if it has
+    /// one.
     fn level(&self, index: u32) -> Option<u32> {
         let about = self.about[index as usize] as usize;
         match self.kinds[index as usize] {
@@ -83,7 +85,8 @@ impl SetHistory<'_> {
         }
     }
 
-    /// Two reads are in that order because of an add, and two adds because of a read.
+    /// Returns an operation that orders `first` before `last`: an add for two reads, or a read for
+    /// two adds.
     fn between(&self, first: u32, last: u32) -> Option<u32> {
         let level = |index: u32| self.level(index).unwrap_or(0);
         match (self.kinds[first as usize], self.kinds[last as usize]) {
@@ -102,8 +105,8 @@ impl SetHistory<'_> {
         }
     }
 
-    /// With whatever added and removed the elements that they speak of, for without it they would
-    /// not say the same.
+    /// Extends `indices` with the adds and removes of the elements involved, without which the
+    /// operations would be illegal for another reason.
     fn close(&self, mut indices: Vec<u32>) -> Vec<u32> {
         let mut is_in = vec![false; self.kinds.len()];
         indices.retain(|index| !std::mem::replace(&mut is_in[*index as usize], true));
@@ -117,13 +120,13 @@ impl SetHistory<'_> {
             };
             for element in elements {
                 let element = &self.elements[*element as usize];
-                // Without who saw it first, an open add need not have happened, and a remove need
-                // not have come after it; without who saw it last, it need not have come before.
+                // The first observer proves that an indeterminate add took effect, or that the
+                // remove followed the add. The last observer proves that the remove preceded it.
                 let is_doubtful = element.remove != NONE
                     || element.add != NONE && self.returns[element.add as usize] == OPEN;
-                let seers = [element.first, element.last]
+                let observers = [element.first, element.last]
                     .map(|index| if is_doubtful { index } else { NONE });
-                for index in [element.add, element.remove].into_iter().chain(seers) {
+                for index in [element.add, element.remove].into_iter().chain(observers) {
                     if index != NONE && !std::mem::replace(&mut is_in[index as usize], true) {
                         indices.push(index);
                     }

@@ -1,41 +1,40 @@
-//! What must come before what, and when each operation can take effect at the earliest and latest.
+//! Propagates real-time intervals along a partial order.
 //!
 //! ```text
-//!   a  ├───────┤                       a before b: b not before a's call, a not after b's return
-//!   b ├────────────┤
-//!      ↑ earliest  ↑ latest
+//!   a  ├───────┤            if a precedes b, then b cannot take effect before a's call,
+//!   b ├────────────┤        and a cannot take effect after b's return
 //! ```
 //!
-//! With a partial order and a window for each operation, there are moments for all exactly if the
-//! earliest moment of each lies before its return: they respect both. Beside operations there are
-//! joints, which stand for no operation and only pass on what must come before what: `m` operations
-//! before `n` others are `m + n` pairs instead of `m · n`.
+//! Linearization points that respect both the order and the intervals exist if and only if each
+//! operation's earliest point precedes its return. The graph also has *joints*, nodes without an
+//! operation, so that ordering `m` operations before `n` others takes `m + n` edges instead of `m ·
+//! n`.
 
 use crate::linearizability::rows::Rows;
 
-/// A partial order on nodes with windows: operations first, then joints.
+/// A partial order on nodes with intervals. Operations come first, followed by joints.
 pub(super) struct Precedence {
-    /// Per node: not before.
+    /// The lower bound of each node.
     calls: Vec<u32>,
-    /// Per node: before.
+    /// The upper bound of each node.
     returns: Vec<u32>,
     pairs: Vec<(u32, u32)>,
 }
 
-/// The earliest and the latest moment of each node, as ranks: right after the one, before the
-/// other.
+/// The window in which each node can take effect: after the rank `early` and before the rank
+/// `late`.
 pub(super) struct Windows {
     pub(super) early: Vec<u32>,
     pub(super) late: Vec<u32>,
-    /// Per node: how many come before it, in one order that fits.
+    /// The position of each node in a topological order.
     pub(super) position: Vec<u32>,
     from: Vec<u32>,
     to: Vec<u32>,
 }
 
 impl Windows {
-    /// From what is called too late for `node` to be earlier, and to what returns too early for it
-    /// to be later.
+    /// Returns the paths that determine the window of `node`: from the call that sets its lower
+    /// bound, and to the return that sets its upper bound.
     pub(super) fn paths(&self, node: u32) -> [Vec<u32>; 2] {
         let mut from: Vec<u32> = walk(&self.from, node).collect();
         from.reverse();
@@ -54,7 +53,7 @@ impl Precedence {
         }
     }
 
-    /// A node that stands for no operation.
+    /// Adds a joint and returns its node.
     pub(super) fn joint(&mut self) -> u32 {
         self.calls.push(0);
         self.returns.push(NONE);
@@ -69,14 +68,15 @@ impl Precedence {
         self.pairs.len()
     }
 
-    /// Forgets all pairs but the first so many.
+    /// Keeps only the first `pairs` edges.
     pub(super) fn truncate(&mut self, pairs: usize) {
         self.pairs.truncate(pairs);
     }
 
+    /// Computes the window of every node.
+    ///
     /// # Errors
-    /// With nodes one after the other that cannot be so: a cycle, or a path from one that is called
-    /// too late to one that returns too early.
+    /// A cycle, or a path from a node that is called too late to one that returns too early.
     pub(super) fn windows(&self) -> Result<Windows, Vec<u32>> {
         let successors = Rows::new(self.calls.len(), self.pairs.iter().copied());
         let (mut early, mut late) = (self.calls.clone(), self.returns.clone());
@@ -118,7 +118,7 @@ impl Precedence {
         })
     }
 
-    /// A topological order (Kahn 1962), or a circle.
+    /// Returns a topological order (Kahn 1962), or fails with a cycle.
     fn order(&self, successors: &Rows) -> Result<Vec<u32>, Vec<u32>> {
         let mut left = vec![0_u32; self.calls.len()];
         for (_, after) in &self.pairs {
@@ -141,7 +141,7 @@ impl Precedence {
         let Some(stray) = (0..count).find(|node| left[*node as usize] > 0) else {
             return Ok(order);
         };
-        // What is left over all has a predecessor that is left over: going back ends in a circle.
+        // Every remaining node has a remaining predecessor, so walking backward reaches a cycle.
         let mut before = vec![NONE; left.len()];
         for (one, other) in &self.pairs {
             if left[*one as usize] > 0 {
@@ -150,16 +150,16 @@ impl Precedence {
         }
         let inside = walk(&before, stray)
             .nth(left.len())
-            .expect("it never ends, as each has one before it");
+            .expect("every remaining node has a predecessor");
         let round = walk(&before, inside).skip(1);
-        let mut circle: Vec<u32> = round.take_while(|node| *node != inside).collect();
-        circle.push(inside);
-        circle.reverse();
-        Err(circle)
+        let mut cycle: Vec<u32> = round.take_while(|node| *node != inside).collect();
+        cycle.push(inside);
+        cycle.reverse();
+        Err(cycle)
     }
 }
 
-/// From link to link.
+/// Follows `links` from the node `from` until one is missing.
 fn walk(links: &[u32], from: u32) -> impl Iterator<Item = u32> + '_ {
     std::iter::successors(Some(from), |node| {
         Some(links[*node as usize]).filter(|next| *next != NONE)

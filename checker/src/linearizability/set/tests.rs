@@ -1,4 +1,4 @@
-//! The monitor against the exact search, on small random histories.
+//! Compares the set algorithm with exact search on small random histories.
 
 use std::collections::BTreeSet;
 
@@ -11,13 +11,13 @@ use super::decide;
 use crate::history::History;
 use crate::model::{Set, SetOp, SetRet};
 
-/// What a client could do: the probabilities of add, remove, contains and read, in eighths.
+/// The probabilities of add, remove, contains and read, in eighths.
 #[derive(Clone, Copy)]
 struct OperationMix([u64; 4]);
 
 const GROWING: OperationMix = OperationMix([4, 0, 1, 3]);
 const CHANGING: OperationMix = OperationMix([3, 2, 1, 2]);
-const ASKING: OperationMix = OperationMix([3, 2, 3, 0]);
+const MEMBERSHIP: OperationMix = OperationMix([3, 2, 3, 0]);
 
 struct SimulatedObject {
     mix: OperationMix,
@@ -25,7 +25,7 @@ struct SimulatedObject {
     held: BTreeSet<i64>,
     added: Vec<i64>,
     removed: usize,
-    /// Only what was added for certain is asked for and removed.
+    /// Whether only acknowledged elements are tested and removed.
     is_careful: bool,
 }
 
@@ -84,28 +84,29 @@ impl SimulatedSystem<Set> for SimulatedObject {
     }
 }
 
-fn played(
+fn generate(
     seed: u64,
     mix: OperationMix,
     count: u64,
     clients: usize,
     honest: u64,
 ) -> History<SetOp, SetRet> {
-    let mut play = SimulatedObject {
+    let mut system = SimulatedObject {
         mix,
         held: BTreeSet::new(),
         added: Vec::new(),
         removed: 0,
         is_careful: count > 100,
     };
-    random_history(&mut play, seed, count, clients, honest)
+    random_history(&mut system, seed, count, clients, honest)
 }
 
-/// How many of a thousand have orders, contradictions and neither, after all agreed.
+/// Verifies the algorithm on random histories. Returns how many per 1,000 it found valid, found
+/// invalid, and left undecided.
 fn shares(mix: OperationMix) -> [u64; 3] {
     let mut seen = OutcomeCounts::default();
     for seed in seeds(0..20_000) {
-        let history = played(seed, mix, 4 + seed % 9, 5, 12);
+        let history = generate(seed, mix, 4 + seed % 9, 5, 12);
         seen.count(&verified_outcome(&Set, decide, &history));
     }
     println!("{:?}: {seen:?}", mix.0);
@@ -113,15 +114,15 @@ fn shares(mix: OperationMix) -> [u64; 3] {
 }
 
 #[test]
-fn a_set_that_only_grows_is_always_decided_as_the_exact_search_does() {
+fn grow_only_set_is_always_decided_correctly() {
     let seen = shares(GROWING);
     assert!(seen[0] > 250 && seen[1] > 100, "{seen:?}");
     assert_eq!(seen[2], 0, "{seen:?}");
 }
 
 #[test]
-fn a_set_that_is_asked_for_one_element_at_a_time_is_hardly_ever_left_to_the_search() {
-    let seen = shares(ASKING);
+fn membership_tests_are_rarely_undecided() {
+    let seen = shares(MEMBERSHIP);
     assert!(seen[0] > 250 && seen[1] > 50, "{seen:?}");
     assert!(seen[2] < 25, "{seen:?}");
 }
@@ -134,17 +135,17 @@ fn reads_and_removes_agree_with_the_exact_search() {
 }
 
 #[test]
-fn a_long_history_is_decided_without_a_search() {
+fn long_history_is_decided_without_search() {
     let outcome = |mix, count, clients, honest| {
-        outcome(&Set, decide, &played(1, mix, count, clients, honest))
+        outcome(&Set, decide, &generate(1, mix, count, clients, honest))
     };
-    for mix in [OperationMix([4, 1, 3, 0]), ASKING] {
+    for mix in [OperationMix([4, 1, 3, 0]), MEMBERSHIP] {
         assert!(matches!(
             outcome(mix, 100_000, 30, u64::MAX),
             MonitorOutcome::Order(_)
         ));
     }
-    // The more clients, the more absences have two possibilities each.
+    // With more clients, more reads can be on either side of an element's lifetime.
     for (mix, clients) in [(GROWING, 30), (CHANGING, 4)] {
         let (right, wrong) = (
             outcome(mix, 2_000, clients, u64::MAX),

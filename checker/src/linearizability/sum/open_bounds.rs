@@ -1,15 +1,15 @@
-//! What later reads leave for open adds.
+//! Bounds the total of the indeterminate adds by the results of later reads.
 //!
 //! ```text
-//!   p1  ├─ add 5 ─┤                    of the 12 that were seen 5 are sure and 4 may be in it, so
-//!   p2                ├─ add 4 ─┤      that all open adds before it come to 3 at least and 7 at
-//!   p3             ├─ read → 12 ─┤     most
+//!   p1  ├─ add 5 ─┤                    the read includes the 5 and may include the 4, so the
+//!   p2                ├─ add 4 ─┤      indeterminate adds before it sum to between 3 and 7
+//!   p3             ├─ read → 12 ─┤
 //! ```
 
 use crate::linearizability::problem::Problem;
 use crate::model::CounterStep;
 
-/// What all later reads leave for open adds: at least and at most.
+/// The range of the total of indeterminate adds that later reads allow.
 #[derive(Clone, Copy)]
 pub(super) struct OpenBounds {
     pub(super) least: i64,
@@ -21,13 +21,13 @@ const UNBOUNDED: OpenBounds = OpenBounds {
     most: i64::MAX / 4,
 };
 
-/// By rank of an event: what the reads that are called after it leave for open adds.
+/// Returns, for each event rank, the tightest bounds from the reads invoked after it.
 pub(super) fn open_bounds(problem: &Problem<'_>, steps: &[CounterStep]) -> Vec<OpenBounds> {
-    // At first those of each read alone, at its call.
+    // First, the bounds of each read alone, stored at its call.
     let mut bounds = vec![UNBOUNDED; problem.events.len()];
-    // What returned before, and what is in flight and may be negative or positive.
+    // The sum of the returned adds, and of the negative and the positive in-flight adds.
     let (mut sure, mut least, mut most) = (0, 0, 0);
-    let mut begun: Vec<(u32, i64, i64, i64)> = Vec::new();
+    let mut in_flight: Vec<(u32, i64, i64, i64)> = Vec::new();
     for event in &problem.events {
         let index = event.operation();
         match (steps[index as usize], event.is_return()) {
@@ -35,7 +35,7 @@ pub(super) fn open_bounds(problem: &Problem<'_>, steps: &[CounterStep]) -> Vec<O
             (CounterStep::Add(by), false) => {
                 least += by.min(0);
                 most += by.max(0);
-                for (_, _, low, high) in &mut begun {
+                for (_, _, low, high) in &mut in_flight {
                     *low += by.min(0);
                     *high += by.max(0);
                 }
@@ -45,10 +45,11 @@ pub(super) fn open_bounds(problem: &Problem<'_>, steps: &[CounterStep]) -> Vec<O
                 most -= by.max(0);
                 sure += by;
             }
-            (CounterStep::Read(_), false) => begun.push((index, sure, least, most)),
+            (CounterStep::Read(_), false) => in_flight.push((index, sure, least, most)),
             (CounterStep::Read(seen), true) => {
-                let at = begun.iter().position(|one| one.0 == index);
-                let (_, sure, low, high) = begun.swap_remove(at.expect("it was called"));
+                let at = in_flight.iter().position(|one| one.0 == index);
+                let (_, sure, low, high) =
+                    in_flight.swap_remove(at.expect("the read is in flight"));
                 bounds[problem.calls[index as usize] as usize] = OpenBounds {
                     least: seen - sure - high,
                     most: seen - sure - low,

@@ -1,18 +1,13 @@
-//! Which adds make up a sum: subset sum, by branch and bound (Horowitz and Sahni 1974).
-//!
-//! ```text
-//!   missing 7 of 9 5 4 3 2        9 is more than 7, with 5 there are 2 missing: 2; without 5
-//!                                 4 3 2 come to 9, so go on: 4 and 3; without 4 only to 5: stop
-//! ```
+//! Finds the subsets of adds with a given sum, by branch and bound (Horowitz and Sahni 1974).
 
 use smallvec::SmallVec;
 
 use crate::linearizability::meter::Meter;
 
-/// Per amount, by number: how many open adds were used.
+/// The number of indeterminate adds used of each amount.
 pub(super) type UsedAdds = SmallVec<[u16; 24]>;
 
-/// Open adds of one amount.
+/// The invoked indeterminate adds of one amount.
 pub(super) struct Amount {
     pub(super) by: i64,
     pub(super) called: Vec<u32>,
@@ -20,11 +15,11 @@ pub(super) struct Amount {
 
 pub(super) type Subset = SmallVec<[u32; 2]>;
 
-/// The choices of adds that make up a sum.
+/// A search for the subsets of adds with a given sum.
 pub(super) struct SubsetSum<'f> {
     pub(super) amounts: &'f [Amount],
     pub(super) used: &'f UsedAdds,
-    /// In flight, with a known result.
+    /// The in-flight adds that will return, as (index, amount).
     pub(super) adds: &'f [(u32, i64)],
     pub(super) chosen: Subset,
     pub(super) more: UsedAdds,
@@ -37,7 +32,8 @@ impl SubsetSum<'_> {
         called - i64::from(self.used[at])
     }
 
-    /// Of those in flight from `at` on, and then of open ones; `None` if the budget ran out.
+    /// Finds the subsets of `adds[at..]` and the indeterminate adds that sum to `missing`. Returns
+    /// `None` if the budget is exhausted.
     pub(super) fn choose(&mut self, at: usize, missing: i64, meter: &mut Meter) -> Option<()> {
         if !meter.visit(0) {
             return None;
@@ -60,7 +56,7 @@ impl SubsetSum<'_> {
         Some(())
     }
 
-    /// What open adds of the amounts from `at` on can come to.
+    /// Returns the range of sums of the unused indeterminate adds in `amounts[at..]`.
     fn bounds(&self, at: usize) -> (i64, i64) {
         let (mut least, mut most) = (0, 0);
         for rest in at..self.amounts.len() {
@@ -71,10 +67,11 @@ impl SubsetSum<'_> {
         (least, most)
     }
 
-    /// Of the amounts from `at` on; `None` if the budget ran out.
+    /// Finds the subsets of the unused indeterminate adds in `amounts[at..]` that sum to `missing`.
+    /// Returns `None` if the budget is exhausted.
     fn choose_open(&mut self, at: usize, missing: i64, meter: &mut Meter) -> Option<()> {
         if missing == 0 {
-            // More of them would come to nothing together.
+            // Any further adds would sum to zero.
             self.found.push((self.chosen.clone(), self.more.clone()));
             return Some(());
         }
@@ -90,7 +87,7 @@ impl SubsetSum<'_> {
                 if !meter.visit(0) {
                     return None;
                 }
-                self.more[first] = u16::try_from(count).expect("fewer are open");
+                self.more[first] = u16::try_from(count).expect("the count is at most OPEN_MAX");
                 self.choose_open(first + 1, missing - by * count, meter)?;
             }
             self.more[first] = 0;

@@ -1,22 +1,24 @@
-//! Values joined by compare-and-sets, as blocks that must not be interrupted.
+//! Blocks: sequences of values linked by compare-and-sets, which no other write can interrupt.
 
 use super::{Bound, ConflictSet, NIL, NONE, RegisterHistory, ZoneOp};
 use crate::linearizability::rows::Rows;
 
-/// All blocks, each with its operations in a possible order. Block 0 is that of nil.
+/// All blocks, each with its operations in a legal order. Block 0 starts with the initial value.
 pub(super) struct Blocks {
-    /// Operations of all blocks, one block after the other.
+    /// The operations of all blocks, concatenated.
     pub(super) indices: Vec<u32>,
-    /// Where each block begins in `indices`, and the end.
+    /// The offset of each block in `indices`, followed by the total length.
     pub(super) starts: Vec<u32>,
-    /// The first return of each, and the last call.
+    /// The first return and the last call of each block.
     pub(super) first: Vec<Bound>,
     pub(super) last: Vec<Bound>,
 }
 
 impl Blocks {
+    /// Groups the values of `register` into blocks.
+    ///
     /// # Errors
-    /// With operations that contradict each other.
+    /// A conflict set, if the blocks cannot be ordered.
     pub(super) fn new(register: &RegisterHistory<'_>) -> Result<Self, ConflictSet> {
         let reads = register.indices().filter_map(|(index, step)| match step {
             ZoneOp::Read(value) => Some((value, index)),
@@ -59,7 +61,9 @@ impl Blocks {
         if reached < present.count() {
             return Err(cycle(register, &blocks));
         }
-        blocks.disagree(register).map_or(Ok(blocks), Err)
+        blocks
+            .find_mutual_precedence(register)
+            .map_or(Ok(blocks), Err)
     }
 
     pub(super) fn len(&self) -> usize {
@@ -70,16 +74,16 @@ impl Blocks {
         &self.indices[self.starts[block] as usize..self.starts[block + 1] as usize]
     }
 
-    /// Ends the block, and looks whether its own operations can be in that order.
+    /// Finishes the current block, and verifies that its order respects real time.
     fn close(&mut self, register: &RegisterHistory<'_>, start: u32) -> Result<(), ConflictSet> {
-        let begin = *self.starts.last().expect("it begins with one") as usize;
+        let begin = *self.starts.last().expect("`starts` is never empty") as usize;
         let indices = &self.indices[begin..];
         let mut first = match start {
             NIL => Bound::BEFORE_ALL,
             _ => Bound::AFTER_ALL,
         };
         let mut last = Bound::BEFORE_ALL;
-        // The last call among those that must come strictly before the next group.
+        // The latest call among the operations that must precede the current one.
         let (mut before, mut within) = (last, last);
         for &index in indices {
             let step = register.steps[index as usize];
@@ -109,11 +113,12 @@ impl Blocks {
         Ok(())
     }
 
-    /// Two blocks that each must come before the other, by a sweep over forward zones.
-    fn disagree(&self, register: &RegisterHistory<'_>) -> Option<ConflictSet> {
+    /// Sweeps over the zones for two blocks that each precede the other, and returns their conflict
+    /// set.
+    fn find_mutual_precedence(&self, register: &RegisterHistory<'_>) -> Option<ConflictSet> {
         let mut by_first: Vec<usize> = (0..self.len()).collect();
         by_first.sort_unstable_by_key(|block| self.first[*block].rank);
-        // The forward zone, among those that began before, that ends last.
+        // Of the zones that start earlier, the one that ends last.
         let mut widest: Option<usize> = None;
         for block in by_first {
             if let Some(open) = widest
@@ -137,20 +142,20 @@ impl Blocks {
     }
 }
 
-/// Everything that links two operations of one block.
+/// Returns the two operations `ends` of one block, and the writes and swaps that lead to them.
 fn chain(register: &RegisterHistory<'_>, indices: &[u32], ends: [u32; 2]) -> ConflictSet {
     let last = indices.iter().rposition(|index| ends.contains(index));
     with_links(register, &indices[..=last.unwrap_or(0)], ends)
 }
 
-/// The write and the swaps among these operations of a block, and those two.
+/// Returns the writes and swaps among `indices`, followed by `ends`.
 fn with_links(register: &RegisterHistory<'_>, indices: &[u32], ends: [u32; 2]) -> ConflictSet {
     let is_link = |index: &u32| !matches!(register.steps[*index as usize], ZoneOp::Read(_));
     let links = indices.iter().copied().filter(is_link);
     links.chain(ends).collect()
 }
 
-/// Swaps that need each other first.
+/// Returns the conflict set of swaps that depend on each other in a cycle.
 fn cycle(register: &RegisterHistory<'_>, blocks: &Blocks) -> ConflictSet {
     let mut is_reached = vec![false; register.steps.len()];
     for index in &blocks.indices {

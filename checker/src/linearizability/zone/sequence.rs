@@ -1,10 +1,10 @@
-//! Writes one order down, block after block, with the failed compare-and-sets fitted in.
+//! Constructs a linearization block by block, and places the failed compare-and-sets in it.
 //!
-//! At each point the block whose first return comes first goes next, unless another must come
-//! before it: then the one whose last call comes first. A failed compare-and-set goes in as soon as
-//! it is called and its value is not there. One that is stuck must get out before it returns, by
-//! another block or, if need be, by an open write that nobody saw. Where that fails, the last
-//! blocks are taken back and others tried first, as far as [`DEPTH_MAX`] and [`TRIES_MAX`] allow.
+//! The next block is the one with the earliest first return, unless another must precede it; then
+//! it is the one with the earliest last call. A failed compare-and-set is placed as soon as it is
+//! invoked and the register holds another value. Until then it is *stuck*, and the value must
+//! change before it returns, through another block or an unobserved indeterminate write. If that
+//! fails, the search backtracks, within [`DEPTH_MAX`] and [`TRIES_MAX`].
 
 use std::collections::VecDeque;
 
@@ -15,16 +15,16 @@ use super::super::meter::Meter;
 use super::block::Blocks;
 use super::{Bound, NIL, RegisterHistory, ZoneOp};
 
-/// How many blocks are tried at one point.
+/// The maximum number of blocks to try at one position.
 const CHOICES_MAX: usize = 12;
-/// How many blocks can be taken back.
+/// The maximum number of blocks that backtracking can undo.
 const DEPTH_MAX: usize = 64;
-/// How many are tried in all, beyond one for each.
+/// The maximum number of attempts in addition to one per block.
 const TRIES_MAX: usize = 200_000;
 
-/// `None` where no order is found, or the budget is spent: each block that is tried again is a
-/// configuration.
-pub(super) fn write_down(
+/// Returns a candidate linearization, or `None` if none is found within the budget. Each repeated
+/// attempt to place a block counts as one configuration.
+pub(super) fn linearize(
     register: &RegisterHistory<'_>,
     blocks: &Blocks,
     meter: &mut Meter,
@@ -71,7 +71,7 @@ pub(super) fn write_down(
     }
 }
 
-/// Where to go back to, and which block went in there.
+/// The state before `block` was placed.
 struct Checkpoint {
     length: usize,
     front: usize,
@@ -87,18 +87,18 @@ struct BlockSequence<'r, 'p> {
     order: Vec<u32>,
     placed: usize,
     is_placed: Vec<bool>,
-    /// The first event whose return is still to be explained.
+    /// The rank of the first return whose operation is not yet placed.
     front: usize,
-    /// The value that is there.
+    /// The current value of the register.
     value: u32,
-    /// Failed compare-and-sets from that value which are called.
+    /// The invoked failed compare-and-sets that expect the current value.
     stuck: Vec<u32>,
-    /// Open writes that nobody saw, by call, and how many were used.
+    /// The unobserved indeterminate writes in invocation order, of which the first `used` are used.
     spare: Vec<u32>,
     used: usize,
-    /// Swaps that nobody saw: from what, and which.
+    /// For each value, an unobserved indeterminate swap from it.
     spare_cas: FxHashMap<u32, u32>,
-    /// Blocks that are not placed yet: by last call, and by first return.
+    /// The unplaced blocks, ordered by last call and by first return.
     by_last: DancingLinks,
     by_first: DancingLinks,
 }
@@ -129,7 +129,7 @@ impl<'r, 'p> BlockSequence<'r, 'p> {
         }
     }
 
-    /// Blocks that may come next, the most urgent first.
+    /// Returns the blocks that can come next, most urgent first.
     fn choices(&self) -> Vec<u32> {
         let first = |block: u32| self.blocks.first[block as usize].rank;
         let last = |block: u32| self.blocks.last[block as usize].rank;
@@ -147,7 +147,7 @@ impl<'r, 'p> BlockSequence<'r, 'p> {
         choices.take(CHOICES_MAX).collect()
     }
 
-    /// Places a whole block, or nothing.
+    /// Places all of `block`, or changes nothing and returns `None`.
     fn try_block(&mut self, block: u32) -> Option<Checkpoint> {
         let checkpoint = self.checkpoint(block);
         for index in self.blocks.indices(block as usize) {
@@ -162,7 +162,7 @@ impl<'r, 'p> BlockSequence<'r, 'p> {
         Some(checkpoint)
     }
 
-    /// The same, if need be after open writes.
+    /// Like [`BlockSequence::try_block`], but first places indeterminate writes if necessary.
     fn try_or_fill(&mut self, block: u32) -> Option<Checkpoint> {
         if let Some(checkpoint) = self.try_block(block) {
             return Some(checkpoint);
@@ -177,7 +177,7 @@ impl<'r, 'p> BlockSequence<'r, 'p> {
         None
     }
 
-    /// Lets everything that is still stuck get out.
+    /// Places the remaining stuck operations. Returns false if that is impossible.
     fn finish(&mut self) -> bool {
         let checkpoint = self.checkpoint(0);
         while !self.stuck.is_empty() {
@@ -208,7 +208,7 @@ impl<'r, 'p> BlockSequence<'r, 'p> {
         self.stuck = checkpoint.stuck;
     }
 
-    /// Takes the last block out again.
+    /// Removes the most recently placed block.
     fn take_back(&mut self, checkpoint: Checkpoint) {
         self.by_first.restore(checkpoint.block);
         self.by_last.restore(checkpoint.block);
@@ -216,7 +216,7 @@ impl<'r, 'p> BlockSequence<'r, 'p> {
         self.rewind(checkpoint);
     }
 
-    /// Puts an unseen open swap or write, to get rid of the value that is there.
+    /// Replaces the current value by placing an unobserved indeterminate swap or write.
     fn fill(&mut self) -> bool {
         if let Some(swap) = self.spare_cas.get(&self.value).copied()
             && self.try_append(swap)
@@ -235,7 +235,8 @@ impl<'r, 'p> BlockSequence<'r, 'p> {
         self.try_append(index)
     }
 
-    /// Puts one operation, and every failed compare-and-set that fits then.
+    /// Places operation `index` and every failed compare-and-set that it makes legal. Returns false
+    /// if the operation is invoked after the front.
     fn try_append(&mut self, index: u32) -> bool {
         if self.register.calls[index as usize] as usize >= self.front {
             return false;
@@ -256,7 +257,7 @@ impl<'r, 'p> BlockSequence<'r, 'p> {
         self.is_placed[index as usize] = true;
     }
 
-    /// Moves the front to the first return that is still to be explained.
+    /// Advances the front to the first return whose operation is not yet placed.
     fn advance(&mut self) {
         while let Some(event) = self.register.events.get(self.front) {
             let index = event.operation();
@@ -277,7 +278,8 @@ impl<'r, 'p> BlockSequence<'r, 'p> {
     }
 }
 
-/// Each value is there once, so one swap from it is enough: the first that was called.
+/// Returns the earliest unobserved swap from each value. One suffices, since each value occurs
+/// once.
 fn spare_cas(register: &RegisterHistory<'_>) -> FxHashMap<u32, u32> {
     let mut swaps = FxHashMap::default();
     for (index, step) in register.indices() {
@@ -290,7 +292,7 @@ fn spare_cas(register: &RegisterHistory<'_>) -> FxHashMap<u32, u32> {
     swaps
 }
 
-/// All blocks as a list, in the order of these bounds of theirs.
+/// Returns the blocks sorted by `bounds`.
 fn sorted(bounds: &[Bound]) -> DancingLinks {
     let count = u32::try_from(bounds.len()).expect("fewer than operations");
     let mut order: Vec<u32> = (0..count).collect();

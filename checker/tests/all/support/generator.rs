@@ -1,5 +1,5 @@
-//! Random histories of every model: small, concurrent, with unknown results, failures, duplicate
-//! values and nil, and now and then a wrong answer.
+//! Generates small concurrent histories for every model, with indeterminate and failed operations,
+//! duplicate values, nil, and occasional wrong results.
 
 mod object;
 
@@ -11,14 +11,14 @@ use ordeal_checker::model::Model;
 use super::Random;
 pub(crate) use object::{generator_of_registers, generator_of_stacks};
 
-/// How to ask and to answer one kind of object.
+/// Generates the requests and responses of one model.
 pub(crate) struct HistoryGenerator<M: Model> {
     pub(crate) model: M,
-    ask: fn(&mut Random, u64) -> M::Op,
-    answer: fn(&M::State, &M::Op, &mut Random) -> M::Ret,
+    request: fn(&mut Random, u64) -> M::Op,
+    response: fn(&M::State, &M::Op, &mut Random) -> M::Ret,
 }
 
-/// A history of up to seven operations, of which some may be answered wrongly.
+/// Returns a history of up to seven operations, which may be invalid.
 pub(crate) fn random_history<M: Model>(
     generator: &HistoryGenerator<M>,
     seed: u64,
@@ -28,12 +28,12 @@ where
 {
     let mut random = Random(seed);
     let count = 2 + random.below(6);
-    // One answer in so many leaves no trace in the object.
+    // On average, one operation in `care` is acknowledged without taking effect.
     let care = 2 + random.below(8);
     generated(generator, &mut random, [count, 4, care])
 }
 
-/// So many operations by so many clients, of which some may be answered wrongly.
+/// Returns a history of `count` operations by `clients` clients, which may be invalid.
 pub(crate) fn history_of<M: Model>(
     generator: &HistoryGenerator<M>,
     seed: u64,
@@ -48,7 +48,7 @@ where
     generated(generator, &mut random, [count, clients, care])
 }
 
-/// So many operations by so many clients, all answered rightly.
+/// Returns a history of `count` operations by `clients` clients, in which no effect is dropped.
 pub(crate) fn long_history<M: Model>(
     generator: &HistoryGenerator<M>,
     seed: u64,
@@ -70,31 +70,31 @@ where
     M::Op: Clone,
 {
     let mut states: BTreeMap<M::Key, M::State> = BTreeMap::new();
-    let mut begun = 0;
+    let mut invoked = 0;
     let mut builder = HistoryBuilder::new();
     let mut open: Vec<(u64, M::Op, Option<M::Ret>)> = Vec::new();
     for now in 0.. {
-        if begun < count
+        if invoked < count
             && (open.len() as u64) < clients
             && (open.is_empty() || random.below(2) == 0)
         {
-            let op = (generator.ask)(random, begun);
+            let op = (generator.request)(random, invoked);
             builder
-                .invoke(Process(begun), Time(now), op.clone())
+                .invoke(Process(invoked), Time(now), op.clone())
                 .unwrap();
-            open.push((begun, op, None));
-            begun += 1;
+            open.push((invoked, op, None));
+            invoked += 1;
             continue;
         }
         if open.is_empty() {
             break;
         }
-        let place = usize::try_from(random.below(open.len() as u64)).unwrap();
-        let (process, op, ret) = &mut open[place];
+        let index = usize::try_from(random.below(open.len() as u64)).unwrap();
+        let (process, op, ret) = &mut open[index];
         let state = states.entry(generator.model.key(op));
         let state = state.or_insert_with(|| generator.model.init());
         if ret.is_none() {
-            *ret = Some((generator.answer)(state, op, random));
+            *ret = Some((generator.response)(state, op, random));
             if random.below(care) > 0 {
                 let next = generator.model.step(state, op, ret.as_ref());
                 *state = next.unwrap_or_else(|| state.clone());
@@ -103,19 +103,19 @@ where
         }
         let outcome = match random.below(8) {
             0 => Outcome::Info(Reason::default()),
-            // It did take effect, which is a lie too.
+            // The operation reports failure although it took effect, which is also a bug.
             1 if care < u64::MAX => Outcome::Fail(Reason::default()),
             _ => Outcome::Ok(ret.take().unwrap()),
         };
         builder
             .complete(Process(*process), Time(now), outcome)
             .unwrap();
-        open.swap_remove(place);
+        open.swap_remove(index);
     }
     builder.finish()
 }
 
-/// Something to do with every model.
+/// A test that is generic over the model.
 pub(crate) trait Visit {
     fn visit<M: Model + Default>(&mut self, generator: &HistoryGenerator<M>)
     where
@@ -123,7 +123,7 @@ pub(crate) trait Visit {
         M::Ret: Clone;
 }
 
-/// Every model's name.
+/// The names of all generators.
 pub(crate) const NAMES: [&str; 21] = [
     "registers_with_cas",
     "registers_emptied",
@@ -148,7 +148,7 @@ pub(crate) const NAMES: [&str; 21] = [
     "nondeterministic_objects",
 ];
 
-/// Shows the model of that name.
+/// Calls `visitor` with the generator `name`.
 pub(crate) fn visit(name: &str, visitor: &mut impl Visit) {
     match name {
         "registers_with_cas" => visitor.visit(&object::registers_with_cas()),

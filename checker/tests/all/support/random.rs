@@ -1,4 +1,4 @@
-//! The one source of chance of tests and benches.
+//! The random number generator of the tests and benchmarks.
 
 /// A small reproducible generator (SplitMix64: Steele, Lea and Flood 2014).
 pub(crate) struct Random(pub(crate) u64);

@@ -1,4 +1,4 @@
-//! How each object is asked, and how it answers.
+//! The requests and responses of each model's generator.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use super::HistoryGenerator;
 pub(super) fn registers_with_cas() -> HistoryGenerator<CasRegister> {
     HistoryGenerator {
         model: CasRegister,
-        ask: |random, _| match random.below(3) {
+        request: |random, _| match random.below(3) {
             0 => RegisterOp::Read,
             1 => RegisterOp::Write(number(random, 3)),
             _ => RegisterOp::Cas {
@@ -23,7 +23,7 @@ pub(super) fn registers_with_cas() -> HistoryGenerator<CasRegister> {
                 new: number(random, 3),
             },
         },
-        answer: |state, op, random| match op {
+        response: |state, op, random| match op {
             RegisterOp::Read if random.chance(12) => RegisterRet::Value(None),
             RegisterOp::Read => RegisterRet::Value(*state),
             RegisterOp::Write(_) | RegisterOp::WriteNil => RegisterRet::Written,
@@ -34,16 +34,16 @@ pub(super) fn registers_with_cas() -> HistoryGenerator<CasRegister> {
     }
 }
 
-/// Nil is written too, and swapped in.
+/// Like [`registers_with_cas`], but also writes and swaps in nil.
 pub(super) fn registers_emptied() -> HistoryGenerator<CasRegister> {
     HistoryGenerator {
         model: CasRegister,
-        ask: |random, _| match random.below(3) {
+        request: |random, _| match random.below(3) {
             0 => RegisterOp::Read,
             1 => RegisterOp::write(nil_or_number(random)),
             _ => RegisterOp::cas(nil_or_number(random), nil_or_number(random)),
         },
-        answer: registers_with_cas().answer,
+        response: registers_with_cas().response,
     }
 }
 
@@ -51,13 +51,13 @@ fn nil_or_number(random: &mut Random) -> Option<i64> {
     (!random.chance(3)).then(|| number(random, 2))
 }
 
-/// So that zones decide.
+/// Writes only distinct values, so that the zone algorithm applies.
 pub(super) fn registers_of_distinct_values() -> HistoryGenerator<CasRegister> {
     HistoryGenerator {
         model: CasRegister,
-        ask: |random, begun| {
-            let new = i64::try_from(begun).unwrap();
-            let recent = number(random, begun + 1) - 1;
+        request: |random, invoked| {
+            let new = i64::try_from(invoked).unwrap();
+            let recent = number(random, invoked + 1) - 1;
             match random.below(3) {
                 0 => RegisterOp::Read,
                 1 => RegisterOp::Write(new),
@@ -67,19 +67,19 @@ pub(super) fn registers_of_distinct_values() -> HistoryGenerator<CasRegister> {
                 },
             }
         },
-        answer: registers_with_cas().answer,
+        response: registers_with_cas().response,
     }
 }
 
-/// Reads and writes only.
+/// Generates reads and writes, but no compare-and-sets.
 pub(crate) fn generator_of_registers() -> HistoryGenerator<CasRegister> {
     HistoryGenerator {
         model: CasRegister,
-        ask: |random, _| match random.below(2) {
+        request: |random, _| match random.below(2) {
             0 => RegisterOp::Read,
             _ => RegisterOp::Write(number(random, 3)),
         },
-        answer: registers_with_cas().answer,
+        response: registers_with_cas().response,
     }
 }
 
@@ -90,11 +90,11 @@ pub(crate) fn generator_of_stacks() -> HistoryGenerator<Stack> {
 pub(super) fn registers_under_keys() -> HistoryGenerator<PerKey<u8, CasRegister>> {
     HistoryGenerator {
         model: PerKey::default(),
-        ask: |random, begun| {
+        request: |random, invoked| {
             let key = u8::try_from(random.below(2)).unwrap();
-            Keyed::new(key, (registers_with_cas().ask)(random, begun))
+            Keyed::new(key, (registers_with_cas().request)(random, invoked))
         },
-        answer: |state, op, random| (registers_with_cas().answer)(state, &op.op, random),
+        response: |state, op, random| (registers_with_cas().response)(state, &op.op, random),
     }
 }
 
@@ -102,8 +102,8 @@ fn number(random: &mut Random, below: u64) -> i64 {
     i64::try_from(random.below(below)).unwrap()
 }
 
-fn ask_sequence(random: &mut Random, begun: u64) -> SequenceOp {
-    let distinct = i64::try_from(begun).unwrap();
+fn sequence_request(random: &mut Random, invoked: u64) -> SequenceOp {
+    let distinct = i64::try_from(invoked).unwrap();
     let value = if random.chance(4) {
         number(random, 2)
     } else {
@@ -116,24 +116,24 @@ fn ask_sequence(random: &mut Random, begun: u64) -> SequenceOp {
     }
 }
 
-fn ask_lock(random: &mut Random, _: u64) -> LockOp {
-    let who = random.below(2);
+fn lock_request(random: &mut Random, _: u64) -> LockOp {
+    let client = random.below(2);
     if random.below(2) == 0 {
-        LockOp::Acquire(who)
+        LockOp::Acquire(client)
     } else {
-        LockOp::Release(who)
+        LockOp::Release(client)
     }
 }
 
 pub(super) fn append_strings() -> HistoryGenerator<AppendString> {
     HistoryGenerator {
         model: AppendString,
-        ask: |random, begun| match random.below(4) {
-            0 => AppendOp::Put(begun.to_string()),
-            1 => AppendOp::Append(begun.to_string()),
+        request: |random, invoked| match random.below(4) {
+            0 => AppendOp::Put(invoked.to_string()),
+            1 => AppendOp::Append(invoked.to_string()),
             _ => AppendOp::Get,
         },
-        answer: |state, op, _| match op {
+        response: |state, op, _| match op {
             AppendOp::Get => AppendRet::Value(state.clone()),
             _ => AppendRet::Done,
         },
@@ -143,7 +143,7 @@ pub(super) fn append_strings() -> HistoryGenerator<AppendString> {
 pub(super) fn append_strings_of_few_values() -> HistoryGenerator<AppendString> {
     HistoryGenerator {
         model: AppendString,
-        ask: |random, _| {
+        request: |random, _| {
             let text = ["", "a", "b", "ab"][usize::try_from(random.below(4)).unwrap()].to_owned();
             match random.below(4) {
                 0 => AppendOp::Put(text),
@@ -151,48 +151,48 @@ pub(super) fn append_strings_of_few_values() -> HistoryGenerator<AppendString> {
                 _ => AppendOp::Get,
             }
         },
-        answer: append_strings().answer,
+        response: append_strings().response,
     }
 }
 
 pub(super) fn append_strings_under_keys() -> HistoryGenerator<PerKey<u8, AppendString>> {
     HistoryGenerator {
         model: PerKey::default(),
-        ask: |random, begun| {
+        request: |random, invoked| {
             let key = u8::try_from(random.below(2)).unwrap();
-            Keyed::new(key, (append_strings().ask)(random, begun))
+            Keyed::new(key, (append_strings().request)(random, invoked))
         },
-        answer: |state, op, random| (append_strings().answer)(state, &op.op, random),
+        response: |state, op, random| (append_strings().response)(state, &op.op, random),
     }
 }
 
-/// No element is added or removed twice, so that who saw what decides and not the search.
+/// Adds and removes each element at most once, so that the set algorithm applies.
 pub(super) fn sets_of_distinct_elements() -> HistoryGenerator<Set> {
     HistoryGenerator {
         model: Set,
-        ask: |random, begun| {
-            let new = i64::try_from(begun).unwrap();
+        request: |random, invoked| {
+            let new = i64::try_from(invoked).unwrap();
             match random.below(6) {
                 0..3 => SetOp::Add(new),
                 3 => SetOp::Remove(new - 1),
-                4 => SetOp::Contains(number(random, begun + 1)),
+                4 => SetOp::Contains(number(random, invoked + 1)),
                 _ => SetOp::Read,
             }
         },
-        answer: sets().answer,
+        response: sets().response,
     }
 }
 
 pub(super) fn sets() -> HistoryGenerator<Set> {
     HistoryGenerator {
         model: Set,
-        ask: |random, _| match random.below(5) {
+        request: |random, _| match random.below(5) {
             0 | 1 => SetOp::Add(number(random, 3)),
             2 => SetOp::Remove(number(random, 3)),
             3 => SetOp::Contains(number(random, 3)),
             _ => SetOp::Read,
         },
-        answer: |state, op, _| match op {
+        response: |state, op, _| match op {
             SetOp::Contains(element) => SetRet::Is(state.contains(element)),
             SetOp::Read => SetRet::Elements(state.clone()),
             _ => SetRet::Done,
@@ -203,23 +203,23 @@ pub(super) fn sets() -> HistoryGenerator<Set> {
 pub(super) fn queues() -> HistoryGenerator<FifoQueue> {
     HistoryGenerator {
         model: FifoQueue,
-        ask: ask_sequence,
-        answer: |state, op, _| match op {
+        request: sequence_request,
+        response: |state, op, _| match op {
             SequenceOp::Put(_) => SequenceRet::Done,
             SequenceOp::Take => SequenceRet::Taken(state.front().copied()),
         },
     }
 }
 
-/// All values distinct, so that the order of values decides and not the search.
+/// Enqueues only distinct values, so that the queue algorithm applies.
 pub(super) fn queues_of_distinct_values() -> HistoryGenerator<FifoQueue> {
     HistoryGenerator {
         model: FifoQueue,
-        ask: |random, begun| match random.below(2) {
-            0 => SequenceOp::Put(i64::try_from(begun).unwrap()),
+        request: |random, invoked| match random.below(2) {
+            0 => SequenceOp::Put(i64::try_from(invoked).unwrap()),
             _ => SequenceOp::Take,
         },
-        answer: |state, op, random| match op {
+        response: |state, op, random| match op {
             SequenceOp::Put(_) => SequenceRet::Done,
             SequenceOp::Take if random.chance(8) => SequenceRet::Taken(state.back().copied()),
             SequenceOp::Take => SequenceRet::Taken(state.front().copied()),
@@ -230,8 +230,8 @@ pub(super) fn queues_of_distinct_values() -> HistoryGenerator<FifoQueue> {
 pub(super) fn stacks() -> HistoryGenerator<Stack> {
     HistoryGenerator {
         model: Stack,
-        ask: ask_sequence,
-        answer: |state, op, _| match op {
+        request: sequence_request,
+        response: |state, op, _| match op {
             SequenceOp::Put(_) => SequenceRet::Done,
             SequenceOp::Take => SequenceRet::Taken(state.back().copied()),
         },
@@ -241,11 +241,11 @@ pub(super) fn stacks() -> HistoryGenerator<Stack> {
 pub(super) fn counters() -> HistoryGenerator<Counter> {
     HistoryGenerator {
         model: Counter,
-        ask: |random, _| match random.below(2) {
+        request: |random, _| match random.below(2) {
             0 => CounterOp::Add(number(random, 3)),
             _ => CounterOp::Read,
         },
-        answer: |state, op, _| match op {
+        response: |state, op, _| match op {
             CounterOp::Add(_) => CounterRet::Added,
             CounterOp::Read => CounterRet::Value(*state),
         },
@@ -255,35 +255,35 @@ pub(super) fn counters() -> HistoryGenerator<Counter> {
 pub(super) fn locks() -> HistoryGenerator<Mutex> {
     HistoryGenerator {
         model: Mutex,
-        ask: ask_lock,
-        answer: |_, _, _| LockRet::Done(None),
+        request: lock_request,
+        response: |_, _, _| LockRet::Done(None),
     }
 }
 
 pub(super) fn semaphores() -> HistoryGenerator<BinarySemaphore> {
     HistoryGenerator {
         model: BinarySemaphore,
-        ask: |random, _| match random.below(2) {
+        request: |random, _| match random.below(2) {
             0 => SemaphoreOp::Acquire,
             _ => SemaphoreOp::Release,
         },
-        answer: |_, _, _| (),
+        response: |_, _, _| (),
     }
 }
 
 pub(super) fn reentrant_locks() -> HistoryGenerator<ReentrantLock> {
     HistoryGenerator {
         model: ReentrantLock,
-        ask: ask_lock,
-        answer: |_, _, _| LockRet::Done(None),
+        request: lock_request,
+        response: |_, _, _| LockRet::Done(None),
     }
 }
 
-/// Now and then a version is not told, or a wrong one.
+/// Occasionally omits the version from a response, or returns a wrong one.
 pub(super) fn versioned_registers() -> HistoryGenerator<VersionedRegister> {
     HistoryGenerator {
         model: VersionedRegister,
-        ask: |random, _| match random.below(3) {
+        request: |random, _| match random.below(3) {
             0 => VersionedOp::Read,
             1 => VersionedOp::Write(number(random, 3)),
             _ => VersionedOp::Cas {
@@ -291,20 +291,20 @@ pub(super) fn versioned_registers() -> HistoryGenerator<VersionedRegister> {
                 new: number(random, 3),
             },
         },
-        answer: |(version, value), op, random| {
-            let told = |version: i64, random: &mut Random| match random.below(8) {
+        response: |(version, value), op, random| {
+            let reported = |version: i64, random: &mut Random| match random.below(8) {
                 0 => None,
                 1 => Some(version + 1),
                 _ => Some(version),
             };
             match op {
                 VersionedOp::Read => VersionedRet::Seen {
-                    version: told(*version, random),
+                    version: reported(*version, random),
                     value: *value,
                 },
                 VersionedOp::Cas { expect, .. } if expect != value => VersionedRet::Refused,
                 VersionedOp::Write(_) | VersionedOp::Cas { .. } => VersionedRet::Changed {
-                    version: told(version + 1, random),
+                    version: reported(version + 1, random),
                 },
             }
         },
@@ -314,8 +314,8 @@ pub(super) fn versioned_registers() -> HistoryGenerator<VersionedRegister> {
 pub(super) fn fenced_locks() -> HistoryGenerator<FencedLock> {
     HistoryGenerator {
         model: FencedLock,
-        ask: ask_lock,
-        answer: |(_, largest), op, random| match op {
+        request: lock_request,
+        response: |(_, largest), op, random| match op {
             LockOp::Acquire(_) => {
                 let next = largest.map_or(0, |largest| largest + 1);
                 LockRet::Done(Some(next - number(random, 10) / 9))
@@ -328,14 +328,14 @@ pub(super) fn fenced_locks() -> HistoryGenerator<FencedLock> {
 pub(super) fn transactions_on_registers() -> HistoryGenerator<Registers> {
     HistoryGenerator {
         model: Registers,
-        ask: |random, begun| {
+        request: |random, invoked| {
             let step = |random: &mut Random| match random.below(2) {
                 0 => RegistersOp::Read(number(random, 2)),
-                _ => RegistersOp::Write(number(random, 2), i64::try_from(begun).unwrap()),
+                _ => RegistersOp::Write(number(random, 2), i64::try_from(invoked).unwrap()),
             };
             vec![step(random), step(random)]
         },
-        answer: |state, op, _| {
+        response: |state, op, _| {
             let mut state = state.clone();
             let mut seen = Vec::new();
             for step in op {
@@ -354,7 +354,7 @@ pub(super) fn transactions_on_registers() -> HistoryGenerator<Registers> {
 pub(super) fn transactions_of_few_values() -> HistoryGenerator<Registers> {
     HistoryGenerator {
         model: Registers,
-        ask: |random, _| {
+        request: |random, _| {
             let step = |random: &mut Random| match random.below(2) {
                 0 => RegistersOp::Read(number(random, 2)),
                 _ => RegistersOp::Write(number(random, 2), number(random, 2)),
@@ -362,22 +362,22 @@ pub(super) fn transactions_of_few_values() -> HistoryGenerator<Registers> {
             let count = 1 + random.below(3);
             (0..count).map(|_| step(random)).collect()
         },
-        answer: transactions_on_registers().answer,
+        response: transactions_on_registers().response,
     }
 }
 
 pub(super) fn nondeterministic_objects() -> HistoryGenerator<AnyOf<Stutter>> {
     HistoryGenerator {
         model: AnyOf(Stutter),
-        ask: |random, _| match random.below(2) {
+        request: |random, _| match random.below(2) {
             0 => CounterOp::Add(1 + number(random, 2)),
             _ => CounterOp::Read,
         },
-        answer: |states: &BTreeSet<i64>, op, random| match op {
+        response: |states: &BTreeSet<i64>, op, random| match op {
             CounterOp::Add(_) => CounterRet::Added,
             CounterOp::Read => {
-                let place = usize::try_from(random.below(states.len() as u64)).unwrap();
-                CounterRet::Value(*states.iter().nth(place).unwrap() + number(random, 9) / 8)
+                let index = usize::try_from(random.below(states.len() as u64)).unwrap();
+                CounterRet::Value(*states.iter().nth(index).unwrap() + number(random, 9) / 8)
             }
         },
     }
