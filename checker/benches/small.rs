@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use ordeal_checker::judge::{JudgeError, Options, check_file};
+use ordeal_checker::check::{CheckError, CheckOptions, check_file};
 
 const REPEATS: usize = 20;
 const MEDIAN_MAX: Duration = Duration::from_millis(1);
@@ -42,11 +42,11 @@ fn main() -> ExitCode {
 }
 
 /// Returns the durations of [`REPEATS`] checks of the file, in ascending order.
-fn times(path: &Path) -> Result<Vec<Duration>, JudgeError> {
+fn times(path: &Path) -> Result<Vec<Duration>, CheckError> {
     let mut times = Vec::new();
     for _ in 0..REPEATS {
         let started = Instant::now();
-        std::hint::black_box(check_file(path, &Options::default())?);
+        std::hint::black_box(check_file(path, &CheckOptions::default())?);
         times.push(started.elapsed());
     }
     times.sort();

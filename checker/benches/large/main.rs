@@ -26,7 +26,7 @@ use std::process::{Command, exit};
 use std::time::Instant;
 
 use ordeal_checker::budget::Budget;
-use ordeal_checker::judge::{Options, check_file};
+use ordeal_checker::check::{CheckOptions, check_file};
 use ordeal_checker::transaction::{Kind, check};
 use transactions::Fault;
 
@@ -102,13 +102,8 @@ fn list_append(count: u64, kind: &str) {
 
 fn file(path: &Path) {
     let started = Instant::now();
-    let options = Options {
-        budget: Budget {
-            bytes_max: u64::MAX,
-            ..Budget::default()
-        },
-        ..Options::default()
-    };
+    let mut options = CheckOptions::default();
+    options.budget.bytes_max = u64::MAX;
     let report = check_file(path, &options).expect("the generated file is well-formed");
     let took = started.elapsed();
     let size = fs::metadata(path).expect("the file exists").len() >> 20;
@@ -116,7 +111,7 @@ fn file(path: &Path) {
     println!(
         "file of {size} MB, {} events, {}: {:.2} s, peak {peak} MB, {} % of the file",
         report.events,
-        report.finding.summary,
+        report.finding.details,
         took.as_secs_f64(),
         100 * peak / size.max(1)
     );

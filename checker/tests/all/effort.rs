@@ -99,7 +99,7 @@ fn decided(load: &RegisterLoad, expected: Validity) {
             verdict.validity(),
             expected,
             "seed {seed}: {}",
-            verdict.finding().summary
+            verdict.to_finding().details
         );
     }
 }
@@ -167,7 +167,7 @@ fn exhausted_budget_reports_partial_progress() {
     let history = one_easy_key_and_a_tangled_one();
     let whole = check(&model, &history, &Budget::default());
     assert_eq!(whole.validity(), Validity::Valid);
-    let finding = check(&model, &history, &Budget::states(1)).finding();
+    let finding = check(&model, &history, &Budget::states(1)).to_finding();
     assert_eq!(finding.validity, Validity::Unknown);
     assert_eq!(finding.statistics["keys_valid"], 1);
     assert_eq!(finding.statistics["keys_unknown"], 1);
@@ -335,7 +335,7 @@ where
         for seed in 0..histories {
             let budget = Budget::states(states + 1);
             let verdict = check(&self.model, &self.history(seed), &budget);
-            let (summary, took) = (verdict.finding().summary, verdict.keys[0].states);
+            let (summary, took) = (verdict.to_finding().details, verdict.keys[0].states);
             assert_eq!(
                 verdict.validity(),
                 Validity::Valid,

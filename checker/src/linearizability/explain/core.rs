@@ -25,7 +25,7 @@ use super::budget::ExplanationBudget;
 use super::recheck::{FactPairs, Recheck, judge};
 use crate::history::{OperationId, Recall, Time};
 use crate::indirect::SortIndirectly;
-use crate::linearizability::Telling;
+use crate::linearizability::OperationSummary;
 use crate::linearizability::object::{Fact, Object};
 use crate::linearizability::problem::Problem;
 use crate::model::RegisterStep;
@@ -75,7 +75,7 @@ impl Core<'_> {
     }
 
     /// Summarizes an operation, omitting its result if the contradiction does not use it.
-    pub(super) fn tell(&self, (index, recall): Fact) -> Telling {
+    pub(super) fn tell(&self, (index, recall): Fact) -> OperationSummary {
         let mut telling = self.object.tell(index);
         let is_open = telling.returned.is_some_and(|at| at > self.until);
         if recall == Recall::Forgotten || is_open {

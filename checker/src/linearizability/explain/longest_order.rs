@@ -14,7 +14,7 @@ use crate::linearizability::object::{Fact, States};
 use crate::linearizability::problem::Problem;
 use crate::linearizability::reachable::reachable;
 use crate::linearizability::search::{DepthFirstSearch, Heuristics, SearchOutcome};
-use crate::linearizability::{OrderStep, Prefix, Telling};
+use crate::linearizability::{OperationSummary, OrderStep, Prefix};
 use crate::verdict::Validity;
 
 /// The maximum number of configurations for finding the order.
@@ -44,7 +44,7 @@ impl LongestOrder {
         let by = order.iter().map(|index| relevant[*index as usize]);
         let (steps, state) = steps(core, states, by);
         let mut prefix = prefix(&problem, &order);
-        let summarize = |telling: &mut Telling| {
+        let summarize = |telling: &mut OperationSummary| {
             if let Some(fact) = core.find(telling.operation) {
                 *telling = core.tell(fact);
             }
