@@ -1,0 +1,155 @@
+//! Files that released versions wrote still open, with the same results.
+//!
+//! `e5442589/` holds originals from that commit: two run directories, a generated target, a
+//! workload mix, a campaign file and its campaign directory. Reports, logs and node data are left
+//! out, and one absolute path was made relative. Never edit or regenerate these files. The run
+//! directory of f1a2ae0 is `../runs/earlier`.
+
+#![allow(clippy::unwrap_used, reason = "a panic locates the failure")]
+
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+/// The stored runs and their exit codes.
+const RUNS: [(&str, i32); 3] = [
+    ("valid-run", 0),
+    ("violated-run", 1),
+    (
+        "campaign/cases/raft-register-kill-cas_result_guessed-1-1c7c522cc916325f/runs/\
+         20261226T040854Z-raft-register-1",
+        1,
+    ),
+];
+
+/// A scratch copy of the originals.
+struct Originals(TempDir);
+
+impl Originals {
+    fn copy() -> Self {
+        let directory = TempDir::with_prefix("ordeal-test-").unwrap();
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/e5442589/.");
+        let mut copy = Command::new("cp");
+        copy.arg("-r").arg(source).arg(directory.path());
+        assert!(copy.status().unwrap().success());
+        Originals(directory)
+    }
+
+    /// Runs ordeal in the copy, asserts its exit code, and returns its standard output.
+    #[track_caller]
+    fn ordeal(&self, args: &[&str], exit_code: i32) -> String {
+        let output = Command::new(env!("CARGO_BIN_EXE_ordeal"))
+            .args(args)
+            .current_dir(self.0.path())
+            .stdin(Stdio::null())
+            .output()
+            .unwrap();
+        let stdout = String::from_utf8(output.stdout).unwrap();
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        let code = output.status.code();
+        assert_eq!(code, Some(exit_code), "{args:?}\n{stdout}\n{stderr}");
+        stdout
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.0.path().join(file)).unwrap()
+    }
+}
+
+/// Asserts that `new` has every key of `old`, with the same value unless it is prose or a timing.
+fn assert_extends(new: &Value, old: &Value, path: &str) {
+    const FREE_TO_DIFFER: [&str; 5] = ["summary", "message", "checking_ms", "ordeal", "run"];
+    match old {
+        Value::Object(fields) => {
+            for (key, old) in fields {
+                let path = format!("{path}.{key}");
+                let new = new.get(key).unwrap_or_else(|| panic!("{path} is missing"));
+                if !FREE_TO_DIFFER.contains(&key.as_str()) {
+                    assert_extends(new, old, &path);
+                }
+            }
+        }
+        Value::Array(items) => {
+            assert_eq!(new.as_array().map(Vec::len), Some(items.len()), "{path}");
+            for (index, old) in items.iter().enumerate() {
+                assert_extends(&new[index], old, &format!("{path}[{index}]"));
+            }
+        }
+        _ => assert_eq!(new, old, "{path}"),
+    }
+}
+
+#[test]
+fn rechecked_runs_keep_every_verdict_field() {
+    let originals = Originals::copy();
+    for (run, exit_code) in RUNS {
+        let stored = originals.read(&format!("{run}/verdict.json"));
+        let checked = originals.ordeal(&["check", "--json", run], exit_code);
+        let checked: Value = serde_json::from_str(&checked).unwrap();
+        let stored = serde_json::from_str(&stored).unwrap();
+        assert_extends(&checked[0]["verdict"], &stored, run);
+    }
+}
+
+#[test]
+fn stored_runs_can_be_reported_and_exported() {
+    let originals = Originals::copy();
+    for (run, _) in RUNS {
+        originals.ordeal(&["report", run], 0);
+        for report in ["report.html", "summary.md", "junit.xml"] {
+            let text = originals.read(&format!("{run}/{report}"));
+            assert!(text.contains("register"), "{run}/{report}");
+        }
+        let exported = originals.ordeal(&["export", run], 0);
+        let history = originals.read(&format!("{run}/history.jsonl"));
+        assert!(exported.lines().count() >= history.lines().count(), "{run}");
+    }
+}
+
+#[test]
+fn stored_plans_are_written_back_unchanged() {
+    let originals = Originals::copy();
+    for (run, _) in RUNS {
+        let mut stored: toml::Table = originals.read(&format!("{run}/plan.toml")).parse().unwrap();
+        // A run records the backend that it used. A dry run has not chosen one.
+        stored.remove("network_used");
+        let written = originals.ordeal(&["run", run, "--dry-run"], 0);
+        assert_eq!(written.parse::<toml::Table>().unwrap(), stored, "{run}");
+    }
+}
+
+#[test]
+fn generated_target_passes_the_client_check() {
+    Originals::copy().ordeal(&["target", "check", "./kv"], 0);
+}
+
+#[test]
+fn workload_file_gives_the_same_mix() {
+    let originals = Originals::copy();
+    let plan = originals.ordeal(&["run", "--workload", "mix.toml", "--dry-run"], 0);
+    let plan: toml::Table = plan.parse().unwrap();
+    let stored: toml::Table = originals.read("valid-run/plan.toml").parse().unwrap();
+    assert_eq!(plan["mix"], stored["mix"]);
+}
+
+#[test]
+fn campaign_file_gives_the_same_plans() {
+    let originals = Originals::copy();
+    originals.ordeal(&["campaign", "nightly.toml", "--budget", "0s"], 2);
+    let planned = originals.read("results/campaigns/nightly/cases.jsonl");
+    assert_eq!(planned, originals.read("campaign/cases.jsonl"));
+}
+
+#[test]
+fn finished_campaign_resumes_and_merges_without_new_runs() {
+    let originals = Originals::copy();
+    let journal = originals.read("campaign/journal.jsonl");
+    originals.ordeal(&["campaign", "campaign"], 1);
+    assert_eq!(originals.read("campaign/journal.jsonl"), journal);
+    originals.ordeal(&["merge", "campaign"], 1);
+    let page = originals.read("merged/index.html");
+    assert!(page.contains("raft-register-kill-cas_result_guessed-1"));
+}
