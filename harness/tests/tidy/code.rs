@@ -1,7 +1,6 @@
-//! Reading Rust, a little: enough to tell code from sentences, and to follow `use` trees.
+//! A minimal Rust lexer that separates code from comments and literals, and expands `use` trees.
 
-/// The text with comments and the insides of literals blanked out, line for line and column for
-/// column.
+/// Returns `text` with comments and literals replaced by spaces. Lines and columns are preserved.
 pub(crate) fn code_of(text: &str) -> String {
     let chars: Vec<char> = text.chars().collect();
     let mut code = String::with_capacity(text.len());
@@ -23,7 +22,7 @@ pub(crate) fn code_of(text: &str) -> String {
     code
 }
 
-/// How many characters from `at` on are a comment or a literal; 0 where code stands.
+/// Returns the length of the comment or literal that starts at `at`, or 0 if none does.
 fn blank_at(chars: &[char], at: usize) -> usize {
     let rest = &chars[at..];
     let inside_word = at > 0 && (chars[at - 1].is_alphanumeric() || chars[at - 1] == '_');
@@ -66,7 +65,7 @@ fn quoted(rest: &[char], quote: char) -> usize {
     rest.len()
 }
 
-/// 0 where it is `r#name` and no string.
+/// Returns the length of the raw string at the start of `rest`, or 0 for a raw identifier.
 fn raw_string(rest: &[char]) -> usize {
     let hashes = rest[1..].iter().take_while(|c| **c == '#').count();
     if rest.get(1 + hashes) != Some(&'"') {
@@ -79,7 +78,7 @@ fn raw_string(rest: &[char]) -> usize {
     close.map_or(rest.len(), |at| (at + 1 + hashes).min(rest.len()))
 }
 
-/// Every path in the code with its line, `use` trees spelled out: `use a::{b, c::d}` is `a::b` and
+/// Returns every path in `code` with its line number. `use a::{b, c::d}` yields `a::b` and
 /// `a::c::d`.
 pub(crate) fn paths_in(code: &str) -> Vec<(usize, String)> {
     let mut found = Vec::new();
@@ -112,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn code_is_what_is_left_of_comments_and_literals() {
+    fn comments_and_literals_are_blanked() {
         let text = "a(\"b\\\"c\", 'd', '\\'', r#\"e\"f\"#); // g\n/* h /* i */ */ j::<'k>(r#l);\n";
         let blank = |n: usize| " ".repeat(n);
         let code = format!(
@@ -128,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn use_trees_are_spelled_out() {
+    fn use_trees_are_expanded() {
         let code = "use a::{b, c::{d, e}};\nfn f() { g::h(x); }\n";
         let found: Vec<String> = paths_in(code).into_iter().map(|(_, path)| path).collect();
         for path in ["a::b", "a::c::d", "a::c::e", "g::h"] {

@@ -1,17 +1,17 @@
-//! What a reader may rely on anywhere in this tree, kept by a test and not by memory.
+//! Repository rules that rustfmt and clippy do not enforce: layering, size limits, names and
+//! terminology.
 //!
-//! Formatting is rustfmt's business and most lints are clippy's; what is left is here: who may
-//! import whom, how long a thing may get, and a few names. Every file is read twice: as text, and
-//! as *code*, which is the text with comments and literals blanked out, so that a rule about code
-//! does not trip over a sentence, and a rule's own pattern not over itself.
+//! Each file is available in two forms: as text, and as code, in which comments and literals are
+//! blanked out. Rules about code use the second form, so they do not match prose or their own
+//! patterns.
 
-mod circle;
 mod code;
+mod cycle;
 mod rule;
 
-use circle::circles;
+use cycle::cycles;
 use rule::{
-    COLUMNS_MAX, FILE_LINES_MAX, FUNCTION_LINES_MAX, Offence, README_LINES_MAX, RULES, Source,
+    COLUMNS_MAX, FILE_LINES_MAX, FUNCTION_LINES_MAX, Offense, README_LINES_MAX, RULES, Source,
     TESTED_FILE_LINES_MAX,
 };
 use std::collections::BTreeSet;
@@ -19,39 +19,40 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-/// Files that are read: what a person wrote, not what a tool did.
-fn is_ours(name: &str) -> bool {
+/// Returns true for the kinds of files that the rules apply to.
+fn is_checked(name: &str) -> bool {
     let kinds = [".rs", ".md", ".toml", ".yml", ".css", ".js", ".sh"];
     name == "run" || kinds.iter().any(|kind| name.ends_with(kind))
 }
 
-fn walk(root: &Path, folder: &Path, sources: &mut Vec<Source>) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+fn walk(root: &Path, directory: &Path, sources: &mut Vec<Source>) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let path = entry.path();
         let name = entry.file_name().to_string_lossy().into_owned();
         let relative = path.strip_prefix(root).unwrap_or(&path).to_string_lossy();
         let hidden = name.starts_with('.') && ![".ci", ".github"].contains(&name.as_str());
         let built = path.join("CACHEDIR.TAG").exists() || relative == "results/runs";
-        if path.is_dir() && !hidden && !built {
+        let is_fixture = relative.starts_with("harness/tests/released/e5442589");
+        if path.is_dir() && !hidden && !built && !is_fixture {
             walk(root, &path, sources)?;
-        } else if path.is_file() && is_ours(&name) {
+        } else if path.is_file() && is_checked(&name) {
             sources.push(Source::new(&relative, &fs::read_to_string(&path)?));
         }
     }
     Ok(())
 }
 
-fn judge(source: &Source) -> Vec<Offence> {
+fn check(source: &Source) -> Vec<Offense> {
     RULES.iter().flat_map(|(_, rule)| rule(source)).collect()
 }
 
 #[test]
-fn the_tree_is_tidy() {
+fn repository_follows_all_rules() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut sources = Vec::new();
     walk(root, root, &mut sources).unwrap();
-    for must in [
+    for required in [
         ".ci/run",
         "ARCHITECTURE.md",
         "Cargo.toml",
@@ -60,25 +61,25 @@ fn the_tree_is_tidy() {
         "harness/src/main.rs",
     ] {
         assert!(
-            sources.iter().any(|source| source.path == must),
-            "{must} was not looked at"
+            sources.iter().any(|source| source.path == required),
+            "{required} was not checked"
         );
     }
-    let mut offences: Vec<Offence> = sources.iter().flat_map(judge).collect();
-    for folder in ["harness", "checker", "nemesis", "target-node", "workloads"] {
-        offences.extend(circles(folder, &sources));
+    let mut offenses: Vec<Offense> = sources.iter().flat_map(check).collect();
+    for directory in ["harness", "checker", "nemesis", "target-node", "workloads"] {
+        offenses.extend(cycles(directory, &sources));
     }
-    offences.sort_by(|a, b| (&a.file, a.line).cmp(&(&b.file, b.line)));
-    let lines: Vec<String> = offences.iter().map(Offence::to_string).collect();
+    offenses.sort_by(|a, b| (&a.file, a.line).cmp(&(&b.file, b.line)));
+    let lines: Vec<String> = offenses.iter().map(Offense::to_string).collect();
     assert!(
         lines.is_empty(),
-        "{} offences\n{}",
+        "{} offenses\n{}",
         lines.len(),
         lines.join("\n")
     );
 }
 
-/// Rule, file, its text, and the lines that must be named.
+/// For each rule, snippets that break it: rule, path, text, and the lines that must be reported.
 const BAD: &[(&str, &str, &str, &[usize])] = &[
     (
         "manifest",
@@ -123,7 +124,7 @@ const BAD: &[(&str, &str, &str, &[usize])] = &[
         &[3],
     ),
     (
-        "node_face",
+        "node_interface",
         "harness/src/a.rs",
         "use target_node::{\n    run,\n    raft::Core,\n};\n",
         &[3],
@@ -155,6 +156,12 @@ const BAD: &[(&str, &str, &str, &[usize])] = &[
         "fn a() {\n    todo!()\n}\n#[ignore]\n",
         &[2, 4],
     ),
+    (
+        "terminology",
+        "checker/src/a.rs",
+        "//! Waits for ever.\n/// Sets `ailment`, for every node.\nfn a() { \"Convicted\" }\n",
+        &[1, 3],
+    ),
     ("whitespace", "a.md", "one \ntwo\n\tthree\nfour", &[1, 3, 4]),
     (
         "paths",
@@ -164,12 +171,12 @@ const BAD: &[(&str, &str, &str, &[usize])] = &[
     ),
 ];
 
-fn fired(rule: &str, path: &str, text: &str) -> Vec<usize> {
+fn reported_lines(rule: &str, path: &str, text: &str) -> Vec<usize> {
     let known = RULES.iter().find(|(name, _)| *name == rule);
-    let (_, rule) = known.expect("a snippet names a rule that there is");
+    let (_, rule) = known.expect("the snippet names an existing rule");
     rule(&Source::new(path, text))
         .iter()
-        .map(|offence| offence.line)
+        .map(|offense| offense.line)
         .collect()
 }
 
@@ -190,7 +197,11 @@ fn every_rule_fires_on_a_bad_snippet() {
     cases.push(("readme_length", "README.md", &tall, &[README_LINES_MAX]));
     let mut seen = BTreeSet::new();
     for (rule, path, text, lines) in cases {
-        assert_eq!(fired(rule, path, text), lines, "{rule} on {path}: {text:?}");
+        assert_eq!(
+            reported_lines(rule, path, text),
+            lines,
+            "{rule} on {path}: {text:?}"
+        );
         seen.insert(rule);
     }
     for (rule, _) in RULES {
@@ -202,19 +213,19 @@ fn every_rule_fires_on_a_bad_snippet() {
 fn no_rule_fires_on_a_good_file() {
     let text =
         "//! A thing.\n\nuse std::fmt;\n\n/// Not a Manager; never todo!().\npub struct Thing;\n";
-    let offences = judge(&Source::new("checker/src/thing.rs", text));
-    assert_eq!(offences, []);
+    let offenses = check(&Source::new("checker/src/thing.rs", text));
+    assert_eq!(offenses, []);
     let main = "//! The binary.\n\nfn main() {\n    ordeal::main_with(vec![]);\n}\n";
-    assert_eq!(judge(&Source::new("harness/src/main.rs", main)), []);
+    assert_eq!(check(&Source::new("harness/src/main.rs", main)), []);
 }
 
 #[test]
-fn inline_tests_earn_a_file_more_room() {
+fn inline_tests_raise_the_file_length_limit() {
     let text = format!("//! A.\n#[cfg(test)]\n{}", "\n".repeat(FILE_LINES_MAX));
-    assert_eq!(fired("file_length", "checker/src/a.rs", &text), []);
+    assert_eq!(reported_lines("file_length", "checker/src/a.rs", &text), []);
     let claimed = text.replace("#[cfg", "// #[cfg");
     assert_eq!(
-        fired("file_length", "checker/src/a.rs", &claimed),
+        reported_lines("file_length", "checker/src/a.rs", &claimed),
         [FILE_LINES_MAX + 1]
     );
 }

@@ -1,9 +1,9 @@
-//! The rules: each looks at one file and answers with the lines that break it.
+//! The rules. Each takes one file and returns the lines that break it.
 
 use crate::code::{code_of, paths_in};
 use std::fmt;
 
-/// Each folder, its package, and the packages it may build on: the arrows of ARCHITECTURE.md.
+/// For each crate: its directory, its package, and the packages that it may depend on.
 const LAYERS: &[(&str, &str, &[&str])] = &[
     ("checker", "ordeal-checker", &[]),
     ("workloads", "ordeal-workloads", &["ordeal-checker"]),
@@ -17,16 +17,16 @@ const EVERY_OTHER: &[&str] = &[
     "ordeal-nemesis",
     "target-node",
 ];
-/// What only the tests of a folder may build on: folder, package.
+/// Dependencies that are allowed only in a crate's tests, as (directory, package).
 const FOR_TESTS: &[(&str, &str)] = &[("target-node", "ordeal-checker")];
-/// Folders without clock, I/O or async: what they say must depend on their input alone.
+/// Crates whose results must depend only on their input.
 const PURE: &[&str] = &["checker", "workloads"];
-/// What a pure folder may not build on.
+/// Packages that the [`PURE`] crates must not depend on.
 const IMPURE_PACKAGES: &[&str] = &["tokio", "reqwest", "axum", "nix", "libc", "rustix"];
-/// All that the tester may know of the system under test.
-const NODE_FACE: &[&str] = &["protocol", "NodeCommand", "run", "defect", "trace"];
-/// What the Raft core may not touch: its clock, disk, network and dice are inputs.
-const RAFT_FOREIGN: &[&str] = &[
+/// The items of `target_node` that the harness may use.
+const NODE_INTERFACE: &[&str] = &["protocol", "NodeCommand", "run", "defect", "trace"];
+/// Modules that the Raft core must not use. It receives time, I/O and randomness as inputs.
+const RAFT_FORBIDDEN: &[&str] = &[
     "tokio",
     "axum",
     "std::fs",
@@ -40,6 +40,21 @@ const RAFT_FOREIGN: &[&str] = &[
     "crate::server",
     "crate::peer",
 ];
+/// Terms that are not used in the field, each with its replacement.
+const NONSTANDARD_TERMS: &[(&str, &str)] = &[
+    ("convict", "report a violation"),
+    ("acquit", "pass"),
+    ("condemn", "prove a violation"),
+    ("mend", "fix"),
+    ("ailment", "disk fault"),
+    ("on trial", "under test"),
+    ("whoever", "the node that"),
+    ("anew", "again"),
+    ("for ever", "forever"),
+    ("all the same", "anyway"),
+    ("in force", "active"),
+    ("last words", "last line of output"),
+];
 
 pub(crate) const FUNCTION_LINES_MAX: usize = 70;
 pub(crate) const FILE_LINES_MAX: usize = 400;
@@ -49,19 +64,19 @@ pub(crate) const README_LINES_MAX: usize = 200;
 
 /// A line that breaks a rule.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Offence {
+pub(crate) struct Offense {
     pub(crate) file: String,
     pub(crate) line: usize,
     rule: String,
 }
 
-impl fmt::Display for Offence {
+impl fmt::Display for Offense {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}: {}", self.file, self.line, self.rule)
     }
 }
 
-/// One file of the tree: its path from the root, its text, and its code alone.
+/// A file of the repository.
 pub(crate) struct Source {
     pub(crate) path: String,
     text: String,
@@ -83,8 +98,19 @@ impl Source {
         self.path.ends_with(".rs")
     }
 
-    /// The top folder, which is the crate.
-    fn folder(&self) -> &str {
+    /// Returns the comments and literals of a Rust file, or all of a Markdown file.
+    fn prose(&self) -> String {
+        if self.path.ends_with(".md") {
+            return self.text.clone();
+        }
+        let pairs = self.text.chars().zip(self.code.chars());
+        pairs
+            .map(|(text, code)| if code.is_whitespace() { text } else { ' ' })
+            .collect()
+    }
+
+    /// Returns the top-level directory, which identifies the crate.
+    fn directory(&self) -> &str {
         self.path.split('/').next().unwrap_or_default()
     }
 
@@ -92,36 +118,36 @@ impl Source {
         self.path.rsplit('/').next().unwrap_or_default()
     }
 
-    /// The code of a file but for the tests at its end.
+    /// Returns the code that precedes the inline test module.
     pub(crate) fn code_without_tests(&self) -> &str {
         let end = self.code.find("mod tests {");
         &self.code[..end.unwrap_or(self.code.len())]
     }
 
-    pub(crate) fn offence(&self, line: usize, rule: impl Into<String>) -> Offence {
-        Offence {
+    pub(crate) fn offense(&self, line: usize, rule: impl Into<String>) -> Offense {
+        Offense {
             file: self.path.clone(),
             line,
             rule: rule.into(),
         }
     }
 
-    /// The lines, counted from 1, of `text` that `breaks` finds fault with, each with its words.
-    fn offences(&self, text: &str, breaks: impl Fn(&str) -> Option<String>) -> Vec<Offence> {
+    /// Returns an offense for each line of `text` for which `breaks` returns a message.
+    fn offenses(&self, text: &str, breaks: impl Fn(&str) -> Option<String>) -> Vec<Offense> {
         let lines = text.lines().enumerate();
         lines
-            .filter_map(|(at, line)| Some(self.offence(at + 1, breaks(line)?)))
+            .filter_map(|(at, line)| Some(self.offense(at + 1, breaks(line)?)))
             .collect()
     }
 }
 
-pub(crate) type Rule = fn(&Source) -> Vec<Offence>;
+pub(crate) type Rule = fn(&Source) -> Vec<Offense>;
 
-/// Every rule by name. Each has a bad snippet in the tests, or a test fails.
+/// All rules, by name. A test requires a failing snippet for each.
 pub(crate) const RULES: &[(&str, Rule)] = &[
     ("manifest", manifest),
     ("layering", layering),
-    ("node_face", node_face),
+    ("node_interface", node_interface),
     ("raft_core", raft_core),
     ("first_line", first_line),
     ("columns", columns),
@@ -129,31 +155,33 @@ pub(crate) const RULES: &[(&str, Rule)] = &[
     ("function_length", function_length),
     ("names", names),
     ("unfinished", unfinished),
+    ("terminology", terminology),
     ("readme_length", readme_length),
     ("whitespace", whitespace),
     ("paths", paths),
 ];
 
-/// Why `folder` may not build on `package`, if so.
-fn forbidden(folder: &str, package: &str) -> Option<String> {
-    let (_, own, allowed) = LAYERS.iter().find(|(known, ..)| *known == folder)?;
+/// Returns an error message if the crate in `directory` must not depend on `package`.
+fn forbidden(directory: &str, package: &str) -> Option<String> {
+    let (_, own, allowed) = LAYERS.iter().find(|(known, ..)| *known == directory)?;
     let ours = LAYERS.iter().any(|(_, known, _)| *known == package);
     let above = ours && package != *own && !allowed.contains(&package);
-    let impure = PURE.contains(&folder) && IMPURE_PACKAGES.contains(&package);
-    (above || impure).then(|| format!("{folder} may not build on {package}: see ARCHITECTURE.md"))
+    let impure = PURE.contains(&directory) && IMPURE_PACKAGES.contains(&package);
+    (above || impure)
+        .then(|| format!("{directory} must not depend on {package}; see ARCHITECTURE.md"))
 }
 
-/// A manifest names only the packages its folder may build on, and takes the workspace's lints.
-fn manifest(source: &Source) -> Vec<Offence> {
-    let Some(folder) = source.path.strip_suffix("/Cargo.toml") else {
+/// A manifest lists only permitted dependencies, and inherits the workspace's lints.
+fn manifest(source: &Source) -> Vec<Offense> {
+    let Some(directory) = source.path.strip_suffix("/Cargo.toml") else {
         return Vec::new();
     };
-    if !LAYERS.iter().any(|(known, ..)| *known == folder) {
-        return vec![source.offence(1, format!("{folder} has no place in the table of layers"))];
+    if !LAYERS.iter().any(|(known, ..)| *known == directory) {
+        return vec![source.offense(1, format!("{directory} is missing from LAYERS"))];
     }
     let mut section = "";
     let mut lints = false;
-    let mut offences = Vec::new();
+    let mut offenses = Vec::new();
     for (at, line) in source.text.lines().enumerate() {
         if line.starts_with('[') {
             section = line.trim_matches(['[', ']', ' ']);
@@ -166,93 +194,93 @@ fn manifest(source: &Source) -> Vec<Offence> {
             }
             _ => continue,
         };
-        if section.starts_with("dev-dependencies") && FOR_TESTS.contains(&(folder, package)) {
+        if section.starts_with("dev-dependencies") && FOR_TESTS.contains(&(directory, package)) {
             continue;
         }
-        offences.extend(forbidden(folder, package).map(|rule| source.offence(at + 1, rule)));
+        offenses.extend(forbidden(directory, package).map(|rule| source.offense(at + 1, rule)));
     }
     if !lints {
-        offences.push(source.offence(1, "add `[lints]` with `workspace = true`"));
+        offenses.push(source.offense(1, "add `[lints]` with `workspace = true`"));
     }
-    offences
+    offenses
 }
 
-/// Code names only the packages its folder may build on.
-fn layering(source: &Source) -> Vec<Offence> {
-    let mut offences = Vec::new();
+/// Code refers only to the packages that its crate may depend on.
+fn layering(source: &Source) -> Vec<Offense> {
+    let mut offenses = Vec::new();
     for (line, path) in paths_in(&source.code) {
         let root = path.trim_start_matches(':').split("::").next();
         let package = root.unwrap_or_default().replace('_', "-");
-        let folder = source.folder();
-        let is_test = source.path.starts_with(&format!("{folder}/tests/"));
-        if is_test && FOR_TESTS.contains(&(folder, &package)) {
+        let directory = source.directory();
+        let is_test = source.path.starts_with(&format!("{directory}/tests/"));
+        if is_test && FOR_TESTS.contains(&(directory, &package)) {
             continue;
         }
-        let rule = forbidden(folder, &package);
-        offences.extend(rule.map(|rule| source.offence(line, rule)));
+        let rule = forbidden(directory, &package);
+        offenses.extend(rule.map(|rule| source.offense(line, rule)));
     }
-    offences
+    offenses
 }
 
-/// Of the node the harness knows its protocol, its entry point and its list of defects.
-fn node_face(source: &Source) -> Vec<Offence> {
-    let mut offences = Vec::new();
-    if source.folder() == "harness" {
+/// The harness uses only the parts of the bundled node that [`NODE_INTERFACE`] lists.
+fn node_interface(source: &Source) -> Vec<Offense> {
+    let mut offenses = Vec::new();
+    if source.directory() == "harness" {
         for (line, path) in paths_in(&source.code) {
             let Some(rest) = path.strip_prefix("target_node::") else {
                 continue;
             };
             let item = rest.split("::").next().unwrap_or_default();
-            if !NODE_FACE.contains(&item) {
-                let rule = format!("of target-node only {NODE_FACE:?} may be used, not {item}");
-                offences.push(source.offence(line, rule));
+            if !NODE_INTERFACE.contains(&item) {
+                let rule = format!("the harness may use only {NODE_INTERFACE:?}, not {item}");
+                offenses.push(source.offense(line, rule));
             }
         }
     }
-    offences
+    offenses
 }
 
-/// The Raft core has no clock, disk, network, task or dice of its own.
-fn raft_core(source: &Source) -> Vec<Offence> {
+/// The Raft core performs no I/O, and does not read clocks or generate random numbers.
+fn raft_core(source: &Source) -> Vec<Offense> {
     let core = source.path.strip_prefix("target-node/src/raft");
     if !core.is_some_and(|rest| rest.starts_with(['.', '/'])) {
         return Vec::new();
     }
-    let mut offences = Vec::new();
+    let mut offenses = Vec::new();
     for (line, path) in paths_in(&source.code) {
-        let foreign = RAFT_FOREIGN.iter().find(|foreign| {
+        let foreign = RAFT_FORBIDDEN.iter().find(|foreign| {
             path.strip_prefix(**foreign)
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
         });
         if let Some(foreign) = foreign {
-            offences.push(source.offence(line, format!("the Raft core may not use {foreign}")));
+            offenses.push(source.offense(line, format!("the Raft core may not use {foreign}")));
         }
     }
-    offences
+    offenses
 }
 
-/// Every Rust file says first what it is.
-fn first_line(source: &Source) -> Vec<Offence> {
+/// Every Rust file starts with a module comment.
+fn first_line(source: &Source) -> Vec<Offense> {
     if source.is_rust() && !source.text.starts_with("//! ") {
-        return vec![source.offence(1, "begin with a `//!` line that says what this file is")];
+        return vec![source.offense(1, "start the file with a `//!` module comment")];
     }
     Vec::new()
 }
 
-/// No line is wider than a page, but one that holds an address.
-fn columns(source: &Source) -> Vec<Offence> {
+/// Lines of Rust fit in [`COLUMNS_MAX`] columns, unless they contain a URL.
+fn columns(source: &Source) -> Vec<Offense> {
     if !source.is_rust() {
         return Vec::new();
     }
-    source.offences(&source.text, |line| {
+    source.offenses(&source.text, |line| {
         let columns = line.chars().count();
         (columns > COLUMNS_MAX && !line.contains("https://"))
             .then(|| format!("{columns} columns, at most {COLUMNS_MAX}"))
     })
 }
 
-/// A file is one thing, and fits into a head.
-fn file_length(source: &Source) -> Vec<Offence> {
+/// Rust files have at most [`FILE_LINES_MAX`] lines, or [`TESTED_FILE_LINES_MAX`] with tests.
+fn file_length(source: &Source) -> Vec<Offense> {
     let tested = source.code.contains("#[cfg(test)]") || source.path.contains("/tests/");
     let most = if tested {
         TESTED_FILE_LINES_MAX
@@ -261,14 +289,15 @@ fn file_length(source: &Source) -> Vec<Offence> {
     };
     let lines = source.text.lines().count();
     if source.is_rust() && lines > most {
-        return vec![source.offence(most + 1, format!("{lines} lines, at most {most}: split it"))];
+        return vec![source.offense(most + 1, format!("{lines} lines, at most {most}: split it"))];
     }
     Vec::new()
 }
 
-/// A function fits on a screen. Relies on rustfmt: its end is the brace below its first letter.
-fn function_length(source: &Source) -> Vec<Offence> {
-    let mut offences = Vec::new();
+/// Functions have at most [`FUNCTION_LINES_MAX`] lines. This relies on rustfmt, which aligns the
+/// closing brace with the start of the signature.
+fn function_length(source: &Source) -> Vec<Offense> {
+    let mut offenses = Vec::new();
     let lines: Vec<&str> = source.code.lines().collect();
     for (at, line) in lines.iter().enumerate() {
         let trimmed = line.trim_start();
@@ -286,13 +315,13 @@ fn function_length(source: &Source) -> Vec<Offence> {
         let length = body.map_or(0, |length| length + 1);
         if length > FUNCTION_LINES_MAX {
             let rule = format!("a function of {length} lines, at most {FUNCTION_LINES_MAX}");
-            offences.push(source.offence(at + 1, rule));
+            offenses.push(source.offense(at + 1, rule));
         }
     }
-    offences
+    offenses
 }
 
-/// False for a function on one line, and for one that a trait only declares.
+/// Returns true if the signature at the start of `lines` is followed by a multi-line body.
 fn opens_body(lines: &[&str]) -> bool {
     let mut ends = lines
         .iter()
@@ -304,8 +333,8 @@ fn is_modifier(word: &str) -> bool {
     word.starts_with("pub") || ["const", "async", "unsafe", "extern"].contains(&word)
 }
 
-/// A name says what a thing is; these say only that there is one.
-fn names(source: &Source) -> Vec<Offence> {
+/// Types and modules do not have generic names such as `Manager` or `util`.
+fn names(source: &Source) -> Vec<Offense> {
     const HUMPS: &[&str] = &["Manager", "Helper", "Util"];
     const MODULES: &[&str] = &[
         "manager", "helper", "helpers", "util", "utils", "data", "common",
@@ -313,25 +342,25 @@ fn names(source: &Source) -> Vec<Offence> {
     if !source.is_rust() {
         return Vec::new();
     }
-    let mut offences = source.offences(&source.code, |line| {
+    let mut offenses = source.offenses(&source.code, |line| {
         let mut words = line.split(|c: char| !c.is_alphanumeric() && c != '_');
         let word = words.find(|word| HUMPS.iter().any(|hump| has_hump(word, hump)))?;
         Some(format!(
-            "`{word}`: name it after what it is, not that it helps"
+            "`{word}` is too generic; name it after its purpose"
         ))
     });
     let stem = source.name().trim_end_matches(".rs");
     if MODULES.contains(&stem) {
-        offences.push(source.offence(1, format!("`{stem}`: a file is the noun it defines")));
+        offenses.push(source.offense(1, format!("`{stem}` is too generic; name its subject")));
     }
-    // Under `tests/` the name has a meaning: shared by several tests, and no test itself.
+    // Under `tests/`, `mod.rs` is the convention for code that several tests share.
     if source.name() == "mod.rs" && source.path.contains("/src/") {
-        offences.push(source.offence(1, "`mod.rs`: write `name.rs` beside `name/`"));
+        offenses.push(source.offense(1, "use `name.rs` next to `name/`, not `mod.rs`"));
     }
-    offences
+    offenses
 }
 
-/// True where `hump` stands in a camel-case word and ends there, perhaps as a plural.
+/// Returns true if `hump` or its plural is a complete component of the camel-case `word`.
 fn has_hump(word: &str, hump: &str) -> bool {
     word.match_indices(hump).any(|(at, _)| {
         let rest = &word[at + hump.len()..];
@@ -340,44 +369,62 @@ fn has_hump(word: &str, hump: &str) -> bool {
     })
 }
 
-/// What is here is finished.
-fn unfinished(source: &Source) -> Vec<Offence> {
+/// The code has no placeholders, debugging macros or ignored tests.
+fn unfinished(source: &Source) -> Vec<Offense> {
     const MARKS: &[&str] = &["todo!", "unimplemented!", "dbg!", "#[ignore"];
-    source.offences(&source.code, |line| {
+    source.offenses(&source.code, |line| {
         let mark = MARKS.iter().find(|mark| line.contains(**mark))?;
-        Some(format!("`{mark}`: finish it or leave it out"))
+        Some(format!("remove `{mark}` before committing"))
     })
 }
 
-/// A README is read to its end; its tables are looked up.
-fn readme_length(source: &Source) -> Vec<Offence> {
+/// Prose uses the field's terms instead of those in [`NONSTANDARD_TERMS`].
+fn terminology(source: &Source) -> Vec<Offense> {
+    if source.path == file!() || source.path == "harness/tests/tidy/main.rs" {
+        return Vec::new();
+    }
+    source.offenses(&source.prose(), |line| {
+        let outside_code = line.split('`').step_by(2);
+        let words = outside_code.flat_map(|part| part.split(|c: char| !c.is_alphabetic()));
+        let words = format!(" {} ", words.collect::<Vec<_>>().join(" ").to_lowercase());
+        let is_used = |term: &str| {
+            let mut forms = ["", "s", "ed", "ted"].iter();
+            forms.any(|suffix| words.contains(&format!(" {term}{suffix} ")))
+        };
+        let (term, standard) = NONSTANDARD_TERMS.iter().find(|(term, _)| is_used(term))?;
+        Some(format!("replace {term:?} with {standard:?}"))
+    })
+}
+
+/// A README has fewer than [`README_LINES_MAX`] lines, not counting tables.
+fn readme_length(source: &Source) -> Vec<Offense> {
     let is_read = |line: &&str| !line.starts_with('|');
     let lines = source.text.lines().filter(is_read).count();
     if source.name() == "README.md" && lines >= README_LINES_MAX {
-        let rule = format!("{lines} lines beside tables, at most {README_LINES_MAX}");
-        return vec![source.offence(README_LINES_MAX, rule)];
+        let rule = format!("{lines} lines outside tables, at most {README_LINES_MAX}");
+        return vec![source.offense(README_LINES_MAX, rule)];
     }
     Vec::new()
 }
 
-/// No tabs, nothing after the last letter of a line, one newline at the end.
-fn whitespace(source: &Source) -> Vec<Offence> {
-    let mut offences = source.offences(&source.text, |line| {
+/// Files have no tabs or trailing white space, and end with one newline.
+fn whitespace(source: &Source) -> Vec<Offense> {
+    let mut offenses = source.offenses(&source.text, |line| {
         if line.contains('\t') {
             return Some("a tab: use spaces".into());
         }
         line.ends_with([' ', '\r'])
-            .then(|| "white space at the end of the line".into())
+            .then(|| "trailing white space".into())
     });
     if !source.text.ends_with('\n') || source.text.ends_with("\n\n") {
         let rule = "end the file with one newline";
-        offences.push(source.offence(source.text.lines().count().max(1), rule));
+        offenses.push(source.offense(source.text.lines().count().max(1), rule));
     }
-    offences
+    offenses
 }
 
-/// No path that exists only where somebody wrote it.
-fn paths(source: &Source) -> Vec<Offence> {
+/// Files contain no absolute path from a developer's machine.
+fn paths(source: &Source) -> Vec<Offense> {
     const HOMES: &[&str] = &[
         concat!("/", "home/"),
         concat!("/", "root/"),
@@ -385,13 +432,13 @@ fn paths(source: &Source) -> Vec<Offence> {
         concat!("/", "work/"),
         concat!("C:", "\\"),
     ];
-    source.offences(&source.text, |line| {
+    source.offenses(&source.text, |line| {
         let found = HOMES.iter().find(|home| {
             line.match_indices(**home).any(|(at, _)| {
                 let before = line[..at].chars().next_back();
                 !before.is_some_and(|c| c.is_alphanumeric() || "._-/~}".contains(c))
             })
         });
-        found.map(|home| format!("`{home}…`: a path of one machine"))
+        found.map(|home| format!("`{home}…` is a machine-specific path"))
     })
 }

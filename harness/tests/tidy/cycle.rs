@@ -1,26 +1,26 @@
-//! Circles of imports between folders: nobody can read one of them without all the others.
+//! Finds import cycles between directories.
 //!
 //! ```text
-//!   run/judge.rs ──▶ evidence.rs ──▶ run.rs      `run` and `evidence` need each other
-//!   run/rig.rs ◀──▶ run/live.rs                  files of one folder may
+//!   run/check.rs ──▶ evidence.rs ──▶ run.rs      a cycle between `run` and `evidence`
+//!   run/a.rs ◀──▶ run/b.rs                       allowed: files of one directory
 //! ```
 //!
-//! `run.rs` and what is in `run/` are one module, which may know its own parts, and they it.
+//! `run.rs` and the files in `run/` count as one module.
 
 use crate::code::paths_in;
-use crate::rule::{Offence, Source};
+use crate::rule::{Offense, Source};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A module, from its crate on: `["run", "judge"]`.
+/// A module path relative to the crate root, such as `["run", "check"]`.
 type Module = Vec<String>;
 
-/// What modules of one parent import of each other, each with where it stands first.
+/// The imports between sibling modules, each with the file and line of its first occurrence.
 type Imports<'a> = BTreeMap<(String, String), (&'a Source, usize)>;
 
-/// The imports in the files of one crate that close a circle between folders.
-pub(crate) fn circles(folder: &str, sources: &[Source]) -> Vec<Offence> {
+/// Returns the imports that are part of a cycle between directories of the crate in `directory`.
+pub(crate) fn cycles(directory: &str, sources: &[Source]) -> Vec<Offense> {
     let files = sources.iter();
-    let files = files.filter_map(|source| Some((module_of(&source.path, folder)?, source)));
+    let files = files.filter_map(|source| Some((module_of(&source.path, directory)?, source)));
     let files: BTreeMap<Module, &Source> = files.collect();
     let mut levels: BTreeMap<Module, Imports<'_>> = BTreeMap::new();
     for (from, source) in &files {
@@ -37,36 +37,36 @@ pub(crate) fn circles(folder: &str, sources: &[Source]) -> Vec<Offence> {
             }
         }
     }
-    let is_folder = |module: &[String]| {
+    let is_directory = |module: &[String]| {
         let mut files = files.keys();
         files.any(|file| file.len() > module.len() && file.starts_with(module))
     };
-    let mut offences = Vec::new();
+    let mut offenses = Vec::new();
     for (parent, imports) in &levels {
         for ((from, to), (source, line)) in imports {
-            let circle = circle(from, to, imports);
+            let cycle = cycle(from, to, imports);
             let module = |name: &&str| [parent.as_slice(), &[(*name).to_owned()]].concat();
-            if circle.iter().any(|name| is_folder(&module(name))) {
-                let circle = circle.join(", ");
-                let rule = format!("{circle} import each other: move what all need below them");
-                offences.push(source.offence(*line, rule));
+            if cycle.iter().any(|name| is_directory(&module(name))) {
+                let cycle = cycle.join(", ");
+                let rule = format!("{cycle} import each other; extract the shared part");
+                offenses.push(source.offense(*line, rule));
             }
         }
     }
-    offences
+    offenses
 }
 
-/// The modules in a circle that this import closes, if it does.
-fn circle<'a>(from: &str, to: &'a str, imports: &'a Imports<'_>) -> Vec<&'a str> {
+/// Returns the modules of the cycle that contains the import `from` → `to`, or none.
+fn cycle<'a>(from: &str, to: &'a str, imports: &'a Imports<'_>) -> Vec<&'a str> {
     let needed = reached(to, imports).into_iter();
     let all = needed.filter(|module| reached(module, imports).contains(to));
     let all: Vec<&str> = all.collect();
     if all.contains(&from) { all } else { Vec::new() }
 }
 
-/// The module that a file of the crate is; none for one of tests.
-fn module_of(path: &str, folder: &str) -> Option<Module> {
-    let file = path.strip_prefix(folder)?.strip_prefix("/src/")?;
+/// Returns the module that `path` defines, or `None` if it is a test module or outside the crate.
+fn module_of(path: &str, directory: &str) -> Option<Module> {
+    let file = path.strip_prefix(directory)?.strip_prefix("/src/")?;
     let module: Module = file
         .strip_suffix(".rs")?
         .split('/')
@@ -79,7 +79,7 @@ fn module_of(path: &str, folder: &str) -> Option<Module> {
     }
 }
 
-/// The module that a path in `from` leads to, if it is one of the same crate.
+/// Resolves `path`, as used in `from`, to a module of the same crate.
 fn imported(path: &str, from: &Module, files: &BTreeMap<Module, &Source>) -> Option<Module> {
     let mut module = match path.split("::").next()? {
         "crate" => Module::new(),
@@ -99,7 +99,7 @@ fn imported(path: &str, from: &Module, files: &BTreeMap<Module, &Source>) -> Opt
     Some(module)
 }
 
-/// All that a module needs, directly or not.
+/// Returns the modules that `from` imports, directly or transitively.
 fn reached<'a>(from: &'a str, imports: &'a Imports<'_>) -> BTreeSet<&'a str> {
     let mut reached = BTreeSet::new();
     let mut open = vec![from];
@@ -119,35 +119,35 @@ mod tests {
 
     fn lines(files: [(&str, &str); 3]) -> Vec<(String, usize)> {
         let sources = files.map(|(path, text)| Source::new(path, text));
-        let found = circles("harness", &sources).into_iter();
-        found.map(|offence| (offence.file, offence.line)).collect()
+        let found = cycles("harness", &sources).into_iter();
+        found.map(|offense| (offense.file, offense.line)).collect()
     }
 
     #[test]
-    fn folders_that_need_each_other_are_named_and_files_of_one_folder_are_not() {
-        let judge = (
-            "harness/src/run/judge.rs",
+    fn reports_cycles_between_directories_but_not_files() {
+        let check = (
+            "harness/src/run/check.rs",
             "//! A.\nuse crate::evidence::Evidence;\n",
         );
         let run = (
             "harness/src/run.rs",
-            "//! A.\nmod judge;\nuse judge::judge;\n",
+            "//! A.\nmod check;\nuse check::check;\n",
         );
         let evidence = |text| ("harness/src/evidence.rs", text);
         assert_eq!(
-            lines([run, judge, evidence("use crate::{plan, run::judge};\n")]),
+            lines([run, check, evidence("use crate::{plan, run::check};\n")]),
             [
                 ("harness/src/evidence.rs".to_owned(), 1),
-                (judge.0.to_owned(), 2)
+                (check.0.to_owned(), 2)
             ]
         );
-        let tests = "//! A.\n#[cfg(test)]\nmod tests {\n    use crate::run::judge;\n}\n";
-        assert_eq!(lines([run, judge, evidence(tests)]), []);
-        let rig = ("harness/src/run/rig.rs", "use super::judge::Judge;\n");
-        let judge = (
-            "harness/src/run/judge.rs",
+        let tests = "//! A.\n#[cfg(test)]\nmod tests {\n    use crate::run::check;\n}\n";
+        assert_eq!(lines([run, check, evidence(tests)]), []);
+        let rig = ("harness/src/run/rig.rs", "use super::check::Judge;\n");
+        let check = (
+            "harness/src/run/check.rs",
             "use super::{Setting, rig::Rig};\n",
         );
-        assert_eq!(lines([run, judge, rig]), []);
+        assert_eq!(lines([run, check, rig]), []);
     }
 }
