@@ -5,7 +5,8 @@
 //!   run/a.rs ◀──▶ run/b.rs                       allowed: files of one directory
 //! ```
 //!
-//! `run.rs` and the files in `run/` count as one module.
+//! `run.rs` and the files in `run/` count as one module. Imports from `compat` are ignored:
+//! modules re-export its items at their released paths, and deprecation prevents other uses.
 
 use crate::code::paths_in;
 use crate::rule::{Offense, Source};
@@ -28,6 +29,9 @@ pub(crate) fn cycles(directory: &str, sources: &[Source]) -> Vec<Offense> {
             let Some(to) = imported(&path, from, &files) else {
                 continue;
             };
+            if to.first().is_some_and(|module| module == "compat") {
+                continue;
+            }
             let both = from.iter().zip(&to);
             let shared = both.take_while(|(one, other)| one == other).count();
             if let (Some(one), Some(other)) = (from.get(shared), to.get(shared)) {
