@@ -2,6 +2,8 @@
 
 mod finding;
 pub(crate) mod judge;
+pub(crate) mod lost_write;
 mod subject;
+pub(crate) mod transaction;
 
 pub use finding::{Anomaly, Finding};

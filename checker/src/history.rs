@@ -1,28 +1,28 @@
-//! What clients saw: operations, each with an invocation and one of three outcomes.
+//! Histories: the operations that clients performed, each with an invocation and an outcome.
 //!
 //! ```text
 //!   process 1   ├── write 1 ──┤ ok
 //!   process 2        ├──── read ────┤ ok 1
-//!   process 3   ├── write 2 ─ ─ ─ ─ ─ ─ ─ ─ ─ ▸   info: it may yet happen, or never
+//!   process 3   ├── write 2 ─ ─ ─ ─ ─ ─ ─ ─ ─ ▸   info: may take effect later, or never
 //!   ───────────────────────────────────────────▸ time
 //! ```
 //!
-//! An operation takes effect at one instant between its invocation and its completion. One whose
-//! completion comes strictly before another's invocation precedes it; equal times count as
-//! concurrent, which can only hide a violation, never invent one.
+//! An operation takes effect at one instant between its invocation and its completion. It precedes
+//! another operation if it completes strictly before the other is invoked. Equal times count as
+//! concurrent, which can hide a violation but cannot create a false one.
 //!
-//! # Three outcomes, and why the third matters
+//! # Outcomes
 //!
-//! | outcome | what the client knows | what the checker may assume |
+//! | outcome | meaning | when the operation takes effect |
 //! |---|---|---|
-//! | [`Outcome::Ok`] | it happened, with this result | one instant between call and return |
-//! | [`Outcome::Fail`] | it did not happen, and never will | nothing: it is left out |
-//! | [`Outcome::Info`] | nothing: a timeout, say | any instant after the call, or none at all |
+//! | [`Outcome::Ok`] | succeeded, with this result | between invocation and completion |
+//! | [`Outcome::Fail`] | definitely failed | never, so the checker ignores it |
+//! | [`Outcome::Info`] | indeterminate, as after a timeout | after its invocation, or never |
 //!
-//! Taking a timeout for a failure invents violations, and taking it for a success hides them. A
-//! process is single-threaded, so whoever does not know what became of its operation retires; its
-//! worker goes on under a new number. [`HistoryBuilder`] refuses everything else that clients
-//! cannot have seen:
+//! Recording a timeout as a failure creates false violations, and recording it as a success hides
+//! real ones. A process is single-threaded, so it cannot continue after an indeterminate operation.
+//! Its worker must continue under a new process number. [`HistoryBuilder`] rejects any sequence of
+//! events that breaks these rules:
 //!
 //! ```
 //! use ordeal_checker::history::{HistoryBuilder, MalformedHistory, Outcome, Process, Reason, Time};
@@ -36,26 +36,26 @@
 //!     Err(MalformedHistory::Retired(p1, Time(30)))
 //! );
 //! let history = history.finish();
-//! assert_eq!(history.operations()[0].returned(), None); // its completion bounds nothing
+//! assert_eq!(history.operations()[0].returned(), None); // it may still take effect
 //! # Ok::<(), MalformedHistory>(())
 //! ```
 //!
-//! Operations and results are whatever the model says; [`Event`] is one line of a history file,
-//! before a model gave its values a meaning ([`format`](mod@crate::format) reads those).
-//!
-//! *[Contents](crate) · next: what the object could do, [`model`](crate::model).*
+//! A [model](crate::model) defines the types of operations and results. An [`Event`] is an entry of
+//! a history file that no model has interpreted yet, and [`format`](mod@crate::format) reads those.
 
 mod builder;
 mod event;
 pub use builder::{HistoryBuilder, MalformedHistory, Processes};
+pub(crate) use event::Position;
 pub use event::{Event, EventError, EventKind};
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A point on the run's one monotonic clock, in nanoseconds since the run began.
+/// A time on the run's monotonic clock, in nanoseconds since the start of the run.
 ///
-/// Where an imported file has no clock it is the position of the event: only the order matters.
+/// For an imported file without timestamps, this is the position of the event, and only the order
+/// is meaningful.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -64,7 +64,7 @@ pub struct Time(pub u64);
 
 impl fmt::Display for Time {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Small numbers are those of a history that was written by hand, or of another unit.
+        // Small values come from handwritten histories, or from files that use another unit.
         if self.0 < 1_000_000 {
             return write!(f, "{} ns", self.0);
         }
@@ -73,7 +73,7 @@ impl fmt::Display for Time {
     }
 }
 
-/// A logical client: single-threaded, and retired by its first unknown outcome.
+/// A logical client. It is single-threaded, and retires after its first indeterminate operation.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -83,41 +83,41 @@ pub struct Process(pub u64);
 impl fmt::Display for Process {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if *self == Process::FIRST {
-            return f.write_str("at first");
+            return f.write_str("initial");
         }
-        let (lives, number) = (self.0 / Process::LIFE, self.0 % Process::LIFE);
-        match usize::try_from(lives) {
-            Ok(lives @ 0..=3) => write!(f, "p{number}{}", "′".repeat(lives)),
-            _ => write!(f, "p{number}′{lives}"),
+        let (incarnation, number) = (self.0 / Process::LIFE, self.0 % Process::LIFE);
+        match usize::try_from(incarnation) {
+            Ok(incarnation @ 0..=3) => write!(f, "p{number}{}", "′".repeat(incarnation)),
+            _ => write!(f, "p{number}′{incarnation}"),
         }
     }
 }
 
 impl Process {
-    /// A file's process that goes on after an unknown outcome has this added to its number: it is
-    /// another one from then on, and told as `p7′`.
+    /// The offset that is added to a process number each time a file reuses it after an
+    /// indeterminate operation. The result is a distinct process, which is displayed as `p7′`.
     pub(crate) const LIFE: u64 = 1 << 32;
 
-    /// A file's clients that have names and no numbers are numbered from here on.
+    /// The first process number for clients that a file identifies by name.
     pub(crate) const NAMED: u64 = 1 << 31;
 
-    /// Who did what was before all that was recorded.
+    /// The synthetic process that establishes initial values before the history starts.
     pub(crate) const FIRST: Process = Process(u64::MAX);
 }
 
-/// How an operation ended, as far as its client knows.
+/// The outcome of an operation, as its client knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome<R> {
-    /// It happened, and this is what came back.
+    /// The operation took effect and returned this result.
     Ok(R),
-    /// It did not happen, and never will.
+    /// The operation did not take effect, and never will.
     Fail(Reason),
-    /// Nobody knows: it may have happened, may yet happen, or may never.
+    /// The operation is indeterminate: it may have taken effect, may do so later, or may never.
     Info(Reason),
 }
 
 impl<R> Outcome<R> {
-    /// The result of an operation that is known to have happened.
+    /// Returns the result if the operation succeeded.
     pub fn ok(&self) -> Option<&R> {
         match self {
             Outcome::Ok(ret) => Some(ret),
@@ -125,13 +125,13 @@ impl<R> Outcome<R> {
         }
     }
 
-    /// True where the operation may or may not have happened.
+    /// Returns true if the operation is indeterminate.
     pub fn is_info(&self) -> bool {
         matches!(self, Outcome::Info(_))
     }
 }
 
-/// Why an operation failed or is unknown, in the words of the client.
+/// The client's description of why an operation failed or is indeterminate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Reason(pub String);
@@ -142,12 +142,12 @@ impl fmt::Display for Reason {
     }
 }
 
-/// An operation's index in its history, in order of invocation.
+/// The index of an operation in its history, which is sorted by invocation time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct OperationId(pub usize);
 
-/// One operation from invocation to completion.
+/// An invocation together with its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation<O, R> {
     id: OperationId,
@@ -159,15 +159,16 @@ pub struct Operation<O, R> {
 }
 
 impl<O, R> Operation<O, R> {
-    /// One that was answered so, or of which nobody knows what became.
+    /// Creates an operation that succeeded with the time and result in `completion`, or an
+    /// indeterminate operation if `completion` is `None`.
     pub(crate) fn new(
         id: OperationId,
         process: Process,
         op: O,
         invoked: Time,
-        answer: Option<(Time, R)>,
+        completion: Option<(Time, R)>,
     ) -> Self {
-        let (completed, outcome) = match answer {
+        let (completed, outcome) = match completion {
             Some((at, ret)) => (Some(at), Outcome::Ok(ret)),
             None => (None, Outcome::Info(Reason::default())),
         };
@@ -189,94 +190,97 @@ impl<O, R> Operation<O, R> {
         self.process = process;
     }
 
-    /// Its index in the history.
+    /// Returns the index of the operation in its history.
     pub fn id(&self) -> OperationId {
         self.id
     }
 
-    /// Who did it.
+    /// Returns the process that performed the operation.
     pub fn process(&self) -> Process {
         self.process
     }
 
-    /// What was asked.
+    /// Returns the request.
     pub fn op(&self) -> &O {
         &self.op
     }
 
-    /// When it was asked.
+    /// Returns the time of the invocation.
     pub fn invoked(&self) -> Time {
         self.invoked
     }
 
-    /// When its client stopped waiting; `None` where it was still waiting at the end.
+    /// Returns the time of the completion, or `None` if the operation was still pending at the end
+    /// of the history.
     ///
-    /// For an unknown outcome this bounds nothing: see [`Operation::returned`].
+    /// An indeterminate operation may take effect after this time. See [`Operation::returned`].
     pub fn completed(&self) -> Option<Time> {
         self.completed
     }
 
-    /// The instant before which it certainly took effect: its completion if that was `ok`.
+    /// Returns the time by which the operation certainly took effect: its completion, if it
+    /// succeeded.
     pub fn returned(&self) -> Option<Time> {
         self.outcome.ok().and(self.completed)
     }
 
-    /// How it ended.
+    /// Returns the outcome.
     pub fn outcome(&self) -> &Outcome<R> {
         &self.outcome
     }
 
-    /// True where this operation certainly came before `other`.
+    /// Returns true if this operation succeeded before `other` was invoked.
     pub fn precedes(&self, other: &Self) -> bool {
         self.returned()
             .is_some_and(|returned| returned < other.invoked)
     }
 }
 
-/// How much of an operation is taken as known.
+/// The facts about an operation that a check takes into account. Explanations relax operations to
+/// find out which facts a violation depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Recall {
-    /// All that its client knows.
+    /// The invocation, the completion and the result.
     Known,
-    /// That it happened between its call and its return; not what came back.
+    /// The interval in which the operation took effect, but not its result.
     Timed,
-    /// When it began; not whether or when it happened.
+    /// Only the invocation: the operation may take effect at any later time, or never.
     Begun,
-    /// All but when it began, as if that had been at first.
+    /// Everything except the invocation time, as if it was invoked at the start of the history.
     Early,
-    /// Nothing but the question: it may have happened at any time, or never.
+    /// Only the request: the operation may take effect at any time, or never.
     Forgotten,
 }
 
-/// Operations in order of invocation, well-formed by construction.
+/// A well-formed sequence of operations, sorted by invocation time.
 ///
-/// Every process has at most one operation open at a time, time never runs backwards within a
-/// process, and nothing follows an unknown outcome. Only [`HistoryBuilder`] makes one.
+/// Each process has at most one pending operation, its times never decrease, and it invokes nothing
+/// after an indeterminate operation. Use [`HistoryBuilder`] to create a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct History<O, R> {
     operations: Vec<Operation<O, R>>,
 }
 
 impl<O, R> History<O, R> {
-    /// The operations, in order of invocation.
+    /// Returns the operations, sorted by invocation time.
     pub fn operations(&self) -> &[Operation<O, R>] {
         &self.operations
     }
 
-    /// The operation of that id.
+    /// Returns the operation with this `id`.
     ///
     /// # Panics
-    /// If the id belongs to another history.
+    /// If `id` is out of range, which can happen if it belongs to another history.
     pub fn get(&self, id: OperationId) -> &Operation<O, R> {
         &self.operations[id.0]
     }
 
-    /// How many operations there are.
+    /// Returns the number of operations.
     pub fn len(&self) -> usize {
         self.operations.len()
     }
 
-    /// True where nothing was ever asked.
+    /// Returns true if there are no operations.
     pub fn is_empty(&self) -> bool {
         self.operations.is_empty()
     }

@@ -3,6 +3,10 @@
 //! Checks produce [data](crate::finding), and only this module turns it into English. No other code
 //! may depend on the wording.
 
+mod checks;
+mod lost_write;
+mod transaction;
+
 use std::fmt::Display;
 
 /// Formats an integer with thousands separators: `12,345`.

@@ -27,7 +27,7 @@ use std::time::Instant;
 
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{CheckOptions, check_file};
-use ordeal_checker::transaction::{Kind, check};
+use ordeal_checker::transaction::{Kind, check_strict};
 use transactions::Fault;
 
 fn main() {
@@ -89,9 +89,9 @@ fn list_append(count: u64, kind: &str) {
     };
     let history = transactions::large(count, fault);
     let started = Instant::now();
-    let verdict = check(Kind::ListAppend, &history, &Budget::default());
+    let verdict = check_strict(Kind::ListAppend, &history, &Budget::default());
     let took = started.elapsed();
-    let kinds: Vec<_> = verdict.violations.iter().map(|found| &found.kind).collect();
+    let kinds: Vec<_> = verdict.anomalies.iter().map(|found| &found.kind).collect();
     assert_eq!(kinds, expected);
     println!(
         "list-append, {count} transactions, {kinds:?}: {:.2} s, peak {} MB",

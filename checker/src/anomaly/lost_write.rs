@@ -1,4 +1,4 @@
-//! Is every acknowledged element still there at the end?
+//! Checks that a grow-only set still contains every acknowledged element at the end of a test.
 //!
 //! ```text
 //!   add 7   ├──────┤ ok at 3.1 s by n2, term 4
@@ -7,108 +7,130 @@
 //!   final read of n3            ├────┤ {1, 2, 3}          7 is missing: it began after 3.1 s
 //! ```
 //!
-//! Linear in elements and reads. Sound: a set only grows, so an element whose add returned before
-//! a read began must be in it, whatever else happened. Not complete: reads that only contradict
-//! each other's order are the business of [`crate::linearizability`].
+//! The check is linear in the number of elements and reads. It is sound: a set only grows, so a
+//! read must contain every element whose add completed before the read began. It is not complete:
+//! use [`crate::linearizability`] to find reads that only disagree about the order of adds.
+
+pub(crate) mod facts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde_json::json;
 
+use super::Scope;
+use super::facts::UnexpectedCause;
+use crate::finding::{Anomaly, Finding, Validity};
 use crate::history::{Process, Time};
 use crate::indirect::SortIndirectly;
-use crate::verdict::{Anomaly, Finding, Validity};
+use facts::{
+    DuplicateElements, LossGroup, MissingElement, Presence, SetSummary, UnexpectedElement,
+};
 
-/// One attempt to add an element.
+#[allow(deprecated)]
+pub use crate::compat::lost_write::check;
+
+/// One attempt to add an element to the set.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Add {
-    /// What was added; unique within a run.
+    /// The element, which is unique within a run.
     pub element: i64,
-    /// Who asked.
+    /// The process that invoked the add.
     pub process: Process,
-    /// When.
+    /// The time of the invocation.
     pub invoked: Time,
-    /// What became of it.
+    /// The outcome of the add.
     pub outcome: AddOutcome,
-    /// Its place in the history, for the witness.
+    /// The `Event::index` of the invocation, by which anomalies refer to this add.
     pub event: u64,
 }
 
-/// What a client knows of its add.
+/// The outcome of an add, as its client knows it.
 #[derive(Clone, Debug, PartialEq)]
 pub enum AddOutcome {
-    /// It was acknowledged. Node and term are labels, only repeated in messages.
+    /// The add succeeded. `node` and `term` are only reported, and do not affect the verdict.
     Acknowledged {
-        /// When.
+        /// The time of the acknowledgement.
         at: Time,
-        /// By whom.
+        /// The node that acknowledged the add, if known.
         node: Option<Arc<str>>,
-        /// In which term.
+        /// The term in which the node acknowledged the add, if known.
         term: Option<u64>,
     },
-    /// Nobody knows.
+    /// The add is indeterminate: it may or may not have taken effect.
     Unknown,
-    /// It did not happen, and never will.
+    /// The add did not take effect, and never will.
     Failed,
 }
 
-/// One read of the whole set, or an attempt.
+/// One attempt to read the entire set.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SetRead {
-    /// The node that was asked.
+    /// The node that the request was sent to, if known.
     pub node: Option<Arc<str>>,
-    /// Who asked.
+    /// The process that invoked the read.
     pub process: Process,
-    /// When.
+    /// The time of the invocation.
     pub invoked: Time,
-    /// When it returned, where it completed.
+    /// The time of the completion, if the read succeeded.
     pub returned: Option<Time>,
-    /// Everything that was there; `None` where the read did not complete.
+    /// The elements that the read returned, or `None` if it did not succeed.
     pub elements: Option<Vec<i64>>,
-    /// True for the reads after healing, that decide.
+    /// Whether this is a final read, made after all faults were healed. Only an element that is
+    /// missing from the final reads counts as lost.
     pub is_final: bool,
-    /// Its place in the history, for the witness.
+    /// The `Event::index` of the invocation, by which anomalies refer to this read.
     pub event: u64,
 }
 
-/// Judges adds by the reads.
+/// Checks `reads` against `adds`, and reports the anomalies that belong to `scope`.
 ///
-/// Without a complete final read that began after an acknowledgement, or without an
-/// acknowledgement, nothing was tested and the answer is unknown; a violation seen in any read
-/// counts all the same.
-pub fn check(adds: &[Add], reads: &[SetRead]) -> Finding {
-    let mut losses = LossCheck::new(adds, reads);
+/// | kind | meaning | scope |
+/// |---|---|---|
+/// | `lost_write` | an element is missing from every later final read | durability |
+/// | `stale_read` | an element is missing from some later reads, but is not lost | contents |
+/// | `unexpected_element` | a read returned an element that cannot have been added | contents |
+/// | `duplicate_element` | a read returned an element more than once | contents |
+///
+/// The `events` of the first two kinds start with the add, followed by the reads that lack its
+/// element.
+///
+/// If there is no anomaly in any scope, and no successful final read began after an
+/// acknowledgement, nothing was tested and the result is unknown.
+pub fn check_set(adds: &[Add], reads: &[SetRead], scope: Scope) -> Finding {
+    let mut check = SetCheck::new(adds, reads);
     for add in adds {
-        losses.judge(add);
+        check.find_missing(add);
     }
-    losses.unexpected();
-    losses.finding(adds, reads)
+    check.find_unexpected();
+    check.finding(adds, reads, scope)
 }
 
 #[derive(Default)]
-struct LossCheck<'a> {
+struct SetCheck<'a> {
     reads: Vec<CompleteRead<'a>>,
-    /// All of them, those at one element together.
+    /// All adds, sorted by element.
     attempts: Vec<&'a Add>,
     lost: Vec<Anomaly>,
-    /// The lost elements by who acknowledged them, and in which term.
+    /// The lost elements, grouped by the node and term that acknowledged them.
     lost_by: BTreeMap<Acknowledger, Vec<i64>>,
     stale: Vec<Anomaly>,
     unexpected: Vec<Anomaly>,
     duplicates: BTreeSet<i64>,
-    recovered: u64,
-    /// Acknowledged before a complete final read began, so that their loss would show.
-    tested: u64,
+    /// The number of indeterminate adds whose element is in a final read.
+    recovered: usize,
+    /// The number of adds that were acknowledged before a successful final read began. Only their
+    /// loss can be detected.
+    tested: usize,
 }
 
-/// The node and the term of an acknowledgement, where they are known.
+/// The node and the term of an acknowledgement, if they are known.
 type Acknowledger = (Option<Arc<str>>, Option<u64>);
 
-/// A complete read.
+/// A successful read.
 struct CompleteRead<'a> {
     read: &'a SetRead,
-    /// Each once, in their order.
+    /// The elements of the read, sorted and without duplicates.
     elements: Vec<i64>,
 }
 
@@ -116,22 +138,9 @@ impl CompleteRead<'_> {
     fn has(&self, element: i64) -> bool {
         self.elements.binary_search(&element).is_ok()
     }
-
-    fn name(&self) -> String {
-        let (process, invoked) = (self.read.process, self.read.invoked);
-        let kind = if self.read.is_final {
-            "final read"
-        } else {
-            "read"
-        };
-        match &self.read.node {
-            Some(node) => format!("the {kind} of {node} at {invoked}"),
-            None => format!("the {kind} by {process} at {invoked}"),
-        }
-    }
 }
 
-impl<'a> LossCheck<'a> {
+impl<'a> SetCheck<'a> {
     fn new(adds: &'a [Add], reads: &'a [SetRead]) -> Self {
         let mut attempts: Vec<&Add> = adds.iter().collect();
         attempts.sort_indirectly(|add| add.element);
@@ -143,55 +152,50 @@ impl<'a> LossCheck<'a> {
             };
             let mut elements = listed.clone();
             elements.sort_unstable();
-            let again = elements.array_windows().filter(|[one, next]| one == next);
-            duplicates.extend(again.map(|[element, _]| *element));
+            let repeated = elements.array_windows().filter(|[one, next]| one == next);
+            duplicates.extend(repeated.map(|[element, _]| *element));
             elements.dedup();
             complete.push(CompleteRead { read, elements });
         }
         complete.sort_indirectly(|complete| (complete.read.invoked, complete.read.event));
-        LossCheck {
+        SetCheck {
             reads: complete,
             attempts,
             duplicates,
-            ..LossCheck::default()
+            ..SetCheck::default()
         }
     }
 
-    fn judge(&mut self, add: &Add) {
+    /// Reports the element of `add` if a read lacks it after it was known to be in the set.
+    fn find_missing(&mut self, add: &Add) {
         let has = |complete: &&CompleteRead| complete.has(add.element);
         let acknowledged = matches!(add.outcome, AddOutcome::Acknowledged { .. });
         if add.outcome == AddOutcome::Unknown && self.finals().any(|complete| has(&complete)) {
             self.recovered += 1;
         }
-        let Some((since, known)) = self.known(add) else {
+        let Some((since, presence)) = self.earliest_presence(add) else {
             return;
         };
         let later = self.reads.iter().filter(|one| one.read.invoked > since);
-        self.tested += u64::from(acknowledged && later.clone().any(|one| one.read.is_final));
+        self.tested += usize::from(acknowledged && later.clone().any(|one| one.read.is_final));
         let (with, without): (Vec<&CompleteRead>, Vec<&CompleteRead>) = later.partition(has);
         let Some(first) = without.first() else {
             return;
         };
-        let (element, first) = (add.element, first.name());
-        let mut message = format!("{element} {known}, but {first} does not have it");
-        match without.len() - 1 {
-            0 => {}
-            1 => message.push_str(", nor does one other read"),
-            others => message.push_str(&format!(", nor do {others} other reads")),
-        }
         let kept = with.iter().rev().find(|complete| complete.read.is_final);
         let is_lost = kept.is_none() && without.iter().any(|complete| complete.read.is_final);
-        if let Some(kept) = kept.or(with.last()) {
-            message.push_str(&format!(" (though {} does)", kept.name()));
-        }
-        let witnesses = std::iter::once(add.event).chain(without.iter().map(|s| s.read.event));
-        let anomaly = Anomaly {
-            kind: if is_lost { "lost_write" } else { "stale_read" }.into(),
-            key: Some(add.element.to_string()),
-            message,
-            events: witnesses.collect(),
-            lines: Vec::new(),
+        let facts = MissingElement {
+            element: add.element,
+            is_lost,
+            presence,
+            missing_from: first.read.into(),
+            reads_missing: without.len(),
+            present_in: kept.or(with.last()).map(|complete| complete.read.into()),
         };
+        let reads = without.iter().map(|complete| complete.read.event);
+        let anomaly = Anomaly::new(if is_lost { "lost_write" } else { "stale_read" }, &facts)
+            .with_key(add.element.to_string())
+            .with_events(std::iter::once(add.event).chain(reads));
         if is_lost {
             let by = match &add.outcome {
                 AddOutcome::Acknowledged { node, term, .. } => (node.clone(), *term),
@@ -204,55 +208,59 @@ impl<'a> LossCheck<'a> {
         }
     }
 
-    /// Since when the element is certainly there, and how that is known: it was acknowledged, or a
-    /// read that returned had it. A set only grows, so that every later read must have it too.
-    fn known(&self, add: &Add) -> Option<(Time, String)> {
-        let acknowledged = match &add.outcome {
-            AddOutcome::Acknowledged { at, node, term } => {
-                let (process, by) = (add.process, by_whom(node.as_deref(), *term));
-                Some((*at, format!("was acknowledged to {process} at {at}{by}")))
+    /// Returns the earliest time at which the element of `add` was certainly in the set, and the
+    /// proof: its acknowledgement, or a read that returned it. A set only grows, so every read that
+    /// begins after that time must contain the element.
+    fn earliest_presence(&self, add: &Add) -> Option<(Time, Presence)> {
+        let containing = self.reads.iter().filter(|one| one.has(add.element));
+        let returned = containing.filter_map(|one| Some((one.read.returned?, one.read)));
+        let first_read = returned.min_by_key(|(time, _)| *time);
+        match &add.outcome {
+            AddOutcome::Acknowledged { at, node, term }
+                if first_read.is_none_or(|(time, _)| *at <= time) =>
+            {
+                let presence = Presence::Acknowledged {
+                    process: add.process,
+                    time: *at,
+                    node: node.as_deref().map(str::to_owned),
+                    term: *term,
+                };
+                Some((*at, presence))
             }
-            AddOutcome::Unknown | AddOutcome::Failed => None,
-        };
-        let saw = |complete: &CompleteRead| {
-            let returned = complete.read.returned?;
-            let has = complete.has(add.element);
-            has.then(|| (returned, format!("was in {}", complete.name())))
-        };
-        // What was acknowledged is said to have been, unless it was seen even before.
-        let seen = self.reads.iter().filter_map(saw);
-        let all = acknowledged.into_iter().chain(seen);
-        all.min_by_key(|(since, _)| *since)
+            _ => first_read.map(|(time, read)| (time, Presence::Read(read.into()))),
+        }
     }
 
-    /// Elements that were read but never attempted, or whose every attempt certainly failed, or
-    /// was made only later.
-    fn unexpected(&mut self) {
-        let mut named = BTreeSet::new();
+    /// Reports the elements that were read although no add was attempted, every add failed, or
+    /// every add was invoked after the read completed.
+    fn find_unexpected(&mut self) {
+        let mut reported = BTreeSet::new();
         for complete in &self.reads {
             for element in &complete.elements {
                 let attempts = self.attempts(*element);
                 let failed = |add: &&Add| add.outcome == AddOutcome::Failed;
                 let returned = complete.read.returned;
                 let too_late = |add: &&Add| returned.is_some_and(|read| read < add.invoked);
-                let why = if attempts.is_empty() {
-                    "nobody ever tried to add it"
+                let cause = if attempts.is_empty() {
+                    UnexpectedCause::NeverAttempted
                 } else if attempts.iter().all(failed) {
-                    "every attempt to add it certainly failed"
+                    UnexpectedCause::AllAttemptsFailed
                 } else if attempts.iter().all(too_late) {
-                    "it was asked for only after that"
+                    UnexpectedCause::AttemptedLater
                 } else {
                     continue;
                 };
-                if named.insert(*element) {
-                    let witnesses = attempts.iter().map(|add| add.event);
-                    self.unexpected.push(Anomaly {
-                        kind: "unexpected_element".into(),
-                        key: Some(element.to_string()),
-                        message: format!("{} has {element}, but {why}", complete.name()),
-                        events: witnesses.chain([complete.read.event]).collect(),
-                        lines: Vec::new(),
-                    });
+                if reported.insert(*element) {
+                    let facts = UnexpectedElement {
+                        element: *element,
+                        read: complete.read.into(),
+                        cause,
+                    };
+                    let adds = attempts.iter().map(|add| add.event);
+                    let anomaly = Anomaly::new("unexpected_element", &facts)
+                        .with_key(element.to_string())
+                        .with_events(std::iter::once(complete.read.event).chain(adds));
+                    self.unexpected.push(anomaly);
                 }
             }
         }
@@ -269,123 +277,105 @@ impl<'a> LossCheck<'a> {
         self.reads.iter().filter(|complete| complete.read.is_final)
     }
 
-    fn finding(self, adds: &[Add], reads: &[SetRead]) -> Finding {
-        let count = |wanted: fn(&AddOutcome) -> bool| {
-            adds.iter().filter(|add| wanted(&add.outcome)).count() as u64
+    fn finding(self, adds: &[Add], reads: &[SetRead], scope: Scope) -> Finding {
+        let count = |outcome| adds.iter().filter(|add| add.outcome == outcome).count();
+        let (failed, unknown) = (count(AddOutcome::Failed), count(AddOutcome::Unknown));
+        let summary = SetSummary {
+            scope,
+            validity: self.validity(scope),
+            acknowledged: adds.len() - failed - unknown,
+            tested: self.tested,
+            final_reads: self.finals().count(),
+            final_reads_tried: reads.iter().filter(|read| read.is_final).count(),
+            lost: self.lost.len(),
+            stale: self.stale.len(),
+            unexpected: self.unexpected.len(),
+            duplicated: self.duplicates.len(),
+            lost_by: loss_groups(&self.lost_by),
         };
-        let acknowledged = count(|outcome| matches!(outcome, AddOutcome::Acknowledged { .. }));
-        let (finals, tested) = (self.finals().count(), self.tested);
-        let finals_tried = reads.iter().filter(|read| read.is_final).count();
         let statistics = [
-            ("attempted", adds.len() as u64),
-            ("acknowledged", acknowledged),
-            ("failed", count(|outcome| *outcome == AddOutcome::Failed)),
-            ("unknown", count(|outcome| *outcome == AddOutcome::Unknown)),
-            ("tested", tested),
-            ("final_reads", finals as u64),
-            ("final_reads_tried", finals_tried as u64),
-            ("lost", self.lost.len() as u64),
-            ("stale", self.stale.len() as u64),
-            ("unexpected", self.unexpected.len() as u64),
-            ("duplicates", self.duplicates.len() as u64),
+            ("attempted", adds.len()),
+            ("acknowledged", summary.acknowledged),
+            ("failed", failed),
+            ("unknown", unknown),
+            ("tested", summary.tested),
+            ("final_reads", summary.final_reads),
+            ("final_reads_tried", summary.final_reads_tried),
+            ("lost", summary.lost),
+            ("stale", summary.stale),
+            ("unexpected", summary.unexpected),
+            ("duplicates", summary.duplicated),
             ("recovered", self.recovered),
         ];
-        let (lost, stale, odd) = (self.lost.len(), self.stale.len(), self.unexpected.len());
-        let duplicates = duplicates(&self.duplicates, &self.reads);
-        let groups = groups(&self.lost_by);
-        let mut anomalies = self.lost;
-        anomalies.extend(self.stale);
-        anomalies.extend(self.unexpected);
-        anomalies.extend(duplicates);
-        let (validity, summary) = if !anomalies.is_empty() {
-            let summary = format!(
-                "of {acknowledged} acknowledged elements {lost} lost{groups} and {stale} missing \
-                 from some read; {odd} elements read that cannot be there"
-            );
-            (Validity::Invalid, summary)
-        } else if acknowledged == 0 {
-            (
-                Validity::Unknown,
-                "no add was acknowledged: nothing to lose".into(),
-            )
-        } else if finals == 0 {
-            let summary = format!("none of {finals_tried} final reads completed");
-            (Validity::Unknown, summary)
-        } else if tested == 0 {
-            let summary = "no final read began after an acknowledgement".into();
-            (Validity::Unknown, summary)
-        } else {
-            let summary =
-                format!("all of {tested} acknowledged elements are in {finals} final reads");
-            (Validity::Valid, summary)
+        let (check, property) = match scope {
+            Scope::Contents => ("set_contents", "set consistency"),
+            Scope::All | Scope::Durability => ("lost_writes", "durability"),
         };
-        Finding {
-            check: "lost_writes".into(),
-            validity,
-            summary,
-            anomalies,
-            statistics: statistics
-                .into_iter()
-                .map(|(name, value)| (name.to_owned(), json!(value)))
-                .collect(),
+        let mut finding = Finding::new(check, summary.validity, &summary);
+        finding.property = Some(property.to_owned());
+        finding.statistics = statistics
+            .map(|(name, count)| (name.to_owned(), json!(count)))
+            .into();
+        finding.counts.lost = Some(summary.lost as u64);
+        if scope != Scope::Contents {
+            finding.counts.acknowledged = Some(summary.tested as u64);
+            finding.anomalies = self.lost;
+        }
+        if scope != Scope::Durability {
+            finding.counts.operations = Some((adds.len() + reads.len()) as u64);
+            finding.counts.unexpected = Some(summary.unexpected as u64);
+            finding.counts.duplicated = Some(summary.duplicated as u64);
+            let duplicates = duplicate_anomaly(&self.duplicates, &self.reads);
+            let others = self.stale.into_iter().chain(self.unexpected);
+            finding.anomalies.extend(others.chain(duplicates));
+        }
+        finding
+    }
+
+    fn validity(&self, scope: Scope) -> Validity {
+        let has_losses = !self.lost.is_empty();
+        let has_wrong_contents =
+            !(self.stale.is_empty() && self.unexpected.is_empty() && self.duplicates.is_empty());
+        let is_violated = match scope {
+            Scope::All => has_losses || has_wrong_contents,
+            Scope::Durability => has_losses,
+            Scope::Contents => has_wrong_contents,
+        };
+        if is_violated {
+            Validity::Invalid
+        } else if has_losses || has_wrong_contents || self.tested > 0 {
+            Validity::Valid
+        } else {
+            Validity::Unknown
         }
     }
 }
 
-/// ` by n2 in term 4`, as far as that is known.
-fn by_whom(node: Option<&str>, term: Option<u64>) -> String {
-    let node = node.map_or(String::new(), |node| format!(" by {node}"));
-    let term = term.map_or(String::new(), |term| format!(" in term {term}"));
-    node + &term
-}
-
-/// How many groups of lost elements a summary names: the largest.
-const GROUPS_MAX: usize = 3;
-
-/// ` (985 acknowledged by n2 in term 4: 17 to 1002; …)`; nothing where nobody is known.
-fn groups(lost: &BTreeMap<Acknowledger, Vec<i64>>) -> String {
-    let mut groups: Vec<_> = lost.iter().collect();
-    groups.sort_indirectly(|(_, elements)| std::cmp::Reverse(elements.len()));
-    let (named, rest) = groups.split_at(groups.len().min(GROUPS_MAX));
-    let named = named.iter().map(|((node, term), elements)| {
-        let range = match (elements.iter().min(), elements.iter().max()) {
-            (Some(low), Some(high)) if low < high => format!("{low} to {high}"),
-            (low, _) => low.map_or(String::new(), i64::to_string),
-        };
-        let how = match (node, term) {
-            (None, None) => "of an unknown node".to_owned(),
-            _ => format!("acknowledged{}", by_whom(node.as_deref(), *term)),
-        };
-        format!("{} {how}: {range}", elements.len())
+/// Summarizes the lost elements of each node and term, largest group first.
+fn loss_groups(lost: &BTreeMap<Acknowledger, Vec<i64>>) -> Vec<LossGroup> {
+    let groups = lost.iter().filter_map(|((node, term), elements)| {
+        Some(LossGroup {
+            node: node.as_deref().map(str::to_owned),
+            term: *term,
+            count: elements.len(),
+            lowest: *elements.iter().min()?,
+            highest: *elements.iter().max()?,
+        })
     });
-    let mut words: Vec<String> = named.collect();
-    if !rest.is_empty() {
-        let elements: usize = rest.iter().map(|(_, elements)| elements.len()).sum();
-        words.push(format!("{elements} by {} others", rest.len()));
-    }
-    match words.as_slice() {
-        [] => String::new(),
-        words => format!(" ({})", words.join("; ")),
-    }
+    let mut groups: Vec<LossGroup> = groups.collect();
+    groups.sort_indirectly(|group| std::cmp::Reverse(group.count));
+    groups
 }
 
-fn duplicates(elements: &BTreeSet<i64>, reads: &[CompleteRead]) -> Option<Anomaly> {
-    let first = elements.first()?;
-    let of = |complete: &&CompleteRead| complete.has(*first);
-    Some(Anomaly {
-        kind: "duplicate_element".into(),
-        key: None,
-        message: format!(
-            "{} elements came back more than once in one read of a set: {first} first",
-            elements.len()
-        ),
-        events: reads
-            .iter()
-            .filter(of)
-            .map(|complete| complete.read.event)
-            .collect(),
-        lines: Vec::new(),
-    })
+/// Returns one anomaly that covers all duplicated `elements`, or `None` if there are none.
+fn duplicate_anomaly(elements: &BTreeSet<i64>, reads: &[CompleteRead]) -> Option<Anomaly> {
+    let facts = DuplicateElements {
+        count: elements.len(),
+        lowest: *elements.first()?,
+    };
+    let containing = reads.iter().filter(|complete| complete.has(facts.lowest));
+    let events = containing.map(|complete| complete.read.event);
+    Some(Anomaly::new("duplicate_element", &facts).with_events(events))
 }
 
 #[cfg(test)]
@@ -421,12 +411,16 @@ mod tests {
         }
     }
 
+    fn check(adds: &[Add], reads: &[SetRead]) -> Finding {
+        check_set(adds, reads, Scope::All)
+    }
+
     fn kinds(finding: &Finding) -> Vec<&str> {
         finding.anomalies.iter().map(|a| a.kind.as_str()).collect()
     }
 
     #[test]
-    fn everything_still_there_is_valid() {
+    fn set_with_all_elements_is_valid() {
         let adds = [acknowledged(1), acknowledged(2)];
         let finding = check(&adds, &[final_read("n1", Some(&[1, 2]))]);
         assert_eq!(finding.validity, Validity::Valid, "{finding:?}");
@@ -434,34 +428,34 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_element_is_named_with_its_acknowledgement() {
+    fn lost_element_reports_its_acknowledgement() {
         let adds = [acknowledged(1), acknowledged(2)];
         let reads = [final_read("n1", Some(&[1])), final_read("n3", Some(&[1]))];
         let finding = check(&adds, &reads);
         assert_eq!(finding.validity, Validity::Invalid);
         assert_eq!(kinds(&finding), ["lost_write"]);
         assert_eq!(
-            finding.anomalies[0].message,
-            "2 was acknowledged to p1 at 2.000500 s by n2 in term 4, but the final read of n1 at \
-             60.000000 s does not have it, nor does one other read"
+            finding.anomalies[0].details["presence"],
+            json!({"type": "acknowledged", "process": 1, "time": 2_000_500_000_u64, "node": "n2",
+                "term": 4})
         );
+        assert_eq!(finding.anomalies[0].details["reads_missing"], 2);
         assert_eq!(finding.anomalies[0].events, [4, 100, 100]);
     }
 
     #[test]
-    fn many_lost_elements_are_told_by_who_acknowledged_them() {
+    fn losses_are_grouped_by_node_and_term() {
         let adds: Vec<Add> = (1..=9).map(acknowledged).collect();
         let finding = check(&adds, &[final_read("n1", Some(&[5]))]);
-        assert_eq!(finding.anomalies.len(), 8, "the data has each");
+        assert_eq!(finding.anomalies.len(), 8);
         assert_eq!(
-            finding.summary,
-            "of 9 acknowledged elements 8 lost (8 acknowledged by n2 in term 4: 1 to 9) and 0 \
-             missing from some read; 0 elements read that cannot be there"
+            finding.details["lost_by"],
+            json!([{"node": "n2", "term": 4, "count": 8, "lowest": 1, "highest": 9}])
         );
     }
 
     #[test]
-    fn an_element_missing_from_one_final_read_only_is_stale_and_still_a_violation() {
+    fn element_missing_from_one_final_read_is_stale() {
         let adds = [acknowledged(1)];
         let reads = [final_read("n1", Some(&[])), final_read("n3", Some(&[1]))];
         let finding = check(&adds, &reads);
@@ -470,7 +464,7 @@ mod tests {
     }
 
     #[test]
-    fn an_element_acknowledged_after_the_read_began_may_be_missing() {
+    fn element_acknowledged_after_read_may_be_missing() {
         let late = acknowledged(61);
         let finding = check(&[acknowledged(1), late], &[final_read("n1", Some(&[1]))]);
         assert_eq!(finding.validity, Validity::Valid);
@@ -478,14 +472,14 @@ mod tests {
     }
 
     #[test]
-    fn without_a_complete_final_read_the_answer_is_unknown() {
+    fn unknown_without_successful_final_read() {
         let finding = check(&[acknowledged(1)], &[final_read("n1", None)]);
         assert_eq!(finding.validity, Validity::Unknown);
         assert_eq!(check(&[acknowledged(1)], &[]).validity, Validity::Unknown);
     }
 
     #[test]
-    fn without_an_acknowledgement_the_answer_is_unknown() {
+    fn unknown_without_acknowledged_add() {
         let adds = [add(1, AddOutcome::Unknown), add(2, AddOutcome::Failed)];
         let finding = check(&adds, &[final_read("n1", Some(&[1]))]);
         assert_eq!(finding.validity, Validity::Unknown);
@@ -493,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_that_cannot_be_there_are_unexpected() {
+    fn detects_unexpected_and_duplicate_elements() {
         let adds = [acknowledged(1), add(2, AddOutcome::Failed)];
         let finding = check(&adds, &[final_read("n1", Some(&[1, 2, 3, 3]))]);
         assert_eq!(finding.validity, Validity::Invalid);
@@ -508,7 +502,7 @@ mod tests {
     }
 
     #[test]
-    fn an_element_that_was_seen_must_be_seen_again_acknowledged_or_not() {
+    fn observed_indeterminate_add_must_persist() {
         let adds = [acknowledged(1), add(7, AddOutcome::Unknown)];
         let first = final_read("n1", Some(&[1, 7]));
         let second = SetRead {
@@ -517,12 +511,11 @@ mod tests {
         };
         let finding = check(&adds, &[first.clone(), second]);
         assert_eq!(kinds(&finding), ["lost_write"]);
-        assert_eq!(
-            finding.anomalies[0].message,
-            "7 was in the final read of n1 at 60.000000 s, but the final read of n2 at \
-             61.000000 s does not have it"
-        );
-        // A read that overlaps the first one may come before it.
+        let details = &finding.anomalies[0].details;
+        assert_eq!(details["presence"]["type"], "read");
+        assert_eq!(details["presence"]["node"], "n1");
+        assert_eq!(details["missing_from"]["node"], "n2");
+        // A read that overlaps the first read may be ordered before it.
         let overlapping = SetRead {
             invoked: Time(60_050_000_000),
             ..final_read("n2", Some(&[1]))
@@ -534,16 +527,71 @@ mod tests {
     }
 
     #[test]
-    fn an_element_cannot_be_read_before_it_is_added() {
+    fn element_read_before_its_add_is_unexpected() {
         let adds = [acknowledged(1), acknowledged(70)];
         let finding = check(&adds, &[final_read("n1", Some(&[1, 70]))]);
         assert_eq!(kinds(&finding), ["unexpected_element"]);
     }
 
     #[test]
-    fn an_empty_final_read_loses_everything() {
+    fn empty_final_read_loses_all_elements() {
         let adds = [acknowledged(1), acknowledged(2)];
         let finding = check(&adds, &[final_read("n1", Some(&[]))]);
         assert_eq!(kinds(&finding), ["lost_write", "lost_write"]);
+    }
+
+    #[test]
+    fn each_scope_reports_only_its_own_anomalies() {
+        use Validity::{Invalid, Valid};
+        let check = |elements, scope| {
+            let adds = [acknowledged(1), acknowledged(2)];
+            check_set(&adds, &[final_read("n1", Some(elements))], scope)
+        };
+        assert_eq!(kinds(&check(&[1, 9], Scope::Durability)), ["lost_write"]);
+        assert_eq!(
+            kinds(&check(&[1, 9], Scope::Contents)),
+            ["unexpected_element"]
+        );
+        let scopes = [Scope::Durability, Scope::Contents];
+        assert_eq!(
+            scopes.map(|scope| check(&[1], scope).validity),
+            [Invalid, Valid]
+        );
+        assert_eq!(
+            scopes.map(|scope| check(&[1, 2, 9], scope).validity),
+            [Valid, Invalid]
+        );
+        let counts = check(&[1], Scope::Durability).counts;
+        assert_eq!((counts.acknowledged, counts.lost), (Some(2), Some(1)));
+    }
+
+    #[test]
+    fn wording() {
+        let adds = [1, 2, 3, 70].map(acknowledged);
+        let adds = [&adds[..], &[add(4, AddOutcome::Failed)]].concat();
+        let wrong = [
+            final_read("n1", Some(&[1, 1, 4, 9, 70])),
+            final_read("n3", Some(&[1, 2, 2])),
+        ];
+        let mut lines = Vec::new();
+        for scope in [Scope::All, Scope::Durability, Scope::Contents] {
+            lines.push(format!(
+                "{scope:?} => {}",
+                check_set(&adds, &wrong, scope).details
+            ));
+        }
+        let anomalies = check(&adds, &wrong).anomalies.into_iter();
+        lines.extend(anomalies.map(|one| format!("{} => {}", one.kind, one.details)));
+        for (case, finding) in [
+            ("no adds", check(&[], &[])),
+            ("no reads", check(&adds, &[final_read("n1", None)])),
+            (
+                "late add",
+                check(&adds[3..], &[final_read("n1", Some(&[]))]),
+            ),
+        ] {
+            lines.push(format!("{case} => {}", finding.details));
+        }
+        insta::assert_snapshot!(lines.join("\n"));
     }
 }

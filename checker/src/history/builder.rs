@@ -1,36 +1,37 @@
-//! The only way to a [`History`]: events in, and every malformed sequence refused.
+//! Builds a [`History`] from events, and rejects malformed sequences.
 
 use super::{History, Operation, OperationId, Outcome, Process, Reason, Time};
 use rustc_hash::FxHashMap;
 
 /// Collects invocations and completions into a [`History`].
 ///
-/// Events of one process must come in their order; events of different processes may come in any.
+/// The events of each process must be added in order. Events of different processes may be
+/// interleaved arbitrarily.
 #[derive(Debug)]
 pub struct HistoryBuilder<O, R> {
     operations: Vec<Operation<O, R>>,
     processes: Processes,
 }
 
-/// What each process is doing, so that what none can do is refused. [`HistoryBuilder`] has one.
+/// The state of each process, for validating a sequence of events. [`HistoryBuilder`] uses this.
 #[derive(Debug, Default)]
 pub struct Processes(FxHashMap<Process, ProcessState>);
 
 #[derive(Clone, Copy, Debug)]
 enum ProcessState {
-    /// Free since then.
+    /// No operation has been pending since this time.
     Idle(Time),
-    /// Waiting since then for the operation with that index.
+    /// The operation with this index has been pending since this time.
     Busy(Time, usize),
-    /// Its last outcome was unknown.
+    /// The last operation was indeterminate.
     Retired,
 }
 
 impl Processes {
-    /// A process asks for the operation that its caller knows by that index.
+    /// Records that `process` invoked an operation, which the caller identifies by `index`.
     ///
     /// # Errors
-    /// If the process is busy or retired, or time runs backwards.
+    /// If `process` has a pending operation, has retired, or has an event later than `at`.
     pub fn invoke(
         &mut self,
         process: Process,
@@ -49,10 +50,11 @@ impl Processes {
         Ok(())
     }
 
-    /// A process hears what became of its operation, and gives its index.
+    /// Records that the pending operation of `process` completed, and returns its index. If
+    /// `is_info` is true, the process retires.
     ///
     /// # Errors
-    /// If the process has none open, or time runs backwards.
+    /// If `process` has no pending operation, or invoked it later than `at`.
     pub fn complete(
         &mut self,
         process: Process,
@@ -74,7 +76,7 @@ impl Processes {
         Ok(index)
     }
 
-    /// When its last operation ended, if it has none open and may ask again.
+    /// Returns the time of the last completion of `process`, if it can invoke another operation.
     pub(crate) fn idle_since(&self, process: Process) -> Option<Time> {
         match self.0.get(&process) {
             Some(ProcessState::Idle(since)) => Some(*since),
@@ -83,35 +85,43 @@ impl Processes {
     }
 }
 
-/// A sequence of events that no set of clients could have seen.
+/// A sequence of events that single-threaded clients cannot produce.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MalformedHistory {
-    /// A process asked again before its last answer.
-    #[error("process {0} invoked at {1} while its last operation was still open")]
+    /// A process invoked an operation while another one was pending.
+    #[error("process {0} invoked an operation at {1}{STILL_OPEN}")]
     StillOpen(Process, Time),
-    /// A process went on after an unknown outcome.
-    #[error(
-        "process {0} invoked at {1} after an unknown outcome: a process retires then, \
-         and its worker goes on under a new process id"
-    )]
+    /// A process invoked an operation after an indeterminate one.
+    #[error("process {0} invoked an operation at {1}{RETIRED}")]
     Retired(Process, Time),
-    /// A completion without an invocation.
-    #[error("process {0} completed at {1} what it never invoked")]
+    /// A completion has no matching invocation.
+    #[error("process {0} completed an operation at {1}{NOT_OPEN}")]
     NotOpen(Process, Time),
-    /// Time ran backwards within a process.
-    #[error("process {0} has an event at {1}, before its previous one at {2}")]
+    /// An event is earlier than the previous event of the same process.
+    #[error("process {0} has an event at {1}, which is earlier than its previous event at {2}")]
     Backwards(Process, Time, Time),
 }
 
+const STILL_OPEN: &str = " while its previous operation was still pending; concurrent operations \
+                          need different processes";
+const RETIRED: &str = " after an indeterminate (info) one; continue under a new process number";
+const NOT_OPEN: &str = " that it never invoked";
+
 impl MalformedHistory {
-    /// The same where a line says where it is: its file may have no times.
+    /// Formats the error for callers that report the line of the event. It omits the process, whose
+    /// number may be synthetic, and the time, which the file may not have.
     pub(crate) fn without_time(&self) -> String {
-        let text = self.to_string();
         match self {
-            Self::StillOpen(_, at) | Self::Retired(_, at) | Self::NotOpen(_, at) => {
-                text.replacen(&format!(" at {at}"), "", 1)
+            Self::StillOpen(..) => {
+                format!("this process invoked an operation{STILL_OPEN}")
             }
-            Self::Backwards(..) => text,
+            Self::Retired(..) => format!("this process invoked an operation{RETIRED}"),
+            Self::NotOpen(..) => {
+                format!("this process completed an operation{NOT_OPEN}")
+            }
+            Self::Backwards(_, at, previous) => {
+                format!("this process has an event at {at}, but its previous one is at {previous}")
+            }
         }
     }
 }
@@ -126,15 +136,15 @@ impl<O, R> Default for HistoryBuilder<O, R> {
 }
 
 impl<O, R> HistoryBuilder<O, R> {
-    /// An empty history.
+    /// Creates a builder for an empty history.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// A process asks for `op`.
+    /// Records that `process` invoked `op` at the time `at`.
     ///
     /// # Errors
-    /// If the process is busy or retired, or time runs backwards.
+    /// If `process` has a pending operation, has retired, or has an event later than `at`.
     pub fn invoke(&mut self, process: Process, at: Time, op: O) -> Result<(), MalformedHistory> {
         self.processes.invoke(process, at, self.operations.len())?;
         self.operations.push(Operation {
@@ -143,15 +153,15 @@ impl<O, R> HistoryBuilder<O, R> {
             op,
             invoked: at,
             completed: None,
-            outcome: Outcome::Info(Reason("still open at the end of the history".into())),
+            outcome: Outcome::Info(Reason("still pending at the end of the history".into())),
         });
         Ok(())
     }
 
-    /// A process hears what became of its operation.
+    /// Records the `outcome` of the pending operation of `process`.
     ///
     /// # Errors
-    /// If the process has none open, or time runs backwards.
+    /// If `process` has no pending operation, or invoked it later than `at`.
     pub fn complete(
         &mut self,
         process: Process,
@@ -165,12 +175,12 @@ impl<O, R> HistoryBuilder<O, R> {
         Ok(())
     }
 
-    /// What was asked so far, in the order of asking; what is open counts as unknown.
+    /// Returns the operations so far, in the order they were added. Pending ones are indeterminate.
     pub(crate) fn operations(&self) -> &[Operation<O, R>] {
         &self.operations
     }
 
-    /// The history. Operations still open stay so: nobody knows what became of them.
+    /// Returns the history. Operations that are still pending become indeterminate.
     pub fn finish(self) -> History<O, R> {
         let mut operations = self.operations;
         operations.sort_by_key(|operation| (operation.invoked, operation.id));
@@ -190,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_retires_after_info() {
+    fn process_retires_after_info() {
         let mut history = builder();
         let p = Process(1);
         history.invoke(p, Time(1), "write").unwrap();
@@ -204,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_has_one_operation_open() {
+    fn rejects_second_pending_operation() {
         let mut history = builder();
         let p = Process(1);
         history.invoke(p, Time(1), "write").unwrap();
@@ -215,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_completion_needs_an_invocation() {
+    fn rejects_completion_without_invocation() {
         let mut history = builder();
         assert_eq!(
             history.complete(Process(1), Time(3), Outcome::Ok(1)),
@@ -224,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn time_does_not_run_backwards_within_a_process() {
+    fn rejects_decreasing_time_within_process() {
         let mut history = builder();
         let p = Process(1);
         history.invoke(p, Time(5), "write").unwrap();
@@ -235,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn operations_come_out_in_order_of_invocation() {
+    fn finish_sorts_operations_by_invocation_time() {
         let mut history = builder();
         history.invoke(Process(1), Time(5), "later").unwrap();
         history.invoke(Process(2), Time(3), "earlier").unwrap();

@@ -1,68 +1,79 @@
-//! One line of `history.jsonl`: an invocation or a completion, before any model has looked at it.
+//! The events of a history file: invocations and completions that no model has interpreted yet.
 //!
-//! The format is described in `docs/reference/run-directory.md`. Values stay JSON here; a workload or a model
-//! gives them a meaning.
+//! `docs/reference/run-directory.md` describes the format. Values remain JSON here, and a workload
+//! or a model gives them their meaning.
 
 use super::{Process, Time};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// What happened: an invocation, or one of the three completions.
+/// The type of an event: an invocation, or one of the three kinds of completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum EventKind {
-    /// A process asks.
+    /// A process started an operation.
     Invoke,
-    /// It happened.
+    /// The operation took effect.
     Ok,
-    /// It did not happen and never will.
+    /// The operation did not take effect, and never will.
     Fail,
-    /// Nobody knows.
+    /// The operation is indeterminate: it may or may not take effect.
     Info,
 }
 
-/// Why a completion was not `ok`.
+/// The error of a `fail` or `info` completion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventError {
-    /// A short upper-case code: the target's own, or the client's (`TIMEOUT`, `REFUSED`, …).
+    /// A short upper-case code from the target or from the client, such as `TIMEOUT` or `REFUSED`.
     pub code: String,
-    /// The sentence behind it.
+    /// A description of the error.
     pub message: String,
 }
 
-/// One event as it stands in a history file.
+/// One event of a history file, such as a line of `history.jsonl`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {
-    /// Position in the file. Between processes it orders events whose times are equal.
+    /// The position of the event in the history. It orders events of different processes that have
+    /// equal times.
     pub index: u64,
-    /// Who.
+    /// The process that performs the operation.
     pub process: Process,
-    /// Invocation or completion.
+    /// Whether this is an invocation or a completion, and which kind of completion.
     #[serde(rename = "type")]
     pub kind: EventKind,
-    /// Which operation: `read`, `write`, `cas`, `add`, …
+    /// The function of the operation, such as `read`, `write`, `cas` or `add`.
     pub f: String,
-    /// The independent object it goes to, where the workload has several.
+    /// The key of the object that the operation accesses, if there are several independent objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<Value>,
-    /// The argument in an invocation, the result in an `ok` completion.
+    /// The argument of an invocation, or the result of an `ok` completion.
     #[serde(default)]
     pub value: Value,
-    /// Nanoseconds since the run began, taken by the worker itself.
+    /// The time in nanoseconds since the start of the run, as measured by the worker.
     pub time: Time,
-    /// The node that was asked.
+    /// The node that the request was sent to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// The term in which the target says it happened.
+    /// The term in which the operation took effect, as reported by the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<u64>,
-    /// The log index at which the target says it happened.
+    /// The log index at which the operation took effect, as reported by the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_index: Option<u64>,
-    /// Why not `ok`.
+    /// The error, if the completion is `fail` or `info`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<EventError>,
-    /// Set on operations outside the main phase: `warm-up`, `recovery`, `final`.
+    /// The phase of the run (`warm-up`, `recovery` or `final`), or `None` in the main phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
+}
+
+/// The location of an event in its file, in the form that is easiest for a reader to look up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Position {
+    /// A line number, starting at 1.
+    Line(u64),
+    /// An [`Event::index`], for files that have several events on one line.
+    Index(u64),
 }

@@ -25,7 +25,6 @@ pub(super) struct FileState {
 
 impl FileState {
     /// Returns the table that maps interned values and named clients back to their original form.
-    #[allow(dead_code)]
     pub(super) fn names(&self) -> Names<'_> {
         Names {
             values: self.values.interned(),

@@ -1,16 +1,18 @@
-//! Where each question stands, in two or three bytes.
+//! A compact record of the line and index of each invocation, in two or three bytes per invocation.
 //!
 //! ```text
-//!   lines    3   5   6   9        +3 +2 +1 +3     what follows is not far away, and the index
-//!   indices  2   4   5   8         0  0  0  0     of an event goes along with its line
+//!   lines    3   5   6   9        +3 +2 +1 +3     each line is stored as a difference, and each
+//!   indices  2   4   5   8         0  0  0  0     index as its deviation from that difference
 //! ```
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::source::SourcePosition;
-use crate::verdict::Anomaly;
+use crate::finding::Anomaly;
+use crate::history::Position;
 
-/// Of questions in the order in which they are asked.
+/// The lines and indices of invocations, in file order. The rank of an invocation is its position
+/// in this sequence, starting at 0.
 #[derive(Debug, Default)]
 pub(super) struct InvocationLines {
     bytes: Vec<u8>,
@@ -18,39 +20,30 @@ pub(super) struct InvocationLines {
 }
 
 impl InvocationLines {
-    pub(super) fn note(&mut self, at: SourcePosition) {
+    pub(super) fn record(&mut self, at: SourcePosition) {
         let line = at.line.wrapping_sub(self.last.0);
         let index = at.index.wrapping_sub(self.last.1).wrapping_sub(line);
         self.last = (at.line, at.index);
         let bytes = std::mem::take(&mut self.bytes);
         let step = (line, index.cast_signed());
-        self.bytes = postcard::to_extend(&step, bytes).expect("numbers can be written");
+        self.bytes = postcard::to_extend(&step, bytes).expect("integers are serializable");
     }
 
-    /// Names the witnesses of anomalies by the lines and the indices of their invocations; `rank`
-    /// says which invocation a witness is.
-    pub(super) fn locate<'a>(
-        &self,
-        anomalies: &'a mut [Anomaly],
-        rank: impl Fn(u64) -> usize,
-    ) -> &'a mut [Anomaly] {
-        let witnesses = anomalies.iter().flat_map(|anomaly| &anomaly.events);
-        let found = self.find(witnesses.map(|witness| rank(*witness)));
-        for anomaly in &mut *anomalies {
-            let places = anomaly.events.iter().map(|witness| found[&rank(*witness)]);
-            (anomaly.lines, anomaly.events) = places.unzip();
-        }
-        anomalies
+    /// Looks up the invocations with the given `ranks`. `has_lines` is true if a line number
+    /// identifies an event, because no two events share a line.
+    pub(super) fn locate(&self, ranks: impl Iterator<Item = usize>, has_lines: bool) -> Locations {
+        let found = self.find(ranks);
+        Locations { found, has_lines }
     }
 
-    /// The lines and the indices of these, by their ranks.
+    /// Returns the line and index for each of `ranks`.
     fn find(&self, ranks: impl Iterator<Item = usize>) -> FxHashMap<usize, (u64, u64)> {
         let wanted: FxHashSet<usize> = ranks.collect();
-        let mut left = self.bytes.as_slice();
+        let mut bytes = self.bytes.as_slice();
         let (mut line, mut index) = (0_u64, 0_u64);
         let all = std::iter::from_fn(|| {
-            let ((lines, indices), rest) = postcard::take_from_bytes::<(u64, i64)>(left).ok()?;
-            left = rest;
+            let ((lines, indices), rest) = postcard::take_from_bytes::<(u64, i64)>(bytes).ok()?;
+            bytes = rest;
             line = line.wrapping_add(lines);
             index = index.wrapping_add(lines).wrapping_add_signed(indices);
             Some((line, index))
@@ -60,12 +53,37 @@ impl InvocationLines {
     }
 }
 
+/// The lines and indices of selected invocations, by rank.
+pub(super) struct Locations {
+    found: FxHashMap<usize, (u64, u64)>,
+    has_lines: bool,
+}
+
+impl Locations {
+    /// Returns the position by which a reader can find the invocation with this `rank`.
+    pub(super) fn position(&self, rank: usize) -> Position {
+        let (line, index) = self.found[&rank];
+        if self.has_lines {
+            Position::Line(line)
+        } else {
+            Position::Index(index)
+        }
+    }
+
+    /// Replaces the `events` of `anomaly` with event indices, and sets its `lines`. `rank` maps
+    /// each current entry of `events` to the rank of its invocation.
+    pub(super) fn resolve(&self, anomaly: &mut Anomaly, rank: impl Fn(u64) -> usize) {
+        let found = anomaly.events.iter().map(|event| self.found[&rank(*event)]);
+        (anomaly.lines, anomaly.events) = found.unzip();
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn what_is_noted_is_found() {
+    fn finds_recorded_lines_and_indices() {
         let at = |line, index| SourcePosition {
             line,
             index,
@@ -73,7 +91,7 @@ mod tests {
         };
         let mut lines = InvocationLines::default();
         for (line, index) in [(3, 2), (5, 4), (6, u64::MAX), (900, 0)] {
-            lines.note(at(line, index));
+            lines.record(at(line, index));
         }
         let found = lines.find([3, 0, 2].into_iter());
         let found = [3, 0, 2].map(|rank| found[&rank]);

@@ -1,7 +1,6 @@
 //! Where in its file an operation stands, so that a reader finds it there.
 
 use crate::history::{Event, Time};
-use crate::transaction::TRANSACTIONS_MAX;
 use crate::verdict::Anomaly;
 
 /// What is known of a file after reading it: how its events are best named.
@@ -64,39 +63,12 @@ impl SourceFile {
         self.has_lines
     }
 
-    fn has_clock(&self) -> bool {
+    pub(super) fn has_clock(&self) -> bool {
         self.has_times && !self.is_still
     }
 
     pub(super) fn events(&self) -> usize {
         usize::try_from(self.events).expect("they were read one by one")
-    }
-
-    /// `line 3` for each witness of an anomaly; indices where lines are shared.
-    fn places(&self, anomaly: &Anomaly) -> Vec<String> {
-        let (noun, numbers) = if self.has_lines() {
-            ("line", &anomaly.lines)
-        } else {
-            ("index", &anomaly.events)
-        };
-        numbers.iter().map(|at| format!("{noun} {at}")).collect()
-    }
-
-    /// Where the transactions T1, T2 … of an anomaly stand, as a line of its own.
-    pub(super) fn introduce(&self, anomaly: &Anomaly) -> String {
-        let each = (1..).zip(self.places(anomaly)).take(TRANSACTIONS_MAX);
-        let each = each.map(|(number, place)| format!("T{number} begins at {place}"));
-        format!("\n{}.", Vec::from_iter(each).join(", "))
-    }
-
-    /// Where the witnesses of an anomaly stand, as a line of its own.
-    pub(super) fn refer(&self, anomaly: &Anomaly) -> String {
-        let each = self.places(anomaly);
-        if each.is_empty() {
-            String::new()
-        } else {
-            format!("\nSee {}.", each.join(" and "))
-        }
     }
 
     /// `12.340000 s`, when something returned; without a clock `line 9`, where it did.

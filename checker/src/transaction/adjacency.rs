@@ -1,22 +1,24 @@
-//! Where each node leads, in four bytes an edge.
+//! Adjacency lists in compressed sparse row form, at four bytes per edge.
 //!
 //! ```text
-//!   starts   0     2  3  3        the edges of node 0 begin at 0, those of node 1 at 2
-//!   to       1  2  0              one after the other in memory, as a walk reads them
+//!   starts   0     2  3  3        the edges of node 0 start at 0, and those of node 1 at 2
+//!   to       1  2  0              contiguous in memory, in the order that a traversal reads them
 //! ```
 
 use petgraph::Direction;
 
 use super::effort::Effort;
 
-/// Where each node leads, or from where one comes to it.
+/// The successors or the predecessors of each node, depending on the direction that it was built
+/// for.
 pub(super) struct Adjacency {
-    /// Where the row of each begins; that of the next is where it ends.
+    /// The offset in `to` of each node's row. A row ends at the start of the next.
     starts: Vec<u32>,
     to: Vec<u32>,
 }
 
-/// Takes all edges twice: first to count them, and then to put each into its row.
+/// Builds an [`Adjacency`] in two passes over the edges: one to count them, and one to fill the
+/// rows.
 pub(super) struct RowWriter {
     rows: Adjacency,
     direction: Direction,
@@ -32,7 +34,7 @@ impl RowWriter {
         };
         let start = &mut self.rows.starts[row as usize];
         if self.is_counted {
-            // Each row is filled from its end, so that its start is where it belongs in the end.
+            // Rows are filled backward, so that `start` ends up at the start of its row.
             *start -= 1;
             self.rows.to[*start as usize] = other;
         } else {
@@ -42,8 +44,8 @@ impl RowWriter {
 }
 
 impl Adjacency {
-    /// The edges between so many nodes, if there is room for them. `edges` is called twice, and
-    /// adds the same each time.
+    /// Builds the adjacency lists of `nodes` nodes, or returns `None` if the budget runs out.
+    /// `edges` is called twice, and must add the same edges both times.
     pub(super) fn gather(
         nodes: usize,
         direction: Direction,
@@ -65,7 +67,8 @@ impl Adjacency {
                 .expect("there are fewer than 2^32 edges");
             *start = count;
         }
-        if !effort.hold(rows.size() + size_of::<u32>() * count as usize) || !effort.check_clock() {
+        if !effort.reserve(rows.size() + size_of::<u32>() * count as usize) || !effort.check_clock()
+        {
             return None;
         }
         rows.to = vec![0; count as usize];
@@ -79,14 +82,14 @@ impl Adjacency {
         &self.to[from..to]
     }
 
-    /// How many lead to each node.
-    pub(super) fn leading(&self) -> Vec<u32> {
-        let mut leading = vec![0_u32; self.starts.len() - 1];
-        self.to.iter().for_each(|to| leading[*to as usize] += 1);
-        leading
+    /// Returns the number of rows that contain each node.
+    pub(super) fn in_degrees(&self) -> Vec<u32> {
+        let mut in_degrees = vec![0_u32; self.starts.len() - 1];
+        self.to.iter().for_each(|to| in_degrees[*to as usize] += 1);
+        in_degrees
     }
 
-    /// In bytes, with what [`Adjacency::leading`] takes.
+    /// Returns the size in bytes, including the vector that [`Adjacency::in_degrees`] allocates.
     pub(super) fn size(&self) -> usize {
         size_of::<u32>() * (2 * self.starts.len() + self.to.len())
     }

@@ -1,60 +1,62 @@
-//! Short cycles of dependencies, and what they are called.
+//! Finds short dependency cycles, and reports the most severe one in each component.
 //!
 //! ```text
-//!   all edges        ( T1 ⇄ T2 ⇄ T3 )      ( T7 → T8 → T9 → T7 )      components: a cycle in each
+//!   all edges        ( T1 ⇄ T2 ⇄ T3 )      ( T7 → T8 → T9 → T7 )      each component has a cycle
 //!   ww               ( T1 ⇄ T2 )                                      G0
-//!   ww wr            ( T1 ⇄ T2 )                                      reported above
-//!   ww wr rw         ( T1 ⇄ T2 ⇄ T3 )      ( T7 → T8 → T9 → T7 )      or else: G-single or G2
+//!   ww wr            ( T1 ⇄ T2 )                                      already reported
+//!   ww wr rw         ( T1 ⇄ T2 ⇄ T3 )      ( T7 → T8 → T9 → T7 )      otherwise G-single or G2
 //!   + process, + time …
 //! ```
 //!
-//! Every cycle lies within a strongly connected component, and where there is none, there is no
-//! cycle. In those that there are the search goes from the strongest anomaly to the weakest (Adya
-//! 1999; Kingsbury and Alvaro 2020, Elle): components by fewer kinds of edges first. Of each
-//! one short cycle is reported, unless a component within it was reported by then.
-//! In one breadth-first search finds the shortest cycle through a given transaction; over all
-//! starting points it is the shortest of all, as long as there is effort left, and otherwise the
-//! shortest yet. One with a single `rw` is looked for before others, and then one in which none
-//! follows another.
+//! Every cycle lies within a strongly connected component. The search goes from the most severe
+//! anomaly to the least (Adya 1999; Kingsbury and Alvaro 2020), by computing components for growing
+//! sets of edge types. It reports one short cycle for each component, unless it has already
+//! reported a smaller component within it.
+//!
+//! A breadth-first search finds the shortest cycle through one transaction. Repeating it from every
+//! transaction finds the shortest cycle overall, or the shortest so far if the budget runs out.
+//! Cycles with a single `rw` edge are preferred, and then cycles without two adjacent `rw` edges.
 
 mod describe;
 mod nonadjacent;
 
 use std::collections::VecDeque;
 
-use super::effort::{BudgetSpent, Effort};
+use super::effort::{BudgetExhausted, Effort};
 use super::graph::{Graph, Subgraph};
 use super::level::Level;
 use super::log::OutcomeKind;
 use super::object::{NONE, ObjectHistories};
 use super::reason::Reasons;
 use super::violations::Violations;
-use describe::{anomaly_name, describe};
+use describe::{anomaly_kind, evidence};
 
-/// So many components are reported.
+/// The maximum number of components whose cycles are reported.
 const COMPONENTS_MAX: usize = 16;
-/// Transactions that a search for shorter cycles may come across, in each component.
+/// The maximum number of nodes that the search for a shorter cycle visits in one component.
 const VISITS_MAX: u64 = 1_000_000;
 
-/// Without and with the order of each process, and of time.
+/// The edge types to search with: data dependencies, then also process order, then also real time.
 const ORDERS: [Reasons; 3] = [
     Level::Serializable.reasons(),
     Level::StrongSessionSerializable.reasons(),
     Level::StrictSerializable.reasons(),
 ];
-/// What is left out for G0, and for G1c. What was overwritten is only known by somebody's read: if
-/// that is a part of it, it tells more.
-const WITHOUT: [Reasons; 2] = [
-    Reasons::WR.and(Reasons::UNSEEN).and(Reasons::OVER),
-    Reasons::UNSEEN.and(Reasons::OVER),
+/// The edge types to exclude when searching for G0 and for G1c. An `OVERWRITTEN` edge is inferred
+/// from a third transaction's read, so a cycle that includes that read is more informative.
+const EXCLUDED: [Reasons; 2] = [
+    Reasons::WR
+        .and(Reasons::ANTI_DEPENDENCY)
+        .and(Reasons::OVERWRITTEN),
+    Reasons::ANTI_DEPENDENCY.and(Reasons::OVERWRITTEN),
 ];
 
-/// Transactions, by their nodes or indices, and why each came before the next; the last before the
-/// first.
+/// The transactions of a cycle, as nodes or log indices, each with the reason that it precedes the
+/// next. The last precedes the first.
 type Cycle = Vec<(u32, Reasons)>;
 
-/// Reports cycles; gives the number of components with one that is not reported, `None` where the
-/// effort was spent before it was known whether there are any.
+/// Reports cycles to `violations`, and returns the number of components whose cycles were not
+/// reported. Returns `None` if the budget ran out before the components were known.
 pub(super) fn find(
     graph: &Graph,
     objects: &ObjectHistories<'_>,
@@ -74,7 +76,7 @@ pub(super) fn find(
         return Some(0);
     }
     let mut search = CycleSearch::new(graph, objects, effort);
-    let inner = within(&components, graph);
+    let inner = component_ids(&components, graph);
     for allowed in ORDERS {
         let nodes: Vec<u32> = components.iter().flatten().copied().collect();
         let view = Subgraph {
@@ -83,15 +85,15 @@ pub(super) fn find(
             component: &inner,
             ..all
         };
-        let Some(wholes) = view.components() else {
+        let Some(parents) = view.components() else {
             break;
         };
-        let nodes: Vec<u32> = wholes.iter().flatten().copied().collect();
-        let inner = within(&wholes, graph);
-        for left_out in WITHOUT {
+        let nodes: Vec<u32> = parents.iter().flatten().copied().collect();
+        let inner = component_ids(&parents, graph);
+        for excluded in EXCLUDED {
             let view = Subgraph {
                 nodes: &nodes,
-                allowed: allowed.without(left_out),
+                allowed: allowed.without(excluded),
                 component: &inner,
                 ..all
             };
@@ -99,19 +101,19 @@ pub(super) fn find(
                 search.report(&component, view.allowed, violations);
             }
         }
-        for whole in &wholes {
-            search.report(whole, allowed, violations);
+        for parent in &parents {
+            search.report(parent, allowed, violations);
         }
     }
-    // What the effort did not suffice to name has a cycle nevertheless.
-    for whole in &components {
-        search.report(whole, Reasons::ANY, violations);
+    // A component has a cycle even if the budget ran out before it could be classified.
+    for parent in &components {
+        search.report(parent, Reasons::ANY, violations);
     }
     Some(search.unreported)
 }
 
-/// The number of the component that each node is in.
-fn within(components: &[Vec<u32>], graph: &Graph) -> Vec<u32> {
+/// Returns the index in `components` of each node's component, or [`NONE`] if it is in none.
+fn component_ids(components: &[Vec<u32>], graph: &Graph) -> Vec<u32> {
     let mut component = vec![NONE; graph.node_count()];
     for (number, nodes) in (0..).zip(components) {
         for node in nodes {
@@ -125,15 +127,15 @@ struct CycleSearch<'a, 'h> {
     graph: &'a Graph,
     objects: &'a ObjectHistories<'h>,
     effort: &'a Effort,
-    /// True for transactions in a cycle that was reported, and for one of each component beyond
-    /// that.
+    /// True for each node in a reported cycle, and for one node of each unreported component.
     is_reported: Vec<bool>,
     reported: usize,
     unreported: usize,
-    /// By node, the number of its component, if that was searched.
+    /// For each node, the number of the last searched component that contains it.
     component: Vec<u32>,
+    /// The number of the component that is being searched.
     components: u32,
-    /// How each node was reached, if it was in this search.
+    /// How each node was reached. An entry is valid only if its `search` equals `searches`.
     reached: Vec<SearchNode>,
     searches: u32,
 }
@@ -142,19 +144,19 @@ struct CycleSearch<'a, 'h> {
 struct SearchNode {
     search: u32,
     from: u32,
-    why: Reasons,
-    /// How many transactions there are up to this one.
+    reasons: Reasons,
+    /// The number of transactions on the path, including this node.
     length: u32,
 }
 
 impl<'a, 'h> CycleSearch<'a, 'h> {
     fn new(graph: &'a Graph, objects: &'a ObjectHistories<'h>, effort: &'a Effort) -> Self {
         let nodes = graph.node_count();
-        effort.hold(nodes * (size_of::<SearchNode>() + 5));
+        effort.reserve(nodes * (size_of::<SearchNode>() + 5));
         let reached = SearchNode {
             search: 0,
             from: NONE,
-            why: Reasons::ANY,
+            reasons: Reasons::ANY,
             length: 0,
         };
         CycleSearch {
@@ -171,7 +173,8 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
         }
     }
 
-    /// Reports one cycle of that component by those edges, unless it has one that is reported.
+    /// Reports a cycle of `allowed` edges in `component`, unless it already contains a reported
+    /// one.
     fn report(&mut self, component: &[u32], allowed: Reasons, violations: &mut Violations) {
         if component
             .iter()
@@ -194,29 +197,32 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
         }
         let steps = cycle.into_iter();
         let cycle: Cycle = steps
-            .map(|(node, why)| (self.graph.index(node), why))
+            .map(|(node, reasons)| (self.graph.index(node), reasons))
             .collect();
         let indices: Vec<u32> = cycle.iter().map(|(index, _)| *index).collect();
-        // Reported as a lost update of the same two transactions.
+        // These two transactions have already been reported as a lost update.
         if violations.is_lost_update(&indices) {
             return;
         }
         self.reported += 1;
-        let kind = anomaly_name(&cycle);
-        // Whoever is not known to have committed need not be in order at the weakest level.
+        let kind = anomaly_kind(&cycle);
+        // Read uncommitted orders only the transactions that are known to have committed.
         let is_known = |index: &u32| self.objects.log.outcome(*index) == OutcomeKind::Ok;
-        let is_weak = kind == "G0" && violations.is_dirty() | !indices.iter().all(is_known);
+        let is_weak =
+            kind == "G0" && violations.has_intermediate_read() | !indices.iter().all(is_known);
         let level = if is_weak {
             Level::ReadCommitted
         } else {
             Level::ruled_out_by(&kind)
         };
-        violations.push_at(&kind, level, || (indices, describe(self.objects, &cycle)));
+        violations.push_at(&kind, level, |describer| {
+            (indices, evidence(self.objects, describer, &cycle))
+        });
     }
 
-    /// The shortest cycle that there is effort to find, of the strongest kind.
+    /// Returns the shortest cycle of the most severe kind that can be found within the budget.
     fn shortest(&mut self, component: &[u32], allowed: Reasons) -> Cycle {
-        let mut starts = if allowed.meets(Reasons::UNSEEN) {
+        let mut starts = if allowed.intersects(Reasons::ANTI_DEPENDENCY) {
             self.readers(component)
         } else {
             Vec::new()
@@ -224,9 +230,9 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
         let first = if starts.is_empty() {
             allowed
         } else {
-            Reasons::UNSEEN
+            Reasons::ANTI_DEPENDENCY
         };
-        // In a component that was not named by its edges there may be no `rw`.
+        // A component that was never classified by edge type may have no `rw` edge.
         if starts.is_empty() {
             let nodes = component.iter().copied();
             starts = nodes
@@ -234,13 +240,13 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
                 .collect();
         }
         let visits_max = self.effort.states() + VISITS_MAX;
-        let mut is_over = false;
+        let mut is_exhausted = false;
         let mut kinds = vec![(first, allowed)];
-        if first == Reasons::UNSEEN {
-            kinds.insert(0, (first, allowed.without(Reasons::UNSEEN)));
+        if first == Reasons::ANTI_DEPENDENCY {
+            kinds.insert(0, (first, allowed.without(Reasons::ANTI_DEPENDENCY)));
         }
         for (first, later) in kinds {
-            if first == Reasons::UNSEEN
+            if first == Reasons::ANTI_DEPENDENCY
                 && later == allowed
                 && let Some(nonadjacent) = self.nonadjacent(&starts, allowed)
             {
@@ -248,32 +254,38 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
             }
             let mut best: Option<Cycle> = None;
             for start in &starts {
-                // The first is owed: it is what the verdict rests on.
-                let is_owed = later == allowed && best.is_none();
-                if !is_owed && (is_over || self.effort.states() >= visits_max) {
+                // The verdict needs one cycle, so the first search ignores the budget.
+                let is_required = later == allowed && best.is_none();
+                if !is_required && (is_exhausted || self.effort.states() >= visits_max) {
                     break;
                 }
                 let bound = best.as_ref().map_or(usize::MAX, Vec::len);
-                let found = self.through(*start, (first, later), bound, is_owed);
-                is_over = found.is_err();
+                let found = self.cycle_through(*start, (first, later), bound, is_required);
+                is_exhausted = found.is_err();
                 best = found.ok().flatten().or(best);
                 if best.as_ref().is_some_and(|best| best.len() == 2) {
-                    break; // there is no shorter one
+                    break; // No cycle is shorter.
                 }
             }
             if let Some(best) = best {
                 return best;
             }
         }
-        unreachable!("in a strongly connected component everyone leads back to themselves")
+        unreachable!("every node of a strongly connected component is on a cycle")
     }
 
-    /// A cycle in which no `rw` follows another, if there is one that is found soon.
+    /// Returns a cycle without two adjacent `rw` edges, if one is found within [`VISITS_MAX`].
     fn nonadjacent(&self, starts: &[u32], allowed: Reasons) -> Option<Cycle> {
         let visits_max = self.effort.states() + VISITS_MAX;
-        let is_among = |node: u32| self.component[node as usize] == self.components;
+        let is_in_component = |node: u32| self.component[node as usize] == self.components;
         for start in starts {
-            let found = nonadjacent::through(self.graph, *start, allowed, &is_among, self.effort);
+            let found = nonadjacent::cycle_through(
+                self.graph,
+                *start,
+                allowed,
+                &is_in_component,
+                self.effort,
+            );
             match found {
                 Ok(Some(cycle)) => return Some(cycle),
                 Ok(None) if self.effort.states() < visits_max => {}
@@ -283,20 +295,21 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
         None
     }
 
-    /// The transactions of a component that read what another there overwrote. Whoever missed what
-    /// was written longest ago comes first: that is the likeliest to be in a short cycle.
+    /// Returns the transactions that have an `rw` edge within `component`. Those that missed the
+    /// oldest write come first, because they are the most likely to be in a short cycle.
     fn readers(&self, component: &[u32]) -> Vec<u32> {
         let oldest_missed = |node: u32| {
-            let edges = self.graph.after(node);
-            let within = edges.filter(|(to, why)| {
-                why.meets(Reasons::UNSEEN) && self.component[*to as usize] == self.components
+            let edges = self.graph.successors(node);
+            let component_ids = edges.filter(|(to, reasons)| {
+                reasons.intersects(Reasons::ANTI_DEPENDENCY)
+                    && self.component[*to as usize] == self.components
             });
-            // Behind a gate they are in order.
-            let oldest = within.filter_map(|(to, _)| {
+            // The successors of a gate are sorted, so the first one is the oldest.
+            let oldest = component_ids.filter_map(|(to, _)| {
                 if self.graph.is_transaction(to) {
                     Some(to)
                 } else {
-                    self.graph.after(to).next().map(|(first, _)| first)
+                    self.graph.successors(to).next().map(|(first, _)| first)
                 }
             });
             oldest.min()
@@ -315,32 +328,33 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
         readers.into_iter().map(|(_, reader)| reader).collect()
     }
 
-    /// The shortest cycle through `start` that has fewer transactions than `bound`, by such edges
-    /// first and such edges later. An error where the effort was spent before, unless it is owed.
-    fn through(
+    /// Returns the shortest cycle through `start` that has fewer than `bound` transactions, starts
+    /// with an edge in `first`, and continues with edges in `later`. Fails if the budget runs out,
+    /// unless `is_required` is true.
+    fn cycle_through(
         &mut self,
         start: u32,
         (first, later): (Reasons, Reasons),
         bound: usize,
-        is_owed: bool,
-    ) -> Result<Option<Cycle>, BudgetSpent> {
+        is_required: bool,
+    ) -> Result<Option<Cycle>, BudgetExhausted> {
         self.searches += 1;
         let bound = u32::try_from(bound).unwrap_or(u32::MAX);
         self.reach(start, NONE, Reasons::ANY, 1);
-        // Gates are no transactions: what is behind them is no farther away.
+        // Gates do not add to the length of a cycle, so they go to the front of the queue.
         let mut queue = VecDeque::from([start]);
         while let Some(node) = queue.pop_front() {
-            if !self.effort.visit() && !is_owed {
-                return Err(BudgetSpent);
+            if !self.effort.visit() && !is_required {
+                return Err(BudgetExhausted);
             }
             let length = self.reached[node as usize].length;
             let allowed = if node == start { first } else { later };
-            for (to, why) in self.graph.after(node) {
-                let Some(why) = why.best(allowed) else {
+            for (to, reasons) in self.graph.successors(node) {
+                let Some(reasons) = reasons.best(allowed) else {
                     continue;
                 };
                 if to == start {
-                    return Ok(Some(self.cycle(node, why)));
+                    return Ok(Some(self.cycle(node, reasons)));
                 }
                 let is_transaction = self.graph.is_transaction(to);
                 let length = length + u32::from(is_transaction);
@@ -348,7 +362,7 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
                 if is_out || length >= bound || self.reached[to as usize].search == self.searches {
                     continue;
                 }
-                self.reach(to, node, why, length);
+                self.reach(to, node, reasons, length);
                 if is_transaction {
                     queue.push_back(to);
                 } else {
@@ -359,26 +373,26 @@ impl<'a, 'h> CycleSearch<'a, 'h> {
         Ok(None)
     }
 
-    fn reach(&mut self, node: u32, from: u32, why: Reasons, length: u32) {
+    fn reach(&mut self, node: u32, from: u32, reasons: Reasons, length: u32) {
         self.reached[node as usize] = SearchNode {
             search: self.searches,
             from,
-            why,
+            reasons,
             length,
         };
     }
 
-    /// The path to `last`, and from there back to the start.
-    fn cycle(&self, last: u32, why: Reasons) -> Cycle {
-        let mut cycle = vec![(last, why)];
+    /// Returns the cycle that consists of the path to `last` and an edge back to the start.
+    fn cycle(&self, last: u32, reasons: Reasons) -> Cycle {
+        let mut cycle = vec![(last, reasons)];
         let mut at = last;
         while self.reached[at as usize].from != NONE {
             let reached = self.reached[at as usize];
-            cycle.push((reached.from, reached.why));
+            cycle.push((reached.from, reached.reasons));
             at = reached.from;
         }
         cycle.reverse();
-        // What leads to a gate is the reason for what the gate leads to.
+        // The reason for an edge into a gate also applies to the edge out of it.
         cycle.retain(|(node, _)| self.graph.is_transaction(*node));
         cycle
     }

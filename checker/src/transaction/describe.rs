@@ -1,134 +1,107 @@
-//! Transactions, and what they saw, in words.
+//! Converts the log's compact representation of transactions and values into reportable facts.
 
+use serde_json::Value;
+
+use super::facts::{Contents, StepFacts, Transaction};
 use super::log::{ObservedValue, OutcomeKind, TransactionLog};
-use super::reason::Reasons;
 use super::{Elements, Kind, Step};
-use crate::history::Time;
+use crate::anomaly::facts::Client;
+use crate::finding::Names;
+use crate::history::{EventKind, Time};
 
-/// So many elements of a list are written out; of a longer one its end.
+/// The length of the longest list that is reported in full. Of a longer list, only the last
+/// `ELEMENTS_MAX / 2` elements are reported.
 const ELEMENTS_MAX: usize = 8;
-/// So many transactions are introduced.
-pub(crate) const TRANSACTIONS_MAX: usize = 12;
-/// So many steps of a transaction are written out.
+/// The maximum number of transactions whose steps are reported for one anomaly.
+pub(super) const TRANSACTIONS_MAX: usize = 12;
+/// The maximum number of steps that are reported for one transaction.
 const STEPS_MAX: usize = 12;
 
-/// An edge of a cycle that is to be explained.
+/// Builds facts about the transactions in `log`, with values and client names restored by `names`.
 #[derive(Clone, Copy)]
-pub(super) struct NamedEdge<'n> {
-    /// The two transactions, by their indices in the log.
-    pub(super) indices: (u32, u32),
-    /// What the message calls them: `T1`, `T2`.
-    pub(super) names: (&'n str, &'n str),
-    pub(super) why: Reasons,
+pub(super) struct Describer<'h> {
+    pub(super) log: &'h TransactionLog,
+    pub(super) names: Names<'h>,
 }
 
-/// What a kind of violation is, for somebody who does not know its name.
-pub(super) fn title(kind: &str) -> String {
-    let orders = [
-        ("-process", ", with the order within a process"),
-        ("-realtime", ", with the order in time"),
-    ];
-    let mut with_order = orders.iter();
-    let with_order = with_order.find_map(|(end, order)| Some((kind.strip_suffix(end)?, *order)));
-    let (name, order) = with_order.unwrap_or((kind, ""));
-    let title = match name {
-        "G-single" if !order.is_empty() => {
-            "Stale read: one of them missed a write that it must come after"
-        }
-        "G0" => "Dirty write: what they wrote is in no one order",
-        "G1c" => "Circular flow: each of them comes after the other, by what it saw or overwrote",
-        "G-single" => "Read skew: one of them missed a write that it must come after",
-        "G-nonadjacent" => "Long fork: they saw the writes of others in different orders",
-        "G2-item" => "Write skew: they missed each other's writes",
-        "G1a" => "Aborted read: what a failed transaction wrote was seen",
-        "dirty-update" => "Dirty update: what a failed transaction wrote was built upon",
-        "G1b" => "Intermediate read: only a part of what was written together was seen",
-        "internal" => "A transaction that contradicts itself",
-        "incompatible-order" => "One list, seen in two orders",
-        "duplicate-elements" => "One element, seen twice in a list",
-        "garbage-read" => "A read of what nobody wrote",
-        "lost-update" => "Lost update: two of them went on from the same version",
-        other => other,
-    };
-    format!("{title}{order}")
-}
-
-/// `[1, 2]`; of a long list how much there is, and its end.
-pub(super) fn in_brackets(elements: &Elements) -> String {
-    let length = elements.len();
-    let left_out = if length > ELEMENTS_MAX {
-        length - ELEMENTS_MAX / 2
-    } else {
-        0
-    };
-    let mut words: Vec<String> = Vec::new();
-    if left_out > 0 {
-        words.push(format!("({left_out} more)"));
+impl Describer<'_> {
+    pub(super) fn value(self, value: i64) -> Value {
+        self.names.value(value)
     }
-    words.extend(elements.iter().skip(left_out).map(|one| one.to_string()));
-    format!("[{}]", words.join(", "))
-}
 
-/// A register's value, or that it has none.
-pub(super) fn or_nil(value: Option<i64>) -> String {
-    value.map_or_else(|| "nil".to_owned(), |value| value.to_string())
-}
-
-/// ` (0.012000 s)`; nothing where the times of the log are those of no clock.
-pub(super) fn when(log: &TransactionLog, time: Time) -> String {
-    if log.has_clock {
-        format!(" ({time})")
-    } else {
-        String::new()
+    /// Returns the process that executed the transaction at `index`.
+    pub(super) fn process(self, index: u32) -> Client {
+        Client::new(self.names, self.log.process(index))
     }
-}
 
-/// What a read saw of the object of that number.
-pub(super) fn seen(log: &TransactionLog, object: u32, seen: ObservedValue) -> String {
-    match seen {
-        ObservedValue::List(version) => in_brackets(&log.versions(object).elements(version)),
-        ObservedValue::Value(value) => or_nil(value),
+    /// Returns `time`, or `None` if the times in the log only encode an order.
+    pub(super) fn time(self, time: Time) -> Option<Time> {
+        self.log.has_clock.then_some(time)
     }
-}
 
-fn step(log: &TransactionLog, step: &Step) -> String {
-    match step {
-        Step::Append(name, value) => format!("append {name} {value}"),
-        Step::Write(name, value) => format!("write {name} {value}"),
-        Step::Read(name, Some(seen)) => {
-            let seen = match log.kind() {
-                Kind::ListAppend => in_brackets(seen),
-                Kind::RwRegister => or_nil(seen.iter().next()),
-            };
-            format!("read {name} → {seen}")
-        }
-        Step::Read(name, None) => format!("read {name}"),
-    }
-}
-
-/// `T1 is p3's (append x 1)`, `T2 is p4's (read x → [1]), whose result is unknown`, each on a
-/// line.
-pub(super) fn introduce(log: &TransactionLog, indices: &[u32]) -> String {
-    let first = (1..).zip(indices).take(TRANSACTIONS_MAX);
-    let each = first.map(|(number, index)| {
-        let all = log.steps(*index);
-        let first = all.iter().take(STEPS_MAX);
-        let mut words: Vec<String> = first.map(|one| step(log, one)).collect();
-        if all.len() > STEPS_MAX {
-            words.push(format!("{} more steps", all.len() - STEPS_MAX));
-        }
-        let ended = match log.outcome(*index) {
-            OutcomeKind::Ok => "",
-            OutcomeKind::Fail => ", which certainly failed",
-            OutcomeKind::Info => ", whose result is unknown",
+    pub(super) fn list(self, list: &Elements) -> Contents {
+        let omitted = match list.len() {
+            length if length > ELEMENTS_MAX => length - ELEMENTS_MAX / 2,
+            _ => 0,
         };
-        let who = log.process(*index);
-        format!("T{number} is {who}'s ({}){ended}", words.join(", "))
-    });
-    let mut each: Vec<String> = each.collect();
-    if indices.len() > TRANSACTIONS_MAX {
-        let more = indices.len() - TRANSACTIONS_MAX;
-        each.push(format!("There are {more} more"));
+        let elements = list.iter().skip(omitted).map(|value| self.value(value));
+        Contents::List {
+            omitted,
+            elements: elements.collect(),
+        }
     }
-    each.join(".\n")
+
+    pub(super) fn register(self, value: Option<i64>) -> Contents {
+        Contents::Register {
+            value: value.map_or(Value::Null, |value| self.value(value)),
+        }
+    }
+
+    /// Returns the contents that a read observed in the object with the number `object`.
+    pub(super) fn observed(self, object: u32, observed: ObservedValue) -> Contents {
+        match observed {
+            ObservedValue::List(version) => self.list(&self.log.versions(object).elements(version)),
+            ObservedValue::Value(value) => self.register(value),
+        }
+    }
+
+    pub(super) fn transaction(self, index: u32) -> Transaction {
+        let steps = self.log.steps(index);
+        Transaction {
+            process: self.process(index),
+            position: None,
+            outcome: match self.log.outcome(index) {
+                OutcomeKind::Ok => EventKind::Ok,
+                OutcomeKind::Fail => EventKind::Fail,
+                OutcomeKind::Info => EventKind::Info,
+            },
+            steps: steps
+                .iter()
+                .take(STEPS_MAX)
+                .map(|step| self.step(step))
+                .collect(),
+            omitted_steps: steps.len().saturating_sub(STEPS_MAX),
+        }
+    }
+
+    fn step(self, step: &Step) -> StepFacts {
+        let key = step.name().to_value();
+        match step {
+            Step::Append(_, value) => StepFacts::Append {
+                key,
+                value: self.value(*value),
+            },
+            Step::Write(_, value) => StepFacts::Write {
+                key,
+                value: self.value(*value),
+            },
+            Step::Read(_, read) => {
+                let read = read.as_ref().map(|read| match self.log.kind() {
+                    Kind::ListAppend => self.list(read),
+                    Kind::RwRegister => self.register(read.iter().next()),
+                });
+                StepFacts::Read { key, read }
+            }
+        }
+    }
 }

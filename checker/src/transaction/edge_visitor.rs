@@ -1,17 +1,17 @@
-//! Where the rules that find dependencies between transactions hand each of them over.
+//! The receiver of the edges that the dependency rules derive.
 //!
-//! Nodes are the transactions by their indices in the log, and after them *gates*, which stand
-//! for edges from everyone before to everyone after:
+//! The nodes are the transactions, numbered by their log indices, followed by *gates*. A gate is an
+//! auxiliary node that represents an edge from each of its predecessors to each of its successors:
 //!
 //! ```text
 //!   R1 ──rw──┐        ┌──▶ W1
-//!   R2 ──rw──┤▶ gate ─┤              five edges in place of six, a thousand in place of 250,000
+//!   R2 ──rw──┤▶ gate ─┤              5 edges instead of 6, or 1,000 instead of 250,000
 //!   R3 ──rw──┘        └──▶ W2
 //! ```
 
 use super::reason::Reasons;
 
-/// Passes edges on to a callback, and numbers the gates.
+/// Passes edges to a callback, and assigns node numbers to gates.
 pub(super) struct EdgeVisitor<'l> {
     nodes: u32,
     allowed: Reasons,
@@ -19,7 +19,7 @@ pub(super) struct EdgeVisitor<'l> {
 }
 
 impl<'l> EdgeVisitor<'l> {
-    /// For so many transactions; of edges only those that have such a reason are passed on.
+    /// Creates a visitor for `transactions` transactions that passes on only `allowed` edges.
     pub(super) fn new(
         transactions: u32,
         allowed: Reasons,
@@ -32,54 +32,58 @@ impl<'l> EdgeVisitor<'l> {
         }
     }
 
-    /// How many transactions and gates there are by then.
+    /// Returns the number of transactions and gates so far.
     pub(super) fn node_count(&self) -> usize {
         self.nodes as usize
     }
 
-    /// True where edges that have such a reason are passed on.
-    pub(super) fn wants(&self, why: Reasons) -> bool {
-        self.allowed.meets(why)
+    /// Returns true if edges with any of the reasons in `reasons` are passed on.
+    pub(super) fn wants(&self, reasons: Reasons) -> bool {
+        self.allowed.intersects(reasons)
     }
 
-    /// A new gate.
+    /// Creates a gate and returns its node.
     pub(super) fn gate(&mut self) -> u32 {
         self.nodes += 1;
         self.nodes - 1
     }
 
-    pub(super) fn connect(&mut self, from: u32, to: u32, why: Reasons) {
-        if from != to && why.meets(self.allowed) {
-            (self.visit)(from, to, why);
+    pub(super) fn connect(&mut self, from: u32, to: u32, reasons: Reasons) {
+        if from != to && reasons.intersects(self.allowed) {
+            (self.visit)(from, to, reasons);
         }
     }
 
-    /// Each of `before` came before each of `after`; nobody came before themselves.
+    /// Adds an edge from each node in `before` to each node in `after`, except for self-loops.
     ///
-    /// Both are sorted, and no node is in one of them twice.
+    /// Both slices must be sorted and free of duplicates.
     pub(super) fn connect_all(&mut self, before: &[(u32, Reasons)], after: &[u32]) {
         if before.len() <= 1 || after.len() <= 1 {
-            for (from, why) in before {
-                after.iter().for_each(|to| self.connect(*from, *to, *why));
+            for (from, reasons) in before {
+                after
+                    .iter()
+                    .for_each(|to| self.connect(*from, *to, *reasons));
             }
             return;
         }
-        // Who is on both sides must not lead to themselves through the gate.
+        // A node that is in both slices must not reach itself through the gate.
         let is_both = |from: u32| after.binary_search(&from).is_ok();
         let both: Vec<_> = before.iter().filter(|(from, _)| is_both(*from)).collect();
         let gate = self.gate();
-        for (from, why) in before.iter().filter(|(from, _)| !is_both(*from)) {
-            self.connect(*from, gate, *why);
+        for (from, reasons) in before.iter().filter(|(from, _)| !is_both(*from)) {
+            self.connect(*from, gate, *reasons);
         }
         for to in after {
             self.connect(gate, *to, Reasons::ANY);
         }
-        // Any two of those came before each other: one cycle for each of them says all of it.
-        if let Some((first, why)) = both.first() {
-            after.iter().for_each(|to| self.connect(*first, *to, *why));
+        // Any two such nodes precede each other. One cycle through each of them is sufficient.
+        if let Some((first, reasons)) = both.first() {
+            after
+                .iter()
+                .for_each(|to| self.connect(*first, *to, *reasons));
         }
-        for (other, why) in both.iter().skip(1) {
-            self.connect(*other, both[0].0, *why);
+        for (other, reasons) in both.iter().skip(1) {
+            self.connect(*other, both[0].0, *reasons);
         }
     }
 }

@@ -1,7 +1,7 @@
-//! All dependencies between transactions, edge by edge; a callback decides what to keep.
+//! Enumerates all dependencies between transactions without storing them.
 //!
-//! To derive all edges anew costs less time than it would cost memory to keep them: most are only
-//! counted, and most of the others are of transactions that cannot be in a cycle ([`peel`]).
+//! Deriving the edges repeatedly is cheaper than storing them. Most are only counted, and most of
+//! the rest belong to transactions that cannot be in a cycle ([`peel`]).
 //!
 //! [`peel`]: super::peel
 
@@ -11,29 +11,29 @@ use super::object::ObjectHistories;
 use super::reason::Reasons;
 use super::{Kind, list, order, register};
 
-/// The edges that have such a reason, in the same order each time, as far as the effort goes; gives
-/// the number of nodes.
+/// Calls `visit` for each `allowed` edge, in a deterministic order, until the budget runs out.
+/// Returns the number of nodes, including gates.
 pub(super) fn visit_edges(
     objects: &ObjectHistories<'_>,
     allowed: Reasons,
     effort: &Effort,
     visit: &mut dyn FnMut(u32, u32, Reasons),
 ) -> usize {
-    let (log, happened) = (objects.log, &objects.happened);
+    let (log, committed) = (objects.log, &objects.committed);
     let mut edges = EdgeVisitor::new(log.indices().end, allowed, visit);
     for object in objects.all.iter().filter(|object| !object.is_ambiguous) {
         if !effort.tick() {
             break;
         }
         match log.kind() {
-            Kind::ListAppend => list::edges(object, happened, effort, &mut edges),
-            Kind::RwRegister => register::edges(object, happened, effort, &mut edges),
+            Kind::ListAppend => list::edges(object, committed, effort, &mut edges),
+            Kind::RwRegister => register::edges(object, committed, effort, &mut edges),
         }
     }
-    if allowed.meets(Reasons::PROCESS) {
+    if allowed.intersects(Reasons::PROCESS) {
         order::processes(&mut edges, log);
     }
-    if allowed.meets(Reasons::TIME) {
+    if allowed.intersects(Reasons::TIME) {
         order::time(&mut edges, log);
     }
     edges.node_count()

@@ -1,29 +1,30 @@
-//! What the analysis may spend, and what it has spent.
+//! Tracks the resources that an analysis uses against its budget.
 //!
-//! Everything but the search for *short* cycles is linear, and costs bytes and time. States are the
-//! transactions that this search comes across: without any left, the cycles told are not the
-//! shortest, and the verdict is the same.
+//! The linear stages consume memory and time. The searches also consume states, one for each node
+//! that they visit. If the search for *short* cycles runs out of states, the reported cycles may
+//! not be the shortest, but the verdict is the same.
 
 use std::cell::Cell;
 use std::time::Instant;
 
+use super::facts::Resource;
 use crate::budget::Budget;
 
-/// So many cheap steps are taken between two looks at the clock.
+/// The number of ticks between two readings of the clock.
 const TICKS: u64 = 4096;
 
-/// The budget was spent before there was an answer.
-pub(super) struct BudgetSpent;
+/// The error of a search that ran out of budget before it had a result.
+pub(super) struct BudgetExhausted;
 
-/// Counts against a [`Budget`]. Callbacks count while petgraph walks, so that it is shared: hence
-/// the cells.
+/// The resources used so far, and their [`Budget`]. The counters are cells because callbacks update
+/// them through a shared reference while petgraph traverses the graph.
 pub(super) struct Effort {
     budget: Budget,
     started: Instant,
     ticks: Cell<u64>,
     states: Cell<u64>,
     bytes: Cell<u64>,
-    spent: Cell<Option<&'static str>>,
+    exhausted: Cell<Option<Resource>>,
 }
 
 impl Effort {
@@ -34,63 +35,63 @@ impl Effort {
             ticks: Cell::new(0),
             states: Cell::new(0),
             bytes: Cell::new(0),
-            spent: Cell::new(None),
+            exhausted: Cell::new(None),
         }
     }
 
-    /// What ran out, if anything did.
-    pub(super) fn spent(&self) -> Option<&'static str> {
-        self.spent.get()
+    /// Returns the first resource that ran out, if any.
+    pub(super) fn exhausted(&self) -> Option<Resource> {
+        self.exhausted.get()
     }
 
-    pub(super) fn is_spent(&self) -> bool {
-        self.spent.get().is_some()
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.exhausted.get().is_some()
     }
 
     pub(super) fn states(&self) -> u64 {
         self.states.get()
     }
 
-    /// Counts a step of which there are only so many as the history is long.
+    /// Counts one step of a linear stage. Returns false if memory or time has run out.
     pub(super) fn tick(&self) -> bool {
         self.ticks.set(self.ticks.get() + 1);
         if self.ticks.get().is_multiple_of(TICKS) {
             self.check_clock();
         }
-        !self.is_spent()
+        !self.is_exhausted()
     }
 
-    /// Counts a transaction that a search for shorter cycles comes across; false when there is to
-    /// be no more of that, which leaves everything else as it is.
+    /// Counts one node that a search visits. Returns false if the search must stop. Running out of
+    /// states does not stop the linear stages.
     pub(super) fn visit(&self) -> bool {
         self.states.set(self.states.get() + 1);
         self.tick() && self.states.get() < self.budget.states_max
     }
 
-    /// So many bytes more are in use.
-    pub(super) fn hold(&self, bytes: usize) -> bool {
+    /// Accounts for an allocation of `bytes`. Returns false if memory or time has run out.
+    pub(super) fn reserve(&self, bytes: usize) -> bool {
         self.bytes.set(self.bytes.get() + bytes as u64);
         if self.bytes.get() >= self.budget.bytes_max {
-            self.spend("bytes");
+            self.exhaust(Resource::Memory);
         }
-        !self.is_spent()
+        !self.is_exhausted()
     }
 
-    /// So many of them are in use no more.
+    /// Accounts for the release of `bytes`.
     pub(super) fn release(&self, bytes: usize) {
         self.bytes.set(self.bytes.get() - bytes as u64);
     }
 
-    /// False where the time is up, or the budget was spent before.
+    /// Reads the clock. Returns false if memory or time has run out.
     pub(super) fn check_clock(&self) -> bool {
         let wall = self.budget.wall_max;
         if wall.is_some_and(|wall| self.started.elapsed() >= wall) {
-            self.spend("time");
+            self.exhaust(Resource::Time);
         }
-        !self.is_spent()
+        !self.is_exhausted()
     }
 
-    fn spend(&self, what: &'static str) {
-        self.spent.set(self.spent.get().or(Some(what)));
+    fn exhaust(&self, resource: Resource) {
+        self.exhausted.set(self.exhausted.get().or(Some(resource)));
     }
 }

@@ -1,17 +1,17 @@
-//! Who came before whom, as a graph of petgraph's that millions of edges fit into.
+//! The dependency graph, in a petgraph representation that scales to millions of edges.
 //!
 //! ```text
-//!   rows      0     2  3  3        the edges of node 0 are 0 and 1, that of node 1 is 2
-//!   columns   1  2  0              one after the other in memory, as a walk reads them
-//!   weights   ww rw wr|ww          all reasons for one edge in one byte
+//!   rows      0     2  3  3        node 0 has edges 0 and 1, and node 1 has edge 2
+//!   columns   1  2  0              contiguous in memory, in the order that a traversal reads them
+//!   weights   ww rw wr|ww          all reasons for one edge, in one byte
 //! ```
 //!
-//! Two [`Csr`]s, for petgraph's walks against the direction of edges need it the other way round
-//! too. A [`Subgraph`] shows petgraph's algorithms some of the edges only. Of those only the
-//! iterative ones may be used: a chain of a million transactions must not overflow the stack.
+//! The graph has one [`Csr`] for each direction, because some of petgraph's algorithms traverse
+//! edges backward. A [`Subgraph`] presents a subset of the edges to those algorithms. Use only the
+//! iterative ones: a chain of a million transactions must not overflow the stack.
 //!
-//! Only those who may be in a cycle are in it ([`peel`](super::peel)), numbered anew, in the same
-//! order: first the transactions and then the gates.
+//! The graph contains only the nodes that may be in a cycle ([`peel`](super::peel)). They are
+//! renumbered in their original order, so transactions come before gates.
 
 use std::slice;
 
@@ -31,52 +31,52 @@ use super::reason::Reasons;
 
 type ReasonRows = Csr<(), Reasons, Directed, u32>;
 
-/// What an edge takes while it waits to be sorted, and what it takes in the graph.
+/// The bytes that one edge needs in the sort buffer and in the graph.
 const EDGE_BYTES: usize = size_of::<(u32, u32, Reasons)>() + 2 * (4 + 1);
-/// What a node takes in the graph, and while its edges are looked for.
+/// The bytes that one node needs in the graph and during its construction.
 const NODE_BYTES: usize = 2 * size_of::<usize>() + 2 * size_of::<u32>();
 
 fn rows(edges: &[(u32, u32, Reasons)], nodes: u32) -> ReasonRows {
-    let mut rows = ReasonRows::from_sorted_edges(edges).expect("they were sorted just now");
+    let mut rows = ReasonRows::from_sorted_edges(edges).expect("the edges are sorted and unique");
     for _ in rows.node_count()..nodes as usize {
         rows.add_node(());
     }
     rows
 }
 
-/// Who came before whom.
+/// The dependencies between the transactions that may be in a cycle.
 pub(super) struct Graph {
-    /// By node, the index of the transaction; of a gate something above all of them.
+    /// The log index of each node. The indices of gates are greater than those of all transactions.
     indices: Vec<u32>,
-    /// So many of the nodes are transactions.
+    /// The number of nodes that are transactions rather than gates.
     transactions: u32,
     forward: ReasonRows,
     backward: ReasonRows,
 }
 
 impl Graph {
-    /// That of the nodes that are left, if there is room for it.
+    /// Builds the graph of the `remaining` nodes, or returns `None` if the budget runs out.
     pub(super) fn of(
         objects: &ObjectHistories<'_>,
-        left: &[bool],
+        remaining: &[bool],
         effort: &Effort,
     ) -> Option<Self> {
-        let is_left = |node: &u32| left[*node as usize];
-        let nodes = u32::try_from(left.len()).expect("nodes are numbered by u32");
-        let indices: Vec<u32> = (0..nodes).filter(is_left).collect();
-        let mut numbers = vec![NONE; left.len()];
+        let is_remaining = |node: &u32| remaining[*node as usize];
+        let nodes = u32::try_from(remaining.len()).expect("nodes are numbered by u32");
+        let indices: Vec<u32> = (0..nodes).filter(is_remaining).collect();
+        let mut numbers = vec![NONE; remaining.len()];
         for (number, index) in (0..).zip(&indices) {
             numbers[*index as usize] = number;
         }
         let mut all = Vec::new();
-        visit_edges(objects, Reasons::ANY, effort, &mut |from, to, why| {
+        visit_edges(objects, Reasons::ANY, effort, &mut |from, to, reasons| {
             let [from, to] = [from, to].map(|node| numbers[node as usize]);
             if from != NONE && to != NONE {
-                effort.hold(EDGE_BYTES);
-                all.push((from, to, why));
+                effort.reserve(EDGE_BYTES);
+                all.push((from, to, reasons));
             }
         });
-        if !effort.hold(NODE_BYTES * indices.len()) || !effort.check_clock() {
+        if !effort.reserve(NODE_BYTES * indices.len()) || !effort.check_clock() {
             return None;
         }
         all.par_sort_unstable_by_key(|(from, to, _)| (*from, *to));
@@ -87,7 +87,7 @@ impl Graph {
             }
             is_same
         });
-        let count = u32::try_from(indices.len()).expect("some of the nodes");
+        let count = u32::try_from(indices.len()).expect("nodes are numbered by u32");
         let forward = rows(&all, count);
         all.iter_mut()
             .for_each(|(from, to, _)| (*from, *to) = (*to, *from));
@@ -95,7 +95,7 @@ impl Graph {
         let gates = objects.log.indices().end;
         let transactions = indices.partition_point(|index| *index < gates);
         Some(Graph {
-            transactions: u32::try_from(transactions).expect("some of the nodes"),
+            transactions: u32::try_from(transactions).expect("nodes are numbered by u32"),
             indices,
             forward,
             backward: rows(&all, count),
@@ -106,7 +106,7 @@ impl Graph {
         node < self.transactions
     }
 
-    /// Where that transaction is in the history.
+    /// Returns the log index of the transaction `node`.
     pub(super) fn index(&self, node: u32) -> u32 {
         self.indices[node as usize]
     }
@@ -115,29 +115,30 @@ impl Graph {
         self.forward.node_count()
     }
 
-    /// Who came after that one, and why.
-    pub(super) fn after(&self, node: u32) -> impl Iterator<Item = (u32, Reasons)> + '_ {
+    /// Returns the successors of `node`, each with the reasons for the edge.
+    pub(super) fn successors(&self, node: u32) -> impl Iterator<Item = (u32, Reasons)> + '_ {
         let to = self.forward.neighbors_slice(node).iter().copied();
         to.zip(self.forward.edges_slice(node).iter().copied())
     }
 }
 
-/// Some of a graph's nodes, and some of the edges between them.
+/// A view of a subset of a graph's nodes and edges.
 #[derive(Clone, Copy)]
 pub(super) struct Subgraph<'g> {
     pub(super) graph: &'g Graph,
     pub(super) nodes: &'g [u32],
-    /// Only edges that have such a reason.
+    /// The view includes only edges that have one of these reasons.
     pub(super) allowed: Reasons,
-    /// Only edges within one of these components, by node; all where there are none.
+    /// The component of each node. Unless this is empty, the view excludes edges between
+    /// components.
     pub(super) component: &'g [u32],
-    /// Nothing leads anywhere once this is spent.
+    /// Once this is exhausted, the view has no edges, which ends any traversal quickly.
     pub(super) effort: &'g Effort,
 }
 
 impl Subgraph<'_> {
-    /// The strongly connected components of more than one node, each in order; `None` where the
-    /// effort was spent before.
+    /// Returns the strongly connected components that have more than one node, each sorted, or
+    /// `None` if the budget runs out.
     pub(super) fn components(self) -> Option<Vec<Vec<u32>>> {
         let mut components = kosaraju_scc(self);
         components.retain(|component| component.len() > 1);
@@ -145,10 +146,10 @@ impl Subgraph<'_> {
             component.sort_unstable();
         }
         components.sort_unstable();
-        (!self.effort.is_spent()).then_some(components)
+        (!self.effort.is_exhausted()).then_some(components)
     }
 
-    /// The component that both are in, if there is one or if there are none.
+    /// Returns true if both nodes are in the same component, or the view ignores components.
     fn joins(&self, from: u32, to: u32) -> bool {
         let component = |node: u32| self.component.get(node as usize).copied();
         match (component(from), component(to)) {
@@ -214,7 +215,7 @@ impl<'g> IntoNeighborsDirected for Subgraph<'g> {
     }
 }
 
-/// Where a node leads, by allowed edges.
+/// An iterator over the neighbors of a node in a [`Subgraph`].
 pub(super) struct Neighbors<'g> {
     view: Subgraph<'g>,
     node: u32,
@@ -228,7 +229,7 @@ impl Iterator for Neighbors<'_> {
         let (view, node) = (self.view, self.node);
         let edge = self
             .edges
-            .find(|(to, why)| why.meets(view.allowed) && view.joins(node, **to));
+            .find(|(to, reasons)| reasons.intersects(view.allowed) && view.joins(node, **to));
         edge.map(|(to, _)| *to)
     }
 }

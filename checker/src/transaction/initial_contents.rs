@@ -1,20 +1,21 @@
-//! What lists and registers hold before the first transaction, where somebody said so.
+//! The initial contents of lists and registers, as declared by the user.
 //!
-//! Where nobody did, a list is empty, and what a register holds is inferred from reads
-//! (`register.rs`).
+//! Without a declaration, a list is initially empty, and the initial value of a register is
+//! inferred from reads (`register.rs`).
 
 use std::collections::BTreeMap;
 
 use super::{Elements, Name};
 
-/// Of lists their elements, of registers one value or none.
+/// The declared initial elements of each list, or the zero or one initial values of each register.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct InitialContents {
-    /// By the name of the object, in words.
+    /// The contents of individual objects, keyed by their formatted names.
     pub(crate) named: BTreeMap<String, Elements>,
-    /// Of all others, if that was declared.
+    /// The contents of all other objects, if declared.
     pub(crate) others: Option<Elements>,
-    /// The history is cut out of a longer one, which may have filled the lists that it only reads.
+    /// Whether the history is an excerpt of a longer one, which may have filled the lists that the
+    /// excerpt only reads.
     pub(crate) is_excerpt: bool,
 }
 

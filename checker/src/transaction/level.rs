@@ -1,15 +1,15 @@
-//! Isolation levels, from the weakest to the strongest.
+//! Isolation levels, ordered from weakest to strongest.
 //!
 //! ```text
 //!   read uncommitted ◀─ read committed ◀─ snapshot isolation ◀─ repeatable read ◀─ serializable
 //!     ◀─ strong session serializable ◀─ strict serializable
 //! ```
 //!
-//! Each is defined by the anomalies that it rules out (Adya 1999), or, which comes to the same, by
-//! what there must be an order for (Crooks, Pu, Alvisi and Clement, "Seeing is Believing", PODC
-//! 2017). Here everybody reads by name and nobody by a predicate, so that repeatable read, PL-2.99,
-//! holds exactly where serializability does, and all of them are in one line. Snapshots may be old:
-//! that is generalized snapshot isolation, of which serializability is a special case.
+//! A level is defined by the anomalies that it forbids (Adya 1999) or, equivalently, by the
+//! execution that must exist (Crooks, Pu, Alvisi and Clement, "Seeing is Believing", PODC 2017).
+//! These histories have no predicate reads, so repeatable read (PL-2.99) is equivalent to
+//! serializability, and the levels are totally ordered. Snapshots may be stale, as in generalized
+//! snapshot isolation, which includes serializability as a special case.
 
 use std::fmt;
 
@@ -17,31 +17,32 @@ use serde::{Deserialize, Serialize};
 
 use super::reason::Reasons;
 
-/// How much transactions may see of each other. The stronger is the greater, and what holds at one
-/// holds at all below it.
+/// A transaction isolation level. Stronger levels compare greater, and each level implies all
+/// weaker ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Level {
-    /// Writes are in one order: no G0. What is read may be of whoever fails, or a half.
+    /// Writes are totally ordered (no G0). Reads may observe aborted or intermediate writes.
     ReadUncommitted,
-    /// Each read is of somebody who committed before: no G1.
+    /// Reads observe only the final writes of earlier committed transactions (no G1).
     ReadCommitted,
-    /// All reads are of one moment, and nobody else writes meanwhile what the transaction writes:
-    /// no G1, and no cycle in which every `rw` is followed by something else.
+    /// Each transaction reads from one snapshot, and concurrent transactions do not write the same
+    /// key (no G1, and no cycle without two adjacent `rw` edges).
     SnapshotIsolation,
-    /// What was read stays as it is until the end: no G1, no G2-item.
+    /// Values that a transaction has read do not change until it ends (no G1 and no G2-item).
     RepeatableRead,
-    /// As if done one after the other.
+    /// Transactions appear to execute one at a time.
     Serializable,
-    /// The same, in an order in which each process did one thing after another.
+    /// Serializable, in an order that preserves the order of the transactions of each process.
     StrongSessionSerializable,
-    /// The same, in an order in which whoever was over came before whoever had not begun.
+    /// Strong session serializable, in an order in which a transaction that completed before
+    /// another was invoked comes first.
     StrictSerializable,
 }
 
 impl Level {
-    /// All, the weakest first, with the names that a command line takes.
+    /// All levels with their command-line names, weakest first.
     pub const ALL: [(&'static str, Level); 7] = [
         ("read-uncommitted", Level::ReadUncommitted),
         ("read-committed", Level::ReadCommitted),
@@ -55,7 +56,7 @@ impl Level {
         ("strict-serializable", Level::StrictSerializable),
     ];
 
-    /// The weakest level that an anomaly of that kind rules out, and with it all above.
+    /// Returns the weakest level that an anomaly of this `kind` violates.
     pub fn ruled_out_by(kind: &str) -> Level {
         if kind.ends_with("-realtime") {
             return Level::StrictSerializable;
@@ -67,12 +68,13 @@ impl Level {
             "G2-item" => Level::RepeatableRead,
             "G-single" | "G-nonadjacent" | "lost-update" => Level::SnapshotIsolation,
             "G1a" | "G1b" | "G1c" | "dirty-update" => Level::ReadCommitted,
-            // Versions in no one order, or of nobody: no level allows that.
+            // No level allows versions that are unordered or were never written.
             _ => Level::ReadUncommitted,
         }
     }
 
-    /// Why one transaction must come before another at a level from snapshot isolation on.
+    /// Returns the edge types that constrain this level, which must be snapshot isolation or
+    /// stronger.
     pub(super) const fn reasons(self) -> Reasons {
         let dependencies = Reasons::WW.and(Reasons::WR).and(Reasons::RW);
         match self {

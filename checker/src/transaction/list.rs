@@ -1,23 +1,23 @@
-//! What the reads of one list tell.
+//! Infers the version order of one list from its reads, and derives the dependencies.
 //!
 //! ```text
-//!   read by T3    1  2                           the longest read is the order of x;
-//!   read by T4    1  2  3                        every other is a beginning of it
-//!   written by    T1 T2 T1'    and 4 by T5, which no read shows
+//!   read by T3    1  2                           the longest read gives the order of x,
+//!   read by T4    1  2  3                        and every other read is a prefix of it
+//!   written by    T1 T2 T1'    T5 appended 4, which no read contains
 //!
-//!   ww   T1 → T2 → T1'         neighbours in the order
-//!   wr   T2 → T3   T1' → T4    who wrote the last that was seen
-//!   rw   T3 → T1'              who wrote the first that was not seen
-//!        T1' → T5   T4 → T5    what no read shows was appended after all that one shows
+//!   ww   T1 → T2 → T1'         between the writers of adjacent elements
+//!   wr   T2 → T3   T1' → T4    from the writer of the last element that was read
+//!   rw   T3 → T1'              to the writer of the first element that was not read
+//!        T1' → T5   T4 → T5    unread elements were appended after all others
 //! ```
 //!
-//! It begins empty, unless somebody said what was there or it is preloaded
-//! ([`ObjectHistory::is_preloaded`]). What was there at first is in every read.
+//! A list is initially empty, unless its contents were declared or it is preloaded
+//! ([`ObjectHistory::is_preloaded`]). Every read must contain the initial elements.
 //!
-//! After Kingsbury and Alvaro 2020 (Elle), section 4: a list is *traceable*, each of its versions
-//! tells all those before. The argument for each edge: a list only grows, so whoever saw a
-//! beginning of it looked before the next element came; and an element of a transaction that
-//! happened, if it had been there when the longest read looked, would be in it.
+//! A list is *traceable*: each version reveals all earlier ones (Kingsbury and Alvaro 2020, section
+//! 4). The edges are sound because a list only grows. A read that returned a prefix happened before
+//! the next element was appended. A committed element that the longest read lacks was appended
+//! after that read.
 
 mod anomalies;
 mod explain_edge;
@@ -32,14 +32,14 @@ use super::versions::Version;
 use super::violations::Violations;
 use crate::indirect::SortIndirectly;
 use anomalies::ListAnomalies;
-pub(super) use anomalies::doubled;
+pub(super) use anomalies::find_duplicate;
 pub(super) use explain_edge::explain_edge;
 
-/// Finds the order of a list, and the anomalies of its reads alone; marks the transactions that
-/// certainly happened. True where only reads show that something was in it at first.
+/// Infers the order of a list, reports the anomalies that need no cycle, and marks the writers of
+/// observed elements in `committed`. Returns true if initial elements were inferred from reads.
 pub(super) fn compare_reads(
     object: &mut ObjectHistory<'_>,
-    happened: &mut [bool],
+    committed: &mut [bool],
     effort: &Effort,
     violations: &mut Violations,
 ) -> bool {
@@ -52,42 +52,42 @@ pub(super) fn compare_reads(
     object.order = order
         .map(|value| object.write_of(value).unwrap_or(NONE))
         .collect();
-    effort.hold(size_of::<u32>() * object.order.len());
+    effort.reserve(size_of::<u32>() * object.order.len());
     for write in object.order.iter().filter(|write| **write != NONE) {
-        happened[object.writer(*write) as usize] = true;
+        committed[object.writer(*write) as usize] = true;
     }
-    object.is_doubled = doubled(&longest).is_some();
-    let (mut odd, counts) = (Vec::new(), longest.counts());
+    object.has_duplicate = find_duplicate(&longest).is_some();
+    let (mut incompatible, counts) = (Vec::new(), longest.counts());
     for (at, read) in object.reads.iter_mut().enumerate() {
         effort.tick();
-        if versions.is_beginning(read.version(), version) {
+        if versions.is_prefix(read.version(), version) {
             read.length = counts[read.version().size()] - read.own;
         } else {
-            odd.push(at);
+            incompatible.push(at);
         }
     }
     let list = ListAnomalies {
         object,
         longest: &longest,
     };
-    list.report(&odd, happened, violations);
+    list.report(&incompatible, committed, violations);
     object.declared.is_none() && list.initial_len() > 0
 }
 
-/// The first of the longest reads.
+/// Returns the version of the first of the longest reads.
 fn longest(object: &ObjectHistory<'_>) -> Option<Version> {
     let versions = object.reads.iter().map(ExternalRead::version);
     versions.rev().max_by_key(|version| version.size())
 }
 
-/// The edges of one list.
+/// Adds the dependencies that one list implies to `edges`.
 pub(super) fn edges(
     object: &ObjectHistory<'_>,
-    happened: &[bool],
+    committed: &[bool],
     effort: &Effort,
     edges: &mut EdgeVisitor<'_>,
 ) {
-    if object.is_doubled {
+    if object.has_duplicate {
         return;
     }
     let usable =
@@ -97,7 +97,7 @@ pub(super) fn edges(
     for pair in known.windows(2) {
         edges.connect(pair[0], pair[1], Reasons::WW);
     }
-    // The next that can be told of, from each position on.
+    // For each position, the first known, non-failed writer at or after it.
     let mut next = vec![None; order.len() + 1];
     for (at, writer) in order.iter().enumerate().rev() {
         next[at] = writer.or(next[at + 1]);
@@ -114,39 +114,42 @@ pub(super) fn edges(
             None => at_end.push((read.reader, Reasons::RW)),
         }
     }
-    let unseen = unseen(object, happened);
-    if !unseen.is_empty() {
-        // Who wrote the last that was seen may have read it too: the stronger reason first.
-        at_end.sort_indirectly(|(index, why)| (*index, *why == Reasons::RW));
+    let unread_writers = unread_writers(object, committed);
+    if !unread_writers.is_empty() {
+        // The writer of the last element may also have read it. Keep its `ww` edge, the stronger
+        // one.
+        at_end.sort_indirectly(|(index, reasons)| (*index, *reasons == Reasons::RW));
         at_end.dedup_by_key(|(index, _)| *index);
-        edges.connect_all(&at_end, &unseen);
+        edges.connect_all(&at_end, &unread_writers);
     }
 }
 
-/// The transactions that certainly appended what no read shows, each once, in order.
-pub(super) fn unseen(object: &ObjectHistory<'_>, happened: &[bool]) -> Vec<u32> {
-    let unseen = object.writes.iter().zip(object.positions());
-    let unseen = unseen.filter(|(_, at)| *at == NONE);
-    let mut indices: Vec<u32> = unseen.map(|(write, _)| write.writer).collect();
+/// Returns the committed transactions that appended an element that no read contains, sorted and
+/// without duplicates.
+pub(super) fn unread_writers(object: &ObjectHistory<'_>, committed: &[bool]) -> Vec<u32> {
+    let unread_writers = object.writes.iter().zip(object.positions());
+    let unread_writers = unread_writers.filter(|(_, at)| *at == NONE);
+    let mut indices: Vec<u32> = unread_writers.map(|(write, _)| write.writer).collect();
     indices.dedup();
     let log = object.log;
-    indices.retain(|index| happened[*index as usize] && log.outcome(*index) != OutcomeKind::Fail);
+    indices.retain(|index| committed[*index as usize] && log.outcome(*index) != OutcomeKind::Fail);
     indices
 }
 
-/// What only a list has.
+/// Methods that apply only to lists.
 impl ObjectHistory<'_> {
-    /// True of a list whose reads tell what it held at first: an excerpt never appends to it.
+    /// Returns true if the initial elements are inferred from reads, because the history is an
+    /// excerpt that neither declares them nor appends to this list.
     pub(super) fn is_preloaded(&self) -> bool {
         self.log.initial_contents.is_excerpt && self.declared.is_none() && self.writes.is_empty()
     }
 
-    /// What that read saw of a list.
+    /// Returns the elements that `read` returned.
     fn seen(&self, read: &ExternalRead) -> Elements {
         self.versions().elements(read.version())
     }
 
-    /// Where each write is in the order, or [`NONE`].
+    /// Returns the position of each write in `order`, or [`NONE`] if it was never read.
     fn positions(&self) -> Vec<u32> {
         let mut positions = vec![NONE; self.writes.len()];
         for (at, write) in (0..).zip(&self.order) {
@@ -157,13 +160,13 @@ impl ObjectHistory<'_> {
         positions
     }
 
-    /// The first read of a list that shows the element at that position of its order.
+    /// Returns the first read that contains the element at position `at` of `order`.
     fn read_at(&self, at: usize) -> Option<&ExternalRead> {
         let mut reads = self.ordered_reads();
         reads.find(|read| (read.length + read.own) as usize > at)
     }
 
-    /// The reads of a list that are a beginning of its longest.
+    /// Returns the reads that are a prefix of the longest read.
     fn ordered_reads(&self) -> impl Iterator<Item = &ExternalRead> {
         self.reads.iter().filter(|read| read.length != NONE)
     }

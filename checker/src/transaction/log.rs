@@ -1,14 +1,14 @@
-//! All transactions, packed into some fifty bytes each.
+//! A compact store for all transactions of a history, at about 50 bytes each.
 //!
 //! ```text
-//!   entries     p3, invoked 10, completed 20, ok, ─┐   40 bytes each, in order of invocation
-//!   steps       append 0 1 · read 1 (0, 12) ◀──────┘   one after the other, in few bytes
+//!   entries     p3, invoked 10, completed 20, ok, ─┐   40 bytes each, in invocation order
+//!   steps       append 0 1 · read 1 (0, 12) ◀──────┘   contiguous, in a variable-length encoding
 //!   names       0: x   1: y
-//!   versions    of each list, what reads of it returned
+//!   versions    the observed contents of each list
 //! ```
 //!
-//! The steps of an invocation are dropped once it completes: the completion repeats them. What
-//! reads of a list returned is kept once ([`Versions`]), which is most of a history.
+//! Steps are stored once, at completion, because a completion repeats the steps of its invocation.
+//! List contents make up most of a history, so reads share them through [`Versions`].
 
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
@@ -17,20 +17,20 @@ use super::versions::{Version, Versions};
 use super::{Elements, InitialContents, Kind, Name, Step};
 use crate::history::{History, Outcome, Process, Time};
 
-/// Transactions with their outcomes; after [`TransactionLog::finish`] in order of invocation.
+/// Transactions and their outcomes. [`TransactionLog::finish`] sorts them by invocation time.
 pub(crate) struct TransactionLog {
     kind: Kind,
-    /// What objects hold before all of it.
+    /// The declared initial contents of the objects.
     pub(crate) initial_contents: InitialContents,
     names: Vec<Name>,
     numbers: FxHashMap<Name, u32>,
-    /// By object.
+    /// The observed versions of each list, indexed by object number.
     versions: Vec<Versions>,
     entries: Vec<LoggedTransaction>,
     steps: Vec<u8>,
-    /// Whatever was there at first has a value that nobody writes.
-    is_apart: bool,
-    /// False where its times say only an order, and are not told.
+    /// Whether the steps were rewritten so that no read is ambiguous about an initial value.
+    is_disambiguated: bool,
+    /// False if the times only encode an order, in which case they are not reported.
     pub(crate) has_clock: bool,
 }
 
@@ -39,22 +39,25 @@ struct LoggedTransaction {
     process: Process,
     invoked: Time,
     completed: Time,
-    /// Where its steps begin, and its outcome in the last two bits.
+    /// The offset of the encoded steps, shifted left by two bits. The low bits hold the outcome.
     steps: u64,
-    /// So many were invoked before it.
+    /// The number of transactions that were invoked before this one.
     rank: u32,
-    /// So many were invoked before it was over.
-    over: u32,
+    /// The number of transactions that were invoked before this one completed.
+    invoked_before_end: u32,
 }
 
 impl LoggedTransaction {
-    /// When it began and when it was over, by the order in which that was logged.
-    fn places(&self) -> [u64; 2] {
-        [2 * u64::from(self.rank) + 2, 2 * u64::from(self.over) + 1]
+    /// Returns sort keys for the invocation and the completion that reflect the order of logging.
+    fn sort_keys(&self) -> [u64; 2] {
+        [
+            2 * u64::from(self.rank) + 2,
+            2 * u64::from(self.invoked_before_end) + 1,
+        ]
     }
 }
 
-/// How a transaction ended: an [`Outcome`] without what came with it.
+/// An [`Outcome`] without its payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OutcomeKind {
     Ok,
@@ -62,29 +65,29 @@ pub(crate) enum OutcomeKind {
     Info,
 }
 
-/// A [`Step`] as the log keeps it: with its object by number.
+/// A [`Step`] whose object is identified by number.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct LoggedStep {
     pub(super) object: u32,
     pub(super) op: MicroOp,
 }
 
-/// A micro-operation: what one step does to its object.
+/// A micro-operation: the action of one step on its object.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) enum MicroOp {
     Append(i64),
     Write(i64),
-    /// A read whose result is not known.
-    UnansweredRead,
+    /// A read whose result is unknown.
+    ReadWithoutResult,
     Read(ObservedValue),
 }
 
-/// What a read returned: `[1, 2]` of a list, as a version of it, or `3` of a register.
+/// The result of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum ObservedValue {
-    /// A list.
+    /// The version of a list.
     List(Version),
-    /// A register.
+    /// The value of a register, or `None` for nil.
     Value(Option<i64>),
 }
 
@@ -98,18 +101,18 @@ impl TransactionLog {
             versions: Vec::new(),
             entries: Vec::new(),
             steps: Vec::new(),
-            is_apart: false,
+            is_disambiguated: false,
             has_clock: true,
         }
     }
 
-    /// Those of a history.
+    /// Builds a finished log from `history`.
     pub(super) fn of(kind: Kind, history: &History<Vec<Step>, Vec<Step>>) -> Self {
         let mut log = TransactionLog::new(kind);
         for transaction in history.operations() {
             let rank = log.invoke(transaction.process(), transaction.invoked());
             let (outcome, steps) = match transaction.outcome() {
-                Outcome::Ok(did) => (OutcomeKind::Ok, did),
+                Outcome::Ok(completed_steps) => (OutcomeKind::Ok, completed_steps),
                 Outcome::Fail(_) => (OutcomeKind::Fail, transaction.op()),
                 Outcome::Info(_) => (OutcomeKind::Info, transaction.op()),
             };
@@ -120,8 +123,8 @@ impl TransactionLog {
         log
     }
 
-    /// A transaction is invoked: the rank to complete it by. Until then its outcome is unknown, and
-    /// so are its steps.
+    /// Records an invocation, and returns the rank to pass to [`TransactionLog::complete`]. Until
+    /// then, the transaction is indeterminate and has no steps.
     pub(crate) fn invoke(&mut self, process: Process, invoked: Time) -> usize {
         let rank = self.indices().end;
         self.entries.push(LoggedTransaction {
@@ -130,12 +133,13 @@ impl TransactionLog {
             completed: invoked,
             steps: u64::MAX,
             rank,
-            over: rank + 1,
+            invoked_before_end: rank + 1,
         });
         rank as usize
     }
 
-    /// Its outcome, with the steps of its completion; of its invocation where that has none.
+    /// Records the outcome of the transaction with this `rank`. `steps` are those of the
+    /// completion, or those of the invocation if the completion has none.
     pub(crate) fn complete(
         &mut self,
         rank: usize,
@@ -143,42 +147,43 @@ impl TransactionLog {
         outcome: OutcomeKind,
         steps: &[Step],
     ) {
-        let at = self.pack(steps);
-        let over = self.indices().end;
+        let at = self.encode(steps);
+        let invoked_before_end = self.indices().end;
         let entry = &mut self.entries[rank];
-        (entry.completed, entry.over) = (completed, over);
+        (entry.completed, entry.invoked_before_end) = (completed, invoked_before_end);
         entry.steps = at << 2 | outcome as u64;
     }
 
-    /// Where these steps begin from now on.
-    fn pack(&mut self, steps: &[Step]) -> u64 {
-        let logged: Vec<LoggedStep> = steps.iter().map(|step| self.packed(step)).collect();
+    /// Stores `steps` and returns their offset.
+    fn encode(&mut self, steps: &[Step]) -> u64 {
+        let logged: Vec<LoggedStep> = steps.iter().map(|step| self.intern(step)).collect();
         let at = self.steps.len() as u64;
         let steps = std::mem::take(&mut self.steps);
-        self.steps = postcard::to_extend(&logged, steps).expect("numbers can be written");
+        self.steps = postcard::to_extend(&logged, steps).expect("integers are serializable");
         at
     }
 
-    /// The same transactions with other steps, in which first values are told apart from what is
-    /// written.
+    /// Returns a copy of the log with the steps of each transaction replaced by `rewrite`, which
+    /// must remove all ambiguity about initial values.
     pub(super) fn with_steps(
         &self,
-        mut other: impl FnMut(u32, Vec<Step>) -> Vec<Step>,
+        mut rewrite: impl FnMut(u32, Vec<Step>) -> Vec<Step>,
     ) -> TransactionLog {
         let mut log = TransactionLog::new(self.kind);
         log.initial_contents = self.initial_contents.clone();
         log.entries.clone_from(&self.entries);
-        log.is_apart = true;
+        log.is_disambiguated = true;
         log.has_clock = self.has_clock;
         for index in self.indices() {
-            let at = log.pack(&other(index, self.steps(index)));
+            let at = log.encode(&rewrite(index, self.steps(index)));
             log.entries[index as usize].steps = at << 2 | self.outcome(index) as u64;
         }
         log.finish();
         log
     }
 
-    /// Nothing more comes: they are put in order of invocation.
+    /// Frees the lookup tables and sorts the transactions by invocation time. No transaction may be
+    /// recorded afterward.
     pub(crate) fn finish(&mut self) {
         self.versions.iter_mut().for_each(Versions::finish);
         self.numbers = FxHashMap::default();
@@ -190,14 +195,17 @@ impl TransactionLog {
             .sort_by_key(|entry| (entry.invoked, entry.rank));
     }
 
-    /// What was logged first was first: where `has_times`, of equal times only. From then on times
-    /// are numbers that say this order, and no times.
-    pub(crate) fn order_by_places(&mut self, has_times: bool) {
+    /// Replaces all times with sequence numbers that reflect the order of logging. If `has_times`
+    /// is true, the original times take precedence, and the order of logging only breaks ties.
+    pub(crate) fn order_by_position(&mut self, has_times: bool) {
         self.has_clock = false;
-        let moment = |time: Time, place: u64| (if has_times { time.0 } else { 0 }, place);
+        let moment = |time: Time, key: u64| (if has_times { time.0 } else { 0 }, key);
         let moments = |entry: &LoggedTransaction| {
-            let [begun, over] = entry.places();
-            [moment(entry.invoked, begun), moment(entry.completed, over)]
+            let [start, invoked_before_end] = entry.sort_keys();
+            [
+                moment(entry.invoked, start),
+                moment(entry.completed, invoked_before_end),
+            ]
         };
         let mut all: Vec<(u64, u64)> = self.entries.iter().flat_map(moments).collect();
         all.sort_unstable();
@@ -208,15 +216,15 @@ impl TransactionLog {
         self.sort();
     }
 
-    fn packed(&mut self, step: &Step) -> LoggedStep {
+    fn intern(&mut self, step: &Step) -> LoggedStep {
         let object = self.number(step.name());
         let op = match step {
             Step::Append(_, value) => MicroOp::Append(*value),
             Step::Write(_, value) => MicroOp::Write(*value),
-            Step::Read(_, None) => MicroOp::UnansweredRead,
+            Step::Read(_, None) => MicroOp::ReadWithoutResult,
             Step::Read(_, Some(seen)) => MicroOp::Read(match self.kind {
                 Kind::RwRegister if seen.len() < 2 => ObservedValue::Value(seen.iter().next()),
-                _ => ObservedValue::List(self.versions[object as usize].see(seen)),
+                _ => ObservedValue::List(self.versions[object as usize].intern(seen)),
             }),
         };
         LoggedStep { object, op }
@@ -234,15 +242,15 @@ impl TransactionLog {
     }
 }
 
-/// What is known of a transaction, by its index.
+/// Accessors. An `index` is the position of a transaction in the finished log.
 impl TransactionLog {
     pub(super) fn kind(&self) -> Kind {
         self.kind
     }
 
-    /// True where first values are told apart from what is written.
-    pub(super) fn is_apart(&self) -> bool {
-        self.is_apart
+    /// Returns true if this log was created by [`TransactionLog::with_steps`].
+    pub(super) fn is_disambiguated(&self) -> bool {
+        self.is_disambiguated
     }
 
     pub(super) fn len(&self) -> usize {
@@ -253,7 +261,7 @@ impl TransactionLog {
         0..u32::try_from(self.len()).expect("transactions are numbered by u32")
     }
 
-    /// The rank of its invocation in the file.
+    /// Returns the number of transactions that were logged before the one at `index`.
     pub(crate) fn rank(&self, index: usize) -> usize {
         self.entries[index].rank as usize
     }
@@ -266,7 +274,7 @@ impl TransactionLog {
         self.entries[index as usize].invoked
     }
 
-    /// When it was over, if it certainly happened.
+    /// Returns the completion time of the transaction at `index`, if it was acknowledged.
     pub(super) fn returned(&self, index: u32) -> Option<Time> {
         (self.outcome(index) == OutcomeKind::Ok).then(|| self.entries[index as usize].completed)
     }
@@ -279,15 +287,15 @@ impl TransactionLog {
         }
     }
 
-    /// Its steps: those of its completion where it has one with steps, else of its invocation.
+    /// Returns the steps of the transaction at `index`, with objects identified by number.
     pub(super) fn logged_steps(&self, index: u32) -> Vec<LoggedStep> {
         let at = usize::try_from(self.entries[index as usize].steps >> 2);
         let bytes = at.ok().and_then(|at| self.steps.get(at..));
         let logged = postcard::take_from_bytes(bytes.unwrap_or(&[0]));
-        logged.expect("we wrote it").0
+        logged.expect("`encode` wrote these bytes").0
     }
 
-    /// The same with names.
+    /// Returns the steps of the transaction at `index`, with objects identified by name.
     pub(super) fn steps(&self, index: u32) -> Vec<Step> {
         let logged = self.logged_steps(index).into_iter();
         logged
@@ -296,7 +304,7 @@ impl TransactionLog {
                 match op {
                     MicroOp::Append(value) => Step::Append(name, value),
                     MicroOp::Write(value) => Step::Write(name, value),
-                    MicroOp::UnansweredRead => Step::Read(name, None),
+                    MicroOp::ReadWithoutResult => Step::Read(name, None),
                     MicroOp::Read(seen) => Step::Read(name, Some(self.elements(object, seen))),
                 }
             })
@@ -307,12 +315,12 @@ impl TransactionLog {
         &self.names[object as usize]
     }
 
-    /// The names of all objects that there were so far.
+    /// Returns the names of all objects so far, indexed by object number.
     pub(crate) fn names(&self) -> &[Name] {
         &self.names
     }
 
-    /// What that object held at first, where somebody said so.
+    /// Returns the initial contents of `object`, if they were declared.
     pub(super) fn initial(&self, object: u32) -> Option<&Elements> {
         self.initial_contents.of(self.name(object))
     }
@@ -338,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_in_comes_out_in_order_of_invocation() {
+    fn finish_sorts_transactions_by_invocation_time() {
         let mut log = TransactionLog::new(Kind::ListAppend);
         let read = |seen: &[i64]| Step::Read(name("x"), Some(Elements::from(seen)));
         let late = vec![Step::Append(name("x"), i64::MIN), read(&[3, 4])];
@@ -371,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_takes_the_same_however_long_the_list_is() {
+    fn read_size_is_independent_of_list_length() {
         let mut log = TransactionLog::new(Kind::ListAppend);
         for number in 0..1000_i64 {
             let rank = log.invoke(Process(0), Time(number.cast_unsigned()));

@@ -1,4 +1,4 @@
-//! What transactions did to each list or register, gathered object by object.
+//! Groups the reads and writes of all transactions by list or register.
 //!
 //! ```text
 //!   T1   append x 1, append y 1          x   writes   1 by T1, 2 by T2
@@ -6,108 +6,102 @@
 //!   T3   read x [1 2]                    y   writes   1 by T1
 //! ```
 //!
-//! On the way each transaction is held against itself: after its first read of an object, or its
-//! first write to a register, it must read what it had read and written there itself. That holds
-//! in every serial order, for nobody else does anything meanwhile. Only the first read tells of
-//! others, and of a list that the transaction had appended to before only the part before that.
+//! The same pass checks each transaction for [`internal`] consistency.
 
-use super::describe::{self, in_brackets, or_nil};
+mod internal;
+
+use serde_json::Value;
+
+use super::describe::Describer;
 use super::effort::Effort;
-use super::first_value;
-use super::level::Level;
+use super::facts::{Evidence, KeyAnomaly};
 use super::log::{LoggedStep, MicroOp, ObservedValue, OutcomeKind, TransactionLog};
 use super::versions::{Version, Versions};
 use super::violations::Violations;
 use super::{Elements, Kind, Name};
+use internal::OwnAccesses;
 
-/// In the place of an index where there is none.
+/// The sentinel for a missing index.
 pub(super) const NONE: u32 = u32::MAX;
 
-/// A value, and the transaction that wrote it, by its index in the log.
+/// A written value and the log index of its writer.
 pub(super) struct Write {
     pub(super) value: i64,
     pub(super) writer: u32,
 }
 
-/// The first read of an object by a transaction, which shows what others had written.
+/// A transaction's first read of an object, which reveals the writes of other transactions.
 pub(super) struct ExternalRead {
     pub(super) reader: u32,
-    /// So many of a list's last elements the reader had appended itself.
+    /// The number of elements at the end of the list that the reader had appended itself.
     pub(super) own: u32,
-    /// How much of a list's order it saw, without its own; [`NONE`] where it fits no order. Of a
-    /// register one value or none.
+    /// For a list, the number of elements that were read, excluding `own`, or [`NONE`] if the read
+    /// is not a prefix of the longest. For a register, 1 if a value was read and 0 for nil.
     pub(super) length: u32,
-    /// Which version of a list, or which value of a register, in as few bytes as that takes.
+    /// The encoded [`Version`] of a list, or the value of a register.
     seen: [u8; 8],
 }
 
-/// One list or register.
+/// The reads and writes of one list or register.
 pub(super) struct ObjectHistory<'h> {
     pub(super) name: &'h Name,
     pub(super) log: &'h TransactionLog,
-    /// By which the log knows it.
+    /// The number of the object in the log.
     pub(super) number: u32,
-    /// In the order of transactions, and of their steps.
+    /// The writes, ordered by transaction and then by step.
     pub(super) writes: Vec<Write>,
-    /// In the order of transactions.
+    /// The external reads, ordered by transaction.
     pub(super) reads: Vec<ExternalRead>,
-    /// The writes by their values; of equal ones those that may have happened come last.
+    /// Indices into `writes`, sorted by value. Among equal values, failed writes come first.
     pub(super) by_value: Vec<u32>,
-    /// Of a list: the writes in the order of its longest read, [`NONE`] for what nobody wrote.
+    /// For a list, the write of each element of the longest read, or [`NONE`] if it has none.
     pub(super) order: Vec<u32>,
-    /// Two writes of one value may both have happened: who wrote what was read is not known.
+    /// Whether a value may have been written twice, so that a read does not identify its writer.
     pub(super) is_ambiguous: bool,
-    /// What it held at first and somebody wrote again: then neither is it known.
-    pub(super) first_again: Vec<i64>,
-    /// A 0 that was read may be the first value, as it often is, or that which somebody wrote.
-    pub(super) is_zero_open: bool,
-    /// What it held at first, where the user said so.
+    /// The initial values that were written again, which also makes their reads ambiguous.
+    pub(super) rewritten_initial: Vec<i64>,
+    /// Whether a read of 0 may have observed either a write or an undeclared initial value of 0.
+    pub(super) is_zero_ambiguous: bool,
+    /// The initial contents, if the user declared them.
     pub(super) declared: Option<&'h Elements>,
-    /// What a register held at first, if that is known: nil or a value that nobody wrote.
+    /// The initial value of a register, if known: nil, or a value that was never written.
     pub(super) initial: Option<Option<i64>>,
-    /// Of a register: who had read something else there before, and what was read then.
-    pub(super) read_again: Vec<(u32, i64)>,
-    /// A read shows one element twice: its order says nothing.
-    pub(super) is_doubled: bool,
+    /// The reader and value of each register read that differs from that reader's previous read.
+    pub(super) changed_reads: Vec<(u32, i64)>,
+    /// Whether the longest read contains a duplicate, in which case it implies no order.
+    pub(super) has_duplicate: bool,
     own_accesses: OwnAccesses,
 }
 
-/// What the transaction that is being gathered did to an object itself: its later reads must agree.
-#[derive(Default)]
-struct OwnAccesses {
-    index: Option<u32>,
-    read: Option<ObservedValue>,
-    /// What it wrote since.
-    written: Vec<i64>,
-}
-
-/// All of them, and what is known of the transactions by then.
+/// The histories of all objects.
 pub(super) struct ObjectHistories<'h> {
     pub(super) log: &'h TransactionLog,
-    /// In the order in which they come up.
+    /// The objects, in the order of their first access.
     pub(super) all: Vec<ObjectHistory<'h>>,
-    /// By the number that the log gives an object, its index in `all`; [`NONE`] before it comes up.
+    /// The index in `all` for each object number, or [`NONE`] if the object has not been accessed.
     indices: Vec<u32>,
-    /// True for each transaction that certainly happened: it was acknowledged, or somebody saw it.
-    pub(super) happened: Vec<bool>,
-    /// A transaction with a step that such objects do not have.
-    pub(super) foreign: Option<u32>,
+    /// True for each transaction that is known to have committed, because it was acknowledged or
+    /// one of its writes was read.
+    pub(super) committed: Vec<bool>,
+    /// The first transaction with a step that the data type does not support.
+    pub(super) unsupported: Option<u32>,
 }
 
 impl ExternalRead {
-    /// Of a list.
+    /// Returns the version that was read from a list.
     pub(super) fn version(&self) -> Version {
-        Version::unpacked(self.seen)
+        Version::from_bytes(self.seen)
     }
 
-    /// Of a register.
+    /// Returns the value that was read from a register.
     pub(super) fn value(&self) -> Option<i64> {
         (self.length > 0).then(|| i64::from_le_bytes(self.seen))
     }
 }
 
 impl<'h> ObjectHistories<'h> {
-    /// As far as the effort goes; see [`Effort::is_spent`].
+    /// Groups the steps of `log` by object. The result is incomplete if the budget runs out, which
+    /// the caller must check with [`Effort::is_exhausted`].
     pub(super) fn gather(
         log: &'h TransactionLog,
         effort: &Effort,
@@ -117,28 +111,27 @@ impl<'h> ObjectHistories<'h> {
             log,
             all: Vec::new(),
             indices: vec![NONE; log.names().len()],
-            happened: Vec::new(),
-            foreign: None,
+            committed: Vec::new(),
+            unsupported: None,
         };
-        effort.hold(log.len());
+        effort.reserve(log.len());
         effort.check_clock();
         for index in log.indices() {
             if !effort.tick() {
                 return objects;
             }
-            objects.happened.push(log.outcome(index) == OutcomeKind::Ok);
+            objects
+                .committed
+                .push(log.outcome(index) == OutcomeKind::Ok);
             for step in log.logged_steps(index) {
                 objects.add_step(index, step, effort, violations);
             }
         }
         for object in &mut objects.all {
-            effort.hold(size_of::<u32>() * object.writes.len());
+            effort.reserve(size_of::<u32>() * object.writes.len());
             effort.tick();
             object.own_accesses = OwnAccesses::default();
             object.index();
-        }
-        if !log.is_apart() {
-            first_value::mark(&mut objects);
         }
         objects
     }
@@ -154,10 +147,10 @@ impl<'h> ObjectHistories<'h> {
         match (log.kind(), op) {
             (Kind::ListAppend, MicroOp::Write(_) | MicroOp::Read(ObservedValue::Value(_)))
             | (Kind::RwRegister, MicroOp::Append(_) | MicroOp::Read(ObservedValue::List(_))) => {
-                self.foreign = self.foreign.or(Some(index));
+                self.unsupported = self.unsupported.or(Some(index));
             }
             (_, MicroOp::Append(value) | MicroOp::Write(value)) => {
-                effort.hold(size_of::<Write>());
+                effort.reserve(size_of::<Write>());
                 let object = self.object(number, effort);
                 object.writes.push(Write {
                     value,
@@ -166,22 +159,20 @@ impl<'h> ObjectHistories<'h> {
                 object.own_accesses_of(index).written.push(value);
             }
             (_, MicroOp::Read(seen)) if log.outcome(index) == OutcomeKind::Ok => {
-                effort.hold(size_of::<ExternalRead>());
+                effort.reserve(size_of::<ExternalRead>());
                 let object = self.object(number, effort);
-                let fits = match seen {
-                    ObservedValue::List(version) => object.list_read(index, version),
-                    ObservedValue::Value(value) => object.register_read(index, value),
+                let result = match seen {
+                    ObservedValue::List(version) => object.add_list_read(index, version),
+                    ObservedValue::Value(value) => object.add_register_read(index, value),
                 };
-                if let Err((did, level)) = fits {
-                    violations.push_at("internal", level, || {
-                        let name = log.name(number);
-                        let seen = describe::seen(log, number, seen);
-                        let message = format!("T1 {did} {name}, and then read it as {seen}");
-                        (vec![index], message)
+                if let Err(contradiction) = result {
+                    violations.push_at("internal", contradiction.level, |describer| {
+                        let anomaly = contradiction.describe(describer, number, seen);
+                        (vec![index], object.evidence(anomaly))
                     });
                 }
             }
-            (_, MicroOp::Read(_) | MicroOp::UnansweredRead) => {}
+            (_, MicroOp::Read(_) | MicroOp::ReadWithoutResult) => {}
         }
     }
 
@@ -189,7 +180,7 @@ impl<'h> ObjectHistories<'h> {
         let index = &mut self.indices[number as usize];
         if *index == NONE {
             *index = u32::try_from(self.all.len()).expect("objects are numbered by u32");
-            effort.hold(size_of::<ObjectHistory>() + size_of::<u32>());
+            effort.reserve(size_of::<ObjectHistory>() + size_of::<u32>());
             self.all.push(ObjectHistory {
                 name: self.log.name(number),
                 log: self.log,
@@ -199,130 +190,64 @@ impl<'h> ObjectHistories<'h> {
                 by_value: Vec::new(),
                 order: Vec::new(),
                 is_ambiguous: false,
-                first_again: Vec::new(),
-                is_zero_open: false,
+                rewritten_initial: Vec::new(),
+                is_zero_ambiguous: false,
                 declared: self.log.initial(number),
                 initial: None,
-                read_again: Vec::new(),
-                is_doubled: false,
+                changed_reads: Vec::new(),
+                has_duplicate: false,
                 own_accesses: OwnAccesses::default(),
             });
         }
         &mut self.all[*index as usize]
     }
 
-    /// The object to which the log gives that number, if it was looked at.
-    pub(super) fn numbered(&self, number: u32) -> Option<&ObjectHistory<'h>> {
+    /// Returns the object with this `number` in the log, if it has been gathered.
+    pub(super) fn get(&self, number: u32) -> Option<&ObjectHistory<'h>> {
         self.all.get(self.indices[number as usize] as usize)
     }
 
-    /// The same, unless nobody can tell who wrote what was read of it.
-    pub(super) fn judged(&self, number: u32) -> Option<&ObjectHistory<'h>> {
-        self.numbered(number).filter(|object| !object.is_ambiguous)
+    /// Returns the object with this `number` in the log, unless its reads are ambiguous.
+    pub(super) fn checkable(&self, number: u32) -> Option<&ObjectHistory<'h>> {
+        self.get(number).filter(|object| !object.is_ambiguous)
     }
 }
 
 impl<'h> ObjectHistory<'h> {
-    fn own_accesses_of(&mut self, index: u32) -> &mut OwnAccesses {
-        let own = &mut self.own_accesses;
-        if own.index != Some(index) {
-            own.index = Some(index);
-            own.read = None;
-            own.written.clear();
-        }
-        own
+    pub(super) fn key(&self) -> Value {
+        self.name.to_value()
     }
 
-    /// An error where the read contradicts what the transaction itself had done before: that in
-    /// words, and the weakest level at which they must agree.
-    fn list_read(&mut self, index: u32, seen: Version) -> Result<(), (String, Level)> {
-        let own = self.own_accesses_of(index);
-        let before = match own.read.replace(ObservedValue::List(seen)) {
-            Some(ObservedValue::List(before)) => Some(before),
-            _ => None,
-        };
-        let written = std::mem::take(&mut own.written);
-        let fits = match (before, written.len()) {
-            (None, 0) => Ok(()),
-            (Some(before), 0) if before == seen => Ok(()),
-            _ => self.continues(before, &written, seen),
-        };
-        if before.is_none() && fits.is_ok() {
-            self.read(index, written.len(), NONE, seen.packed());
-        }
-        fits
+    /// Attributes `anomaly` to this object's key.
+    pub(super) fn evidence(&self, anomaly: KeyAnomaly) -> Evidence {
+        let key = self.key();
+        Evidence::Key { key, anomaly }
     }
 
-    /// Whoever had read that before, if anything, and then appended these must see both.
-    fn continues(
+    /// Returns the transactions and evidence for a read of `write`, which must have failed (G1a) or
+    /// must not be its transaction's last write to this object (G1b).
+    pub(super) fn dirty_read(
         &self,
-        before: Option<Version>,
-        written: &[i64],
-        seen: Version,
-    ) -> Result<(), (String, Level)> {
-        let seen = self.versions().elements(seen);
-        let before = before.map(|before| self.versions().elements(before));
-        let kept = match &before {
-            None => seen.len().saturating_sub(written.len()),
-            Some(before) => before.len(),
-        };
-        let base = before.as_ref().unwrap_or(&seen).iter().take(kept);
-        if base.chain(written.iter().copied()).eq(seen.iter()) {
-            return Ok(());
-        }
-        let appended = in_brackets(&Elements::from(written));
-        // What others did meanwhile may be seen where reads need not be of one moment.
-        let is_own_there = written.iter().all(|own| seen.iter().any(|one| one == *own));
-        let level = if is_own_there {
-            Level::SnapshotIsolation
+        describer: Describer<'_>,
+        write: u32,
+        reader: u32,
+    ) -> (Vec<u32>, Evidence) {
+        let value = describer.value(self.value(write));
+        let anomaly = if self.has_failed(write) {
+            KeyAnomaly::AbortedRead { value }
         } else {
-            Level::ReadUncommitted
+            let next = describer.value(self.value(write + 1));
+            KeyAnomaly::IntermediateRead { value, next }
         };
-        let did = match before.as_ref().map(in_brackets) {
-            None => format!("appended {appended} to"),
-            Some(before) if written.is_empty() => format!("had read {before} in"),
-            Some(before) => format!("had read {before} in and appended {appended} to"),
-        };
-        Err((did, level))
+        (vec![reader, self.writer(write)], self.evidence(anomaly))
     }
 
-    fn register_read(&mut self, index: u32, seen: Option<i64>) -> Result<(), (String, Level)> {
-        let own = self.own_accesses_of(index);
-        let written = own.written.last().copied();
-        own.written.clear();
-        match (written, own.read.replace(ObservedValue::Value(seen))) {
-            (Some(written), _) if Some(written) == seen => Ok(()),
-            (Some(written), _) => Err((format!("wrote {written} to"), Level::ReadUncommitted)),
-            (None, Some(ObservedValue::Value(before))) if before == seen => Ok(()),
-            (None, Some(ObservedValue::Value(before))) => {
-                self.read_again.extend(seen.map(|value| (index, value)));
-                let did = format!("had read {} in", or_nil(before));
-                Err((did, Level::SnapshotIsolation))
-            }
-            (None, _) => {
-                let value = seen.unwrap_or_default().to_le_bytes();
-                self.read(index, 0, u32::from(seen.is_some()), value);
-                Ok(())
-            }
-        }
-    }
-
-    fn read(&mut self, reader: u32, own: usize, length: u32, seen: [u8; 8]) {
-        let own = u32::try_from(own).expect("nobody appends 2^32 elements at once");
-        self.reads.push(ExternalRead {
-            reader,
-            own,
-            length,
-            seen,
-        });
-    }
-
-    /// All that was seen of a list.
+    /// Returns all observed versions of this list.
     pub(super) fn versions(&self) -> &'h Versions {
         self.log.versions(self.number)
     }
 
-    /// Sorts the writes by their values, and looks for values that were written twice.
+    /// Builds `by_value`, and marks the object as ambiguous if a value may have been written twice.
     fn index(&mut self) {
         let count = u32::try_from(self.writes.len()).expect("there are fewer than 2^32 writes");
         let mut by_value: Vec<u32> = (0..count).collect();
@@ -336,49 +261,48 @@ impl<'h> ObjectHistory<'h> {
         self.by_value = by_value;
     }
 
-    /// The write of that value, as an index into `writes`: of several one that may have happened.
+    /// Returns the index in `writes` of the write of `value`, preferring one that did not fail.
     pub(super) fn write_of(&self, value: i64) -> Option<u32> {
         let end = self.by_value.partition_point(|at| self.value(*at) <= value);
         let last = *self.by_value.get(end.checked_sub(1)?)?;
         (self.value(last) == value).then_some(last)
     }
 
-    /// The transaction of that write.
+    /// Returns the log index of the transaction that performed `write`.
     pub(super) fn writer(&self, write: u32) -> u32 {
         self.writes[write as usize].writer
     }
 
-    /// What it wrote.
     pub(super) fn value(&self, write: u32) -> i64 {
         self.writes[write as usize].value
     }
 
-    /// True where its transaction certainly failed.
+    /// Returns true if the transaction that performed `write` failed.
     pub(super) fn has_failed(&self, write: u32) -> bool {
         self.log.outcome(self.writer(write)) == OutcomeKind::Fail
     }
 
-    /// True where its transaction wrote nothing more to this object.
+    /// Returns true if `write` is its transaction's last write to this object.
     pub(super) fn is_last(&self, write: u32) -> bool {
         let next = self.writes.get(write as usize + 1);
         next.is_none_or(|next| next.writer != self.writer(write))
     }
 
-    /// True where that transaction writes to this object.
+    /// Returns true if the transaction at `index` writes to this object.
     pub(super) fn is_written_by(&self, index: u32) -> bool {
         let mut indices = self.writes_of(index);
         indices.next().is_some()
     }
 
-    /// What that transaction writes to this object, in its order.
+    /// Returns the writes to this object by the transaction at `index`, in order.
     pub(super) fn writes_of(&self, index: u32) -> impl Iterator<Item = u32> + '_ {
         let start = self.writes.partition_point(|write| write.writer < index);
         let count = u32::try_from(self.writes.len()).expect("there are fewer than 2^32 writes");
-        let start = u32::try_from(start).expect("below their count");
+        let start = u32::try_from(start).expect("there are fewer than 2^32 writes");
         (start..count).take_while(move |at| self.writer(*at) == index)
     }
 
-    /// What that transaction saw of others here.
+    /// Returns the external read of this object by the transaction at `index`.
     pub(super) fn read_of(&self, index: u32) -> Option<&ExternalRead> {
         let at = self.reads.binary_search_by_key(&index, |read| read.reader);
         at.ok().map(|at| &self.reads[at])

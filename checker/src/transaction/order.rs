@@ -1,13 +1,14 @@
-//! Which transactions came one after the other, whatever they read and wrote.
+//! Derives the process-order and real-time edges, which do not depend on the data.
 //!
 //! ```text
-//!   T1 ──┤ ● ──────▶ ● ──▶ T3        ● a gate: what was complete before some invocation
+//!   T1 ──┤ ● ──────▶ ● ──▶ T3        ● a gate for everything that completed before an invocation
 //!     T2 ──┤ ───────▶┘
 //! ```
 //!
-//! Real time would need an edge from every transaction to every later one. Instead there is a gate
-//! before each invocation that has new completions before it, in a chain: a transaction leads to
-//! the next gate, and the last gate before an invocation leads to that transaction.
+//! Real-time order would need an edge from every transaction to every later one. To keep the number
+//! of edges linear, a chain of gates represents it instead, with one gate before each invocation
+//! that follows new completions. Each transaction has an edge to the next gate after its
+//! completion, and an edge from the last gate before its invocation.
 
 use rustc_hash::FxHashMap;
 
@@ -16,8 +17,9 @@ use super::log::{OutcomeKind, TransactionLog};
 use super::reason::Reasons;
 use crate::history::Process;
 
-/// Each process did one thing after the other. What it did after an operation of unknown result,
-/// under a new number, comes after what it did before that, and not after that.
+/// Adds the edges between consecutive transactions of each process. A client that continues under a
+/// new process number after an indeterminate transaction is ordered after its last acknowledged
+/// transaction, but not after the indeterminate one.
 pub(super) fn processes(edges: &mut EdgeVisitor<'_>, log: &TransactionLog) {
     let mut last: FxHashMap<Process, LastOperation> = FxHashMap::default();
     for index in log
@@ -25,12 +27,12 @@ pub(super) fn processes(edges: &mut EdgeVisitor<'_>, log: &TransactionLog) {
         .filter(|index| log.outcome(*index) != OutcomeKind::Fail)
     {
         let process = log.process(index);
-        let life_before = || {
+        let previous_incarnation = || {
             let before = process.0.checked_sub(Process::LIFE).map(Process);
             let before = last.get(&before?).filter(|before| before.is_retired);
             before.copied()
         };
-        let before = last.get(&process).copied().or_else(life_before);
+        let before = last.get(&process).copied().or_else(previous_incarnation);
         let before = before.and_then(|before| before.known);
         if let Some(before) = before {
             edges.connect(before, index, Reasons::PROCESS);
@@ -41,26 +43,27 @@ pub(super) fn processes(edges: &mut EdgeVisitor<'_>, log: &TransactionLog) {
     }
 }
 
-/// What a process did so far.
+/// The most recent transactions of one process.
 #[derive(Clone, Copy)]
 struct LastOperation {
-    /// The last that is known to have happened.
+    /// The last transaction that was acknowledged.
     known: Option<u32>,
-    /// There is one after it, of unknown result.
+    /// Whether an indeterminate transaction follows it.
     is_retired: bool,
 }
 
-/// What was over came before what had not begun.
+/// Orders each acknowledged transaction before all transactions that were invoked after it
+/// completed.
 pub(super) fn time(edges: &mut EdgeVisitor<'_>, log: &TransactionLog) {
-    let over = |index: &u32| log.returned(*index).is_some();
-    let mut completions: Vec<u32> = log.indices().filter(over).collect();
+    let is_acknowledged = |index: &u32| log.returned(*index).is_some();
+    let mut completions: Vec<u32> = log.indices().filter(is_acknowledged).collect();
     completions.sort_unstable_by_key(|index| (log.returned(*index), *index));
     let mut completions = completions.into_iter().peekable();
     let mut last = None;
     for index in log.indices() {
-        let is_over = |done: &u32| log.returned(*done) < Some(log.invoked(index));
+        let has_completed = |done: &u32| log.returned(*done) < Some(log.invoked(index));
         let mut gate = None;
-        while let Some(done) = completions.next_if(is_over) {
+        while let Some(done) = completions.next_if(has_completed) {
             let gate = *gate.get_or_insert_with(|| edges.gate());
             edges.connect(done, gate, Reasons::TIME);
         }

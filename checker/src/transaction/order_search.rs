@@ -1,43 +1,43 @@
-//! Is there an order at all, where reads do not tell which of two writes came first?
+//! Searches for a valid order of transactions if reads do not determine the order of writes.
 //!
 //! ```text
-//!   T1  write x 1         T3 read the 1 of T1, so that T2 overwrote it before T1, or after T3:
+//!   T1  write x 1         T3 read T1's 1, so T2 wrote either before T1 or after T3:
 //!   T2  write x 2            T2 ─▶ T1    or    T3 ─▶ T2
-//!   T3  read x 1          and whichever is no longer possible makes the other certain
+//!   T3  read x 1          if one alternative becomes impossible, the other is certain
 //! ```
 //!
-//! Papadimitriou 1979, "The Serializability of Concurrent Database Updates": the question is one of
-//! such choices, and NP-complete. In practice nearly all are settled by what must come before what.
-//! So transactions are put in order one by one, earlier ones first: each as soon as all that must
-//! come before it is there, and nobody is left who still has to read what it overwrites. An order
-//! of all is the proof that there is one.
+//! The problem consists of such choices and is NP-complete (Papadimitriou 1979, "The
+//! Serializability of Concurrent Database Updates"). In practice, the known edges settle almost all
+//! of them. The search therefore schedules transactions one at a time, earliest first. A
+//! transaction is scheduled once all its predecessors are, and no unscheduled transaction still has
+//! to read a version that it overwrites. A complete schedule proves that the level holds.
 //!
 //! ```text
-//!     T2 waits for T3, who is to read what T2 overwrites         a choice
-//!     T3 waits for T4, who waits for T2                          edges
-//!     so T2 waits for itself: it came before T1. Back to before T1, with one edge more
+//!     T2 waits for T3, which must read the version that T2 overwrites      a choice
+//!     T3 waits for T4, which waits for T2                                  known edges
+//!     T2 waits for itself, so it precedes T1: add that edge and backtrack to before T1
 //! ```
 //!
-//! Where everybody left waits, somebody waits for themselves. With one choice in that cycle the
-//! other way is certain; with several, one of them is wrong, and each is tried. So that without an
-//! order there is none, unless the effort was spent before.
+//! If all remaining transactions wait, some of them wait in a cycle. If that cycle has one choice,
+//! its alternative is certain. If it has several, one of them is wrong, and each is tried. The
+//! search is therefore complete: unless the budget runs out, it finds an order if there is one.
 
 mod access;
 mod points;
 mod search;
 
-use super::effort::{BudgetSpent, Effort};
+use super::effort::{BudgetExhausted, Effort};
 use super::level::Level;
 use super::object::ObjectHistories;
 use search::OrderSearch;
 
-/// Looks for an order of all transactions that a level from snapshot isolation on asks for. Where
-/// there is none, gives transactions that come before themselves whatever is chosen.
+/// Searches for an order that satisfies `level`, which must be snapshot isolation or stronger.
+/// Returns `None` if there is one, and otherwise transactions that form a cycle under every choice.
 pub(super) fn find_unordered(
     objects: &ObjectHistories<'_>,
     level: Level,
     effort: &Effort,
-) -> Result<Option<Vec<u32>>, BudgetSpent> {
+) -> Result<Option<Vec<u32>>, BudgetExhausted> {
     let search = OrderSearch::new(objects, level, effort);
-    search.ok_or(BudgetSpent)?.run()
+    search.ok_or(BudgetExhausted)?.run()
 }

@@ -1,15 +1,15 @@
-//! Leaves only those who can be in a cycle, without a graph of all.
+//! Removes the nodes that cannot be in a cycle, without building the full graph.
 //!
 //! ```text
 //!   T1 ─▶ T2 ─▶ T3 ⇄ T4 ─▶ T5 ─▶ T6
-//!   ╳     ╳                               nobody is left who came before: never in a cycle
-//!                          ╳     ╳        nor whom nobody is left to come after
-//!               T3 ⇄ T4                   what lies on a cycle, or between two
+//!   ╳     ╳                               no remaining predecessor
+//!                          ╳     ╳        no remaining successor
+//!               T3 ⇄ T4                   on a cycle, or on a path between two cycles
 //! ```
 //!
-//! Kahn 1962, "Topological Sorting of Large Networks", from both ends. Where nobody is left there
-//! is no cycle. It takes four bytes an edge and nine a node, one direction after the other, and of
-//! a right history nothing more is ever needed.
+//! This is Kahn's algorithm ("Topological Sorting of Large Networks", 1962), run in one direction
+//! and then in the other. It needs four bytes per edge and nine per node. If no node remains, there
+//! is no cycle, so a correct history never needs the full graph.
 
 use petgraph::Direction;
 
@@ -19,8 +19,8 @@ use super::effort::Effort;
 use super::object::ObjectHistories;
 use super::reason::Reasons;
 
-/// Who is left by edges that have such a reason, by node, and how many of those there are; `None`
-/// where the effort was spent before.
+/// Peels the graph of `allowed` edges. Returns whether each node remains, and the total number of
+/// edges. Returns `None` if the budget runs out.
 pub(super) fn peel(
     objects: &ObjectHistories<'_>,
     allowed: Reasons,
@@ -28,38 +28,38 @@ pub(super) fn peel(
 ) -> Option<(Vec<bool>, usize)> {
     let mut edges = 0;
     let nodes = visit_edges(objects, allowed, effort, &mut |_, _, _| edges += 1);
-    let mut left = vec![true; nodes];
+    let mut remaining = vec![true; nodes];
     for direction in [Direction::Outgoing, Direction::Incoming] {
         let rows = Adjacency::gather(nodes, direction, effort, |rows| {
             visit_edges(objects, allowed, effort, &mut |from, to, _| {
-                if left[from as usize] && left[to as usize] {
+                if remaining[from as usize] && remaining[to as usize] {
                     rows.add(from, to);
                 }
             });
         })?;
-        take_out(&rows, &mut left);
+        remove_sources(&rows, &mut remaining);
         effort.release(rows.size());
-        if !left.contains(&true) {
+        if !remaining.contains(&true) {
             break;
         }
     }
-    effort.check_clock().then_some((left, edges))
+    effort.check_clock().then_some((remaining, edges))
 }
 
-/// Takes out whom nobody leads to who is left.
-pub(super) fn take_out(rows: &Adjacency, left: &mut [bool]) {
-    let mut leading = rows.leading();
-    let mut out: Vec<u32> = (0..)
-        .zip(&leading)
-        .filter(|(node, leading)| **leading == 0 && left[*node as usize])
+/// Repeatedly removes the nodes that have no incoming edge from a `remaining` node.
+pub(super) fn remove_sources(rows: &Adjacency, remaining: &mut [bool]) {
+    let mut in_degrees = rows.in_degrees();
+    let mut sources: Vec<u32> = (0..)
+        .zip(&in_degrees)
+        .filter(|(node, in_degrees)| **in_degrees == 0 && remaining[*node as usize])
         .map(|(node, _)| node)
         .collect();
-    while let Some(node) = out.pop() {
-        left[node as usize] = false;
+    while let Some(node) = sources.pop() {
+        remaining[node as usize] = false;
         for to in rows.row(node) {
-            leading[*to as usize] -= 1;
-            if leading[*to as usize] == 0 {
-                out.push(*to);
+            in_degrees[*to as usize] -= 1;
+            if in_degrees[*to as usize] == 0 {
+                sources.push(*to);
             }
         }
     }

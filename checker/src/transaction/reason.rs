@@ -1,62 +1,65 @@
-//! Why one transaction came before another.
+//! The types of dependency edges.
 
-/// One reason or several.
+/// A set of reasons that one transaction, the source, precedes another, the target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Reasons(u8);
 
 impl Reasons {
-    /// It wrote what the other overwrote.
+    /// The target overwrote a write of the source.
     pub(super) const WW: Reasons = Reasons(1);
-    /// It wrote what the other read.
+    /// The target read a write of the source.
     pub(super) const WR: Reasons = Reasons(2);
-    /// It read what the other overwrote.
+    /// The target overwrote a version that the source read.
     pub(super) const RW: Reasons = Reasons(4);
-    /// One process did it and then the other.
+    /// The same process executed the source and then the target.
     pub(super) const PROCESS: Reasons = Reasons(8);
-    /// It completed before the other was invoked.
+    /// The source completed before the target was invoked.
     pub(super) const TIME: Reasons = Reasons(16);
-    /// Its write was over when somebody asked who read the other's: that one overwrote it.
-    pub(super) const OVER: Reasons = Reasons(32);
-    /// The other began to write when what it read was there already.
+    /// A `ww` edge inferred from real time: the source's write completed before the invocation of a
+    /// read that returned the target's write.
+    pub(super) const OVERWRITTEN: Reasons = Reasons(32);
+    /// An `rw` edge inferred from real time: the target was invoked after the write that the source
+    /// read had completed.
     pub(super) const MISSED: Reasons = Reasons(64);
-    /// Whatever the reason was that led to here.
+    /// All reasons. An edge out of a gate has this, so that it inherits the reason of the edge in.
     pub(super) const ANY: Reasons = Reasons(127);
 
-    /// What it did not see of the other.
-    pub(super) const UNSEEN: Reasons = Reasons::RW.and(Reasons::MISSED);
-    /// Those that real time is a part of.
-    pub(super) const REAL_TIME: Reasons = Reasons::TIME.and(Reasons::OVER).and(Reasons::MISSED);
+    /// The reasons that mean that the source did not see a write of the target.
+    pub(super) const ANTI_DEPENDENCY: Reasons = Reasons::RW.and(Reasons::MISSED);
+    /// The reasons that depend on real time.
+    pub(super) const REAL_TIME: Reasons =
+        Reasons::TIME.and(Reasons::OVERWRITTEN).and(Reasons::MISSED);
 
-    /// Those that make the stronger anomaly come first.
-    const ONE_BY_ONE: [Reasons; 7] = [
+    /// The individual reasons, ordered so that earlier ones yield more severe anomalies.
+    const BY_SEVERITY: [Reasons; 7] = [
         Reasons::WW,
         Reasons::WR,
         Reasons::PROCESS,
         Reasons::TIME,
-        Reasons::OVER,
+        Reasons::OVERWRITTEN,
         Reasons::RW,
         Reasons::MISSED,
     ];
 
-    /// These and those.
+    /// Returns the union of both sets.
     pub(super) const fn and(self, others: Reasons) -> Reasons {
         Reasons(self.0 | others.0)
     }
 
-    /// These but not those.
+    /// Returns the reasons that are not in `others`.
     pub(super) const fn without(self, others: Reasons) -> Reasons {
         Reasons(self.0 & !others.0)
     }
 
-    /// True where there is one in both.
-    pub(super) fn meets(self, others: Reasons) -> bool {
+    /// Returns true if the sets have a reason in common.
+    pub(super) fn intersects(self, others: Reasons) -> bool {
         self.0 & others.0 != 0
     }
 
-    /// The one of these, among those allowed, that makes the strongest anomaly.
+    /// Returns the `allowed` reason in this set that yields the most severe anomaly.
     pub(super) fn best(self, allowed: Reasons) -> Option<Reasons> {
         let both = Reasons(self.0 & allowed.0);
-        let mut each = Reasons::ONE_BY_ONE.into_iter();
-        each.find(|one| both.meets(*one))
+        let mut each = Reasons::BY_SEVERITY.into_iter();
+        each.find(|one| both.intersects(*one))
     }
 }

@@ -1,19 +1,29 @@
-//! What transactions are made of, and how it is written in files.
+//! The steps of a transaction, and their representation in history files.
 
 use std::fmt;
 
 use serde_json::Value;
 
 use super::{Elements, Kind};
+use crate::finding::Names;
 use crate::history::{Event, EventKind};
 
-/// The name of a list or register.
+/// The key of a list or register.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Name {
-    /// A number.
+    /// An integer key.
     Number(i64),
-    /// A word.
+    /// A string or keyword key.
     Word(Box<str>),
+}
+
+impl Name {
+    pub(super) fn to_value(&self) -> Value {
+        match self {
+            Name::Number(number) => (*number).into(),
+            Name::Word(word) => word.as_ref().into(),
+        }
+    }
 }
 
 impl fmt::Display for Name {
@@ -25,19 +35,20 @@ impl fmt::Display for Name {
     }
 }
 
-/// One step of a transaction.
+/// One step of a transaction, which Elle calls a micro-operation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Step {
-    /// Append a value that nobody else appends to that list.
+    /// Appends a value to a list. No other step may append the same value to that list.
     Append(Name, i64),
-    /// Write a value that nobody else writes to that register.
+    /// Writes a value to a register. No other step may write the same value to that register.
     Write(Name, i64),
-    /// Read: a list's elements, or a register's one value or none; `None` if not known.
+    /// Reads the elements of a list, or the zero or one values of a register. The result is `None`
+    /// if it is unknown.
     Read(Name, Option<Elements>),
 }
 
 impl Step {
-    /// What it works on.
+    /// Returns the key that this step accesses.
     pub(crate) fn name(&self) -> &Name {
         match self {
             Step::Append(name, _) | Step::Write(name, _) | Step::Read(name, _) => name,
@@ -45,31 +56,39 @@ impl Step {
     }
 }
 
-/// Why the steps of an answer are not those that were asked, of which only what reads saw may
-/// differ; `None` where they are.
-pub(crate) fn differs(asked: &[Step], answered: &[Step]) -> Option<String> {
-    let is_same = |(one, other): &(&Step, &Step)| match (one, other) {
+/// Returns an error message if the steps of a completion differ from those of its invocation in
+/// anything except the results of reads.
+pub(crate) fn mismatch(invoked: &[Step], completed: &[Step], names: Names<'_>) -> Option<String> {
+    let is_same = |pair: (&Step, &Step)| match pair {
         (Step::Read(one, _), Step::Read(other, _)) => one == other,
         (one, other) => one == other,
     };
-    if asked.len() != answered.len() {
-        let (asked, answered) = (asked.len(), answered.len());
-        return Some(format!("answers {answered} steps, and {asked} were asked"));
+    if invoked.len() != completed.len() {
+        let (expected, found) = (invoked.len(), completed.len());
+        return Some(format!(
+            "expected as many steps as in the invocation ({expected}), found {found}"
+        ));
     }
-    let mut pairs = asked.iter().zip(answered);
-    let at = pairs.position(|pair| !is_same(&pair))?;
-    let (asked, answered) = (&asked[at], &answered[at]);
-    let step = at + 1;
+    let at = invoked
+        .iter()
+        .zip(completed)
+        .position(|pair| !is_same(pair))?;
+    let [expected, found] = [&invoked[at], &completed[at]].map(|step| match step {
+        Step::Append(name, value) => format!("append {name} {}", names.value(*value)),
+        Step::Write(name, value) => format!("w {name} {}", names.value(*value)),
+        Step::Read(name, _) => format!("r {name}"),
+    });
+    let number = at + 1;
     Some(format!(
-        "its step {step} answers {answered}, and {asked} was asked"
+        "step {number}: expected `{expected}` as in the invocation, found `{found}`"
     ))
 }
 
-/// True of an answer that is nil, where no read was asked for: who only writes need not say it
-/// again.
-pub(crate) fn is_bare_answer(asked: &[Step], answer: &Value) -> bool {
+/// Returns true if `completion` is nil and `invoked` has no reads. The completion of a write-only
+/// transaction does not have to repeat its steps.
+pub(crate) fn is_bare_completion(invoked: &[Step], completion: &Value) -> bool {
     let is_read = |step: &Step| matches!(step, Step::Read(..));
-    answer.is_null() && !asked.iter().any(is_read)
+    completion.is_null() && !invoked.iter().any(is_read)
 }
 
 impl fmt::Display for Step {
@@ -83,53 +102,78 @@ impl fmt::Display for Step {
 }
 
 impl Kind {
-    /// Why these objects do not have such a step.
-    pub(crate) fn refuses(self, step: &Step) -> Option<&'static str> {
+    /// Returns an error message if this data type does not support `step`.
+    pub(crate) fn step_error(self, step: &Step) -> Option<&'static str> {
         match (self, step) {
-            (Kind::ListAppend, Step::Write(..)) => Some("lists have append and r, and no w"),
-            (Kind::RwRegister, Step::Append(..)) => Some("registers have w and r, and no append"),
+            (Kind::ListAppend, Step::Write(..)) => Some(
+                "expected `append` or `r` on a list, found `w`; for registers, use the model \
+                 rw-register",
+            ),
+            (Kind::RwRegister, Step::Append(..)) => Some(
+                "expected `w` or `r` on a register, found `append`; for lists, use the model \
+                 list-append",
+            ),
             (Kind::RwRegister, Step::Read(_, Some(seen))) if seen.len() > 1 => {
-                Some("a register holds one value")
+                Some("expected one value in a read of a register, found a list of several")
             }
             _ => None,
         }
     }
 }
 
-/// Reads `[["append", x, 1], ["r", y, [1, 2]]]`.
+/// Parses the value of `event` as steps, such as `[["append", "x", 1], ["r", "y", [1, 2]]]`.
 pub(crate) fn steps_of(event: &Event) -> Result<Vec<Step>, String> {
     steps_in(&event.value, event.kind == EventKind::Ok)
 }
 
-/// The same of a value, which is an answer or a question.
-pub(crate) fn steps_in(value: &Value, is_answer: bool) -> Result<Vec<Step>, String> {
-    let steps = value.as_array();
-    let steps = steps.ok_or("a transaction is a list of steps")?;
-    steps.iter().map(|step| step_of(step, is_answer)).collect()
+/// Parses `value` as the steps of a completion if `is_completion`, and otherwise of an invocation.
+pub(crate) fn steps_in(value: &Value, is_completion: bool) -> Result<Vec<Step>, String> {
+    let steps = value.as_array().ok_or_else(|| {
+        format!("expected a list of steps such as [[:r 1 nil] [:w 1 2]], found {value}")
+    })?;
+    let parse = |(number, step): (usize, &Value)| {
+        parse_step(step, is_completion).map_err(|error| format!("step {number}: {error}"))
+    };
+    (1..).zip(steps).map(parse).collect()
 }
 
-/// In an answer nil is what was read; in a question nothing is known yet.
-fn step_of(step: &Value, is_answer: bool) -> Result<Step, String> {
-    let wrong = || format!("not a step of a transaction: {step}");
-    let Some([f, name, value]) = step.as_array().map(Vec::as_slice) else {
-        return Err(wrong());
+/// Parses one step. A read of nil is an empty result in a completion, and an unknown result in an
+/// invocation. Errors never quote the entire step, because its value may have been interned.
+fn parse_step(step: &Value, is_completion: bool) -> Result<Step, String> {
+    let [f, name, value] = match step.as_array().map(Vec::as_slice) {
+        Some([f, name, value]) => [f, name, value],
+        Some(items) => {
+            let count = items.len();
+            return Err(format!(
+                "expected [function key value], found a list of length {count}"
+            ));
+        }
+        None => return Err(format!("expected [function key value], found {step}")),
     };
-    let name = match name {
-        Value::String(word) => Name::Word(word.as_str().into()),
-        other => Name::Number(other.as_i64().ok_or_else(wrong)?),
+    let name = match (name.as_str(), name.as_i64()) {
+        (Some(word), _) => Name::Word(word.into()),
+        (_, Some(number)) => Name::Number(number),
+        _ => {
+            return Err(format!(
+                "expected an integer or a string as the key, found {name}"
+            ));
+        }
     };
-    let integer = |value: &Value| value.as_i64().ok_or_else(wrong);
-    Ok(match f.as_str() {
-        Some("append") => Step::Append(name, integer(value)?),
-        Some("w") => Step::Write(name, integer(value)?),
-        Some("r") => Step::Read(
-            name,
-            match value {
-                Value::Null => is_answer.then(Elements::default),
+    let integer = |value: &Value| {
+        let error = || format!("expected a value for key {name}, found {value}");
+        value.as_i64().ok_or_else(error)
+    };
+    match f.as_str() {
+        Some("append") => integer(value).map(|value| Step::Append(name, value)),
+        Some("w") => integer(value).map(|value| Step::Write(name, value)),
+        Some("r") => {
+            let result = match value {
+                Value::Null => is_completion.then(Elements::default),
                 Value::Array(list) => Some(list.iter().map(integer).collect::<Result<_, _>>()?),
                 one => Some(Elements::from_iter([integer(one)?])),
-            },
-        ),
-        _ => return Err(wrong()),
-    })
+            };
+            Ok(Step::Read(name, result))
+        }
+        _ => Err(format!("expected the function r, w or append, found {f}")),
+    }
 }

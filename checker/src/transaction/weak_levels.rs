@@ -1,20 +1,20 @@
-//! The two levels at which a transaction may see others change: read uncommitted and read
-//! committed.
+//! Decides read uncommitted and read committed, the levels at which reads need not be repeatable.
 //!
 //! ```text
 //!                        read uncommitted            read committed
-//!   who is in order      whoever was acknowledged    whoever was seen, too
-//!   T1 ─▶ T2             T2 overwrote T1's           T2 read what T1 left, too
+//!   ordered              acknowledged transactions   also observed indeterminate ones
+//!   T1 ─▶ T2             T2 overwrote T1's write     also T2 read T1's final write
 //! ```
 //!
-//! Each read counts here, also the second of an object, which may see more than the first. Read
-//! committed is what Crooks and others 2017 call PREREAD: each read is of a state before its
-//! transaction. Adya 1999 has the same as no G1. At read uncommitted only writes are in order: of a
-//! list that of its elements, of which every read is a beginning; of registers whoever read a
-//! version and then overwrote it comes after it (Elle: writes follow reads).
+//! Every read matters at these levels, including a repeated read of an object, which may see more
+//! than the first. Read committed is PREREAD in Crooks et al. 2017: each read observes some state
+//! before its transaction. Adya 1999 defines it equivalently as the absence of G1. Read uncommitted
+//! orders only writes. For a list, that is the order of its elements, of which every read is a
+//! prefix. For a register, a transaction that read a version and then overwrote it follows the
+//! writer of that version ("writes follow reads" in Elle).
 //!
-//! Both are decided, and in linear time: where no edge leads back, any order that all edges agree
-//! with is one.
+//! Both levels are decided in linear time, because any topological order of the edges satisfies
+//! them.
 
 mod list;
 mod register;
@@ -25,29 +25,31 @@ use petgraph::Direction;
 
 use super::Kind;
 use super::adjacency::{Adjacency, RowWriter};
-use super::describe;
-use super::effort::{BudgetSpent, Effort};
+use super::describe::Describer;
+use super::effort::{BudgetExhausted, Effort};
+use super::facts::{Evidence, KeyAnomaly};
 use super::level::Level;
 use super::log::{LoggedStep, MicroOp, ObservedValue, OutcomeKind, TransactionLog};
 use super::object::{ObjectHistories, ObjectHistory};
-use super::peel::take_out;
+use super::peel::remove_sources;
 
-/// What rules a level out: the kind of anomaly, its transactions, and a message.
-pub(super) type LevelViolation = (&'static str, Vec<u32>, String);
+/// A violation of a level: the kind of anomaly, the indices of its transactions, and the evidence.
+pub(super) type LevelViolation = (&'static str, Vec<u32>, Box<Evidence>);
 
-/// What rules out that level, if anything does; an error where the effort was spent before.
+/// Returns a violation of `level` if there is one. Fails if the budget runs out.
 pub(super) fn find_violation(
     objects: &ObjectHistories<'_>,
+    describer: Describer<'_>,
     level: Level,
     effort: &Effort,
-) -> Result<Option<LevelViolation>, BudgetSpent> {
-    let mut check = WeakLevelCheck::new(objects.log, level);
+) -> Result<Option<LevelViolation>, BudgetExhausted> {
+    let mut check = WeakLevelCheck::new(describer, level);
     let checked = match objects.log.kind() {
         Kind::ListAppend => list::check_reads(objects, &mut check, effort),
         Kind::RwRegister => register::check_reads(objects, &mut check, effort),
     };
-    if effort.is_spent() {
-        return Err(BudgetSpent);
+    if effort.is_exhausted() {
+        return Err(BudgetExhausted);
     }
     match checked {
         Err(violation) => Ok(Some(violation)),
@@ -55,53 +57,62 @@ pub(super) fn find_violation(
     }
 }
 
-/// A read that cannot be: at odds with what its transaction did itself (`internal`), or else one
-/// that fits into no order of versions.
-fn odd_read(
+/// Returns the violation for a read that contradicts the writes of the transaction at `index`, if
+/// `kind` is `internal`, or otherwise for a read by that transaction that fits no version order.
+fn invalid_read(
+    describer: Describer<'_>,
     kind: &'static str,
     object: &ObjectHistory<'_>,
-    reader: u32,
+    index: u32,
     seen: ObservedValue,
 ) -> LevelViolation {
-    let why = match kind {
-        "internal" => "is not what it did itself",
-        _ => "goes with nothing else",
+    let read = describer.observed(object.number, seen);
+    let anomaly = match kind {
+        "internal" => KeyAnomaly::OwnWritesContradicted { read },
+        _ => KeyAnomaly::ImpossibleRead { read },
     };
-    let seen = describe::seen(object.log, object.number, seen);
-    let message = format!("T1 read {} as {seen}, which {why}", object.name);
-    (kind, vec![reader], message)
+    (kind, vec![index], Box::new(object.evidence(anomaly)))
 }
 
-/// A read of that write, whose transaction failed (G1a) or else wrote more there (G1b).
-fn dirty_read(object: &ObjectHistory<'_>, write: u32, reader: u32) -> LevelViolation {
-    let (kind, why) = if object.has_failed(write) {
-        ("G1a", "T1 failed")
+/// Returns the violation for a read of `write`, which failed (G1a) or is intermediate (G1b).
+fn dirty_read(
+    describer: Describer<'_>,
+    object: &ObjectHistory<'_>,
+    write: u32,
+    reader: u32,
+) -> LevelViolation {
+    let kind = if object.has_failed(write) {
+        "G1a"
     } else {
-        ("G1b", "T1 wrote more there itself")
+        "G1b"
     };
-    let message = format!("T2 read the {} of T1, and {why}", object.value(write));
-    (kind, vec![object.writer(write), reader], message)
+    let (indices, evidence) = object.dirty_read(describer, write, reader);
+    (kind, indices, Box::new(evidence))
 }
 
-/// Which transactions come before which at one of these levels.
+/// The dependency graph for read uncommitted or read committed.
 struct WeakLevelCheck<'h> {
     log: &'h TransactionLog,
+    describer: Describer<'h>,
     level: Level,
-    /// True for each transaction that was acknowledged, or seen by one that was.
-    happened: Vec<bool>,
+    /// True for each transaction that was acknowledged, or observed by one that was.
+    committed: Vec<bool>,
     edges: Vec<(u32, u32)>,
 }
 
-/// Is called with a transaction, an object, and what the one did to the other.
+/// A callback that takes a transaction's index, an object's number, and the transaction's
+/// operations on that object.
 type ObjectVisitor<'l, S> =
     &'l mut dyn FnMut(&mut S, u32, u32, &[MicroOp]) -> Result<(), LevelViolation>;
 
 impl<'h> WeakLevelCheck<'h> {
-    fn new(log: &'h TransactionLog, level: Level) -> Self {
+    fn new(describer: Describer<'h>, level: Level) -> Self {
+        let log = describer.log;
         WeakLevelCheck {
             log,
+            describer,
             level,
-            happened: log
+            committed: log
                 .indices()
                 .map(|index| log.outcome(index) == OutcomeKind::Ok)
                 .collect(),
@@ -109,16 +120,16 @@ impl<'h> WeakLevelCheck<'h> {
         }
     }
 
-    /// True where reads must be of whoever committed.
-    fn is_committed(&self) -> bool {
+    /// Returns true if the level allows only reads of committed writes.
+    fn is_read_committed(&self) -> bool {
         self.level >= Level::ReadCommitted
     }
 
-    /// True where that transaction is one of those that are in order.
-    fn counts(&self, index: u32) -> bool {
+    /// Returns true if the level requires the transaction at `index` to be ordered.
+    fn is_ordered(&self, index: u32) -> bool {
         match self.log.outcome(index) {
             OutcomeKind::Ok => true,
-            OutcomeKind::Info => self.is_committed() && self.happened[index as usize],
+            OutcomeKind::Info => self.is_read_committed() && self.committed[index as usize],
             OutcomeKind::Fail => false,
         }
     }
@@ -129,7 +140,7 @@ impl<'h> WeakLevelCheck<'h> {
         }
     }
 
-    /// What each acknowledged transaction did, object by object.
+    /// Calls `visit` once for each object that each acknowledged transaction accesses.
     fn for_each_object(
         &mut self,
         effort: &Effort,
@@ -154,8 +165,8 @@ impl<'h> WeakLevelCheck<'h> {
         Ok(())
     }
 
-    /// A cycle of transactions, each of which comes before the next, if there is one.
-    fn find_cycle(self, effort: &Effort) -> Result<Option<LevelViolation>, BudgetSpent> {
+    /// Returns a violation if the edges form a cycle.
+    fn find_cycle(self, effort: &Effort) -> Result<Option<LevelViolation>, BudgetExhausted> {
         let nodes = self.log.len();
         let edges = |rows: &mut RowWriter| {
             for (from, to) in &self.edges {
@@ -163,34 +174,37 @@ impl<'h> WeakLevelCheck<'h> {
             }
         };
         let gather = |direction| Adjacency::gather(nodes, direction, effort, edges);
-        let mut left = vec![true; nodes];
-        take_out(&gather(Direction::Outgoing).ok_or(BudgetSpent)?, &mut left);
-        if !left.contains(&true) {
+        let mut remaining = vec![true; nodes];
+        remove_sources(
+            &gather(Direction::Outgoing).ok_or(BudgetExhausted)?,
+            &mut remaining,
+        );
+        if !remaining.contains(&true) {
             return Ok(None);
         }
-        // Before each of those who are left there is another one.
-        let before = gather(Direction::Incoming).ok_or(BudgetSpent)?;
-        let is_left = |index: &u32| left[*index as usize];
-        let mut path: Vec<u32> = self.log.indices().find(is_left).into_iter().collect();
-        let mut met: BTreeMap<u32, usize> = BTreeMap::new();
+        // Every remaining node has a remaining predecessor, so walking backward finds a cycle.
+        let before = gather(Direction::Incoming).ok_or(BudgetExhausted)?;
+        let is_remaining = |index: &u32| remaining[*index as usize];
+        let mut path: Vec<u32> = self.log.indices().find(is_remaining).into_iter().collect();
+        let mut visited: BTreeMap<u32, usize> = BTreeMap::new();
         while let Some(last) = path.last().copied() {
-            if let Some(begin) = met.insert(last, path.len() - 1) {
+            if let Some(begin) = visited.insert(last, path.len() - 1) {
                 path = path.split_off(begin + 1);
                 break;
             }
-            path.extend(before.row(last).iter().copied().find(is_left));
+            path.extend(before.row(last).iter().copied().find(is_remaining));
         }
         path.reverse();
         Ok(Some(self.cycle_violation(path)))
     }
 
     fn cycle_violation(&self, indices: Vec<u32>) -> LevelViolation {
-        let (kind, why) = if self.is_committed() {
-            ("G1c", "read or overwrote what the one before had written")
-        } else {
-            ("G0", "overwrote what the one before had written")
-        };
-        let message = format!("Each of them {why}, and the first what the last had");
-        (kind, indices, message)
+        let includes_reads = self.is_read_committed();
+        let kind = if includes_reads { "G1c" } else { "G0" };
+        (
+            kind,
+            indices,
+            Box::new(Evidence::WriteCycle { includes_reads }),
+        )
     }
 }

@@ -1,59 +1,62 @@
-//! Anomalies as a check finds them: all are counted, and of each kind the first are told.
+//! Collects the anomalies of one object. All are counted, and the first of each kind are reported.
 
 use std::collections::BTreeMap;
 
-use serde_json::json;
+use crate::anomaly::facts::Violation;
+use crate::finding::Validity;
+use crate::judge::file_state::FileState;
 
-use crate::verdict::{Anomaly, Finding, Validity};
+/// The maximum number of anomalies of each kind that are reported.
+const REPORTED_MAX: usize = 1_000;
 
-/// So many anomalies of each kind are told; all are counted.
-const TOLD_MAX: usize = 1_000;
-
-/// What a check has found so far.
-#[derive(Clone, Debug, Default)]
+/// The anomalies that a check has found so far.
+#[derive(Default)]
 pub(super) struct FoundAnomalies {
-    reported: Vec<Anomaly>,
-    counts: BTreeMap<&'static str, usize>,
+    pub(super) reported: Vec<PendingAnomaly>,
+    /// The number of anomalies of each kind, including those that are not reported.
+    pub(super) counts: BTreeMap<&'static str, usize>,
+}
+
+/// An anomaly whose facts are built after the file has been read, when client names are known.
+pub(super) struct PendingAnomaly {
+    pub(super) kind: &'static str,
+    /// The numbers of the invocations involved, counting the events of the file from 1.
+    pub(super) events: Vec<u64>,
+    pub(super) describe: Box<dyn FnOnce(&FileState) -> Violation + Send>,
 }
 
 impl FoundAnomalies {
-    /// Counts one, and tells it unless enough are told; `events` are its witnesses.
+    /// Counts an anomaly, and keeps it unless the limit for its kind has been reached.
     pub(super) fn push(
         &mut self,
         kind: &'static str,
         events: &[u64],
-        message: impl FnOnce() -> String,
+        describe: impl FnOnce(&FileState) -> Violation + Send + 'static,
     ) {
         let count = self.counts.entry(kind).or_default();
         *count += 1;
-        if *count <= TOLD_MAX {
-            self.reported.push(Anomaly {
-                kind: kind.to_owned(),
-                key: None,
-                message: message(),
+        if *count <= REPORTED_MAX {
+            self.reported.push(PendingAnomaly {
+                kind,
                 events: events.to_vec(),
-                lines: Vec::new(),
+                describe: Box::new(describe),
             });
         }
     }
 
-    /// The verdict: what was found, or else whether it holds, and in which words.
-    pub(super) fn finding(self, check: &str, otherwise: (Validity, String)) -> Finding {
-        let count: usize = self.counts.values().sum();
-        let (validity, summary) = match (count, self.reported.first()) {
-            (0, _) | (_, None) => otherwise,
-            (1, Some(first)) => (Validity::Invalid, format!("1 violation: {}", first.kind)),
-            (_, Some(first)) => {
-                let summary = format!("{count} violations, the first of them {}", first.kind);
-                (Validity::Invalid, summary)
-            }
-        };
-        Finding {
-            check: check.to_owned(),
-            validity,
-            summary,
-            anomalies: self.reported,
-            statistics: BTreeMap::from([("violations".to_owned(), json!(self.counts))]),
+    pub(super) fn count(&self, kind: &str) -> usize {
+        self.counts.get(kind).copied().unwrap_or(0)
+    }
+
+    /// Returns `Invalid` if there is an anomaly. Otherwise returns `Valid` if `is_conclusive`, and
+    /// `Unknown` if the history had too few operations to reveal an anomaly.
+    pub(super) fn validity(&self, is_conclusive: bool) -> Validity {
+        if !self.reported.is_empty() {
+            Validity::Invalid
+        } else if is_conclusive {
+            Validity::Valid
+        } else {
+            Validity::Unknown
         }
     }
 }

@@ -1,82 +1,81 @@
-//! Is the money still there? Transfers between accounts change no total.
+//! Checks that transfers between accounts preserve the total balance.
 //!
 //! ```text
 //!   transfer 5 from 1 to 2      ├────────┤
 //!   read  1: 10  2: 10          total 20
-//!   read  1: 5   2: 10          total 15: half of a transfer, or a lost one
+//!   read  1: 5   2: 10          total 15: only half of the transfer is visible
 //! ```
 //!
-//! After `jepsen.tests.bank`: every read has the same total, and no account is in debt, unless the
-//! bank [has debts](Bank::with_debts), Jepsen's `:negative-balances?`. One that is
-//! missing is empty: some banks have no account before money is on it, or after. Reads that do not
-//! fit each other in time are not looked for: those are the business of [`crate::transaction`].
+//! This follows `jepsen.tests.bank`. Every read must have the same total, and no balance may be
+//! negative unless [overdrafts are allowed](Bank::with_debts), as with Jepsen's
+//! `:negative-balances?`. An account that is missing from a read counts as zero, because some
+//! systems store only accounts that hold money. The check ignores the real-time order of reads;
+//! [`crate::transaction`] checks that.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
 use super::anomalies::FoundAnomalies;
-use super::{Check, CompletedOperation, unknown};
+use super::{Check, CompletedOperation, ObjectResult, unknown_function};
+use crate::anomaly::facts::{Amount, Client, ObjectSummary, Violation};
+use crate::finding::Counts;
 use crate::history::{Event, EventKind, Process};
 use crate::judge::reading::{InputError, integer};
-use crate::verdict::{Finding, Validity, counted};
 
 /// Balances by account.
 type Accounts = BTreeMap<String, i64>;
 
-/// Reads of all accounts, as they come.
+/// The reads of one bank so far.
 #[derive(Default)]
 pub(in crate::judge) struct Bank {
-    total: Option<i128>,
-    /// Where the first read was.
+    /// The expected total: the initial value if one was given, or else that of the first read.
+    total: Option<Amount>,
+    /// The event number of the first read.
     first: Option<u64>,
-    has_debts: bool,
+    allows_overdrafts: bool,
     reads: usize,
     found: FoundAnomalies,
 }
 
-fn total(accounts: &Accounts) -> i128 {
-    accounts.values().map(|balance| i128::from(*balance)).sum()
+fn total(accounts: &Accounts) -> Amount {
+    Amount(accounts.values().map(|balance| i128::from(*balance)).sum())
 }
 
 impl Bank {
-    /// A bank whose accounts may be in debt.
+    /// Creates a check that allows negative balances.
     pub(in crate::judge) fn with_debts() -> Self {
         Bank {
-            has_debts: true,
+            allows_overdrafts: true,
             ..Bank::default()
         }
     }
 
-    /// Somebody read that; `event` is its place in the history.
-    fn read(&mut self, process: Process, event: u64, accounts: &Accounts) {
+    /// Checks a successful read, whose invocation has the event number `event`.
+    fn read(&mut self, process: Process, event: u64, balances: Accounts) {
         self.reads += 1;
-        let sum = total(accounts);
-        let expected = *self.total.get_or_insert(sum);
-        let told = || {
-            let each = accounts
-                .iter()
-                .map(|(name, balance)| format!("{name}: {balance}"));
-            each.collect::<Vec<_>>().join(", ")
-        };
+        let total = total(&balances);
+        let expected = *self.total.get_or_insert(total);
         let first = *self.first.get_or_insert(event);
-        if sum != expected {
+        if total != expected {
             let first = Some(first).filter(|first| *first != event);
             let events: Vec<u64> = [event].into_iter().chain(first).collect();
-            self.found.push("wrong-total", &events, || {
-                format!(
-                    "{process} read {}: {sum} in all, and not {expected}.",
-                    told()
-                )
-            });
-        } else if let Some((name, balance)) = accounts.iter().find(|(_, balance)| **balance < 0)
-            && !self.has_debts
+            self.found
+                .push("wrong-total", &events, move |file| Violation::WrongTotal {
+                    process: Client::new(file.names(), process),
+                    balances,
+                    total,
+                    expected,
+                });
+        } else if !self.allows_overdrafts
+            && let Some((account, balance)) = balances.into_iter().find(|(_, one)| *one < 0)
         {
-            self.found.push("negative-balance", &[event], || {
-                format!(
-                    "{process} read {balance} on account {name}: nobody may be in debt, unless it \
-                     is judged as overdraft-bank."
-                )
+            self.found.push("negative-balance", &[event], move |file| {
+                Violation::NegativeBalance {
+                    process: Client::new(file.names(), process),
+                    account,
+                    balance,
+                }
             });
         }
     }
@@ -86,7 +85,7 @@ impl Check for Bank {
     fn invoke(&mut self, event: &Event) -> Result<(), InputError> {
         match event.f.as_str() {
             "transfer" | "read" => Ok(()),
-            other => Err(unknown(other, "transfer or read")),
+            other => Err(unknown_function(other, "transfer or read")),
         }
     }
 
@@ -96,50 +95,56 @@ impl Check for Bank {
         }
         let value = &operation.completion.value;
         let balances = balances(value).ok_or_else(|| {
-            format!("expected balances by account ({{1 10, 2 10}} or [10 10]), found {value}")
+            format!("expected balances such as {{1 10, 2 10}} or [10 10], found {value}")
         })?;
         if let Some((name, _)) = balances.iter().find(|(_, balance)| balance.is_null()) {
-            let process = operation.invocation.process;
-            self.found.push("nil-balance", &[operation.began], || {
-                format!("{process} read nil on account {name}, which is no balance.")
-            });
+            let (process, account) = (operation.invocation.process, name.clone());
+            self.found
+                .push("nil-balance", &[operation.began], move |file| {
+                    Violation::NilBalance {
+                        process: Client::new(file.names(), process),
+                        account,
+                    }
+                });
             return Ok(());
         }
         let accounts = balances.into_iter();
         let accounts = accounts.map(|(name, balance)| Ok((name, integer(balance)?)));
         let accounts = accounts.collect::<Result<Accounts, InputError>>()?;
-        self.read(operation.invocation.process, operation.began, &accounts);
+        self.read(operation.invocation.process, operation.began, accounts);
         Ok(())
     }
 
-    /// The total, or the balances.
-    fn begin_with(&mut self, value: &Value) -> Result<(), InputError> {
-        let wrong = || {
+    /// Accepts either the total or the balances.
+    fn set_initial(&mut self, value: &Value) -> Result<(), InputError> {
+        let error = || {
             format!(
-                "begins with its total (100), or with its balances ({{1 50, 2 50}}), not {value}"
+                "expected a total such as 100 or balances such as {{1 50, 2 50}}, found {value}"
             )
         };
         let total = match balances(value) {
             Some(balances) => balances.values().map(|one| one.as_i64()).sum(),
             None => value.as_i64(),
         };
-        self.total = Some(total.ok_or_else(wrong)?.into());
+        self.total = Some(Amount(total.ok_or_else(error)?.into()));
         Ok(())
     }
 
-    fn finding(self: Box<Self>) -> Finding {
-        let otherwise = match (self.reads, self.total) {
-            (0, _) | (_, None) => (Validity::Unknown, "no account was read".to_owned()),
-            (reads, Some(total)) => {
-                let summary = format!("{} found {total} in all", counted(reads, "read"));
-                (Validity::Valid, summary)
-            }
-        };
-        self.found.finding("bank", otherwise)
+    fn finish(self: Box<Self>) -> ObjectResult {
+        let (reads, total) = (self.reads, self.total);
+        ObjectResult {
+            check: "bank",
+            property: "conservation of money",
+            validity: self.found.validity(reads > 0),
+            summary: ObjectSummary::Bank { reads, total },
+            counts: Counts::default(),
+            found: self.found,
+        }
     }
 }
 
-/// What is on each account, by its name; in a list by its place, from 0 on.
+/// Returns the balances in `value` by account name, or `None` if it is neither a map nor a list.
+/// The accounts in a list are named by their index, starting at 0.
 fn balances(value: &Value) -> Option<BTreeMap<String, &Value>> {
     Some(match value {
         Value::Object(accounts) => {

@@ -1,39 +1,42 @@
-//! Do all see writes in one order? A long fork is where two do not.
+//! Checks for long forks: two reads that observe two writes in opposite orders.
 //!
 //! ```text
 //!   write x ├──┤                 T1 read x and not y: x came first
 //!   write y ├──┤                 T2 read y and not x: y came first
 //! ```
 //!
-//! After `jepsen.tests.long-fork`: each register is written once, and groups of them are read in
-//! one transaction. What the reads of a group have seen then forms a chain, each all that the one
-//! before has and perhaps more; any two that do not are a fork, which parallel snapshot isolation
-//! allows and snapshot isolation does not. Linear, but for sorting.
+//! This follows `jepsen.tests.long-fork`. Each register is written once, and each read transaction
+//! reads a group of registers. Under snapshot isolation, the sets of writes that the reads of one
+//! group observe are totally ordered by inclusion. Two incomparable reads are a long fork, which
+//! parallel snapshot isolation allows and snapshot isolation does not. The check is linear except
+//! for sorting.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
 use super::anomalies::FoundAnomalies;
-use super::{Check, CompletedOperation, unknown};
+use super::{Check, CompletedOperation, ObjectResult, unknown_function};
+use crate::anomaly::facts::{Client, ObjectSummary, Violation};
+use crate::finding::Counts;
 use crate::history::{Event, EventKind, Process, Time};
 use crate::indirect::SortIndirectly;
 use crate::judge::reading::InputError;
 use crate::transaction::{self, Elements, Step};
-use crate::verdict::{Finding, Validity, counted};
 
-/// Writes, each to a register of its own, and reads of groups.
+/// The writes and group reads of a history so far.
 #[derive(Default)]
 pub(in crate::judge) struct LongFork {
+    /// For each register, the value of its write and the time of that write's invocation.
     written: BTreeMap<String, (i64, Time)>,
-    /// What was read that nobody had written by then, as far as the file goes.
+    /// The reads of values whose write had not yet appeared in the file.
     unwritten: Vec<UnwrittenRead>,
     groups: BTreeMap<Vec<String>, Vec<GroupRead>>,
-    /// What a register holds before it is written; or by name.
-    first: Value,
+    /// The initial value of every register, or a map from register names to initial values.
+    initial: Value,
 }
 
-/// A register with a value that was not written when it was read.
+/// A read of a value whose write had not yet appeared in the file.
 struct UnwrittenRead {
     process: Process,
     event: u64,
@@ -42,7 +45,7 @@ struct UnwrittenRead {
     value: i64,
 }
 
-/// Which registers of a group somebody saw written.
+/// A read of a group of registers. `seen` is true for each register whose write it observed.
 #[derive(Clone, Debug)]
 struct GroupRead {
     seen: Vec<bool>,
@@ -55,17 +58,17 @@ impl GroupRead {
         self.seen.iter().filter(|seen| **seen).count()
     }
 
-    /// The first register that this one saw, and the other did not.
-    fn more_than(&self, other: &GroupRead) -> Option<usize> {
+    /// Returns the index of the first register whose write this read observed and `other` did not.
+    fn first_extra_write(&self, other: &GroupRead) -> Option<usize> {
         let mut pairs = self.seen.iter().zip(&other.seen);
         pairs.position(|(this, other)| *this && !other)
     }
 }
 
 impl LongFork {
-    /// Takes note of what was read, where nobody has asked for it yet. Who did so at that very
-    /// moment may follow in the file.
-    fn see(&mut self, operation: &CompletedOperation<'_>, name: &str, seen: &Elements) {
+    /// Records a read whose value has not been written yet. It is checked at the end, because a
+    /// write that was invoked at the same instant may appear later in the file.
+    fn record_read(&mut self, operation: &CompletedOperation<'_>, name: &str, seen: &Elements) {
         let Some(value) = seen.iter().next().filter(|_| self.is_written(name, seen)) else {
             return;
         };
@@ -84,21 +87,21 @@ impl LongFork {
         }
     }
 
-    /// True where that was written, and not there at first.
+    /// Returns true if `seen` is a written value, rather than nil or the initial value of `name`.
     fn is_written(&self, name: &str, seen: &Elements) -> bool {
-        let first = match &self.first {
+        let initial = match &self.initial {
             Value::Object(named) => named.get(name).unwrap_or(&Value::Null),
-            first => first,
+            initial => initial,
         };
         let seen = seen.iter().next();
-        seen.is_some() && seen != first.as_i64()
+        seen.is_some() && seen != initial.as_i64()
     }
 }
 
 impl Check for LongFork {
     fn invoke(&mut self, event: &Event) -> Result<(), InputError> {
         if event.f != "txn" {
-            return Err(unknown(&event.f, "txn"));
+            return Err(unknown_function(&event.f, "txn"));
         }
         for step in transaction::steps_in(&event.value, false)? {
             match step {
@@ -106,12 +109,14 @@ impl Check for LongFork {
                     let earlier = self.written.insert(name.to_string(), (value, event.time));
                     if earlier.is_some() {
                         return Err(format!(
-                            "{name} is written twice, and a long fork shows only where each is \
-                             written once: see rw-register"
+                            "key {name} is written twice, but the long-fork model requires one \
+                             write per key; use the model rw-register"
                         ));
                     }
                 }
-                Step::Append(..) => return Err("registers have no append".to_owned()),
+                Step::Append(..) => {
+                    return Err("expected a read (r) or a write (w), found an append".to_owned());
+                }
                 Step::Read(..) => {}
             }
         }
@@ -122,8 +127,8 @@ impl Check for LongFork {
         if operation.completion.kind != EventKind::Ok {
             return Ok(());
         }
-        let asked = transaction::steps_in(&operation.invocation.value, false)?;
-        if transaction::is_bare_answer(&asked, &operation.completion.value) {
+        let invoked = transaction::steps_in(&operation.invocation.value, false)?;
+        if transaction::is_bare_completion(&invoked, &operation.completion.value) {
             return Ok(());
         }
         let mut seen = BTreeMap::new();
@@ -131,7 +136,7 @@ impl Check for LongFork {
             if let Step::Read(name, value) = step {
                 let name = name.to_string();
                 if let Some(value) = &value {
-                    self.see(operation, &name, value);
+                    self.record_read(operation, &name, value);
                 }
                 let is_written = value.is_some_and(|value| self.is_written(&name, &value));
                 seen.insert(name, is_written);
@@ -148,62 +153,65 @@ impl Check for LongFork {
         Ok(())
     }
 
-    fn begin_with(&mut self, value: &Value) -> Result<(), InputError> {
-        self.first = value.clone();
+    fn set_initial(&mut self, value: &Value) -> Result<(), InputError> {
+        self.initial = value.clone();
         Ok(())
     }
 
-    fn finding(self: Box<Self>) -> Finding {
+    fn finish(self: Box<Self>) -> ObjectResult {
         let mut found = FoundAnomalies::default();
         for read in self.unwritten {
             let (process, name, seen) = (read.process, read.name, read.value);
-            // What nobody ever writes may have been there at first.
+            // A value that is never written may be the initial value.
             let write = self.written.get(&name);
-            if write.is_some_and(|(value, asked)| *value == seen && *asked > read.completed) {
-                found.push("future-read", &[read.event], || {
-                    format!("{process} read {seen} in {name}, which was written only later.")
+            if write.is_some_and(|(value, invoked)| *value == seen && *invoked > read.completed) {
+                found.push("future-read", &[read.event], move |file| {
+                    Violation::FutureRead {
+                        process: Client::new(file.names(), process),
+                        key: name,
+                        value: file.names().value(seen),
+                    }
                 });
             }
         }
         let reads: usize = self.groups.values().map(Vec::len).sum();
-        // How often each group was read of which somebody saw a part.
-        let partly = self.groups.iter().filter_map(|(names, reads)| {
-            let is_part = |read: &GroupRead| (1..names.len()).contains(&read.count());
-            reads.iter().any(is_part).then_some(reads.len())
+        // A fork can only be detected in a group that was read at least twice, and at least once
+        // while it was partially written.
+        let partial_group_reads = self.groups.iter().filter_map(|(names, reads)| {
+            let is_partial = |read: &GroupRead| (1..names.len()).contains(&read.count());
+            reads.iter().any(is_partial).then_some(reads.len())
         });
-        let partly = partly.max();
+        let partial_group_reads = partial_group_reads.max();
         for (names, mut reads) in self.groups {
             reads.sort_indirectly(GroupRead::count);
             for pair in reads.windows(2) {
                 let [one, other] = pair else { continue };
-                // Who saw as many or more saw all of it.
-                let (Some(x), Some(y)) = (one.more_than(other), other.more_than(one)) else {
+                // `other` observed at least as many writes as `one`, so it must include them all.
+                let (Some(x), Some(y)) =
+                    (one.first_extra_write(other), other.first_extra_write(one))
+                else {
                     continue;
                 };
-                found.push("long-fork", &[one.event, other.event], || {
-                    let (x, y) = (&names[x], &names[y]);
-                    format!(
-                        "{} saw {x} written and not {y}, and {} saw {y} and not {x}: they saw two \
-                         writes in different orders.",
-                        one.process, other.process
-                    )
+                let processes = [one.process, other.process];
+                let keys = [names[x].clone(), names[y].clone()];
+                found.push("long-fork", &[one.event, other.event], move |file| {
+                    Violation::LongFork {
+                        processes: processes.map(|process| Client::new(file.names(), process)),
+                        keys,
+                    }
                 });
             }
         }
-        let otherwise = match (reads, partly) {
-            (0, _) => (Validity::Unknown, "nothing was read".to_owned()),
-            (_, Some(2..)) => {
-                let summary = format!("{} saw writes in one order", counted(reads, "group read"));
-                (Validity::Valid, summary)
-            }
-            (_, partly) => {
-                let summary = match partly {
-                    None => "no read saw one write of a group and missed another",
-                    Some(_) => "a group of which a part was seen was read once: nothing to compare",
-                };
-                (Validity::Unknown, summary.to_owned())
-            }
-        };
-        found.finding("long fork", otherwise)
+        ObjectResult {
+            check: "long fork",
+            property: "absence of long forks",
+            validity: found.validity(partial_group_reads >= Some(2)),
+            summary: ObjectSummary::LongFork {
+                reads,
+                has_partial_read: partial_group_reads.is_some(),
+            },
+            counts: Counts::default(),
+            found,
+        }
     }
 }

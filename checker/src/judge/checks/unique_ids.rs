@@ -1,18 +1,21 @@
-//! Was any id given twice?
+//! Checks that an ID generator never returns the same ID twice.
 
 use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::anomalies::FoundAnomalies;
-use super::{Check, CompletedOperation, unknown};
+use super::{Check, CompletedOperation, ObjectResult, unknown_function};
+use crate::anomaly::facts::{Client, ObjectSummary, Violation};
+use crate::finding::Counts;
 use crate::history::{Event, EventKind, Process};
 use crate::judge::reading::InputError;
-use crate::verdict::{Finding, Validity, counted};
 
-/// Ids, as they are given.
+const DUPLICATE: &str = "duplicate-id";
+
+/// The IDs that one generator has returned so far.
 #[derive(Default)]
 pub(in crate::judge) struct UniqueIds {
-    /// Who had each first, and where that was.
+    /// For each ID, as JSON, the first process that received it and the number of its invocation.
     first: FxHashMap<Box<str>, (Process, u64)>,
     found: FoundAnomalies,
 }
@@ -21,7 +24,7 @@ impl Check for UniqueIds {
     fn invoke(&mut self, event: &Event) -> Result<(), InputError> {
         match event.f.as_str() {
             "generate" => Ok(()),
-            other => Err(unknown(other, "generate")),
+            other => Err(unknown_function(other, "generate")),
         }
     }
 
@@ -30,33 +33,40 @@ impl Check for UniqueIds {
             return Ok(());
         }
         let (process, event) = (operation.invocation.process, operation.began);
-        let id = operation.completion.value.to_string();
-        let (first, at) = *self
-            .first
-            .entry(id.as_str().into())
-            .or_insert((process, event));
-        if at != event {
-            self.found.push("duplicate-id", &[at, event], || {
-                format!("{process} got the id {id}, which {first} had before.")
-            });
+        let id = &operation.completion.value;
+        let entry = self.first.entry(id.to_string().into());
+        let (first_process, first_event) = *entry.or_insert((process, event));
+        if first_event != event {
+            let id = id.clone();
+            let describe = move |file: &super::FileState| Violation::DuplicateId {
+                process: Client::new(file.names(), process),
+                id,
+                first_process: Client::new(file.names(), first_process),
+            };
+            self.found.push(DUPLICATE, &[event, first_event], describe);
         }
         Ok(())
     }
 
-    fn begin_with(&mut self, value: &Value) -> Result<(), InputError> {
-        let is_none = value.as_array().is_some_and(Vec::is_empty);
-        let wrong = "gives ids, of which there are none at first: leave --initial out, or say nil";
-        is_none.then_some(()).ok_or_else(|| wrong.to_owned())
+    fn set_initial(&mut self, value: &Value) -> Result<(), InputError> {
+        if value.as_array().is_some_and(Vec::is_empty) {
+            return Ok(());
+        }
+        Err("an ID generator has no initial value; omit --initial or pass nil".to_owned())
     }
 
-    fn finding(self: Box<Self>) -> Finding {
-        let otherwise = match self.first.len() {
-            0 => (Validity::Unknown, "no id was given".to_owned()),
-            count => {
-                let summary = format!("{}, each given once", counted(count, "id"));
-                (Validity::Valid, summary)
-            }
-        };
-        self.found.finding("unique ids", otherwise)
+    fn finish(self: Box<Self>) -> ObjectResult {
+        let distinct = self.first.len();
+        ObjectResult {
+            check: "unique ids",
+            property: "uniqueness",
+            validity: self.found.validity(distinct > 0),
+            summary: ObjectSummary::UniqueIds { distinct },
+            counts: Counts {
+                duplicated: Some(self.found.count(DUPLICATE) as u64),
+                ..Counts::default()
+            },
+            found: self.found,
+        }
     }
 }

@@ -1,54 +1,57 @@
-//! Cycles in which no `rw` comes right after another.
+//! Finds cycles in which no two `rw` edges are adjacent.
 //!
 //! ```text
-//!   T1 ─rw─▶ T2 ─wr─▶ T3 ─rw─▶ T4 ─wr─▶ T1       long fork: no snapshots explain that
-//!   T1 ─rw─▶ T2 ─rw─▶ T1                         write skew: snapshots do
+//!   T1 ─rw─▶ T2 ─wr─▶ T3 ─rw─▶ T4 ─wr─▶ T1       long fork: violates snapshot isolation
+//!   T1 ─rw─▶ T2 ─rw─▶ T1                         write skew: allowed by snapshot isolation
 //! ```
 //!
-//! Cerone and Gotsman 2018, "Analysing Snapshot Isolation" (section 4): snapshot isolation is
-//! exactly that there is no such cycle. Elle calls one G-nonadjacent.
+//! Snapshot isolation holds exactly if there is no such cycle (Cerone and Gotsman 2018, "Analysing
+//! Snapshot Isolation", section 4). Elle calls this anomaly G-nonadjacent.
 
 use std::collections::VecDeque;
 
 use rustc_hash::FxHashMap;
 
 use super::Cycle;
-use crate::transaction::effort::{BudgetSpent, Effort};
+use crate::transaction::effort::{BudgetExhausted, Effort};
 use crate::transaction::graph::Graph;
 use crate::transaction::reason::Reasons;
 
-/// A node, and whether an `rw` led there.
+/// A node, and whether it was reached through an `rw` edge.
 type Arrival = (u32, bool);
 
-/// The shortest such cycle that begins with an `rw` of `start` and stays among those nodes; an
-/// error where the effort was spent before.
-pub(super) fn through(
+/// Returns the shortest cycle without adjacent `rw` edges that starts with an `rw` edge from
+/// `start` and visits only nodes that satisfy `is_in_component`. Fails if the budget runs out.
+pub(super) fn cycle_through(
     graph: &Graph,
     start: u32,
     allowed: Reasons,
-    is_among: &dyn Fn(u32) -> bool,
+    is_in_component: &dyn Fn(u32) -> bool,
     effort: &Effort,
-) -> Result<Option<Cycle>, BudgetSpent> {
+) -> Result<Option<Cycle>, BudgetExhausted> {
     let mut from: FxHashMap<Arrival, (Arrival, Reasons)> = FxHashMap::default();
     let begin = (start, false);
     let mut queue = VecDeque::from([begin]);
     while let Some(at) = queue.pop_front() {
         if !effort.visit() {
-            return Err(BudgetSpent);
+            return Err(BudgetExhausted);
         }
         let (node, by_rw) = at;
-        for (to, why) in graph.after(node).filter(|(to, _)| is_among(*to)) {
-            let rest = allowed.without(Reasons::UNSEEN);
-            let why = match (at == begin, by_rw) {
-                _ if !graph.is_transaction(node) => Some(why),
-                (true, _) => why.best(allowed.without(rest)),
-                (_, true) => why.best(rest),
-                _ => why.best(allowed),
+        for (to, reasons) in graph
+            .successors(node)
+            .filter(|(to, _)| is_in_component(*to))
+        {
+            let rest = allowed.without(Reasons::ANTI_DEPENDENCY);
+            let reasons = match (at == begin, by_rw) {
+                _ if !graph.is_transaction(node) => Some(reasons),
+                (true, _) => reasons.best(allowed.without(rest)),
+                (_, true) => reasons.best(rest),
+                _ => reasons.best(allowed),
             };
-            let Some(why) = why else { continue };
-            // A gate hands on what led to it.
+            let Some(reasons) = reasons else { continue };
+            // An edge out of a gate has the type of the edge into it.
             let is_rw = if graph.is_transaction(node) {
-                why.meets(Reasons::UNSEEN)
+                reasons.intersects(Reasons::ANTI_DEPENDENCY)
             } else {
                 by_rw
             };
@@ -56,7 +59,7 @@ pub(super) fn through(
                 if is_rw {
                     continue;
                 }
-                return Ok(Some(cycle(graph, &from, at, why)));
+                return Ok(Some(cycle(graph, &from, at, reasons)));
             }
             from.entry((to, is_rw)).or_insert_with(|| {
                 if graph.is_transaction(to) {
@@ -64,24 +67,24 @@ pub(super) fn through(
                 } else {
                     queue.push_front((to, is_rw));
                 }
-                (at, why)
+                (at, reasons)
             });
         }
     }
     Ok(None)
 }
 
-/// The path to `last`, and from there back to the start.
+/// Returns the cycle that consists of the path to `last` and an edge back to the start.
 fn cycle(
     graph: &Graph,
     from: &FxHashMap<Arrival, (Arrival, Reasons)>,
     last: Arrival,
-    why: Reasons,
+    reasons: Reasons,
 ) -> Cycle {
-    let mut cycle = vec![(last.0, why)];
+    let mut cycle = vec![(last.0, reasons)];
     let mut at = last;
-    while let Some((before, why)) = from.get(&at) {
-        cycle.push((before.0, *why));
+    while let Some((before, reasons)) = from.get(&at) {
+        cycle.push((before.0, *reasons));
         at = *before;
     }
     cycle.reverse();

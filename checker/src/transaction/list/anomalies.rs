@@ -1,27 +1,33 @@
-//! What is wrong with the reads of one list, without a cycle of dependencies.
+//! Finds the anomalies in the reads of one list that need no dependency cycle.
 //!
 //! ```text
-//!   longest    1  2  9  3        9: nobody appended it (garbage-read), or who did failed (G1a)
-//!   T3         1  3              no beginning of the longest (incompatible-order)
+//!   longest    1  2  9  3        9 was never appended (garbage-read), or its writer failed (G1a)
+//!   T3         1  3              not a prefix of the longest read (incompatible-order)
 //!   T4         1                 T1 appended 1 and 2 together (G1b)
 //! ```
 
 use super::super::Elements;
-use super::super::describe::in_brackets;
+use super::super::describe::Describer;
+use super::super::facts::{Contents, KeyAnomaly};
 use super::super::object::{ExternalRead, NONE, ObjectHistory};
 use super::super::violations::Violations;
 
-/// Looks for anomalies in the reads of a list, whose longest read is `longest`.
+/// A list, together with its longest read.
 pub(super) struct ListAnomalies<'a, 'h> {
     pub(super) object: &'a ObjectHistory<'h>,
     pub(super) longest: &'a Elements,
 }
 
 impl<'h> ListAnomalies<'_, 'h> {
-    /// Reports all of it; marks the transactions that reads outside the order show to have
-    /// happened.
-    pub(super) fn report(&self, odd: &[usize], happened: &mut [bool], violations: &mut Violations) {
-        self.incompatible_orders(odd, happened, violations);
+    /// Reports all anomalies of the list. `incompatible` holds the indices of the reads that are
+    /// not a prefix of the longest. The writers of their elements are marked in `committed`.
+    pub(super) fn report(
+        &self,
+        incompatible: &[usize],
+        committed: &mut [bool],
+        violations: &mut Violations,
+    ) {
+        self.incompatible_orders(incompatible, committed, violations);
         self.unexplained_elements(violations);
         match self.object.declared {
             Some(declared) => self.missing_declared(declared, violations),
@@ -34,52 +40,49 @@ impl<'h> ListAnomalies<'_, 'h> {
         self.lost_updates(violations);
     }
 
-    /// Reads that are no beginning of the longest.
+    /// Reports the reads that are not a prefix of the longest read.
     fn incompatible_orders(
         &self,
-        odd: &[usize],
-        happened: &mut [bool],
+        incompatible: &[usize],
+        committed: &mut [bool],
         violations: &mut Violations,
     ) {
         let object = self.object;
-        let name = object.name;
-        for read in odd.iter().map(|at| &object.reads[*at]) {
-            violations.push("incompatible-order", || {
-                let reader = self.reader(self.longest.len().saturating_sub(1));
-                let (longest, seen) = (in_brackets(self.longest), self.seen(read));
-                let message = format!(
-                    "T1 read {name} as {longest} and T2 as {seen}: neither is the \
-                     beginning of the other"
-                );
-                (vec![reader, read.reader], message)
+        for read in incompatible.iter().map(|at| &object.reads[*at]) {
+            violations.push("incompatible-order", |describer| {
+                let other_reader = self.reader(self.longest.len().saturating_sub(1));
+                let anomaly = KeyAnomaly::IncompatibleReads {
+                    read: self.contents(describer, read),
+                    other: describer.list(self.longest),
+                };
+                (vec![read.reader, other_reader], object.evidence(anomaly))
             });
             let seen = object.seen(read);
             for value in seen.iter() {
                 self.aborted_or_garbage_read(value, || read, violations);
                 if let Some(write) = object.write_of(value) {
-                    happened[object.writer(write) as usize] = true;
+                    committed[object.writer(write) as usize] = true;
                 }
             }
             self.duplicate(&seen, read.reader, violations);
         }
     }
 
-    /// The first reader who saw the element at that position of the order.
+    /// Returns the first read that contains the element at position `at` of the order.
     fn read_at(&self, at: usize) -> &ExternalRead {
         let first = self.object.read_at(at);
-        first.expect("the order is that of a read")
+        first.expect("the longest read contains every position")
     }
 
-    /// What that read saw, in words.
-    fn seen(&self, read: &ExternalRead) -> String {
-        in_brackets(&self.object.seen(read))
+    fn contents(&self, describer: Describer<'_>, read: &ExternalRead) -> Contents {
+        describer.list(&self.object.seen(read))
     }
 
     fn reader(&self, at: usize) -> u32 {
         self.read_at(at).reader
     }
 
-    /// How many elements of the longest read were there at first.
+    /// Returns the number of leading elements of the longest read that are initial elements.
     pub(super) fn initial_len(&self) -> usize {
         match self.object.declared {
             None if self.object.is_preloaded() => self.object.order.len(),
@@ -93,38 +96,38 @@ impl<'h> ListAnomalies<'_, 'h> {
         }
     }
 
-    /// Reads that miss some of what somebody said was there.
+    /// Reports the reads that lack some of the `declared` initial elements.
     fn missing_declared(&self, declared: &Elements, violations: &mut Violations) {
-        let (object, name, first) = (self.object, self.object.name, self.initial_len());
-        let misses = |read: &&ExternalRead| first.min(read.length as usize) < declared.len();
+        let (object, initial) = (self.object, self.initial_len());
+        let misses = |read: &&ExternalRead| initial.min(read.length as usize) < declared.len();
         for read in object.ordered_reads().filter(misses) {
-            violations.push("garbage-read", || {
-                let (seen, declared) = (self.seen(read), in_brackets(declared));
-                let message = format!("T1 read {name} as {seen}: it held {declared} at first");
-                (vec![read.reader], message)
+            violations.push("garbage-read", |describer| {
+                let anomaly = KeyAnomaly::WrongInitialValue {
+                    read: self.contents(describer, read),
+                    initial: describer.list(declared),
+                };
+                (vec![read.reader], object.evidence(anomaly))
             });
         }
     }
 
-    /// Reads that miss some of what a preloaded list held.
+    /// Reports the reads that lack some elements of a preloaded list.
     fn missing_initial(&self, violations: &mut Violations) {
-        let (object, name, first) = (self.object, self.object.name, self.initial_len());
-        let is_short = |read: &&ExternalRead| (read.length as usize) < first;
+        let (object, initial) = (self.object, self.initial_len());
+        let is_short = |read: &&ExternalRead| (read.length as usize) < initial;
         for read in object.ordered_reads().filter(is_short) {
-            violations.push("garbage-read", || {
-                let [seen, all] = [read, self.read_at(first - 1)].map(|read| self.seen(read));
-                let missed = self.longest.iter().nth(read.length as usize);
-                let missed = missed.expect("it is shorter than the longest");
-                let message = format!(
-                    "T1 read {name} as {seen} and T2 as {all}: nobody appended {missed}, \
-                     so that it was there at first or never"
-                );
-                (vec![read.reader, self.reader(first - 1)], message)
+            violations.push("garbage-read", |describer| {
+                let other = self.read_at(initial - 1);
+                let anomaly = KeyAnomaly::ConflictingInitialValues {
+                    read: self.contents(describer, read),
+                    other: self.contents(describer, other),
+                };
+                (vec![read.reader, other.reader], object.evidence(anomaly))
             });
         }
     }
 
-    /// What is wrong with the elements of the longest read.
+    /// Reports the garbage, aborted and duplicate elements of the longest read.
     fn unexplained_elements(&self, violations: &mut Violations) {
         let object = self.object;
         let order = object.order.iter().zip(self.longest.iter());
@@ -133,13 +136,13 @@ impl<'h> ListAnomalies<'_, 'h> {
                 self.aborted_or_garbage_read(value, || self.read_at(at), violations);
             }
         }
-        if object.is_doubled {
+        if object.has_duplicate {
             let last = self.longest.len() - 1;
             self.duplicate(self.longest, self.reader(last), violations);
         }
     }
 
-    /// G1a, or what nobody wrote at all.
+    /// Reports `value` if no transaction appended it, or if its writer failed (G1a).
     fn aborted_or_garbage_read<'r>(
         &self,
         value: i64,
@@ -148,99 +151,105 @@ impl<'h> ListAnomalies<'_, 'h> {
     ) where
         'h: 'r,
     {
-        let name = self.object.name;
-        let Some(write) = self.object.write_of(value) else {
-            violations.push("garbage-read", || {
+        let object = self.object;
+        match object.write_of(value) {
+            None => violations.push("garbage-read", |describer| {
                 let read = read();
-                let seen = self.seen(read);
-                let message = format!("T1 read {name} as {seen}, and nobody appended {value}");
-                (vec![read.reader], message)
-            });
-            return;
-        };
-        let writer = self.object.writer(write);
-        if self.object.has_failed(write) {
-            violations.push("G1a", || {
-                let read = read();
-                let seen = self.seen(read);
-                let message =
-                    format!("T2 read {name} as {seen}, with the {value} of T1, which failed");
-                (vec![writer, read.reader], message)
-            });
+                let anomaly = KeyAnomaly::GarbageRead {
+                    value: describer.value(value),
+                    read: self.contents(describer, read),
+                };
+                (vec![read.reader], object.evidence(anomaly))
+            }),
+            Some(write) if object.has_failed(write) => {
+                violations.push("G1a", |describer| {
+                    object.dirty_read(describer, write, read().reader)
+                });
+            }
+            Some(_) => {}
         }
     }
 
-    /// Appends to what a failed transaction had left.
+    /// Reports the appends that directly follow an element of a failed transaction.
     fn dirty_updates(&self, violations: &mut Violations) {
-        let (object, name) = (self.object, self.object.name);
+        let object = self.object;
         let known = object.order.iter().filter(|write| **write != NONE);
         let known: Vec<u32> = known.copied().collect();
         for &[failed, next] in known.array_windows() {
             if !object.has_failed(failed) || object.has_failed(next) {
                 continue;
             }
-            violations.push("dirty-update", || {
-                let (one, two) = (object.value(failed), object.value(next));
-                let message =
-                    format!("T2 appended {two} to {name} after the {one} of T1, which failed");
-                (vec![object.writer(failed), object.writer(next)], message)
+            violations.push("dirty-update", |describer| {
+                let anomaly = KeyAnomaly::DirtyUpdate {
+                    aborted: describer.value(object.value(failed)),
+                    written: describer.value(object.value(next)),
+                };
+                (
+                    vec![object.writer(next), object.writer(failed)],
+                    object.evidence(anomaly),
+                )
             });
         }
     }
 
     fn duplicate(&self, seen: &Elements, reader: u32, violations: &mut Violations) {
-        let Some(value) = doubled(seen) else {
+        let Some(value) = find_duplicate(seen) else {
             return;
         };
-        let name = self.object.name;
-        violations.push("duplicate-elements", || {
-            let seen = in_brackets(seen);
-            let message =
-                format!("T1 read {name} as {seen}: {value} is in it twice, and was appended once");
-            (vec![reader], message)
+        violations.push("duplicate-elements", |describer| {
+            let anomaly = KeyAnomaly::DuplicateElement {
+                value: describer.value(value),
+                read: describer.list(seen),
+            };
+            (vec![reader], self.object.evidence(anomaly))
         });
     }
 
-    /// Appends of one transaction in another order than it made them.
+    /// Reports the appends of one transaction that were read in the opposite order.
     fn reordered_appends(&self, violations: &mut Violations) {
-        let (object, name) = (self.object, self.object.name);
+        let object = self.object;
         let position = object.positions();
         for (at, pair) in object.writes.windows(2).enumerate() {
             let (first, second) = (position[at], position[at + 1]);
-            let is_turned = first != NONE && second != NONE && first > second;
-            if !is_turned || pair[0].writer != pair[1].writer {
+            let is_reversed = first != NONE && second != NONE && first > second;
+            if !is_reversed || pair[0].writer != pair[1].writer {
                 continue;
             }
-            violations.push("incompatible-order", || {
-                let (one, two) = (pair[0].value, pair[1].value);
-                let message =
-                    format!("T1 appended {one} to {name} before {two}, T2 read {two} before {one}");
-                (vec![pair[0].writer, self.reader(first as usize)], message)
+            violations.push("incompatible-order", |describer| {
+                let anomaly = KeyAnomaly::ReorderedAppends {
+                    first: describer.value(pair[0].value),
+                    second: describer.value(pair[1].value),
+                };
+                (
+                    vec![self.reader(first as usize), pair[0].writer],
+                    object.evidence(anomaly),
+                )
             });
         }
     }
 
-    /// Reads of what the reader appended only later.
+    /// Reports the reads that contain an element that the reader itself appended later.
     fn future_reads(&self, violations: &mut Violations) {
-        let (object, name) = (self.object, self.object.name);
+        let object = self.object;
         for (write, at) in object.writes.iter().zip(object.positions()) {
             let read = object.read_of(write.writer);
-            // What is in no order is at [`NONE`], behind whatever was read.
+            // An unread element has the position `NONE`, which is past the end of every read.
             let is_ahead = |read: &&ExternalRead| read.length != NONE && at < read.length;
             if read.filter(is_ahead).is_some() {
-                violations.push("internal", || {
-                    let value = write.value;
-                    let message =
-                        format!("T1 read {value} in {name} before it appended that itself");
-                    (vec![write.writer], message)
+                violations.push("internal", |describer| {
+                    let value = describer.value(write.value);
+                    (
+                        vec![write.writer],
+                        object.evidence(KeyAnomaly::FutureRead { value }),
+                    )
                 });
             }
         }
     }
 
-    /// Reads that end between two appends of one transaction.
+    /// Reports the reads that end between two appends of another transaction (G1b).
     fn intermediate_reads(&self, violations: &mut Violations) {
-        let (object, name) = (self.object, self.object.name);
+        let object = self.object;
         for read in object.ordered_reads() {
             let last = (read.length as usize).checked_sub(1);
             let last = last.map_or(NONE, |last| object.order[last]);
@@ -251,40 +260,33 @@ impl<'h> ListAnomalies<'_, 'h> {
             if writer == read.reader || object.has_failed(last) {
                 continue;
             }
-            violations.push("G1b", || {
-                let (one, next) = (object.value(last), object.value(last + 1));
-                let message =
-                    format!("T2 saw T1's {one} in {name}, without T1's {next} that follows");
-                (vec![writer, read.reader], message)
+            violations.push("G1b", |describer| {
+                object.dirty_read(describer, last, read.reader)
             });
         }
     }
 
-    /// Two that read the same and then both appended: one did not see the other's.
+    /// Reports pairs of transactions that read the same version and then both appended.
     fn lost_updates(&self, violations: &mut Violations) {
-        let (object, name) = (self.object, self.object.name);
+        let object = self.object;
         let reads = object.ordered_reads();
         let updates = reads.filter(|read| object.is_written_by(read.reader));
         let mut updates: Vec<_> = updates.map(|read| (read.length, read.reader)).collect();
         updates.sort_unstable();
         for pair in updates.windows(2).filter(|pair| pair[0].0 == pair[1].0) {
-            violations.push("lost-update", || {
+            violations.push("lost-update", |describer| {
                 let indices = vec![pair[0].1, pair[1].1];
-                let read = object.read_of(indices[0]).expect("it is among the reads");
-                let seen = object.seen(read);
-                let seen = seen.iter().take(pair[0].0 as usize).collect();
-                let seen = in_brackets(&seen);
-                let message = format!(
-                    "Both appended to {name} when it was {seen}: neither saw what the other did"
-                );
-                (indices, message)
+                let read = object.read_of(indices[0]).expect("every update has a read");
+                let external = object.seen(read).iter().take(pair[0].0 as usize).collect();
+                let read = describer.list(&external);
+                (indices, object.evidence(KeyAnomaly::LostUpdate { read }))
             });
         }
     }
 }
 
-/// An element that is in it twice.
-pub(in super::super) fn doubled(elements: &Elements) -> Option<i64> {
+/// Returns the smallest element that appears more than once, if any.
+pub(in super::super) fn find_duplicate(elements: &Elements) -> Option<i64> {
     let mut values: Vec<i64> = elements.iter().collect();
     values.sort_unstable();
     let twice = values.windows(2).find(|pair| pair[0] == pair[1]);

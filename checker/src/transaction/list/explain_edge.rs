@@ -1,66 +1,66 @@
-//! Why one transaction must come before another by what they did to one list, in words.
+//! Finds the appends and reads of one list that imply a dependency between two transactions.
 
-use super::super::describe::{NamedEdge, in_brackets};
+use super::super::describe::Describer;
+use super::super::facts::{EdgeReason, Witness};
 use super::super::object::{NONE, ObjectHistory};
 use super::super::reason::Reasons;
 
-/// Why the one transaction came before the other by what they did to this list, in words.
+/// Returns the evidence for the edge between the log indices `from` and `to`, or `None` if the
+/// list `object` does not imply that edge.
 pub(in super::super) fn explain_edge(
     object: &ObjectHistory<'_>,
-    edge: NamedEdge<'_>,
-) -> Option<String> {
-    let ((from, to), (t, u), name) = (edge.indices, edge.names, object.name);
+    describer: Describer<'_>,
+    (from, to): (u32, u32),
+    reasons: Reasons,
+) -> Option<EdgeReason> {
     let position = |write: u32| object.order.iter().position(|other| *other == write);
-    let usable = |write: &&u32| **write != NONE && !object.has_failed(**write);
-    let next = |length: usize| object.order[length..].iter().find(usable).copied();
-    let is_unseen = |write: &u32| position(*write).is_none();
-    let mut theirs = object.writes_of(to);
-    if edge.why == Reasons::WW {
+    let is_usable = |write: &&u32| **write != NONE && !object.has_failed(**write);
+    let next = |length: usize| object.order[length..].iter().find(is_usable).copied();
+    let unread = || {
+        object
+            .writes_of(to)
+            .find(|write| position(*write).is_none())
+    };
+    let value = |write: u32| describer.value(object.value(write));
+    if reasons == Reasons::WW {
         return object.writes_of(from).find_map(|write| {
-            let one = object.value(write);
             let after = position(write)? + 1;
-            let Some(second) = next(after) else {
-                let lost = object.value(object.writes_of(to).find(is_unseen)?);
-                return Some(format!(
-                    "{t} appended {one} to {name}, the last element that any read shows, and {u} \
-                     appended {lost}, which none shows"
-                ));
-            };
-            (object.writer(second) == to).then(|| {
-                let (two, at) = (object.value(second), position(second).unwrap_or(after));
-                let saw = object.read_at(at).map_or(String::new(), |read| {
-                    let who = object.log.process(read.reader);
-                    format!(": {who} read it as {}", in_brackets(&object.seen(read)))
+            let Some(later) = next(after) else {
+                return Some(EdgeReason::UnreadAppend {
+                    last_read: value(write),
+                    unread: value(unread()?),
                 });
-                format!("{t} appended {one} to {name}, and {u} then {two}{saw}")
+            };
+            (object.writer(later) == to).then(|| {
+                let read = object.read_at(position(later).unwrap_or(after));
+                EdgeReason::AppendOrder {
+                    earlier: value(write),
+                    later: value(later),
+                    witness: read.map(|read| Witness {
+                        process: describer.process(read.reader),
+                        read: describer.list(&object.seen(read)),
+                    }),
+                }
             })
         });
     }
-    if edge.why == Reasons::WR {
+    if reasons == Reasons::WR {
         let read = object.read_of(to).filter(|read| read.length != NONE)?;
         let last = *object.order.get((read.length as usize).checked_sub(1)?)?;
-        let is_theirs = last != NONE && object.writer(last) == from;
-        return is_theirs.then(|| {
-            let (one, seen) = (object.value(last), in_brackets(&object.seen(read)));
-            format!("{t} appended {one} to {name}, and {u} read it as {seen}")
+        return (last != NONE && object.writer(last) == from).then(|| EdgeReason::ReadAppend {
+            element: value(last),
+            read: describer.list(&object.seen(read)),
         });
     }
     let read = object.read_of(from).filter(|read| read.length != NONE)?;
-    let seen = in_brackets(&object.seen(read));
-    match next(read.length as usize) {
-        Some(next) if object.writer(next) == to => {
-            let one = object.value(next);
-            Some(format!(
-                "{t} read {name} as {seen}, without the {one} that {u} appended"
-            ))
-        }
-        Some(_) => None,
-        None => theirs.find(is_unseen).map(|lost| {
-            let lost = object.value(lost);
-            format!(
-                "{t} read {name} as {seen}, without the {lost} that {u} appended and that no read \
-                 shows"
-            )
-        }),
-    }
+    let (missed, is_unread) = match next(read.length as usize) {
+        Some(next) if object.writer(next) == to => (next, false),
+        Some(_) => return None,
+        None => (unread()?, true),
+    };
+    Some(EdgeReason::MissedAppend {
+        read: describer.list(&object.seen(read)),
+        element: value(missed),
+        is_unread,
+    })
 }

@@ -1,14 +1,14 @@
-//! Which versions each transaction reads, and which it makes, where that leaves a choice.
+//! The versions that each transaction reads and writes, for objects whose order is not fully known.
 //!
-//! Of a register every version counts: whoever overwrites it comes after all who read it. Of a list
-//! the order is known but for what no read shows.
+//! Every version of a register is included, because its overwriter must follow all of its readers.
+//! The order of a list is known, except among the elements that no read contains.
 
 use super::super::Kind;
-use super::super::list::unseen;
+use super::super::list::unread_writers;
 use super::super::object::ObjectHistories;
 use super::super::register::{read_versions, writers};
 
-/// That a transaction reads or makes a version of an object.
+/// A read or a write of one version of an object by the transaction at `index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct VersionAccess {
     index: u32,
@@ -17,28 +17,28 @@ pub(super) struct VersionAccess {
     pub(super) is_write: bool,
 }
 
-/// All of them, and the versions by their numbers.
+/// The accesses of all transactions. Versions are numbered across all objects.
 #[derive(Default)]
 pub(super) struct VersionAccesses {
-    /// By transaction.
+    /// The accesses, sorted by transaction.
     all: Vec<VersionAccess>,
-    /// Where those of each transaction begin, and those of the last end.
+    /// The offset in `all` of each transaction's accesses, followed by the length of `all`.
     starts: Vec<u32>,
-    /// Who made each version.
+    /// The writer of each version.
     writers: Vec<u32>,
-    /// Who read which version, in the order of versions.
+    /// Pairs of a version and one of its readers, sorted by version.
     readers: Vec<(u32, u32)>,
 }
 
 impl VersionAccesses {
-    pub(super) fn of(objects: &ObjectHistories<'_>, are_two: bool) -> Self {
+    pub(super) fn of(objects: &ObjectHistories<'_>, is_split: bool) -> Self {
         let mut accesses = VersionAccesses::default();
-        let judged = (0..).zip(&objects.all);
-        for (number, object) in judged.filter(|(_, object)| !object.is_ambiguous) {
+        let numbered = (0..).zip(&objects.all);
+        for (number, object) in numbered.filter(|(_, object)| !object.is_ambiguous) {
             let first = accesses.count();
             let writers = match objects.log.kind() {
-                Kind::RwRegister => writers(object, &objects.happened),
-                Kind::ListAppend if are_two => unseen(object, &objects.happened),
+                Kind::RwRegister => writers(object, &objects.committed),
+                Kind::ListAppend if is_split => unread_writers(object, &objects.committed),
                 Kind::ListAppend => Vec::new(),
             };
             for (version, index) in (first..).zip(&writers) {
@@ -78,12 +78,12 @@ impl VersionAccesses {
         accesses
     }
 
-    /// How many versions there are.
+    /// Returns the number of versions.
     pub(super) fn count(&self) -> u32 {
         u32::try_from(self.writers.len()).expect("there are fewer than 2^32 writes")
     }
 
-    /// What that transaction reads and writes; nothing, of a gate.
+    /// Returns the accesses of `node`. A gate has none.
     pub(super) fn by(&self, node: u32) -> &[VersionAccess] {
         match self.starts.get(node as usize..node as usize + 2) {
             Some(&[start, end]) => &self.all[start as usize..end as usize],
@@ -97,22 +97,21 @@ impl VersionAccesses {
 
     pub(super) fn readers(&self, version: u32) -> impl Iterator<Item = u32> + '_ {
         let start = self.readers.partition_point(|(of, _)| *of < version);
-        let those = self.readers[start..].iter();
-        those
-            .take_while(move |(of, _)| *of == version)
+        let rest = self.readers[start..].iter();
+        rest.take_while(move |(of, _)| *of == version)
             .map(|(_, reader)| *reader)
     }
 
-    /// How many read each version.
-    pub(super) fn readings(&self) -> Vec<u32> {
-        let mut readings = vec![0; self.writers.len()];
+    /// Returns the number of readers of each version.
+    pub(super) fn reader_counts(&self) -> Vec<u32> {
+        let mut reader_counts = vec![0; self.writers.len()];
         for (version, _) in &self.readers {
-            readings[*version as usize] += 1;
+            reader_counts[*version as usize] += 1;
         }
-        readings
+        reader_counts
     }
 
-    /// In bytes.
+    /// Returns the estimated size in bytes.
     pub(super) fn size(&self) -> usize {
         size_of::<VersionAccess>() * self.all.len()
             + 16 * self.writers.len()

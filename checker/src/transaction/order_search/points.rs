@@ -1,26 +1,27 @@
-//! When transactions read and write, as points that an order has to put one after the other.
+//! The points at which transactions read and write. The search puts these points in order.
 //!
 //! ```text
-//!   serializable          T1 ●         all at once
-//!   snapshot isolation    T1 ●───●     begins: reads all it reads · ends: writes all it writes
+//!   serializable          T1 ●         reads and writes at one point
+//!   snapshot isolation    T1 ●───●     reads at its begin point, and writes at its end point
 //!
-//!   wr, ww   T1 ●───●─▶●───● T2        it wrote before the other began
-//!   rw       T1 ●─────────▶● T2        it read before the other wrote
+//!   wr, ww   T1 ●───●─▶●───● T2        T1 wrote before T2 began
+//!   rw       T1 ●─────────▶● T2        T1 read before T2 wrote
 //! ```
 //!
-//! The second is snapshot isolation as Crooks and others 2017 have it, each state of their
-//! execution being what lies between two ends.
+//! The second form is snapshot isolation as defined by Crooks et al. 2017. Each state of their
+//! execution corresponds to the interval between two end points.
 
 use super::super::adjacency::RowWriter;
 use super::super::level::Level;
 use super::super::object::ObjectHistories;
 use super::super::reason::Reasons;
 
-/// The points of every node: of a transaction, or of a gate that stands for edges.
+/// The mapping between points and nodes, which are transactions or gates.
 #[derive(Clone, Copy)]
 pub(super) struct Points {
-    /// One or two of each.
+    /// The number of points per node: 1 or 2.
     pub(super) width: u32,
+    /// The node number of the first gate.
     gates: u32,
 }
 
@@ -56,29 +57,29 @@ impl Points {
         self.node(point) < self.gates
     }
 
-    /// True where a transaction begins before it ends.
-    pub(super) fn are_two(self) -> bool {
+    /// Returns true if each transaction has separate begin and end points.
+    pub(super) fn is_split(self) -> bool {
         self.width == 2
     }
 
-    /// Adds what an edge between two nodes asks of their points.
-    pub(super) fn connect(self, from: u32, to: u32, why: Reasons, rows: &mut RowWriter) {
-        if !self.are_two() {
+    /// Adds the edges between points that correspond to an edge between the nodes `from` and `to`.
+    pub(super) fn connect(self, from: u32, to: u32, reasons: Reasons, rows: &mut RowWriter) {
+        if !self.is_split() {
             rows.add(from, to);
         } else if from >= self.gates {
-            // A gate hands on what led to it.
+            // A gate preserves whether its incoming edge led to a begin point or to an end point.
             rows.add(self.begin(from), self.begin(to));
             rows.add(self.end(from), self.end(to));
-        } else if why == Reasons::RW {
+        } else if reasons == Reasons::RW {
             rows.add(self.begin(from), self.end(to));
         } else {
             rows.add(self.end(from), self.begin(to));
         }
     }
 
-    /// Adds that each transaction begins before it ends.
+    /// Adds an edge from the begin point of each transaction to its end point.
     pub(super) fn connect_ends(self, rows: &mut RowWriter) {
-        if self.are_two() {
+        if self.is_split() {
             (0..self.gates).for_each(|node| rows.add(self.begin(node), self.end(node)));
         }
     }

@@ -1,4 +1,4 @@
-//! Puts points in order, one by one.
+//! Schedules points one at a time, with support for backtracking.
 
 mod choice;
 
@@ -8,7 +8,7 @@ use petgraph::Direction;
 
 use super::super::adjacency::{Adjacency, RowWriter};
 use super::super::edges::visit_edges;
-use super::super::effort::{BudgetSpent, Effort};
+use super::super::effort::{BudgetExhausted, Effort};
 use super::super::level::Level;
 use super::super::object::{NONE, ObjectHistories};
 use super::access::{VersionAccess, VersionAccesses};
@@ -16,10 +16,10 @@ use super::points::Points;
 use crate::history::Time;
 use choice::WaitChoice;
 
-/// What was chosen, or follows from it: one point before another.
+/// An edge between two points that was chosen, or that follows from a choice.
 type Edge = (u32, u32);
 
-/// What is in order, and what is left.
+/// A partial schedule of points, and the constraints on the remaining ones.
 pub(super) struct OrderSearch<'a, 'h> {
     objects: &'a ObjectHistories<'h>,
     effort: &'a Effort,
@@ -27,45 +27,48 @@ pub(super) struct OrderSearch<'a, 'h> {
     after: Adjacency,
     before: Adjacency,
     accesses: VersionAccesses,
-    /// Edges beyond those that are forced, in the order in which they came.
+    /// The edges that the search has added to the dependency graph, in the order of their addition.
     edges: Vec<Edge>,
-    after_too: BTreeMap<u32, Vec<u32>>,
-    before_too: BTreeMap<u32, Vec<u32>>,
+    added_after: BTreeMap<u32, Vec<u32>>,
+    added_before: BTreeMap<u32, Vec<u32>>,
     choices: Vec<WaitChoice>,
-    /// The transactions of which something followed, or between which there was a choice.
+    /// The transactions that took part in an inference or a choice.
     involved: BTreeSet<u32>,
 
-    /// The points that are in order, and by point its position there.
+    /// The scheduled points, in order.
     order: Vec<u32>,
+    /// The position of each point in `order`, or [`NONE`] if it is not scheduled.
     positions: Vec<u32>,
-    /// How many must come before each point that are not there yet.
-    leading: Vec<u32>,
-    /// By version, how many have still to read it.
+    /// The number of unscheduled predecessors of each point.
+    in_degrees: Vec<u32>,
+    /// The number of unscheduled readers of each version.
     unread: Vec<u32>,
-    /// By object, its version, those before, and who is about to write it.
+    /// The scheduled versions of each object. The last one is current.
     versions: Vec<Vec<u32>>,
+    /// For each object, the writer that has begun but not ended, or [`NONE`].
     writing: Vec<u32>,
-    /// What can come next, or has to wait for readers or writers of that object.
+    /// The points that may be schedulable, by priority.
     ready: BTreeSet<(Time, u32)>,
+    /// For each object, the points that wait for its readers or its writer.
     waiting: BTreeMap<u32, Vec<u32>>,
-    /// By node, when its turn is.
-    turns: Vec<Time>,
-    /// By point, the last traversal backwards that visited it; and how many there were.
+    /// The scheduling priority of each node. Earlier times are tried first.
+    priorities: Vec<Time>,
+    /// For each point, the number of the last backward traversal that visited it.
     visited_in: Vec<u32>,
     traversals: u32,
 }
 
 impl<'a, 'h> OrderSearch<'a, 'h> {
-    /// At the beginning, if there is room for it.
+    /// Creates a search with an empty schedule, or returns `None` if the budget runs out.
     pub(super) fn new(
         objects: &'a ObjectHistories<'h>,
         level: Level,
         effort: &'a Effort,
     ) -> Option<Self> {
         let points = Points::of(level, objects);
-        // What must come before what, whatever else is chosen.
+        // The edges that hold under every choice.
         let forced = |rows: &mut RowWriter| {
-            let mut connect = |from, to, why| points.connect(from, to, why, rows);
+            let mut connect = |from, to, reasons| points.connect(from, to, reasons, rows);
             visit_edges(objects, level.reasons(), effort, &mut connect);
             points.connect_ends(rows);
         };
@@ -73,23 +76,23 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
         let count = nodes * points.width as usize;
         let after = Adjacency::gather(count, Direction::Outgoing, effort, forced)?;
         let before = Adjacency::gather(count, Direction::Incoming, effort, forced)?;
-        let accesses = VersionAccesses::of(objects, points.are_two());
-        let room = accesses.size() + count * 24 + objects.all.len() * 28;
-        if !effort.hold(room) || !effort.check_clock() {
+        let accesses = VersionAccesses::of(objects, points.is_split());
+        let bytes = accesses.size() + count * 24 + objects.all.len() * 28;
+        if !effort.reserve(bytes) || !effort.check_clock() {
             return None;
         }
         let mut search = OrderSearch {
             objects,
             effort,
             points,
-            leading: after.leading(),
+            in_degrees: after.in_degrees(),
             after,
             before,
-            unread: accesses.readings(),
+            unread: accesses.reader_counts(),
             accesses,
             edges: Vec::new(),
-            after_too: BTreeMap::new(),
-            before_too: BTreeMap::new(),
+            added_after: BTreeMap::new(),
+            added_before: BTreeMap::new(),
             choices: Vec::new(),
             involved: BTreeSet::new(),
             order: Vec::with_capacity(count),
@@ -98,25 +101,26 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
             writing: vec![NONE; objects.all.len()],
             ready: BTreeSet::new(),
             waiting: BTreeMap::new(),
-            turns: Vec::new(),
+            priorities: Vec::new(),
             visited_in: vec![0; count],
             traversals: 0,
         };
-        search.turns = search.turns(nodes);
+        search.priorities = search.priorities(nodes);
         let begin = (0..)
-            .zip(&search.leading)
-            .filter(|(_, leading)| **leading == 0);
+            .zip(&search.in_degrees)
+            .filter(|(_, in_degrees)| **in_degrees == 0);
         let begin: Vec<u32> = begin.map(|(point, _)| point).collect();
         begin.into_iter().for_each(|point| search.offer(point));
         Some(search)
     }
 
-    /// Until all are in order, or there is no order: then the transactions that have none.
-    pub(super) fn run(mut self) -> Result<Option<Vec<u32>>, BudgetSpent> {
+    /// Runs the search. Returns `None` if all points were scheduled, and otherwise the transactions
+    /// that cannot be ordered.
+    pub(super) fn run(mut self) -> Result<Option<Vec<u32>>, BudgetExhausted> {
         loop {
             while let Some((_, point)) = self.ready.pop_first() {
                 if !self.effort.tick() {
-                    return Err(BudgetSpent);
+                    return Err(BudgetExhausted);
                 }
                 self.try_next(point);
             }
@@ -128,7 +132,7 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
                 learned => learned.err(),
             };
             if !self.effort.visit() {
-                return Err(BudgetSpent);
+                return Err(BudgetExhausted);
             }
             if let Some(cycle) = cycle {
                 return Ok(Some(self.transactions(&cycle)));
@@ -137,41 +141,45 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
     }
 
     fn transactions(&self, cycle: &[u32]) -> Vec<u32> {
-        let among = cycle
+        let nodes_on_cycle = cycle
             .iter()
             .filter(|point| self.points.is_transaction(**point));
-        let among = among.map(|point| self.points.node(*point));
-        let all: BTreeSet<u32> = among.chain(self.involved.iter().copied()).collect();
+        let nodes_on_cycle = nodes_on_cycle.map(|point| self.points.node(*point));
+        let all: BTreeSet<u32> = nodes_on_cycle
+            .chain(self.involved.iter().copied())
+            .collect();
         all.into_iter().collect()
     }
 
-    /// When each transaction was over, or was read; whoever only reads comes as soon as it can.
-    fn turns(&self, nodes: usize) -> Vec<Time> {
+    /// Returns the priority of each node. That of a writer is the earliest completion of the writer
+    /// or one of its readers. Other nodes are scheduled as early as possible.
+    fn priorities(&self, nodes: usize) -> Vec<Time> {
         let log = self.objects.log;
-        let mut turns = vec![Time(0); nodes];
+        let mut priorities = vec![Time(0); nodes];
         for index in log.indices() {
             if self.accesses.by(index).iter().any(|access| access.is_write) {
                 let never = Time(u64::MAX);
-                turns[index as usize] = log.returned(index).unwrap_or(never);
+                priorities[index as usize] = log.returned(index).unwrap_or(never);
             }
         }
         for version in 0..self.accesses.count() {
             let writer = self.accesses.writer(version) as usize;
             let read = self.accesses.readers(version);
             let read = read.filter_map(|reader| log.returned(reader)).min();
-            turns[writer] = read.map_or(turns[writer], |read| turns[writer].min(read));
+            priorities[writer] =
+                read.map_or(priorities[writer], |read| priorities[writer].min(read));
         }
-        turns
+        priorities
     }
 
-    /// Takes note that all is there that must come before.
+    /// Adds `point` to the candidates for scheduling.
     fn offer(&mut self, point: u32) {
-        let turn = self.turns[self.points.node(point) as usize];
-        self.ready.insert((turn, point));
+        let priority = self.priorities[self.points.node(point) as usize];
+        self.ready.insert((priority, point));
     }
 
     fn is_next(&self, point: u32) -> bool {
-        self.positions[point as usize] == NONE && self.leading[point as usize] == 0
+        self.positions[point as usize] == NONE && self.in_degrees[point as usize] == 0
     }
 
     fn try_next(&mut self, point: u32) {
@@ -179,12 +187,12 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
             return;
         }
         match self.obstacle(point) {
-            None => self.put(point),
+            None => self.schedule(point),
             Some(object) => self.waiting.entry(object).or_default().push(point),
         }
     }
 
-    /// An object that somebody has still to read, or to write, before that point can come.
+    /// Returns an object whose pending readers or writer block `point`, if there is one.
     fn obstacle(&self, point: u32) -> Option<u32> {
         let accesses = self.accesses.by(self.points.node(point));
         let is_read = |version: u32| {
@@ -196,7 +204,7 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
         let mut written = accesses.iter().filter(|access| access.is_write);
         let obstacle = written.find(|access| {
             let object = access.object as usize;
-            let is_written = self.points.are_two() && self.points.is_begin(point);
+            let is_written = self.points.is_split() && self.points.is_begin(point);
             let last = self.versions[object].last().copied();
             is_written && self.writing[object] != NONE
                 || self.points.is_end(point) && last.is_some_and(is_read)
@@ -204,33 +212,34 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
         obstacle.map(|access| access.object)
     }
 
-    /// That point comes next.
-    fn put(&mut self, point: u32) {
+    /// Appends `point` to the schedule.
+    fn schedule(&mut self, point: u32) {
         self.positions[point as usize] =
             u32::try_from(self.order.len()).expect("points are numbered by u32");
         self.order.push(point);
         self.apply(point, true);
         for next in self.following(point) {
-            self.leading[next as usize] -= 1;
-            if self.leading[next as usize] == 0 {
+            self.in_degrees[next as usize] -= 1;
+            if self.in_degrees[next as usize] == 0 {
                 self.offer(next);
             }
         }
     }
 
-    /// The last point is in no order any more.
-    fn take_back(&mut self) -> u32 {
-        let point = self.order.pop().expect("there is one to take back");
+    /// Removes the last point from the schedule and returns it.
+    fn unschedule_last(&mut self) -> u32 {
+        let point = self.order.pop().expect("the schedule is not empty");
         self.positions[point as usize] = NONE;
         for next in self.following(point) {
-            self.leading[next as usize] += 1;
+            self.in_degrees[next as usize] += 1;
         }
         self.apply(point, false);
         self.offer(point);
         point
     }
 
-    /// What a point does to objects, or did. Whoever waits for one of them can try again.
+    /// Applies the accesses of `point` to the objects, or reverts them if `is_done` is false. Wakes
+    /// the points that wait for those objects.
     fn apply(&mut self, point: u32, is_done: bool) {
         let node = self.points.node(point);
         let (is_begin, is_end) = (self.points.is_begin(point), self.points.is_end(point));
@@ -252,7 +261,7 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
                 (true, false) => self.writing[object] = NONE,
                 (false, _) => {}
             }
-            // Of many readers only the last keep somebody waiting.
+            // A read can unblock a writer only if at most one reader, that writer, remains.
             if access.is_write || is_done && self.unread[version as usize] <= 1 {
                 for waiting in self.waiting.remove(&access.object).unwrap_or_default() {
                     self.offer(waiting);
@@ -262,12 +271,12 @@ impl<'a, 'h> OrderSearch<'a, 'h> {
     }
 
     fn following(&self, point: u32) -> smallvec::SmallVec<[u32; 16]> {
-        let too = self.after_too.get(&point).into_iter().flatten();
-        self.after.row(point).iter().chain(too).copied().collect()
+        let added = self.added_after.get(&point).into_iter().flatten();
+        self.after.row(point).iter().chain(added).copied().collect()
     }
 
     fn preceding(&self, point: u32) -> impl Iterator<Item = u32> + '_ {
-        let too = self.before_too.get(&point).into_iter().flatten();
-        self.before.row(point).iter().chain(too).copied()
+        let added = self.added_before.get(&point).into_iter().flatten();
+        self.before.row(point).iter().chain(added).copied()
     }
 }

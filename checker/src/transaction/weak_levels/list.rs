@@ -1,38 +1,38 @@
-//! Lists, read by read.
+//! Checks every read of a list at read uncommitted or read committed.
 //!
-//! The longest of all reads is the order of a list, as far as anybody saw it: every other is a
-//! beginning of it, with all that the reader had appended by then and nothing of what it appended
-//! later. What no read shows comes after that.
+//! The longest read gives the observed order of a list. Every other read must be a prefix of it,
+//! and must contain all of the reader's earlier appends and none of its later ones. Elements that
+//! no read contains come last.
 
 use super::super::Elements;
 use super::super::effort::Effort;
-use super::super::list::doubled;
+use super::super::list::find_duplicate;
 use super::super::log::{MicroOp, ObservedValue};
 use super::super::object::{NONE, ObjectHistories, ObjectHistory};
 use super::super::versions::Version;
-use super::{LevelViolation, WeakLevelCheck, dirty_read, odd_read};
+use super::{LevelViolation, WeakLevelCheck, dirty_read, invalid_read};
 
-/// A list, in the order of its longest read.
+/// The order of a list, according to its longest read.
 struct ListOrder<'o, 'h> {
     object: &'o ObjectHistory<'h>,
     longest: Version,
-    /// By position in the order, which append that was; [`NONE`] of what was there at first.
+    /// The append at each position, or [`NONE`] for an initial element.
     order: Vec<u32>,
-    /// So many elements were there at first.
-    first: u32,
-    /// By append, its position in the order.
+    /// The number of initial elements.
+    initial_len: u32,
+    /// The position of each append in `order`, or [`NONE`] if it was never read.
     positions: Vec<u32>,
-    /// By how many bytes, how many elements.
+    /// The number of elements in each prefix, indexed by its length in bytes.
     counts: Vec<u32>,
 }
 
-/// Adds the edges that reads of lists imply; an error where a read fits no order.
+/// Adds the edges that the reads of lists imply. Fails if a read fits no order.
 pub(super) fn check_reads(
     objects: &ObjectHistories<'_>,
     check: &mut WeakLevelCheck<'_>,
     effort: &Effort,
 ) -> Result<(), LevelViolation> {
-    // By list, the longest read and who read it.
+    // The longest read of each list, and its reader.
     let mut longest: Vec<Option<(Version, u32)>> = vec![None; objects.log.names().len()];
     check.for_each_object(effort, &mut |_, reader, number, ops| {
         for op in ops {
@@ -47,7 +47,7 @@ pub(super) fn check_reads(
     })?;
     let mut lists: Vec<Option<ListOrder<'_, '_>>> = Vec::with_capacity(longest.len());
     for (number, longest) in (0..).zip(&longest) {
-        lists.push(match (objects.judged(number), longest) {
+        lists.push(match (objects.checkable(number), longest) {
             (Some(object), Some(longest)) => Some(order_of(check, object, *longest)?),
             _ => None,
         });
@@ -70,18 +70,27 @@ fn order_of<'o, 'h>(
     (longest, reader): (Version, u32),
 ) -> Result<ListOrder<'o, 'h>, LevelViolation> {
     let elements: Elements = object.versions().elements(longest);
-    let odd = |kind| odd_read(kind, object, reader, ObservedValue::List(longest));
-    if doubled(&elements).is_some() {
-        return Err(odd("duplicate-elements"));
+    let describer = check.describer;
+    let invalid = |kind| {
+        invalid_read(
+            describer,
+            kind,
+            object,
+            reader,
+            ObservedValue::List(longest),
+        )
+    };
+    if find_duplicate(&elements).is_some() {
+        return Err(invalid("duplicate-elements"));
     }
     let mut order = Vec::with_capacity(elements.len());
     let mut positions = vec![NONE; object.writes.len()];
     let declared: Option<Vec<i64>> = object.declared.map(|declared| declared.iter().collect());
     let mut declared = declared.as_ref().map(|declared| declared.iter());
     let is_preloaded = object.is_preloaded();
-    let mut first = 0;
+    let mut initial_len = 0;
     for (at, value) in (0..).zip(elements.iter()) {
-        let is_there = declared
+        let is_initial = declared
             .as_mut()
             .map_or(is_preloaded, |declared| declared.next() == Some(&value));
         match object.write_of(value) {
@@ -89,55 +98,62 @@ fn order_of<'o, 'h>(
                 positions[write as usize] = at;
                 order.push(write);
             }
-            None if first == at && is_there => {
+            None if initial_len == at && is_initial => {
                 order.push(NONE);
-                first += 1;
+                initial_len += 1;
             }
-            None => return Err(odd("garbage-read")),
+            None => return Err(invalid("garbage-read")),
         }
     }
     if object
         .declared
-        .is_some_and(|declared| declared.len() > first as usize)
+        .is_some_and(|declared| declared.len() > initial_len as usize)
     {
-        return Err(odd("garbage-read"));
+        return Err(invalid("garbage-read"));
     }
     for write in order.iter().filter(|write| **write != NONE) {
-        check.happened[object.writer(*write) as usize] = true;
+        check.committed[object.writer(*write) as usize] = true;
     }
     Ok(ListOrder {
         object,
         longest,
         order,
-        first,
+        initial_len,
         positions,
         counts: elements.counts(),
     })
 }
 
 impl ListOrder<'_, '_> {
-    /// Adds an edge from each append to the next in the order.
+    /// Adds an edge between the writers of consecutive appends.
     fn connect_appends(&self, check: &mut WeakLevelCheck<'_>) -> Result<(), LevelViolation> {
         let object = self.object;
-        // Of one transaction, the last that was seen and whether one before was not.
+        // The current writer, the position of its last observed append, and whether one of its
+        // earlier appends was never read.
         let (mut index, mut last, mut is_missed) = (NONE, 0, false);
         for (write, at) in object.writes.iter().zip(&self.positions) {
             if write.writer != index {
                 (index, last, is_missed) = (write.writer, 0, false);
             }
             if *at == NONE {
-                // Whoever did not finish may have appended what comes after that alone.
-                is_missed = check.counts(index);
+                // A transaction that did not commit may have had only its later appends applied.
+                is_missed = check.is_ordered(index);
             } else if *at < last || is_missed {
                 let seen = ObservedValue::List(self.longest);
-                return Err(odd_read("internal", object, index, seen));
+                return Err(invalid_read(
+                    check.describer,
+                    "internal",
+                    object,
+                    index,
+                    seen,
+                ));
             } else {
                 last = *at;
             }
         }
-        let appended = self.order[self.first as usize..].iter();
+        let appended = self.order[self.initial_len as usize..].iter();
         let indices = appended.map(|write| object.writer(*write));
-        let indices = indices.filter(|index| check.counts(*index));
+        let indices = indices.filter(|index| check.is_ordered(*index));
         let indices: Vec<u32> = indices.collect();
         indices
             .windows(2)
@@ -145,9 +161,9 @@ impl ListOrder<'_, '_> {
         let Some(last) = indices.last() else {
             return Ok(());
         };
-        let unseen = object.writes.iter().zip(&self.positions);
-        for (write, _) in unseen.filter(|(_, at)| **at == NONE) {
-            if check.counts(write.writer) {
+        let unread_writers = object.writes.iter().zip(&self.positions);
+        for (write, _) in unread_writers.filter(|(_, at)| **at == NONE) {
+            if check.is_ordered(write.writer) {
                 check.connect(*last, write.writer);
             }
         }
@@ -172,28 +188,30 @@ impl ListOrder<'_, '_> {
                 MicroOp::Read(ObservedValue::List(version)) => *version,
                 _ => continue,
             };
-            let odd = |kind| Err(odd_read(kind, object, reader, ObservedValue::List(version)));
-            if !object.versions().is_beginning(version, self.longest) {
-                return odd("incompatible-order");
+            let (describer, read) = (check.describer, ObservedValue::List(version));
+            let invalid = |kind| Err(invalid_read(describer, kind, object, reader, read));
+            if !object.versions().is_prefix(version, self.longest) {
+                return invalid("incompatible-order");
             }
             let length = self.counts[version.size()];
-            if length < self.first {
-                return odd("garbage-read");
+            if length < self.initial_len {
+                return invalid("garbage-read");
             }
             let is_seen = |write: &u32| self.positions[*write as usize] < length;
             let (before, later) = own.split_at(appended);
             if !before.iter().all(is_seen) || later.iter().any(is_seen) {
-                return odd("internal");
+                return invalid("internal");
             }
-            if check.is_committed() {
-                let seen = &self.order[self.first as usize..length as usize];
+            if check.is_read_committed() {
+                let seen = &self.order[self.initial_len as usize..length as usize];
                 self.check_committed(check, reader, seen)?;
             }
         }
         Ok(())
     }
 
-    /// That all of it was left there by transactions that committed before.
+    /// Checks that the appends in `seen` form a committed version, and orders its writer before
+    /// `reader`.
     fn check_committed(
         &self,
         check: &mut WeakLevelCheck<'_>,
@@ -202,14 +220,14 @@ impl ListOrder<'_, '_> {
     ) -> Result<(), LevelViolation> {
         let object = self.object;
         if let Some(write) = seen.iter().find(|write| object.has_failed(**write)) {
-            return Err(dirty_read(object, *write, reader));
+            return Err(dirty_read(check.describer, object, *write, reader));
         }
         let Some(last) = seen.last().copied() else {
             return Ok(());
         };
         let writer = object.writer(last);
         if writer != reader && !object.is_last(last) {
-            return Err(dirty_read(object, last, reader));
+            return Err(dirty_read(check.describer, object, last, reader));
         }
         check.connect(writer, reader);
         Ok(())

@@ -1,22 +1,22 @@
-//! Registers, read by read.
+//! Checks every read of a register at read uncommitted or read committed.
 
 use std::collections::BTreeMap;
 
 use super::super::effort::Effort;
 use super::super::log::{MicroOp, ObservedValue, OutcomeKind};
 use super::super::object::ObjectHistories;
-use super::{LevelViolation, WeakLevelCheck, dirty_read, odd_read};
+use super::{LevelViolation, WeakLevelCheck, dirty_read, invalid_read};
 
-/// Adds the edges that reads of registers imply; an error where a read fits no order.
+/// Adds the edges that the reads of registers imply. Fails if a read fits no order.
 pub(super) fn check_reads(
     objects: &ObjectHistories<'_>,
     check: &mut WeakLevelCheck<'_>,
     effort: &Effort,
 ) -> Result<(), LevelViolation> {
-    // By register, the value that it held at first.
-    let mut first: BTreeMap<u32, Option<i64>> = BTreeMap::new();
+    // The initial value of each register.
+    let mut initial: BTreeMap<u32, Option<i64>> = BTreeMap::new();
     check.for_each_object(effort, &mut |check, reader, number, ops| {
-        let Some(object) = objects.judged(number) else {
+        let Some(object) = objects.checkable(number) else {
             return Ok(());
         };
         let writes = ops.iter().any(|op| matches!(op, MicroOp::Write(_)));
@@ -30,28 +30,29 @@ pub(super) fn check_reads(
                 MicroOp::Read(ObservedValue::Value(seen)) => seen,
                 _ => continue,
             };
-            let odd = |kind| Err(odd_read(kind, object, reader, ObservedValue::Value(seen)));
+            let (describer, read) = (check.describer, ObservedValue::Value(seen));
+            let invalid = |kind| Err(invalid_read(describer, kind, object, reader, read));
             if own.is_some() {
                 if own != seen {
-                    return odd("internal");
+                    return invalid("internal");
                 }
                 continue;
             }
             let Some(write) = seen.and_then(|value| object.write_of(value)) else {
                 let declared = object.declared.map(|held| held.iter().next());
-                if *first.entry(number).or_insert(declared.unwrap_or(seen)) != seen {
-                    return odd("garbage-read");
+                if *initial.entry(number).or_insert(declared.unwrap_or(seen)) != seen {
+                    return invalid("garbage-read");
                 }
                 continue;
             };
             let writer = object.writer(write);
             if writer == reader {
-                return odd("internal");
+                return invalid("internal");
             }
             let is_last = object.is_last(write);
-            if check.is_committed() {
+            if check.is_read_committed() {
                 if object.has_failed(write) || !is_last {
-                    return Err(dirty_read(object, write, reader));
+                    return Err(dirty_read(describer, object, write, reader));
                 }
                 check.connect(writer, reader);
             } else if writes && is_last && check.log.outcome(writer) == OutcomeKind::Ok {

@@ -1,4 +1,4 @@
-//! What follows where nothing can come next: an edge, or a choice between several.
+//! Resolves a blocked schedule, by inferring an edge or by choosing between alternatives.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -7,59 +7,60 @@ use rustc_hash::FxHashMap;
 use super::{Edge, NONE, OrderSearch};
 use crate::history::Time;
 
-/// So many waiting points are checked for whether they wait for themselves.
+/// The maximum number of blocked points that are tested for waiting on themselves.
 const WAITING_MAX: usize = 256;
 
-/// Why a point cannot come yet, though all that must come before it is there: T2 of the example in
-/// `order_search.rs` waits for T3, or else comes before T1.
+/// The reason that a point is blocked although all its predecessors are scheduled. In the example
+/// in `order_search.rs`, T2 either waits for T3 or precedes T1.
 #[derive(Clone, Copy, Debug)]
 struct WaitsFor {
-    /// The one that waits.
+    /// The blocked point.
     point: u32,
-    /// The one that has to come first.
+    /// The point that has to be scheduled first.
     blocker: u32,
-    /// The edge that holds if it does not come after that.
+    /// The edge that must hold if `point` does not follow `blocker`.
     alternative: Edge,
 }
 
-/// A cycle of points that wait for each other: one of them need not.
+/// A cycle of points that wait for each other. One of the waits must be replaced by its
+/// alternative.
 pub(super) struct WaitChoice {
-    /// How many edges there were before.
+    /// The number of added edges before this choice.
     edges: usize,
-    /// Whose alternatives are still to be tried, the next one last.
+    /// The waits whose alternatives have not been tried. The last one is tried next.
     untried: Vec<WaitsFor>,
-    /// Whose alternatives led nowhere: these do wait, as edges.
+    /// The waits whose alternatives failed. They must hold, so they are added as edges.
     tried: Vec<Edge>,
 }
 
-/// Points that come before themselves.
+/// Points that form a cycle.
 pub(super) type PointCycle = Vec<u32>;
 
 impl OrderSearch<'_, '_> {
-    /// Adds an edge that must hold, where no point can come next; an error where nothing helps.
+    /// Unblocks the schedule by adding an inferred or chosen edge. Fails if no edge can unblock it.
     pub(super) fn learn(&mut self) -> Result<(), PointCycle> {
         let waiting: BTreeSet<(Time, u32)> = self
             .waiting
             .values()
             .flatten()
             .filter(|point| self.is_next(**point))
-            .map(|point| (self.turns[self.points.node(*point) as usize], *point))
+            .map(|point| (self.priorities[self.points.node(*point) as usize], *point))
             .collect();
-        // For each of those who wait, why, and for whom in the end.
+        // For each blocked point, its wait and the blocked point that it ultimately waits for.
         let mut roots: BTreeMap<u32, (WaitsFor, u32)> = BTreeMap::new();
         for (_, point) in waiting.iter().take(WAITING_MAX) {
-            if let Some(edge) = self.certain(*point, &mut roots)? {
+            if let Some(edge) = self.infer_edge(*point, &mut roots)? {
                 return self.add(edge);
             }
         }
         let Some((_, first)) = waiting.first() else {
             return Err(self.cycle());
         };
-        // Everybody waits for somebody, so that sooner or later one comes up again.
+        // Every blocked point waits for another one, so following the waits reaches a cycle.
         let (mut path, mut at): (Vec<WaitsFor>, u32) = (Vec::new(), *first);
         while path.iter().all(|wait| wait.point != at) {
             if !roots.contains_key(&at)
-                && let Some(edge) = self.certain(at, &mut roots)?
+                && let Some(edge) = self.infer_edge(at, &mut roots)?
             {
                 return self.add(edge);
             }
@@ -83,9 +84,9 @@ impl OrderSearch<'_, '_> {
         }
     }
 
-    /// What must hold since that point would wait for itself, if it would. Otherwise takes note for
-    /// whom it waits.
-    fn certain(
+    /// Returns the edge that must hold if `point` waits for itself. Otherwise records in `roots`
+    /// the point that it ultimately waits for.
+    fn infer_edge(
         &mut self,
         point: u32,
         roots: &mut BTreeMap<u32, (WaitsFor, u32)>,
@@ -96,7 +97,8 @@ impl OrderSearch<'_, '_> {
                 self.involve(wait);
                 return Ok(Some(wait.alternative));
             }
-            // Whoever waits without anybody who can come first is in a cycle of edges.
+            // If the blocker has no ancestor whose predecessors are all scheduled, the edges form a
+            // cycle.
             let Some(root) = found.first() else {
                 return Err(self.cycle());
             };
@@ -111,14 +113,14 @@ impl OrderSearch<'_, '_> {
         self.involved.extend(nodes);
     }
 
-    /// What that point waits for.
+    /// Returns all waits that block `point`.
     fn waits(&self, point: u32) -> Vec<WaitsFor> {
         let (points, node) = (self.points, self.points.node(point));
         let mut waits = Vec::new();
         let accesses = self.accesses.by(node).iter();
         for access in accesses.filter(|access| access.is_write) {
             let writing = self.writing[access.object as usize];
-            if points.are_two() && points.is_begin(point) && writing != NONE {
+            if points.is_split() && points.is_begin(point) && writing != NONE {
                 waits.push(WaitsFor {
                     point,
                     blocker: points.end(writing),
@@ -131,10 +133,10 @@ impl OrderSearch<'_, '_> {
             };
             let writer = self.accesses.writer(version);
             let readers = self.accesses.readers(version);
-            let left = readers.filter(|reader| {
+            let pending = readers.filter(|reader| {
                 *reader != node && self.positions[points.begin(*reader) as usize] == NONE
             });
-            waits.extend(left.map(|reader| WaitsFor {
+            waits.extend(pending.map(|reader| WaitsFor {
                 point,
                 blocker: points.begin(reader),
                 alternative: (points.end(node), points.begin(writer)),
@@ -143,17 +145,18 @@ impl OrderSearch<'_, '_> {
         waits
     }
 
-    /// Who can come next, but has to wait, of those that must come before that point.
+    /// Returns the unscheduled points, among `point` and its ancestors, whose predecessors are all
+    /// scheduled.
     fn roots(&mut self, point: u32) -> Vec<u32> {
         self.traversals += 1;
         let mut visited_in = std::mem::take(&mut self.visited_in);
         visited_in[point as usize] = self.traversals;
-        let (mut left, mut roots) = (vec![point], Vec::new());
-        while let Some(at) = left.pop() {
+        let (mut pending, mut roots) = (vec![point], Vec::new());
+        while let Some(at) = pending.pop() {
             if !self.effort.visit() {
                 break;
             }
-            if self.leading[at as usize] == 0 {
+            if self.in_degrees[at as usize] == 0 {
                 roots.push(at);
                 continue;
             }
@@ -162,7 +165,7 @@ impl OrderSearch<'_, '_> {
                     && visited_in[before as usize] != self.traversals
                 {
                     visited_in[before as usize] = self.traversals;
-                    left.push(before);
+                    pending.push(before);
                 }
             }
         }
@@ -170,10 +173,11 @@ impl OrderSearch<'_, '_> {
         roots
     }
 
-    /// Tries the next way out of the last cycle, or of one before; false where there is none.
+    /// Tries the next alternative of the latest choice, backtracking to earlier choices if
+    /// necessary. Returns false if there is none left or the budget runs out.
     pub(super) fn choose_again(&mut self) -> bool {
         while let Some(mut choice) = self.choices.pop() {
-            self.forget(choice.edges);
+            self.truncate_edges(choice.edges);
             let Some(wait) = choice.untried.pop() else {
                 continue;
             };
@@ -190,36 +194,36 @@ impl OrderSearch<'_, '_> {
         false
     }
 
-    /// From now on the one comes before the other; an error where they then form a cycle.
+    /// Adds an edge, and unschedules the points that contradict it. Fails if it closes a cycle.
     fn add(&mut self, (from, to): Edge) -> Result<(), PointCycle> {
-        let is_there = |search: &Self, point: u32| search.positions[point as usize] != NONE;
-        let is_so =
-            is_there(self, from) && self.positions[from as usize] < self.positions[to as usize];
-        while !is_so && is_there(self, to) {
+        let is_scheduled = |search: &Self, point: u32| search.positions[point as usize] != NONE;
+        let already_holds =
+            is_scheduled(self, from) && self.positions[from as usize] < self.positions[to as usize];
+        while !already_holds && is_scheduled(self, to) {
             self.effort.visit();
-            self.take_back();
+            self.unschedule_last();
         }
-        if !is_there(self, from) {
+        if !is_scheduled(self, from) {
             if let Some(path) = self.path(to, from) {
                 return Err(path);
             }
-            self.leading[to as usize] += 1;
+            self.in_degrees[to as usize] += 1;
         }
         self.edges.push((from, to));
-        self.after_too.entry(from).or_default().push(to);
-        self.before_too.entry(to).or_default().push(from);
+        self.added_after.entry(from).or_default().push(to);
+        self.added_before.entry(to).or_default().push(from);
         Ok(())
     }
 
-    /// Leaves only so many edges.
-    fn forget(&mut self, count: usize) {
+    /// Removes all added edges except the first `count`.
+    fn truncate_edges(&mut self, count: usize) {
         while self.edges.len() > count {
-            let (from, to) = self.edges.pop().expect("there are more");
-            // The last that came is the last of either.
-            self.after_too.entry(from).or_default().pop();
-            self.before_too.entry(to).or_default().pop();
+            let (from, to) = self.edges.pop().expect("there are more than `count` edges");
+            // The most recent edge is the last entry in both adjacency lists.
+            self.added_after.entry(from).or_default().pop();
+            self.added_before.entry(to).or_default().pop();
             if self.positions[from as usize] == NONE {
-                self.leading[to as usize] -= 1;
+                self.in_degrees[to as usize] -= 1;
                 if self.is_next(to) {
                     self.offer(to);
                 }
@@ -227,11 +231,11 @@ impl OrderSearch<'_, '_> {
         }
     }
 
-    /// A path from one point that is left to another, if there is one.
+    /// Returns a path of unscheduled points from `from` to `to`, if there is one.
     fn path(&self, from: u32, to: u32) -> Option<PointCycle> {
         let mut next: FxHashMap<u32, u32> = FxHashMap::default();
-        let mut left = VecDeque::from([to]);
-        while let Some(at) = left.pop_front() {
+        let mut pending = VecDeque::from([to]);
+        while let Some(at) = pending.pop_front() {
             if at == from {
                 let mut path = vec![from];
                 while let Some(then) = path.last().filter(|last| **last != to) {
@@ -243,7 +247,7 @@ impl OrderSearch<'_, '_> {
             for before in self.preceding(at) {
                 if self.positions[before as usize] == NONE && before != to {
                     next.entry(before).or_insert_with(|| {
-                        left.push_back(before);
+                        pending.push_back(before);
                         at
                     });
                 }
@@ -252,13 +256,13 @@ impl OrderSearch<'_, '_> {
         None
     }
 
-    /// Points that come before themselves by edges alone.
+    /// Returns a cycle of unscheduled points that consists only of edges, without waits.
     fn cycle(&mut self) -> PointCycle {
         self.traversals += 1;
         let mut path: Vec<u32> = Vec::new();
         let mut all = 0..u32::try_from(self.positions.len()).expect("points are numbered by u32");
-        let is_left = |search: &Self, point: u32| search.positions[point as usize] == NONE;
-        let mut next = all.find(|point| is_left(self, *point));
+        let is_unscheduled = |search: &Self, point: u32| search.positions[point as usize] == NONE;
+        let mut next = all.find(|point| is_unscheduled(self, *point));
         while let Some(point) = next {
             if self.visited_in[point as usize] == self.traversals {
                 let begin = path.iter().position(|other| *other == point);
@@ -267,7 +271,7 @@ impl OrderSearch<'_, '_> {
             self.visited_in[point as usize] = self.traversals;
             path.push(point);
             let mut before = self.preceding(point);
-            next = before.find(|point| is_left(self, *point));
+            next = before.find(|point| is_unscheduled(self, *point));
         }
         path
     }
