@@ -1,24 +1,25 @@
-//! Every nemesis against the bundled node, over several seeds: the table of the README.
+//! Runs every nemesis against the bundled node over several seeds, and prints a table of results.
 //!
 //! ```text
 //! cargo build --release
-//! cargo run --release -p ordeal-nemesis --example nemeses -- target/release/ordeal [--write]
-//!     [--seeds 10] [--time 15s] [--at-once 2] [--folder target/nemeses] [--only NAME,NAME]
+//! cargo run --release -p ordeal-nemesis --example nemeses -- target/release/ordeal
+//!     [--seeds 10] [--time 15s] [--jobs 2] [--directory target/nemeses] [--only NAME,NAME]
 //! ```
 //!
-//! Each run is `BINARY run --nemesis NAME --seed SEED --time TIME`. What came of it is one line in
-//! `outcomes.jsonl` in the folder, so that it can be stopped at any time and goes on where it was;
-//! what another binary or another time gave is made anew. Runs that did not end with 0 and every
-//! class proven stay in the folder. The table goes to the standard output, and with `--write` into
-//! the README. Ends with 1 where a row has more than one such run in ten, with 70 where runs could
-//! not be made at all.
+//! Each run is `BINARY run --nemesis NAME --seed SEED --time TIME`. Its outcome is appended to
+//! `outcomes.jsonl` in the directory, so an interrupted invocation resumes where it stopped.
+//! Outcomes from a different binary or run time are ignored. A run's files are kept unless it
+//! exited with 0 and confirmed every fault class.
+//!
+//! Exits with 1 if more than a tenth of a nemesis's runs failed, and with 70 if some runs could not
+//! be completed.
 
 use std::{
     collections::BTreeMap,
     error::Error,
     fs::{self, OpenOptions},
     io::Write,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Command, ExitCode, Stdio},
     sync::{Mutex, PoisonError},
     thread,
@@ -29,31 +30,27 @@ use ordeal_nemesis::planner::Nemesis;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-const BEGIN: &str = "<!-- nemeses: written by examples/nemeses.rs, see its head -->\n";
-const END: &str = "<!-- end of nemeses -->\n";
-
 type Failure = Box<dyn Error + Send + Sync>;
 
 struct Options {
     binary: PathBuf,
     seeds: u64,
     time: String,
-    at_once: usize,
-    folder: PathBuf,
+    jobs: usize,
+    directory: PathBuf,
     only: Vec<Nemesis>,
-    write: bool,
 }
 
-/// What came of one run.
+/// The outcome of one run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Outcome {
     nemesis: Nemesis,
     seed: u64,
     time: String,
-    /// Which binary it was: its size, and when it was written.
+    /// An identifier of the binary, made from its size and modification time.
     binary: String,
     exit: i32,
-    /// Whether every planned class of faults was proven at least once.
+    /// Whether at least one fault of every planned class was confirmed.
     proven: bool,
 }
 
@@ -69,65 +66,65 @@ fn main() -> ExitCode {
 }
 
 fn options() -> Result<Options, Failure> {
-    let mut words = std::env::args().skip(1);
-    let binary = words.next().filter(|word| !word.starts_with("--"));
-    let binary = binary.ok_or("name the binary first: target/release/ordeal")?;
+    let mut args = std::env::args().skip(1);
+    let binary = args.next().filter(|arg| !arg.starts_with("--"));
+    let binary = binary.ok_or(
+        "the first argument must be the path of the binary, such as target/release/ordeal",
+    )?;
     let mut options = Options {
         binary: fs::canonicalize(&binary).map_err(|error| format!("{binary}: {error}"))?,
         seeds: 10,
         time: "15s".to_owned(),
-        at_once: 2,
-        folder: "target/nemeses".into(),
+        jobs: 2,
+        directory: "target/nemeses".into(),
         only: Nemesis::ALL.into(),
-        write: false,
     };
-    while let Some(flag) = words.next() {
-        if flag == "--write" {
-            options.write = true;
-            continue;
-        }
-        let value = words.next().ok_or(format!("{flag} has no value"))?;
+    while let Some(flag) = args.next() {
+        let value = args.next().ok_or(format!("{flag} requires a value"))?;
         match flag.as_str() {
             "--seeds" => options.seeds = value.parse()?,
             "--time" => options.time = value,
-            "--at-once" => options.at_once = value.parse()?,
-            "--folder" => options.folder = value.into(),
+            "--jobs" | "--at-once" => options.jobs = value.parse()?,
+            "--directory" | "--folder" => options.directory = value.into(),
             "--only" => {
                 options.only = value.split(',').map(str::parse).collect::<Result<_, _>>()?;
             }
-            _ => return Err(format!("there is no flag {flag}: see the head of this file").into()),
+            _ => {
+                let known = "--seeds, --time, --jobs, --directory or --only";
+                return Err(format!("unknown flag {flag}; expected {known}").into());
+            }
         }
-    }
-    if options.write && options.only.len() < Nemesis::ALL.len() {
-        return Err("--write takes the whole table: leave out --only".into());
     }
     Ok(options)
 }
 
-/// Makes the runs that are missing, then the table; tells whether each row holds.
+/// Performs the missing runs and prints the table. Returns true if every nemesis passed.
 fn tabulate(options: &Options) -> Result<bool, Failure> {
-    fs::create_dir_all(&options.folder)?;
+    fs::create_dir_all(&options.directory)?;
     let binary = fs::metadata(&options.binary)?;
     let written = binary.modified()?.duration_since(UNIX_EPOCH)?.as_secs();
     let binary = format!("{} bytes, {written}", binary.len());
-    let path = options.folder.join("outcomes.jsonl");
-    // A last line that was cut off is made anew.
+    let path = options.directory.join("outcomes.jsonl");
+    // A truncated last line is ignored, so its run is repeated.
     let known = fs::read_to_string(&path).unwrap_or_default();
     let known = known
         .lines()
         .filter_map(|line| serde_json::from_str(line).ok());
-    let known = known.filter(|one: &Outcome| one.binary == binary && one.time == options.time);
-    let mut outcomes: BTreeMap<(Nemesis, u64), Outcome> =
-        known.map(|one| ((one.nemesis, one.seed), one)).collect();
+    let known =
+        known.filter(|entry: &Outcome| entry.binary == binary && entry.time == options.time);
+    let mut outcomes: BTreeMap<(Nemesis, u64), Outcome> = known
+        .map(|entry| ((entry.nemesis, entry.seed), entry))
+        .collect();
     let pairs = (1..=options.seeds).flat_map(|seed| options.only.iter().map(move |n| (*n, seed)));
-    let mut left: Vec<(Nemesis, u64)> = pairs.filter(|pair| !outcomes.contains_key(pair)).collect();
-    left.reverse();
-    let (all, left) = (left.len(), Mutex::new(left));
+    let mut pending: Vec<(Nemesis, u64)> =
+        pairs.filter(|pair| !outcomes.contains_key(pair)).collect();
+    pending.reverse();
+    let (all, pending) = (pending.len(), Mutex::new(pending));
     let mut file = OpenOptions::new().create(true).append(true).open(&path)?;
     writeln!(file)?;
     let (done, failed) = (Mutex::new((file, Vec::new())), Mutex::new(Vec::new()));
-    // Gives the lock back before the run begins.
-    let next = || locked(&left).pop();
+    // The closure releases the lock before the run starts.
+    let next = || locked(&pending).pop();
     let work = || -> Result<(), Failure> {
         while let Some((nemesis, seed)) = next() {
             let outcome = match run(options, &binary, nemesis, seed) {
@@ -142,13 +139,13 @@ fn tabulate(options: &Options) -> Result<bool, Failure> {
             writeln!(done.0, "{}", serde_json::to_string(&outcome)?)?;
             done.1.push(outcome);
             let (count, Outcome { exit, proven, .. }) = (done.1.len(), &done.1[done.1.len() - 1]);
-            let proven = if *proven { "proven" } else { "NOT PROVEN" };
+            let proven = if *proven { "confirmed" } else { "UNCONFIRMED" };
             eprintln!("{count:>4} of {all}  {nemesis:<16} seed {seed:<3} exit {exit}  {proven}");
         }
         Ok(())
     };
     thread::scope(|scope| {
-        let workers: Vec<_> = (0..options.at_once.max(1))
+        let workers: Vec<_> = (0..options.jobs.max(1))
             .map(|_| scope.spawn(work))
             .collect();
         workers.into_iter().try_for_each(|worker| {
@@ -160,58 +157,59 @@ fn tabulate(options: &Options) -> Result<bool, Failure> {
         locked(&done)
             .1
             .drain(..)
-            .map(|one| ((one.nemesis, one.seed), one)),
+            .map(|entry| ((entry.nemesis, entry.seed), entry)),
     );
     outcomes.retain(|(nemesis, seed), _| options.only.contains(nemesis) && *seed <= options.seeds);
-    let table = table(options, &outcomes);
-    print!("{table}");
-    if let Some(first) = locked(&failed).pop() {
-        let left = "were not made: start it again for them. The last one";
-        return Err(format!("{} runs {left}: {first}", locked(&failed).len() + 1).into());
+    print!("{}", table(options, &outcomes));
+    let failed = locked(&failed);
+    if let Some(last) = failed.last() {
+        let count = failed.len();
+        return Err(format!("{count} runs failed; run again to retry. Last error: {last}").into());
     }
-    if options.write {
-        write(&table)?;
-    }
-    Ok(holds(&outcomes))
+    Ok(all_passed(&outcomes))
 }
 
-/// Nobody panics with one of these half changed.
+/// Locks `mutex`, ignoring poisoning: no thread panics in the middle of an update.
 fn locked<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn run(options: &Options, binary: &str, nemesis: Nemesis, seed: u64) -> Result<Outcome, Failure> {
-    let results = options.folder.join(format!("{nemesis}-{seed}"));
+    let results = options.directory.join(format!("{nemesis}-{seed}"));
     if results.exists() {
         fs::remove_dir_all(&results)?;
     }
     fs::create_dir_all(&results)?;
-    let said = fs::File::create(results.join("said.txt"))?;
+    let output = fs::File::create(results.join("output.txt"))?;
     let mut command = Command::new(&options.binary);
     command.args(["run", "--nemesis", nemesis.name(), "--time", &options.time]);
     command
         .args(["--seed", &seed.to_string(), "--results"])
         .arg(&results);
     if nemesis == Nemesis::LyingFsync {
-        // It is refused otherwise, with the reason.
+        // `ordeal run` rejects this nemesis without the flag.
         command.arg("--unsurvivable");
     }
     let command = command
         .stdin(Stdio::null())
-        .stdout(said.try_clone()?)
-        .stderr(said);
+        .stdout(output.try_clone()?)
+        .stderr(output);
     let exit = command.status()?.code();
     let verdict = fs::read(results.join("runs/latest/verdict.json"));
     let verdict: Option<Value> = verdict
         .ok()
         .and_then(|json| serde_json::from_slice(&json).ok());
-    let whole = verdict.filter(|verdict| verdict.get("interrupted").is_none());
-    let (Some(exit), Some(verdict)) = (exit, whole) else {
-        let said = results.join("said.txt");
-        return Err(format!("{nemesis}, seed {seed}: no verdict; see {}", said.display()).into());
+    let complete = verdict.filter(|verdict| verdict.get("interrupted").is_none());
+    let (Some(exit), Some(verdict)) = (exit, complete) else {
+        let output = results.join("output.txt");
+        return Err(format!(
+            "{nemesis}, seed {seed}: no verdict; see {}",
+            output.display()
+        )
+        .into());
     };
     let findings = verdict["coverage"]["findings"].as_array();
-    let faults = findings.and_then(|all| all.iter().find(|one| one["check"] == "faults"));
+    let faults = findings.and_then(|all| all.iter().find(|entry| entry["check"] == "faults"));
     let proven = faults.is_some_and(|faults| faults["validity"] == "valid");
     if exit == 0 && proven {
         fs::remove_dir_all(&results)?;
@@ -226,14 +224,14 @@ fn run(options: &Options, binary: &str, nemesis: Nemesis, seed: u64) -> Result<O
     })
 }
 
-/// The rows, in the order of `ordeal list`.
+/// Formats the results as a Markdown table, in the order of `ordeal list`.
 fn table(options: &Options, outcomes: &BTreeMap<(Nemesis, u64), Outcome>) -> String {
     let mut text = format!(
-        "| nemesis | what it does | every class proven, of {} | exit codes |\n|---|---|---|---|\n",
+        "| nemesis | runs with every class confirmed, of {} | exit codes |\n|---|---|---|\n",
         options.seeds
     );
     for nemesis in &options.only {
-        let runs: Vec<&Outcome> = of(outcomes, *nemesis).collect();
+        let runs: Vec<&Outcome> = outcomes_of(outcomes, *nemesis).collect();
         let proven = runs.iter().filter(|run| run.proven).count();
         let mut exits: BTreeMap<i32, usize> = BTreeMap::new();
         for run in &runs {
@@ -243,37 +241,28 @@ fn table(options: &Options, outcomes: &BTreeMap<(Nemesis, u64), Outcome>) -> Str
             .iter()
             .map(|(exit, times)| format!("{exit} × {times}"));
         let exits = exits.collect::<Vec<_>>().join(", ");
-        let what = nemesis.description();
-        text.push_str(&format!("| `{nemesis}` | {what} | {proven} | {exits} |\n"));
+        text.push_str(&format!("| `{nemesis}` | {proven} | {exits} |\n"));
     }
     text
 }
 
-fn of(
+fn outcomes_of(
     outcomes: &BTreeMap<(Nemesis, u64), Outcome>,
     nemesis: Nemesis,
 ) -> impl Iterator<Item = &Outcome> {
-    outcomes.values().filter(move |one| one.nemesis == nemesis)
+    outcomes
+        .values()
+        .filter(move |entry| entry.nemesis == nemesis)
 }
 
-/// Whether at least nine of ten runs of each nemesis were proven, and ended with 0; but for those
-/// that are beyond what any cluster survives, which the list says of them.
-fn holds(outcomes: &BTreeMap<(Nemesis, u64), Outcome>) -> bool {
+/// Returns true if, for each nemesis, at least 90% of the runs confirmed every class and exited
+/// with 0. The exit code is ignored for nemeses that a cluster is not expected to survive.
+fn all_passed(outcomes: &BTreeMap<(Nemesis, u64), Outcome>) -> bool {
     let row_holds = |nemesis: Nemesis| {
-        let beyond = nemesis.description().contains("beyond what");
-        let good = |one: &&Outcome| one.proven && (beyond || one.exit == 0);
-        let good = of(outcomes, nemesis).filter(good).count();
-        10 * good >= 9 * of(outcomes, nemesis).count()
+        let is_unsurvivable = matches!(nemesis, Nemesis::CorruptDeliver | Nemesis::LyingFsync);
+        let good = |entry: &&Outcome| entry.proven && (is_unsurvivable || entry.exit == 0);
+        let good = outcomes_of(outcomes, nemesis).filter(good).count();
+        10 * good >= 9 * outcomes_of(outcomes, nemesis).count()
     };
     Nemesis::ALL.into_iter().all(row_holds)
-}
-
-fn write(table: &str) -> Result<(), Failure> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md");
-    let readme = fs::read_to_string(&path)?;
-    let marked = readme.split_once(BEGIN);
-    let marked = marked.and_then(|(before, rest)| Some((before, rest.split_once(END)?.1)));
-    let (before, after) = marked.ok_or("the README has no marks for this table")?;
-    fs::write(&path, format!("{before}{BEGIN}{table}{END}{after}"))?;
-    Ok(())
 }

@@ -1,21 +1,22 @@
-//! Faults as data: closed, printable, and read back from the very text they print.
+//! Fault definitions and their one-line notation.
 //!
-//! A fault is one line, the same on the terminal, in a plan and in an event. Each has a row in the
-//! table of this file; all that is known of it stands with its family: [`process`], `partition`,
-//! `packets`, [`disk`], [`clock`] or [`admin`].
+//! A fault has the same text on the terminal, in a plan and in an event, and parsing that text
+//! returns the same fault. Each fault has a row in the table in this file. The rest of its code
+//! belongs to its family: [`process`], `partition`, `packets`, [`disk`], [`clock`] or [`admin`].
 //!
-//! | file | what it tells |
+//! | file | contents |
 //! |---|---|
-//! | `fault/process/FAULT.rs` | of one fault of processes, all of the next four |
-//! | `fault/FAMILY.rs` | how the faults are written, and whom they hit |
-//! | `fault/FAMILY/generators.rs` | how they are drawn from a seed |
-//! | `fault/FAMILY/injection.rs` | how they are injected and healed |
-//! | `fault/FAMILY/probe.rs` | how they are tried on a machine |
-//! | `proof/FAMILY.rs` | what proves them, as levers tell it too |
+//! | `fault/FAMILY.rs` | notation and target nodes |
+//! | `fault/FAMILY/generators.rs` | random generation from a seed |
+//! | `fault/FAMILY/injection.rs` | injection and healing |
+//! | `fault/FAMILY/probe.rs` | the test of whether this machine supports the fault |
+//! | `fault/process/FAULT.rs` | all four of the above for one process fault |
+//! | `proof/FAMILY.rs` | the evidence types, which the backends also return |
 //!
-//! In the place of nodes may stand `leader` or `followers`: who that is, is asked when the fault
-//! is injected; `one`, `minority` or `majority`: drawn then, from the plan's seed and the fault's
-//! id; or `all`. Where it is nobody then, the fault is skipped.
+//! A fault can name a role instead of a list of nodes. `leader` and `followers` are looked up at
+//! injection time. `one`, `minority` and `majority` are chosen at injection time from the plan's
+//! seed and the fault's id. `all` means every node. If a role matches no node, the fault is
+//! skipped.
 
 pub mod admin;
 pub mod clock;
@@ -35,9 +36,6 @@ use std::{collections::BTreeSet, fmt, str::FromStr};
 use serde::{Deserialize, Serialize};
 
 pub use self::admin::{Addressee, AdminFault, Follower, MemberChange, MemberFault};
-/// As the first release calls them.
-#[doc(no_inline)]
-pub use self::admin::{Addressee as Asked, Follower as Whom};
 pub use self::clock::{ClockFault, Skew};
 pub use self::disk::{Ailment, Damage, DamageFault, DiskFault, Keep, PowerLoss};
 pub use self::packets::{Packets, Scope};
@@ -51,6 +49,8 @@ use self::{
     notation::NotationError,
     parameters::FaultParameters,
 };
+#[allow(deprecated, reason = "re-exported at its released path")]
+pub use crate::compat::{Asked, Whom};
 pub use crate::shaping::{self, PacketEffect, Shaping};
 use crate::{
     node::Node,
@@ -58,9 +58,9 @@ use crate::{
     text::{named_enum, stored_as_text},
 };
 
-/// Declares the faults, by class: the class with its name and its probe, and for each of its faults
-/// the variant, the type that has its parameters, the first words of its text, and the method of
-/// [`Injection`] that injects it.
+/// Declares all faults, grouped by class. A class has a name, a description and a probe. A fault
+/// has a variant, a parameter type, a description, the keywords that start its notation, and the
+/// [`Injection`] method that injects it.
 macro_rules! faults {
     ($(
         $class:ident $name:literal $about:literal {
@@ -68,7 +68,7 @@ macro_rules! faults {
             $($variant:ident($parameters:ty) $effect:literal $($word:literal)+ => $inject:ident;)+
         }
     )*) => {
-        /// Something to do to the cluster, and by implication to undo.
+        /// A fault that can be injected into a cluster and later healed.
         #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(into = "String", try_from = "String")]
         pub enum Fault {
@@ -76,8 +76,8 @@ macro_rules! faults {
         }
 
         named_enum! {
-            /// The classes that coverage asks for: what a plan promises is that each of them really
-            /// happened.
+            /// A group of related faults. The coverage check requires at least one confirmed fault
+            /// of every class in the plan.
             #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
             #[derive(Serialize, Deserialize)]
             pub enum FaultClass {
@@ -86,14 +86,15 @@ macro_rules! faults {
         }
 
         impl FaultClass {
-            /// How it is tried; `None` for what the target must offer, and not the machine.
+            /// Returns the probe that tests whether this machine supports the class, or `None` if
+            /// support depends on the target instead.
             pub(crate) fn probe(self) -> Option<Probe> {
                 match self { $(Self::$class => $probe,)* }
             }
         }
 
         impl Injection<'_> {
-            /// Injects its fault, keeps it as long as planned and heals it.
+            /// Injects the planned fault on `nodes`, keeps it for its duration, and heals it.
             pub(crate) fn inject(&mut self, nodes: &BTreeSet<Node>) -> FaultResult {
                 match &self.planned.fault {
                     $($(Fault::$variant(fault) => self.$inject(nodes, fault),)+)*
@@ -102,10 +103,10 @@ macro_rules! faults {
         }
 
         impl Fault {
-            /// Every word that the text of a fault may begin with.
+            /// All keywords that can start a fault's notation.
             pub const WORDS: &[&str] = &[$($($($word,)+)+)*];
 
-            /// The class that this fault counts towards.
+            /// Returns the class that this fault counts toward.
             pub fn class(&self) -> FaultClass {
                 match self { $($(Self::$variant(_) => FaultClass::$class,)+)* }
             }
@@ -114,137 +115,145 @@ macro_rules! faults {
                 match self { $($(Self::$variant(parameters) => parameters,)+)* }
             }
 
-            /// The first word of its text, where all of its kind have the same.
-            fn word(&self) -> &'static str {
+            /// Returns the first keyword listed for this variant in the fault table.
+            fn keyword(&self) -> &'static str {
                 match self { $($(Self::$variant(_) => [$($word),+][0],)+)* }
             }
 
-            fn read(word: &str, rest: &str) -> Result<Self, NotationError> {
-                match word {
-                    $($($($word)|+ => FaultParameters::read(word, rest).map(Self::$variant),)+)*
-                    _ => Err(NotationError::Kind(word.to_owned(), Self::WORDS)),
+            fn parse(keyword: &str, rest: &str) -> Result<Self, NotationError> {
+                match keyword {
+                    $($($($word)|+ => {
+                        FaultParameters::read(keyword, rest).map(Self::$variant)
+                    })+)*
+                    _ => Err(NotationError::Kind(keyword.to_owned(), Self::WORDS)),
                 }
             }
         }
     };
 }
 
-// `cargo fmt` does not look into the table.
+// `cargo fmt` does not format this table.
 faults! {
-    Kill "kill" "Processes killed and started again." {
+    Kill "kill" "Processes are killed and restarted." {
         probe: Some(process::kill::PROBE);
-        Kill(Targets) "SIGKILL; heals by starting the same nodes again." "kill" => kill;
+        Kill(Targets) "Sends SIGKILL. Healing restarts the nodes." "kill" => kill;
     }
-    Pause "pause" "Processes stopped and continued." {
+    Pause "pause" "Processes are paused and resumed." {
         probe: Some(process::pause::PROBE);
-        Pause(Targets) "SIGSTOP; heals by SIGCONT." "pause" => pause;
+        Pause(Targets) "Sends SIGSTOP. Healing sends SIGCONT." "pause" => pause;
     }
-    Stop "stop" "Processes told to end, and started again." {
+    Stop "stop" "Processes are shut down gracefully and restarted." {
         probe: Some(process::stop::PROBE);
-        Stop(Targets) "SIGTERM; heals by starting the same nodes again." "stop" => stop;
-        Restart(Targets) "SIGTERM, and started again as soon as they have ended." "restart" => stop;
+        Stop(Targets) "Sends SIGTERM. Healing restarts the nodes." "stop" => stop;
+        Restart(Targets) "Sends SIGTERM and restarts the nodes once they exit." "restart" => stop;
     }
-    CrashLoop "crash-loop" "Processes killed as often as they come up." {
+    CrashLoop "crash-loop" "Processes are killed repeatedly, each time they start serving." {
         probe: Some(process::crash_loop::PROBE);
-        CrashLoop(CrashLoop) "SIGKILL as often as it comes up; heals by leaving it alone."
+        CrashLoop(CrashLoop) "Kills a node each time it starts serving. Healing lets it run."
             "crash-loop" => crash_loop;
     }
-    StartKill "kill-starting" "Processes killed while they start." {
+    StartKill "kill-starting" "Processes are killed during startup." {
         probe: Some(process::kill_starting::PROBE);
-        StartKill(StartKill) "SIGKILL while it starts; heals by starting it again."
+        StartKill(StartKill) "Kills a node during its startup. Healing restarts it."
             "kill-starting" => kill_starting;
     }
-    SlowCpu "slow-cpu" "Processes that get a share of the processor." {
+    SlowCpu "slow-cpu" "Processes are throttled to a fraction of their CPU time." {
         probe: Some(process::slow_cpu::PROBE);
-        SlowCpu(SlowCpu) "A share of the processor; heals by giving it back."
+        SlowCpu(SlowCpu) "Throttles a node's CPU time. Healing removes the throttle."
             "slow-cpu" => slow_cpu;
     }
-    Memory "memory" "Processes that get no more memory." {
+    Memory "memory" "Processes run under a tight memory limit." {
         probe: Some(process::memory::PROBE);
-        Memory(MemoryLimit) "No more memory; heals by allowing it again." "memory" => limit_memory;
+        Memory(MemoryLimit) "Limits a node's memory. Healing lifts the limit."
+            "memory" => limit_memory;
     }
-    Partition "partition" "Packets dropped." {
+    Partition "partition" "Network partitions drop all packets between some endpoints." {
         probe: Some(partition::probe::PARTITION);
-        Partition(Shape) "A cut in the network; heals by removing it."
-            "halves" "isolate" "bridge" "ring" "one-way" "clients" "cut" => cut;
+        Partition(Shape) "Partitions the network. Healing removes the partition."
+            "halves" "isolate" "bridge" "ring" "one-way" "clients" "cut" => partition;
     }
-    Packet "packet" "Packets slowed, lost, doubled, broken." {
+    Packet "packet" "Packets are delayed, dropped, duplicated or corrupted." {
         probe: Some(packets::probe::PACKETS);
-        Packets(Packets) "Packets treated in some way; heals by letting them pass as they are."
+        Packets(Packets) "Applies effects such as delay or loss to packets. Healing removes them."
             "packets" => shape;
     }
-    PowerLoss "power-loss" "Machines that lost power, and what was not fsynced with it." {
+    PowerLoss "power-loss" "Nodes lose power, and with it their unsynced writes." {
         probe: Some(disk::probe::POWER_LOSS);
-        PowerLoss(PowerLoss) "Cut off, killed, what was not fsynced lost; heals by starting again."
+        PowerLoss(PowerLoss) "Isolates and kills a node and drops its unsynced writes until healed."
             "power-loss" => power_loss;
     }
-    Disk "disk" "Disks that fail, wait or lie." {
+    Disk "disk" "Disk requests fail, stall or falsely report success." {
         probe: Some(disk::probe::DISK);
-        Disk(DiskFault) "Requests that fail, wait or are lied about; heals by doing them again."
+        Disk(DiskFault) "Makes disk requests fail, stall or falsely report success until healed."
             "disk" => disk_failure;
     }
-    Damage "damage" "Disks whose bytes are not what they were." {
+    Damage "damage" "Stored data is corrupted, truncated, rolled back or wiped." {
         probe: Some(disk::probe::DAMAGE);
-        Damage(DamageFault) "Bytes changed; heals by undoing that for who ended because of it."
+        Damage(DamageFault) "Damages a node's files. Healing repairs them if the node cannot run."
             "damage" => damage;
     }
-    Clock "clock" "Wall clocks that are wrong." {
+    Clock "clock" "Wall clocks are skewed." {
         probe: Some(clock::probe::CLOCK);
-        Clock(ClockFault) "Wall clocks that are wrong; heals by making them right." "clock" => skew;
+        Clock(ClockFault) "Skews wall clocks. Healing resets them." "clock" => skew;
     }
-    Membership "membership" "Members that join and leave." {
+    Membership "membership" "Nodes join and leave the cluster." {
         probe: None;
-        Member(MemberFault) "The members changed; heals by bringing back the first ones."
+        Member(MemberFault) "Changes the membership. Healing restores the original members."
             "grow" "shrink" "replace" => reconfigure;
     }
-    Admin "admin" "What an administrator orders besides: who leads, what of the log is kept." {
+    Admin "admin" "Admin commands change the leader, take snapshots or compact logs." {
         probe: None;
-        Admin(AdminFault) "Something an administrator orders; there is nothing to undo."
-            "transfer" "campaign" "step-down" "snapshot" "compact" => order;
+        Admin(AdminFault) "Sends an admin command. There is nothing to heal."
+            "transfer" "campaign" "step-down" "snapshot" "compact" => run_command;
     }
 }
 
 impl FaultClass {
-    /// Whether it takes a disk of ours under the nodes' data.
+    /// Returns true if the class requires a disk backend under the nodes' data directories.
     pub fn needs_disk(self) -> bool {
         matches!(self, Self::PowerLoss | Self::Disk | Self::Damage)
     }
 
-    /// Whether it is the target that must offer it, and not the machine: an order to its nodes.
-    /// Just those classes have no probe in the table, since `ordeal doctor` cannot try them.
+    /// Returns true if the class uses admin commands, so that support depends on the target and not
+    /// on the machine. These are exactly the classes without a probe, because `ordeal doctor`
+    /// cannot test them.
     pub fn is_offered_by_target(self) -> bool {
         self.probe().is_none()
     }
 }
 
 impl Fault {
-    /// The nodes it is aimed at, unless it is the network's.
+    /// Returns the nodes that the fault targets, or `None` if it has no node list, as for network
+    /// faults.
     pub fn targets(&self) -> Option<&Targets> {
         self.parameters().targets()
     }
 
-    /// Whether it may end a process: nothing else that may do so can be in force on the same node.
+    /// Returns true if the fault may kill or stop a process. Two such faults must not be active on
+    /// the same node at the same time.
     pub fn hits_processes(&self) -> bool {
         self.parameters().hits_processes()
     }
 
-    /// Whether somebody has to be asked who leads before this fault can be injected.
+    /// Returns true if the current leader must be known before the fault can be injected.
     pub fn needs_leader(&self) -> bool {
         self.parameters().needs_leader()
     }
 
-    /// Whether it only sets the nodes apart, as those of a real cluster are.
+    /// Returns true if the fault only adds a small delay (at most 10 ms) between all nodes,
+    /// simulating the normal latency of a real cluster.
     pub fn is_distance(&self) -> bool {
         matches!(self, Self::Packets(packets) if packets.is_distance())
     }
 
-    /// Every node that it may be aimed at in a cluster of `count`: the leader may be anybody.
+    /// Returns every node that the fault could target in a cluster of `count` nodes. A role such as
+    /// `leader` can match any node.
     pub(crate) fn possible_targets(&self, count: u16) -> BTreeSet<Node> {
         let targets = self.targets();
         targets.map_or_else(BTreeSet::new, |targets| targets.possible(count))
     }
 
-    /// How disks fail, if it is a fault of that kind.
+    /// Returns the kind of disk fault, or `None` if this is not a [`Fault::Disk`].
     pub(crate) fn ailment(&self) -> Option<Ailment> {
         match self {
             Self::Disk(fault) => Some(fault.ailment),
@@ -252,12 +261,13 @@ impl Fault {
         }
     }
 
-    /// The nodes that its text names.
+    /// Returns the nodes that the fault's notation names explicitly.
     pub(crate) fn named(&self) -> BTreeSet<Node> {
         self.parameters().named()
     }
 
-    /// Whether it can be done to a cluster of `count` nodes that has all that it names.
+    /// Checks that the fault applies to a cluster of `count` nodes. The caller must already have
+    /// checked that all named nodes exist.
     pub(crate) fn validate(&self, count: u16) -> Result<(), InvalidFault> {
         self.parameters().validate(count)
     }
@@ -265,13 +275,13 @@ impl Fault {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.parameters().write(self.word(), f)
+        self.parameters().write(self.keyword(), f)
     }
 }
 
-/// A fault's text that cannot be read.
+/// An error from parsing a fault's notation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("fault `{text}`: {problem}")]
+#[error("invalid fault `{text}`: {problem}")]
 pub struct FaultTextError {
     text: String,
     problem: NotationError,
@@ -282,10 +292,10 @@ impl FromStr for Fault {
 
     fn from_str(text: &str) -> Result<Self, FaultTextError> {
         let trimmed = text.trim();
-        let (word, rest) = trimmed
+        let (keyword, rest) = trimmed
             .split_once(char::is_whitespace)
             .unwrap_or((trimmed, ""));
-        Self::read(word, rest.trim()).map_err(|problem| FaultTextError {
+        Self::parse(keyword, rest.trim()).map_err(|problem| FaultTextError {
             text: text.to_owned(),
             problem,
         })
@@ -299,7 +309,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_is_read_back_from_the_text_it_prints() {
+    fn notation_round_trips() {
         for text in [
             "kill n1 n3",
             "kill leader",
@@ -365,164 +375,62 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_number_out_of_bounds_is_refused_with_the_form_to_use() {
-        for (text, message) in [
-            (
-                "crash-loop n1: 1",
-                "fault `crash-loop n1: 1`: write it as `crash-loop n1: 5` (2 to 1000 kills) or \
-                 `crash-loop leader: 3`",
-            ),
-            (
-                "kill-starting n1: +5ms",
-                "fault `kill-starting n1: +5ms`: write it as `kill-starting n1: 20ms` \
-                 (1ms to 10000ms) or `kill-starting all: 5ms`",
-            ),
-            (
-                "slow-cpu n1: 100%",
-                "fault `slow-cpu n1: 100%`: write it as `slow-cpu n1: 20%` (1% to 99%) or \
-                 `slow-cpu leader: 5%`",
-            ),
-            (
-                "memory n1: 4",
-                "fault `memory n1: 4`: write it as `memory n1: 4mb` (0mb to 1048576mb) or \
-                 `memory leader: 0mb`",
-            ),
-            (
-                "clock n1: +0s",
-                "fault `clock n1: +0s`: write it as `clock n1: +288s` (with its sign, 1ms to \
-                 315360000s) or `clock leader: -11ms`",
-            ),
-            (
-                "clock n1: rate 101",
-                "fault `clock n1: rate 101`: write it as `clock all: rate 1.05` (0.01 to 100 and \
-                 not 1, at most six decimals) or `clock n1: rate 0.5`",
-            ),
-            (
-                "clock n1: strobe +1s every 0ms",
-                "fault `clock n1: strobe +1s every 0ms`: write it as `clock n1: strobe +200ms \
-                 every 10ms` (by 1ms to 315360000s, every 1ms to 60000ms) or `clock all: strobe \
-                 -5s every 40ms`",
-            ),
-            (
-                "disk n1: slow-fsync 5s",
-                "fault `disk n1: slow-fsync 5s`: write it as `disk n1: slow-fsync 20ms` (1ms to \
-                 2000ms) or `disk leader: slow-fsync 5ms`",
-            ),
-            (
-                "disk n1: full after 0kb",
-                "fault `disk n1: full after 0kb`: write it as `disk n1: full` or `disk n1: full \
-                 after 64kb` (1kb to 4294967295kb) or `disk all: full after 1kb`",
-            ),
-            (
-                "damage n1: bit-flip 0",
-                "fault `damage n1: bit-flip 0`: write it as `damage n1: bit-flip 3` (1 to 65535 \
-                 bits) or `damage leader: bit-flip 1`",
-            ),
-            (
-                "packets clients: loss",
-                "fault `packets clients: loss`: write it as `packets clients -> n1: loss 20%` \
-                 (clients are an end of a direction) or `packets n1 n2 -> clients: delay 50ms`",
-            ),
-        ] {
-            assert_eq!(text.parse::<Fault>().unwrap_err().to_string(), message);
-        }
+    /// Returns one line per input with its parse error.
+    fn parse_errors(inputs: &[&str]) -> String {
+        let line = |text: &&str| format!("{text} => {}\n", text.parse::<Fault>().unwrap_err());
+        inputs.iter().map(line).collect()
     }
 
     #[test]
-    fn a_wrong_text_is_refused_with_the_form_to_use() {
-        let unknown = "".parse::<Fault>().unwrap_err().to_string();
-        let (last, others) = Fault::WORDS.split_last().unwrap();
-        let list = format!("{} or {last}", others.join(", "));
-        assert_eq!(unknown, format!("fault ``: `` is no fault: use {list}"));
-        assert!(list.starts_with("kill, pause, stop, restart, "), "{list}");
-        for (text, message) in [
-            (
-                "power-loss n1: half",
-                "fault `power-loss n1: half`: write it as `power-loss n1 n2` or \
-                 `power-loss leader: some` or `power-loss all: torn`",
-            ),
-            (
-                "damage n1: rust",
-                "fault `damage n1: rust`: write it as `damage n1: bit-flip 3` or \
-                 `damage n1: truncate` or `damage n1: restore` or `damage n1: wipe`",
-            ),
-            (
-                "kill",
-                "fault `kill`: write it as `kill n1 n2` or `kill leader` or `kill minority`",
-            ),
-            (
-                "kill n1 x",
-                "fault `kill n1 x`: `x` is not a node (n1, n2, …)",
-            ),
-            ("pause n1 n1", "fault `pause n1 n1`: n1 is named twice"),
-            (
-                "isolate n1 n2",
-                "fault `isolate n1 n2`: write it as `isolate n1` or `isolate leader`",
-            ),
-            (
-                "halves n1 n2",
-                "fault `halves n1 n2`: write it as `halves n1 n2 | n3`",
-            ),
-            (
-                "halves n1 | n1",
-                "fault `halves n1 | n1`: n1 is named twice",
-            ),
-            (
-                "one-way n1 ->",
-                "fault `one-way n1 ->`: write it as `one-way n1 -> n2 n3`",
-            ),
-            (
-                "bridge n1 | n2 | n1",
-                "fault `bridge n1 | n2 | n1`: n1 is named twice",
-            ),
-            (
-                "bridge n1 | n2",
-                "fault `bridge n1 | n2`: write it as `bridge n1 n2 | n3 | n4 n5`",
-            ),
-            (
-                "cut n1 n2",
-                "fault `cut n1 n2`: write it as `cut n1 -> n2 n3, n4 | clients`",
-            ),
-            ("cut n1 -> n1", "fault `cut n1 -> n1`: n1 is named twice"),
-            (
-                "packets n1: loss 200%",
-                "fault `packets n1: loss 200%`: write it as `loss 20%` (0.0001% to 100%) or \
-                 `loss 0.5%`",
-            ),
-            (
-                "packets n1 -> n2 n2: loss 2%",
-                "fault `packets n1 -> n2 n2: loss 2%`: n2 is named twice",
-            ),
-        ] {
-            assert_eq!(text.parse::<Fault>().unwrap_err().to_string(), message);
-        }
+    fn rejects_out_of_range_numbers() {
+        insta::assert_snapshot!(parse_errors(&[
+            "crash-loop n1: 1",
+            "kill-starting n1: +5ms",
+            "slow-cpu n1: 100%",
+            "memory n1: 4",
+            "clock n1: +0s",
+            "clock n1: rate 101",
+            "clock n1: strobe +1s every 0ms",
+            "disk n1: slow-fsync 5s",
+            "disk n1: full after 0kb",
+            "damage n1: bit-flip 0",
+            "packets n1: loss 200%",
+        ]));
     }
 
     #[test]
-    fn a_wrong_change_of_members_is_refused_with_the_form_to_use() {
-        for (text, message) in [
-            (
-                "clock n1: 288s",
-                "fault `clock n1: 288s`: write it as `clock n1: +288s` (with its sign, 1ms to \
-                 315360000s) or `clock leader: -11ms`",
-            ),
-            (
-                "clock n1: wrong",
-                "fault `clock n1: wrong`: write it as `clock n1: +288s` or `clock leader: -11ms` \
-                 or `clock all: rate 1.05` or `clock n1: strobe +200ms every 10ms`",
-            ),
-            (
-                "shrink all",
-                "fault `shrink all`: write it as `shrink n2` or `shrink leader` or \
-                 `shrink n2: isolated`",
-            ),
-            (
-                "replace n2 -> n2",
-                "fault `replace n2 -> n2`: n2 is named twice",
-            ),
+    fn rejects_malformed_notation() {
+        insta::assert_snapshot!(parse_errors(&[
+            "",
+            "power-loss n1: half",
+            "damage n1: rust",
+            "kill",
+            "kill n1 x",
+            "isolate n1 n2",
+            "halves n1 n2",
+            "one-way n1 ->",
+            "bridge n1 | n2",
+            "cut n1 n2",
+            "packets clients: loss",
+            "clock n1: 288s",
+            "clock n1: wrong",
+            "shrink all",
+        ]));
+    }
+
+    #[test]
+    fn rejects_repeated_nodes() {
+        for (text, node) in [
+            ("pause n1 n1", "n1"),
+            ("halves n1 | n1", "n1"),
+            ("bridge n1 | n2 | n1", "n1"),
+            ("cut n1 -> n1", "n1"),
+            ("packets n1 -> n2 n2: loss 2%", "n2"),
+            ("replace n2 -> n2", "n2"),
         ] {
-            assert_eq!(text.parse::<Fault>().unwrap_err().to_string(), message);
+            let problem = text.parse::<Fault>().unwrap_err().problem;
+            assert_eq!(problem, NotationError::Repeated(node.to_owned()), "{text}");
         }
+        insta::assert_snapshot!(parse_errors(&["pause n1 n1"]));
     }
 }

@@ -1,7 +1,7 @@
-//! A grudge: the set of directed edges over which nothing is to pass.
+//! Grudges: sets of directed edges on which all packets are dropped. The term comes from Jepsen.
 //!
-//! Every partition, however it is drawn, is resolved to this one form before a lever sees it, so a
-//! network backend has a single thing to install, count and remove.
+//! Every partition shape is resolved to a grudge before it reaches a network backend, so a backend
+//! has only one kind of object to install, count and remove.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,34 +15,35 @@ use crate::{
     text::spaced,
 };
 
-/// The directed edges that a cut blocks.
+/// The directed edges that a partition blocks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Grudge(BTreeSet<Edge>);
 
 impl Grudge {
-    /// Both directions between every node of `left` and every node of `right`; clients reach all.
+    /// Blocks both directions between `left` and `right`. Clients can still reach all nodes.
     pub fn halves(left: &BTreeSet<Node>, right: &BTreeSet<Node>) -> Self {
         product(left, right)
             .flat_map(|edge| [edge, edge.reversed()])
             .collect()
     }
 
-    /// `node` hears no other of the `count` nodes, nor they it; clients still reach it.
+    /// Blocks both directions between `node` and the rest of a cluster of `count` nodes. Clients
+    /// can still reach it.
     pub fn isolate(node: Node, count: u16) -> Self {
         let others = Node::first(count).filter(|other| *other != node).collect();
         Self::halves(&BTreeSet::from([node]), &others)
     }
 
-    /// Majorities ring: in the circle `order` every node keeps only its nearest neighbours, so that
-    /// each sees a majority and no two see the same one.
+    /// Builds a majorities ring: with the nodes arranged in a circle by `order`, each reaches only
+    /// its nearest neighbors. Each node sees a majority, and no two nodes see the same one.
     ///
-    /// Exact for 4 and 5 nodes. Above, a circle cannot always give exactly a bare majority, and a
-    /// node keeps the next even number of neighbours: still a majority, still all different. Below
-    /// 4 the circle joins everybody to everybody and the grudge is empty.
+    /// With 4 or 5 nodes each sees exactly a bare majority. In larger clusters the number of
+    /// neighbors is rounded up to an even number, so the majorities may be larger but are still
+    /// distinct. With fewer than 4 nodes the ring is fully connected and the grudge is empty.
     pub fn ring(order: &[Node]) -> Self {
         let count = order.len();
-        // A majority is `count / 2 + 1` with oneself, so `count / 2` neighbours, half on each side.
+        // A majority is the node itself and `count / 2` neighbors, half of them on each side.
         let each_side = (count / 2).div_ceil(2);
         let pairs = (0..count).flat_map(|i| (0..count).map(move |j| (i, j)));
         pairs
@@ -54,42 +55,43 @@ impl Grudge {
             .collect()
     }
 
-    /// Nothing from `from` reaches `to`; the way back stays open.
+    /// Blocks packets from `from` to `to`. The reverse direction stays open.
     pub fn one_way(from: &BTreeSet<Node>, to: &BTreeSet<Node>) -> Self {
         product(from, to)
             .filter(|edge| edge.from != edge.to)
             .collect()
     }
 
-    /// Clients and `nodes` do not hear each other; the nodes still hear one another.
+    /// Blocks both directions between the clients and `nodes`. Traffic between nodes is not
+    /// affected.
     pub fn clients(nodes: &BTreeSet<Node>) -> Self {
         let edges = nodes.iter().map(|node| Edge::new(Endpoint::Clients, *node));
         edges.flat_map(|edge| [edge, edge.reversed()]).collect()
     }
 
-    /// What either blocks.
+    /// Returns a grudge that blocks the edges of both `self` and `other`.
     #[must_use]
     pub fn union(mut self, other: Self) -> Self {
         self.0.extend(other.0);
         self
     }
 
-    /// The blocked edges, in order.
+    /// Returns the blocked edges in sorted order.
     pub fn edges(&self) -> impl Iterator<Item = Edge> + '_ {
         self.0.iter().copied()
     }
 
-    /// Whether nothing would be blocked.
+    /// Returns true if no edge is blocked.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// How many directed edges are blocked.
+    /// Returns the number of blocked directed edges.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether `edge` is blocked.
+    /// Returns true if `edge` is blocked.
     pub fn contains(&self, edge: Edge) -> bool {
         self.0.contains(&edge)
     }
@@ -109,9 +111,11 @@ where
         .flat_map(|from| to.iter().map(|to| Edge::new(*from, *to)))
 }
 
-/// `n1 n2 | n3` where both directions are blocked, `n1 -> n2` where one is, joined by `, `.
+/// Formats the grudge as comma-separated terms: `n1 n2 | n3` for two-way blocks and `n1 -> n2` for
+/// one-way blocks.
 ///
-/// Senders with the same victims are written together, so a clean split is one term.
+/// Senders that are blocked from the same receivers share a term, so a clean split is a single
+/// term.
 impl fmt::Display for Grudge {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mutual = |edge: &Edge| self.0.contains(&edge.reversed());
@@ -141,7 +145,7 @@ impl fmt::Display for Grudge {
 
 type Ends = BTreeSet<Endpoint>;
 
-/// `(senders, receivers)`: senders that have the same receivers stand together.
+/// Groups `edges` into `(senders, receivers)` pairs, merging senders that have the same receivers.
 fn grouped(edges: impl Iterator<Item = Edge>) -> Vec<(Ends, Ends)> {
     let mut receivers: BTreeMap<Endpoint, Ends> = BTreeMap::new();
     for edge in edges {
@@ -165,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn grudges_are_written_as_a_person_would() {
+    fn notation_groups_edges_into_terms() {
         let order: Vec<Node> = Node::first(5).collect();
         for (grudge, expected) in [
             (
@@ -183,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn in_a_ring_each_node_sees_a_majority_and_no_two_see_the_same() {
+    fn ring_gives_each_node_a_distinct_majority() {
         for count in 4..=50 {
             let order: Vec<Node> = Node::first(count).collect();
             let ring = Grudge::ring(&order);
@@ -195,7 +199,7 @@ mod tests {
             assert_eq!(
                 views.len(),
                 usize::from(count),
-                "{count} nodes: two see the same"
+                "{count} nodes: two nodes see the same majority"
             );
             for view in views {
                 assert!(
@@ -208,18 +212,18 @@ mod tests {
     }
 
     #[test]
-    fn a_ring_of_three_blocks_nothing() {
+    fn three_node_ring_blocks_nothing() {
         assert!(Grudge::ring(&[Node(1), Node(2), Node(3)]).is_empty());
     }
 
     #[test]
-    fn one_way_leaves_the_way_back_open() {
+    fn one_way_leaves_reverse_direction_open() {
         let grudge = Grudge::one_way(&set(&[1, 2]), &set(&[2, 3]));
         assert!(grudge.contains(Edge::new(Node(1), Node(2))));
         assert!(!grudge.contains(Edge::new(Node(2), Node(1))));
         assert!(
             !grudge.contains(Edge::new(Node(2), Node(2))),
-            "nobody is cut from oneself"
+            "a node is never blocked from itself"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! The injector: runs a schedule with the levers, and says of every fault what became of it.
+//! The injector, which runs a fault schedule through the backends and records each fault's outcome.
 
 mod lag;
 mod targeting;
@@ -11,32 +11,31 @@ use std::{
 };
 
 use self::lag::Lag;
-/// As the first release calls them.
-#[doc(no_inline)]
-pub use self::{FaultPhase as Step, Timeouts as Patience};
-pub use crate::fault::injection::{
-    FaultEvent, FaultPhase, FaultRecord, Injector, Timeouts, trusted_caches,
-};
+#[allow(deprecated, reason = "re-exported at its released path")]
+pub use crate::compat::{Patience, Step, trusted_caches};
+pub use crate::fault::injection::{FaultEvent, FaultPhase, FaultRecord, Injector, Timeouts};
 pub use crate::sync::Stop;
 use crate::{
     fault::injection::{Abort, Injection, NodeReservations},
     schedule::{PlannedFault, Schedule},
 };
 
-/// Between two looks at whether an order is over.
+/// The interval between checks of whether an admin command has finished.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The thread of a fault, or the record of one that got none.
+/// The thread that runs a fault, or the record of a fault that was not started.
 type Running<'scope> = Result<ScopedJoinHandle<'scope, FaultRecord>, FaultRecord>;
 
 impl Injector<'_> {
-    /// Runs the schedule, counted from now; returns when every fault is healed, in the schedule's
-    /// order. Blocks: call it on a thread of its own.
+    /// Runs `schedule`, with its times counted from now. Blocks until every fault has finished, and
+    /// returns the records in schedule order.
     ///
-    /// Each fault has its own thread, so one that is slow holds up no other, but for those that
-    /// need a node which it has reserved: they wait until that serves again. And what is planned
-    /// for after an order waits for that, a second at most. When a stop is requested, faults in
-    /// force are healed at once and the others skipped.
+    /// Each fault runs on its own thread, so a slow fault does not delay the others, with two
+    /// exceptions. A fault that needs a reserved node waits until that node serves again. A fault
+    /// planned after the end of an admin command waits for that command, for at most a second.
+    ///
+    /// If a stop is requested, active faults are healed immediately and the remaining ones are
+    /// skipped.
     pub fn run(&self, schedule: &Schedule) -> Vec<FaultRecord> {
         if let Some(disks) = &self.levers.disks {
             disks.remember();
@@ -61,17 +60,17 @@ impl Injector<'_> {
                 let start = start + Duration::from_millis(lag.ms());
                 let injection = || Injection::new(self, planned, start);
                 if stopped {
-                    let abort = Abort::skipped("the run was stopped before its time");
+                    let abort = Abort::skipped("the run was stopped before the fault was due");
                     running.push(Err(injection().abort(abort)));
                     continue;
                 }
-                let mut beside = injection();
-                beside.reservations = Some(&reservations);
+                let mut scheduled = injection();
+                scheduled.reservations = Some(&reservations);
                 let thread = thread::Builder::new().name(format!("fault {}", planned.id));
-                let thread = thread.spawn_scoped(scope, || beside.run());
+                let thread = thread.spawn_scoped(scope, || scheduled.run());
                 running.push(thread.map_err(|error| {
-                    let why = format!("no thread to inject it with: {error}");
-                    injection().abort(Abort::failed(why))
+                    let reason = format!("failed to start a thread for the fault: {error}");
+                    injection().abort(Abort::failed(reason))
                 }));
             }
             let running = running.into_iter().zip(&schedule.faults);
@@ -85,28 +84,29 @@ impl Injector<'_> {
         records
     }
 
-    /// Injects one fault now and heals it when its time is over or `until` is requested; blocks so
-    /// long. For whoever decides as it goes: see [`crate::scenario`].
+    /// Injects one fault immediately and heals it when its duration has elapsed or `until` is
+    /// requested. Blocks until then. Use this to choose faults at run time, as [`crate::scenario`]
+    /// does.
     ///
-    /// Before the first one, the disks have to [remember](crate::disk::Disks::remember) how they
-    /// are; after the last one, [`Injector::heal_left`] tries again what could not be healed.
+    /// Before the first fault, call [`Disks::remember`](crate::disk::Disks::remember) to checkpoint
+    /// the disks. After the last one, call [`Injector::heal_left`] to retry failed heals.
     pub fn inject(&self, planned: &PlannedFault, until: &Stop) -> FaultRecord {
-        let one = Injector {
+        let injector = Injector {
             stop: until,
             patience: self.patience.clone(),
             ..*self
         };
-        let at_once = Duration::from_millis(planned.at_ms);
+        let offset = Duration::from_millis(planned.at_ms);
         let now = Instant::now();
-        let start = now.checked_sub(at_once).unwrap_or(now);
+        let start = now.checked_sub(offset).unwrap_or(now);
         let ended = catch_unwind(AssertUnwindSafe(|| {
-            Injection::new(&one, planned, start).run()
+            Injection::new(&injector, planned, start).run()
         }));
         ended.unwrap_or_else(|_| self.panicked(planned))
     }
 
     fn panicked(&self, planned: &PlannedFault) -> FaultRecord {
-        let abort = Abort::unhealed("its thread panicked".to_owned());
+        let abort = Abort::unhealed("the fault's thread panicked".to_owned());
         Injection::new(self, planned, Instant::now()).abort(abort)
     }
 }

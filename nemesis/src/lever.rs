@@ -1,62 +1,64 @@
-//! What can be pulled here: each lever is optional, and a fault without its lever is skipped.
+//! The fault backends of a deployment. Each is optional, and a fault whose backend is missing is
+//! skipped.
 
 mod admin;
-mod order;
+mod command;
 
 use std::{sync::Arc, time::Instant};
 
 pub use self::{
     admin::{Admin, OrderError, Standing},
-    order::{Order, OrderKind, OrderTextError},
+    command::{Order, OrderKind, OrderTextError},
 };
-/// As the first release calls them.
-#[doc(no_inline)]
-pub use crate::clock::ClockReport as ClockTold;
 pub use crate::clock::ClockReport;
+#[allow(deprecated, reason = "re-exported at its released path")]
+pub use crate::compat::ClockTold;
 use crate::{clock::Clocks, disk::Disks, network::Network, node::Node, process::Lifecycle};
 
-/// The levers of one deployment.
+/// The backends through which the injector applies faults to one cluster.
 #[derive(Clone, Default)]
 pub struct Levers {
-    /// Kills, pauses, starts.
+    /// The backend that starts, kills, pauses and limits processes.
     pub processes: Option<Arc<dyn Lifecycle>>,
-    /// Cuts.
+    /// The backend for partitions and packet faults.
     pub network: Option<Arc<dyn Network>>,
-    /// Power losses, failing requests, damage.
+    /// The backend for power losses, disk faults and disk damage.
     pub disks: Option<Arc<dyn Disks>>,
-    /// Wall clocks that are wrong.
+    /// The backend that skews wall clocks.
     pub clocks: Option<Arc<dyn Clocks>>,
-    /// Orders of an administrator, where the target takes any.
+    /// The interface for admin commands, if the target supports them.
     pub admin: Option<Arc<dyn Admin>>,
 }
 
-/// What is known about the cluster from outside the clients' network: asked over a way that no
-/// fault blocks, and answered at once from what was seen last.
+/// A source of cluster status that network faults cannot block. Methods should return immediately,
+/// from the most recent status poll.
 pub trait Observer: Sync {
-    /// Who leads now, if anybody is known to.
+    /// Returns the current leader, if one is known.
     fn leader(&self) -> Option<Node>;
 
-    /// Everybody who says that they lead, [`Observer::leader`] first: after a partition there may
-    /// be several.
+    /// Returns all nodes that claim leadership, starting with [`Observer::leader`]. A partition can
+    /// leave several.
     fn leaders(&self) -> Vec<Node> {
         self.leader().into_iter().collect()
     }
 
-    /// How far ahead the node's wall clock was by its own words, in nanoseconds, and when it said
-    /// so, by the harness's clock; for targets that tell the time.
+    /// Returns the node's latest report of its wall-clock time, as an offset in nanoseconds with
+    /// the time of the poll on the harness's clock. Returns `None` if the target does not report
+    /// its time.
     fn clock_told(&self, _node: Node) -> Option<ClockReport> {
         None
     }
 
-    /// Whether the process `pid` of this node answers requests. An answer that an earlier process
-    /// of the node gave does not count.
+    /// Returns true if process `pid` of `node` responds to requests. Responses from the node's
+    /// earlier processes do not count.
     fn serving(&self, node: Node, pid: u32) -> bool;
 
-    /// Whether this node answers requests, by a look that began after `since`: it is what proves
-    /// that the node came back, since nobody was left then of what it was before. Which of its
-    /// processes answers does not matter, nor whether it tells.
+    /// Returns true if `node` responded to a status poll that began after `since`. None of its old
+    /// processes was alive at that time, so this confirms a restart regardless of which process
+    /// responded.
     ///
-    /// Whoever does not know when it looked goes by the process that was started, `pid`.
+    /// The default implementation, for observers that do not record poll times, calls
+    /// [`Observer::serving`] with `pid`, the process that was started.
     fn serves_since(&self, node: Node, pid: u32, since: Instant) -> bool {
         let _ = since;
         self.serving(node, pid)

@@ -1,39 +1,42 @@
-//! Break it, knowingly: fault plans as pure data, levers that pull them, a proof of each.
+//! Fault injection for distributed systems. This crate plans fault schedules as plain data, injects
+//! them through backends, and collects evidence that each fault took effect.
 //!
 //! ```text
-//!  Nemesis + seed ──planner──▶ Schedule ──injector──▶ Levers ──▶ Effect (with its Proof)
+//!  Nemesis + seed ──planner──▶ Schedule ──injector──▶ backends ──▶ Effect (with its Proof)
 //!     (pure)                    (data)                  │
 //!                                                       ├─ process::Processes  SIGKILL, SIGSTOP
-//!                                                       ├─ network::Network    cuts (Switch)
-//!                                                       ├─ disk::Disks         power, errors
-//!                                                       ├─ clock::Clocks       wrong wall clocks
-//!                                                       └─ lever::Admin        orders (the target)
-//!                                sandbox::enter owns all of it: killing the harness ends it
+//!                                                       ├─ network::Network    partitions
+//!                                                       ├─ disk::Disks         power loss, EIO
+//!                                                       ├─ clock::Clocks       clock skew
+//!                                                       └─ lever::Admin        admin commands
+//!                     everything runs inside sandbox::enter, and dies with the harness
 //! ```
 //!
-//! From the bottom to the top: none knows a module that stands below it in this table.
+//! Each module depends only on the modules above it in this table.
 //!
-//! | module | what it is |
+//! | module | contents |
 //! |---|---|
-//! | [`node`], [`grudge`] | who there is, and who refuses to hear whom |
-//! | [`shaping`] | what can be done to packets |
-//! | [`proof`] | what a fault did, with its evidence |
-//! | [`sandbox`] | namespaces that die with the harness |
-//! | [`network`] | one namespace per node, and the switch between them |
-//! | [`clock`] | wall clocks that are wrong |
-//! | [`disk`] | disks under the nodes' data that lose power, fail and lie |
-//! | [`process`] | the node processes, held by pidfd |
-//! | [`lever`] | what can be pulled here |
-//! | [`fault`], [`schedule`] | faults as closed, printable, serialisable data |
-//! | [`planner`] | nemesis × nodes × time × seed → schedule; pure |
-//! | [`scenario`] | scripted steps: inject, wait, expect, heal; pure |
-//! | [`injector`] | the run of a schedule |
-//! | [`doctor`] | which faults can be injected here, really tried |
+//! | [`node`], [`grudge`] | nodes, network edges and sets of blocked edges |
+//! | [`shaping`] | packet effects such as delay and loss |
+//! | [`proof`] | fault outcomes and their evidence |
+//! | [`sandbox`] | namespaces that are destroyed when the harness exits |
+//! | [`network`] | one network namespace per node, and the links between them |
+//! | [`clock`] | wall-clock skew |
+//! | [`disk`] | simulated disks that can lose power, fail or misreport |
+//! | [`process`] | supervision of node processes through pidfds |
+//! | [`lever`] | the set of fault backends that a deployment provides |
+//! | [`fault`], [`schedule`] | faults and schedules as serializable data |
+//! | [`planner`] | a pure function from nemesis, cluster size, duration and seed to a schedule |
+//! | [`scenario`] | a pure interpreter for scripted steps: inject, wait, expect, heal |
+//! | [`injector`] | execution of a schedule |
+//! | [`doctor`] | probes of which faults this machine supports |
 //!
-//! Nothing here knows a protocol, an operation or a verdict; no async runtime is needed or used.
+//! The crate knows nothing about client protocols, operations or verdicts, and uses no async
+//! runtime.
 
 pub mod allocator;
 pub mod clock;
+mod compat;
 pub mod disk;
 pub mod doctor;
 pub mod fault;
@@ -55,19 +58,18 @@ mod sync;
 mod sys;
 mod text;
 
+#[allow(deprecated, reason = "re-exported at its released path")]
+pub use compat::{Asked, Whom};
 pub use fault::{
     Addressee, AdminFault, Ailment, Damage, Fault, FaultClass, Follower, Keep, MemberChange,
     MemberFault, PacketEffect, Packets, Scope, Shape, Shaping, Skew, Targets,
 };
-/// As the first release calls them.
-#[doc(no_inline)]
-pub use fault::{Asked, Whom};
 pub use grudge::Grudge;
 pub use node::{Edge, Endpoint, Node};
 pub use proof::{Effect, Proof};
 pub use schedule::{PlannedFault, Schedule};
 
-/// The example of the README is compiled.
+/// Compiles the example in the README as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

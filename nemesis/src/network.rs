@@ -27,9 +27,8 @@ pub use namespace::Namespace;
 pub(crate) use resend::{last_attempt, sockets};
 pub use switch::{Ports, Switch, SwitchOptions, Traffic};
 
-/// As the first release calls them.
-#[doc(no_inline)]
-pub use self::PacketSeed as FateSeed;
+#[allow(deprecated, reason = "re-exported at its released path")]
+pub use crate::compat::FateSeed;
 pub use crate::node::NODES_MAX;
 use crate::{
     grudge::Grudge,

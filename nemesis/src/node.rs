@@ -1,7 +1,7 @@
-//! The parties of a cluster and the directed edges between them, with their names as text.
+//! Nodes, endpoints and the directed edges between them.
 //!
-//! Everything that is written to a plan, an event or a report uses these names (`n1`, `clients`,
-//! `n1 -> n2`), and everything that reads one of them back goes through the same `FromStr`.
+//! Plans, events and reports all use the same names (`n1`, `clients`, `n1 -> n2`), which are parsed
+//! by the `FromStr` implementations here.
 
 use std::{fmt, str::FromStr};
 
@@ -10,21 +10,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::text::stored_as_text;
 
-/// As many nodes as a network has room for.
+/// The maximum number of nodes in a network, including spares.
 pub const NODES_MAX: u16 = 50;
 
-/// A node of the cluster, counted from 1 and written `n1`.
+/// A cluster node, numbered from 1 and written as `n1`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Node(pub u16);
 
 impl Node {
-    /// The nodes `n1 … nCOUNT`, in order.
+    /// Returns the nodes `n1` to `nCOUNT` in ascending order.
     pub fn first(count: u16) -> impl Iterator<Item = Node> + Clone {
         (1..=count).map(Node)
     }
 
-    /// The same in a drawn order.
+    /// Returns the nodes `n1` to `nCOUNT` in random order.
     pub(crate) fn shuffled(count: u16, rng: &mut impl Rng) -> Vec<Node> {
         let mut nodes: Vec<Node> = Self::first(count).collect();
         nodes.shuffle(rng);
@@ -32,18 +32,18 @@ impl Node {
     }
 }
 
-/// One end of an edge: a node, or the clients taken together.
+/// One end of a network edge: a node, or all clients together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub enum Endpoint {
-    /// The harness's clients, who share one network namespace and address.
+    /// The harness's clients, which share one network namespace and address.
     Clients,
-    /// A node.
+    /// A single cluster node.
     Node(Node),
 }
 
 impl Endpoint {
-    /// The node, unless it is the clients.
+    /// Returns the node, or `None` for the clients.
     pub fn node(self) -> Option<Node> {
         match self {
             Self::Clients => None,
@@ -52,18 +52,18 @@ impl Endpoint {
     }
 }
 
-/// A direction in which packets travel.
+/// A directed network link from one endpoint to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Edge {
-    /// Who sends.
+    /// The sender.
     pub from: Endpoint,
-    /// Who receives.
+    /// The receiver.
     pub to: Endpoint,
 }
 
 impl Edge {
-    /// The edge from `from` to `to`.
+    /// Creates the edge from `from` to `to`.
     pub fn new(from: impl Into<Endpoint>, to: impl Into<Endpoint>) -> Self {
         Self {
             from: from.into(),
@@ -71,7 +71,7 @@ impl Edge {
         }
     }
 
-    /// The same edge in the other direction.
+    /// Returns the edge in the opposite direction.
     pub fn reversed(self) -> Self {
         Self {
             from: self.to,
@@ -80,9 +80,9 @@ impl Edge {
     }
 }
 
-/// A name that is none of a node, an endpoint or an edge.
+/// An error from parsing a node, an endpoint or an edge.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not {expected}")]
+#[error("expected {expected}, got `{text}`")]
 pub struct NameError {
     text: String,
     expected: &'static str,
@@ -107,9 +107,9 @@ impl FromStr for Node {
     type Err = NameError;
 
     fn from_str(text: &str) -> Result<Self, NameError> {
-        let error = || NameError::new(text, "a node (n1, n2, …)");
+        let error = || NameError::new(text, "a node name (n1, n2, …)");
         let digits = text.strip_prefix('n').ok_or_else(error)?;
-        // `u16::from_str` would take `+1` and `01` too; a name has one spelling.
+        // `u16::from_str` also accepts `+1` and `01`, but a name must have only one spelling.
         if digits.starts_with('0') || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
             return Err(error());
         }
@@ -135,7 +135,7 @@ impl FromStr for Endpoint {
         }
         text.parse()
             .map(Self::Node)
-            .map_err(|_| NameError::new(text, "a node (n1, n2, …) or `clients`"))
+            .map_err(|_| NameError::new(text, "a node name (n1, n2, …) or `clients`"))
     }
 }
 
@@ -157,7 +157,7 @@ impl FromStr for Edge {
     fn from_str(text: &str) -> Result<Self, NameError> {
         let (from, to) = text
             .split_once("->")
-            .ok_or_else(|| NameError::new(text, "an edge (n1 -> n2)"))?;
+            .ok_or_else(|| NameError::new(text, "an edge such as `n1 -> n2`"))?;
         Ok(Self {
             from: from.trim().parse()?,
             to: to.trim().parse()?,
@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_back_as_written() {
+    fn edge_text_round_trips() {
         let edge = Edge::new(Node(12), Endpoint::Clients);
         assert_eq!(edge.to_string(), "n12 -> clients");
         assert_eq!("n12->clients".parse::<Edge>(), Ok(edge));
@@ -180,16 +180,13 @@ mod tests {
     }
 
     #[test]
-    fn a_name_has_one_spelling() {
+    fn rejects_noncanonical_names() {
         for text in [
             "", "n", "n0", "n01", "n+1", "n-1", "1", "N1", "n65536", "n1 ", "node1",
         ] {
-            assert!(text.parse::<Node>().is_err(), "{text:?} was taken");
+            assert!(text.parse::<Node>().is_err(), "{text:?} was accepted");
         }
         let error = "m1".parse::<Endpoint>().unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            "`m1` is not a node (n1, n2, …) or `clients`"
-        );
+        insta::assert_snapshot!(error);
     }
 }

@@ -1,42 +1,39 @@
-//! The planner: nemesis × nodes × time × seed → schedule. Pure: same input, same bytes.
+//! The planner, a pure function from nemesis, cluster size, duration and seed to a fault schedule.
 //!
-//! How a schedule comes about: each nemesis is a list of generators, one a kind of fault. They wait
-//! in a shuffled queue, which is filled again when it is empty, so every kind has its turn before
-//! any has a second one. Between two injections lies a random interval; each fault lasts a random
-//! time, so faults overlap.
+//! Each nemesis is a list of generators, one per kind of fault. The generators wait in a shuffled
+//! queue that is refilled when empty, so every kind occurs once before any occurs twice. The
+//! interval between injections and the duration of each fault are random, so faults overlap.
 //!
-//! - `mixed`: one of each *class* comes first, and who follows an isolated leader is hit too: most
-//!   mistakes that survive one fault show where a second one meets a cluster that is not over the
-//!   first.
-//! - `swarm`: first draws which kinds there are at all, how hard each hits, and a narrower range of
-//!   intervals and durations: what is left out lets the rest interact (Groce et al., Swarm Testing,
-//!   ISSTA 2012).
-//! - `flip-flop`: draws one length, for which each fault lasts and after which nothing does.
+//! - `mixed` starts with one fault of each class, and follows the isolation of a leader with a
+//!   fault on its successor. Most bugs that survive one fault appear when a second fault hits a
+//!   cluster that is still recovering.
+//! - `swarm` first picks a random subset of the kinds, an intensity for each, and narrower ranges
+//!   for intervals and durations. Omitting some kinds lets the others interact more (Groce et al.,
+//!   "Swarm Testing", ISSTA 2012).
+//! - `flip-flop` picks one duration, and alternates faults and fault-free intervals of that length.
 //!
-//! The bounds that hold throughout:
+//! Every schedule satisfies these constraints:
 //!
-//! - two process faults never hit the same node at the same time, nor within a second of a heal,
-//!   two after one of all nodes, or four where a disk was concerned: what was started again must be
-//!   seen to serve;
-//! - explicit targets down or paused at the same time are at most a minority (one, in a cluster of
-//!   one or two);
-//! - a fault on `leader` or `all` stands alone among process faults, since it may hit anybody;
-//! - a node that was taken out of the cluster counts as down, and the members change one fault at
-//!   a time: each heals by bringing back the first ones;
-//! - one fault at a time sets clocks;
-//! - at most a minority of the disks is ever damaged, over the whole run, and each while nothing
-//!   keeps any other node from having what that one forgets; where machines lose power, fsyncs fail
-//!   on the same minority only: see [`atlas`];
-//! - what needs somebody who runs, as an fsync that is late or a clock that is wrong, is drawn for
-//!   nodes that no fault hits, or for whoever leads then;
-//! - no fault is planned that would change nothing in a cluster of this size;
-//! - everything heals before the end of the main phase.
+//! - Two process faults never overlap on a node. After a heal the node is left alone for 1 s (2 s
+//!   after a fault on all nodes, 4 s after a disk fault), so that its recovery can be observed.
+//! - At most a minority of explicitly named nodes is down or paused at a time (one node in a
+//!   cluster of one or two).
+//! - A fault on `leader` or `all` can hit any node, so it overlaps no other process fault.
+//! - A removed member counts as down. Membership changes never overlap, because healing one
+//!   restores the original members.
+//! - Clock faults never overlap.
+//! - At most a minority of the disks is damaged over the whole run, and only while all other nodes
+//!   can catch up. If the run has power losses, fsyncs fail only on that minority. See [`atlas`].
+//! - A fault that needs a running node, such as a slow fsync or a clock skew, targets the leader or
+//!   includes a node that no process fault affects.
+//! - No fault is a no-op for the cluster size.
+//! - Every fault heals before the main phase ends.
 
 pub mod atlas;
-mod compositions;
-mod everyday;
+mod background;
+mod commands;
+mod compound;
 mod nemesis;
-mod orders;
 mod pace;
 mod queue;
 mod spec;
@@ -46,18 +43,18 @@ use std::{collections::BTreeSet, ops::RangeInclusive};
 use rand::{RngExt, rngs::ChaCha8Rng, seq::SliceRandom};
 
 pub use self::{
-    compositions::{plan_with_compositions, with_bit_rot},
-    everyday::with_everyday_trouble,
+    background::with_everyday_trouble,
+    commands::with_orders,
+    compound::{plan_with_compositions, with_bit_rot},
     nemesis::{Nemesis, NemesisNameError},
-    orders::with_orders,
     spec::{PlanError, PlanSpec},
 };
 
 use self::{
     nemesis::at_leader,
-    pace::{Pace, REST_MS, REST_OF_MEMBERS_MS, rest_ms},
+    pace::{MEMBERSHIP_REST_MS, Pace, REST_MS, rest_ms},
     queue::{first_of_its_class, one_of_each_class_first},
-    spec::{CALM_MS, Stream, check_range},
+    spec::{FINAL_IDLE_MS, Stream, check_range},
 };
 use crate::{
     fault::{
@@ -68,11 +65,12 @@ use crate::{
     schedule::{PlannedFault, Schedule, missing},
 };
 
-/// The schedule for `spec`.
+/// Generates the fault schedule for `spec`. The same spec always gives the same schedule.
 ///
 /// # Errors
 ///
-/// A cluster in which the nemesis could change nothing, or a time into which no fault fits.
+/// Fails if the nemesis does not support the cluster size, if no fault fits into the main phase, or
+/// if a range in `spec` is invalid.
 pub fn plan(spec: &PlanSpec) -> Result<Schedule, PlanError> {
     check_range("interval_ms", &spec.interval_ms)?;
     check_range("duration_ms", &spec.duration_ms)?;
@@ -84,17 +82,21 @@ pub fn plan(spec: &PlanSpec) -> Result<Schedule, PlanError> {
     } = *spec;
     let all = nemesis.generators();
     let mut generators = all.clone();
-    generators.retain(|one| (one.nodes_min..=one.nodes_max).contains(&nodes));
+    generators.retain(|generator| (generator.nodes_min..=generator.nodes_max).contains(&nodes));
     if nemesis.is_a_choice() {
-        generators.retain(|one| !spec.without.contains(&one.class));
+        generators.retain(|generator| !spec.without.contains(&generator.class));
     }
-    // There is no disk that a failed fsync and a power loss may destroy together.
+    // This cluster cannot afford to lose a disk, as a failed fsync and a later power loss could do.
     if atlas::expendable_most(nodes) == 0 && generators.iter().any(Generator::takes_power) {
-        generators.retain(|one| one.blast_radius != BlastRadius::Unsyncable);
+        generators.retain(|generator| generator.blast_radius != BlastRadius::Unsyncable);
     }
     if nodes == 0 || nodes > NODES_MAX || (generators.is_empty() && !all.is_empty()) {
-        let least = all.iter().map(|one| one.nodes_min).min().unwrap_or(1);
-        let most = all.iter().map(|one| one.nodes_max).max();
+        let least = all
+            .iter()
+            .map(|generator| generator.nodes_min)
+            .min()
+            .unwrap_or(1);
+        let most = all.iter().map(|generator| generator.nodes_max).max();
         return Err(PlanError::Nodes {
             nemesis,
             least,
@@ -116,42 +118,44 @@ pub fn plan(spec: &PlanSpec) -> Result<Schedule, PlanError> {
     Ok(ScheduleBuilder::new(spec, generators).schedule())
 }
 
-/// A leader that is cut off believes in itself for a while, and its successor is not over the
-/// election yet: then that one is hit, while the cut lasts for so long at least.
+/// The delay from isolating a leader to hitting its successor. At that point the old leader may
+/// still consider itself the leader, and the new one has only just been elected.
 const SUCCESSION_MS: RangeInclusive<u64> = 1000..=2000;
-const CUT_OF_SUCCESSION_MS: u64 = 3500;
+/// The minimum duration of a leader's isolation if its successor is also hit.
+const SUCCESSION_ISOLATION_MS: u64 = 3500;
 
-/// Below that, nobody is left to elect a third leader.
-const NODES_OF_SUCCESSION: u16 = 5;
+/// The smallest cluster that can elect a third leader while the first two are unavailable.
+const SUCCESSION_NODES_MIN: u16 = 5;
 
-/// How long a node may take to come up on a busy machine.
-const COMING_UP_MS: u64 = 2000;
+/// The time that a node may need to start serving on a busy machine.
+const STARTUP_MS: u64 = 2000;
 
-/// A schedule in the making.
+/// The planner's state while it builds a schedule.
 struct ScheduleBuilder<'a> {
     spec: &'a PlanSpec,
     pace: Pace,
     strength: Strength,
     rng: ChaCha8Rng,
     generators: Vec<Generator>,
-    /// Whose turn is next.
+    /// The pending generators, next first.
     queue: Vec<Generator>,
     faults: Vec<PlannedFault>,
-    /// Whose disks may be damaged.
+    /// The nodes whose disks may be damaged.
     expendable: BTreeSet<Node>,
-    /// Whose fsyncs may fail.
+    /// The nodes whose fsyncs may fail.
     unsyncable: BTreeSet<Node>,
-    /// Nodes in a process fault, or at rest after one, and until when.
+    /// The nodes in a process fault or recovering from one, with the time at which they become
+    /// available.
     busy: Vec<(u64, BTreeSet<Node>)>,
-    /// Until when the members are other than the first ones, or just were.
+    /// The time by which the original members are restored and have settled.
     members_until_ms: u64,
-    /// Until when some clock is wrong.
+    /// The time by which all clocks are correct again.
     clocks_until_ms: u64,
-    /// Until when some node may not have what the others have.
+    /// The time by which all nodes have caught up after the last disruptive fault.
     lagging_until_ms: u64,
-    /// Until when some node has forgotten what it had.
-    forgetting_until_ms: u64,
-    /// Whether the leader has just been isolated, and the next fault is to hit its successor.
+    /// The time by which the last damaged node has caught up.
+    damaged_until_ms: u64,
+    /// Whether the previous fault isolated the leader, so that the next should hit its successor.
     is_succession: bool,
 }
 
@@ -165,22 +169,24 @@ impl<'a> ScheduleBuilder<'a> {
         let pace = Pace::draw(spec, &mut rng);
         let strength = match spec.nemesis {
             Nemesis::Swarm => Strength::Swarm(spec.seed),
-            _ => Strength::Usual,
+            _ => Strength::Preset,
         };
         let mut queue = generators.clone();
         queue.shuffle(&mut rng);
         let mut queue = one_of_each_class_first(queue);
         if spec.nemesis == Nemesis::Mixed {
-            // It hits no process, so it waits for nobody: every class has its turn in time also
-            // where few may be down at once.
-            let is_late = |one: &Generator| one.class == FaultClass::Disk && !one.hits_processes();
-            first_of_its_class(&mut queue, is_late);
-            first_of_its_class(&mut queue, |one| {
-                one.duration == DurationRule::UntilSucceeded
+            // Prefer a disk fault that stops no process. It never has to wait for nodes, so every
+            // class occurs early even in a small cluster.
+            let is_slow_disk = |generator: &Generator| {
+                generator.class == FaultClass::Disk && !generator.hits_processes()
+            };
+            first_of_its_class(&mut queue, is_slow_disk);
+            first_of_its_class(&mut queue, |generator| {
+                generator.duration == DurationRule::UntilNewLeader
             });
         }
-        // A lie is worth nothing once it is over: it comes first and stays.
-        queue.sort_by_key(|one| one.duration != DurationRule::Throughout);
+        // A fault that lasts for the whole run, such as a lying fsync, must come first.
+        queue.sort_by_key(|generator| generator.duration != DurationRule::Throughout);
         let expendable = atlas::expendable(spec);
         let unsyncable = if generators.iter().any(Generator::takes_power) {
             expendable.clone()
@@ -201,29 +207,30 @@ impl<'a> ScheduleBuilder<'a> {
             members_until_ms: 0,
             clocks_until_ms: 0,
             lagging_until_ms: 0,
-            forgetting_until_ms: 0,
+            damaged_until_ms: 0,
             is_succession: false,
         }
     }
 
     fn schedule(mut self) -> Schedule {
         let (soonest, latest) = (*self.pace.interval_ms.start(), *self.pace.interval_ms.end());
-        let end_ms = self.spec.time_ms - CALM_MS;
+        let end_ms = self.spec.time_ms - FINAL_IDLE_MS;
         let (first_ms, shortest) = (self.pace.first_ms, *self.pace.duration_ms.start());
         let mut at_ms = self.rng.random_range(first_ms.div_ceil(2)..=first_ms);
         while at_ms.saturating_add(shortest) <= end_ms {
             self.busy.retain(|(until_ms, _)| *until_ms > at_ms);
             let Some(generator) = self.next(at_ms) else {
-                // Every generator waits for nodes that are busy: on to when the first are not.
+                // All generators are blocked. Advance to the time at which the first constraint
+                // expires.
                 let busy = self.busy.iter().map(|(until_ms, _)| *until_ms);
                 let until_ms = busy.chain([
                     self.members_until_ms,
                     self.clocks_until_ms,
                     self.lagging_until_ms,
-                    self.forgetting_until_ms,
+                    self.damaged_until_ms,
                 ]);
                 let until_ms = until_ms.filter(|until_ms| *until_ms > at_ms).min();
-                at_ms = until_ms.expect("one waits only for what is over at some time");
+                at_ms = until_ms.expect("a blocked generator waits for a constraint that expires");
                 continue;
             };
             self.add(&generator, at_ms, end_ms);
@@ -239,21 +246,24 @@ impl<'a> ScheduleBuilder<'a> {
         }
     }
 
-    /// The generator whose turn it is. A queue in which none can have it is filled again: with all
-    /// when it is empty, with partitions alone while process faults still wait in it.
+    /// Removes and returns the next generator that can run at `at_ms`. If none can, the queue is
+    /// refilled first: with all generators if it is empty, and otherwise only with those that
+    /// affect no process.
     fn next(&mut self, at_ms: u64) -> Option<Generator> {
         let view = self.view(at_ms);
         if self.next_possible(&view).is_none() && !self.awaits_catch_up(&view) {
             let mut fresh = self.generators.clone();
-            fresh.retain(|one| self.queue.is_empty() || !one.hits_processes());
-            let is_clock = |one: &Generator| one.class == FaultClass::Clock;
-            fresh.retain(|one| self.queue.is_empty() || view.clocks_are_right || !is_clock(one));
-            fresh.retain(|one| one.duration != DurationRule::Throughout);
+            fresh.retain(|generator| self.queue.is_empty() || !generator.hits_processes());
+            let is_clock = |generator: &Generator| generator.class == FaultClass::Clock;
+            fresh.retain(|generator| {
+                self.queue.is_empty() || view.clocks_are_correct || !is_clock(generator)
+            });
+            fresh.retain(|generator| generator.duration != DurationRule::Throughout);
             fresh.shuffle(&mut self.rng);
             self.queue.append(&mut fresh);
         }
         if std::mem::take(&mut self.is_succession)
-            && view.nobody_is_hit
+            && view.all_available
             && let Some(index) = self.first_process()
             && let Some(successor) = at_leader(self.queue[index].class)
             && successor.is_possible(&view)
@@ -265,41 +275,45 @@ impl<'a> ScheduleBuilder<'a> {
             .map(|index| self.queue.remove(index))
     }
 
-    /// Where the first one stands that may come now. Partitions may overtake a process fault that
-    /// waits for busy nodes; process faults do not, or those that need everybody would wait for
-    /// ever.
+    /// Returns the queue index of the first generator that can run now. Other faults may overtake a
+    /// blocked process fault, but process faults keep their order, because otherwise one that needs
+    /// all nodes could starve.
     fn next_possible(&self, view: &ClusterView) -> Option<usize> {
         let first_process = self.first_process();
         let awaits_catch_up = self.awaits_catch_up(view);
-        self.queue.iter().enumerate().position(|(index, one)| {
-            one.is_possible(view)
-                && (!one.hits_processes() || Some(index) == first_process)
-                && (one.suits_damage || !awaits_catch_up)
-        })
+        self.queue
+            .iter()
+            .enumerate()
+            .position(|(index, generator)| {
+                generator.is_possible(view)
+                    && (!generator.hits_processes() || Some(index) == first_process)
+                    && (generator.is_damage_safe || !awaits_catch_up)
+            })
     }
 
     fn first_process(&self) -> Option<usize> {
         self.queue.iter().position(Generator::hits_processes)
     }
 
-    /// Whether it is the turn of damage once every node has what the others have: nothing may
-    /// overtake it that keeps a node behind.
+    /// Returns true if the next process fault is disk damage that is waiting for all nodes to catch
+    /// up. No fault that delays replication may overtake it.
     fn awaits_catch_up(&self, view: &ClusterView) -> bool {
         let first = self.first_process().map(|index| self.queue[index].class);
         first == Some(FaultClass::Damage) && !view.all_caught_up
     }
 
-    /// Whether the successor of a leader that is isolated now can be hit, too. Who asks for a pace
-    /// of his own gets that.
+    /// Returns true if a leader isolation at `at_ms` should be followed by a fault on the new
+    /// leader. This is disabled if the spec has custom intervals or durations, so that those are
+    /// respected.
     fn is_followed_up(&self, at_ms: u64, end_ms: u64) -> bool {
         let PlanSpec { nemesis, nodes, .. } = *self.spec;
-        let usual = PlanSpec::new(nemesis, nodes, self.spec.time_ms, 0);
-        let is_usual = self.spec.interval_ms == usual.interval_ms
-            && self.spec.duration_ms == usual.duration_ms;
+        let default = PlanSpec::new(nemesis, nodes, self.spec.time_ms, 0);
+        let has_default_pace = self.spec.interval_ms == default.interval_ms
+            && self.spec.duration_ms == default.duration_ms;
         nemesis == Nemesis::Mixed
-            && nodes >= NODES_OF_SUCCESSION
-            && is_usual
-            && at_ms.saturating_add(CUT_OF_SUCCESSION_MS) <= end_ms
+            && nodes >= SUCCESSION_NODES_MIN
+            && has_default_pace
+            && at_ms.saturating_add(SUCCESSION_ISOLATION_MS) <= end_ms
     }
 
     fn add(&mut self, generator: &Generator, at_ms: u64, end_ms: u64) {
@@ -308,40 +322,40 @@ impl<'a> ScheduleBuilder<'a> {
             strength: self.strength,
             rng: &mut self.rng,
         });
-        let drawn = self.rng.random_range(self.pace.duration_ms.clone());
+        let random_ms = self.rng.random_range(self.pace.duration_ms.clone());
         let for_ms = match generator.duration {
             DurationRule::Throughout => end_ms - at_ms,
-            DurationRule::UntilUpAgain => {
+            DurationRule::UntilServing => {
                 let longest = *self.pace.duration_ms.end();
-                drawn.max(COMING_UP_MS.min(longest)).min(end_ms - at_ms)
+                random_ms.max(STARTUP_MS.min(longest)).min(end_ms - at_ms)
             }
-            DurationRule::UntilSucceeded if self.is_followed_up(at_ms, end_ms) => {
+            DurationRule::UntilNewLeader if self.is_followed_up(at_ms, end_ms) => {
                 self.is_succession = true;
-                drawn.max(CUT_OF_SUCCESSION_MS).min(end_ms - at_ms)
+                random_ms.max(SUCCESSION_ISOLATION_MS).min(end_ms - at_ms)
             }
-            _ => drawn.min(end_ms - at_ms),
+            _ => random_ms.min(end_ms - at_ms),
         };
-        let over_ms = at_ms.saturating_add(for_ms);
+        let heal_ms = at_ms.saturating_add(for_ms);
         if matches!(fault, Fault::Member(_)) {
-            self.members_until_ms = over_ms.saturating_add(REST_OF_MEMBERS_MS);
+            self.members_until_ms = heal_ms.saturating_add(MEMBERSHIP_REST_MS);
         }
         if matches!(fault, Fault::Clock(_)) {
-            // Heals take a moment, and nobody else is to set that clock meanwhile.
-            self.clocks_until_ms = over_ms.saturating_add(REST_MS);
+            // Healing takes a moment, and no other fault may change the clock until it is done.
+            self.clocks_until_ms = heal_ms.saturating_add(REST_MS);
         }
-        let caught_up_ms = over_ms.saturating_add(atlas::CATCH_UP_MS);
-        if !atlas::suits_damage(&fault) {
+        let caught_up_ms = heal_ms.saturating_add(atlas::CATCH_UP_MS);
+        if !atlas::is_damage_safe(&fault) {
             self.lagging_until_ms = self.lagging_until_ms.max(caught_up_ms);
         }
         if matches!(fault, Fault::Damage(_)) {
-            self.forgetting_until_ms = caught_up_ms;
+            self.damaged_until_ms = caught_up_ms;
         }
         let hit = missing(&fault, self.spec.nodes);
         if !hit.is_empty() {
             let rest_ms = rest_ms(&fault);
-            self.busy.push((over_ms.saturating_add(rest_ms), hit));
+            self.busy.push((heal_ms.saturating_add(rest_ms), hit));
         }
-        let id = u32::try_from(self.faults.len() + 1).expect("a plan has few faults");
+        let id = u32::try_from(self.faults.len() + 1).expect("the number of faults fits in a u32");
         self.faults.push(PlannedFault {
             id,
             at_ms,
@@ -350,7 +364,7 @@ impl<'a> ScheduleBuilder<'a> {
         });
     }
 
-    /// The processes that may be hit now.
+    /// Returns the planned state of the cluster at `at_ms`.
     fn view(&self, at_ms: u64) -> ClusterView {
         let count = self.spec.nodes;
         let busy: BTreeSet<Node> = self
@@ -366,13 +380,13 @@ impl<'a> ScheduleBuilder<'a> {
                 .filter(|node| !busy.contains(node))
                 .collect(),
             budget: minority.saturating_sub(busy.len()),
-            nobody_is_hit: busy.is_empty(),
+            all_available: busy.is_empty(),
             expendable: self.expendable.clone(),
             unsyncable: self.unsyncable.clone(),
-            members_are_first: self.members_until_ms <= at_ms,
-            clocks_are_right: self.clocks_until_ms <= at_ms,
+            has_original_members: self.members_until_ms <= at_ms,
+            clocks_are_correct: self.clocks_until_ms <= at_ms,
             all_caught_up: self.lagging_until_ms <= at_ms,
-            is_forgetting: self.forgetting_until_ms > at_ms,
+            has_damaged_node: self.damaged_until_ms > at_ms,
         }
     }
 }

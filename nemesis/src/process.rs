@@ -24,11 +24,10 @@ use std::{
     time::Duration,
 };
 
-/// As the first release calls them.
-#[doc(no_inline)]
-pub use self::SpawnOptions as Fittings;
 pub use self::death::{Death, telling};
 use self::supervisor::Supervisor;
+#[allow(deprecated, reason = "re-exported at its released path")]
+pub use crate::compat::Fittings;
 use crate::{
     clock::{ClockError, VdsoClocks},
     network::Network,

@@ -1,4 +1,4 @@
-//! What a fault did, with its evidence: a fault counts only when it is proven.
+//! Fault outcomes and their evidence. A fault counts only if evidence confirms that it took effect.
 
 mod admin;
 mod clock;
@@ -11,10 +11,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::process::EndedProcess;
-/// As the first release calls them.
-#[doc(no_inline)]
-pub use self::{PacketCounts as Fates, SkewedClock as ClockSeen};
+pub(crate) use self::process::StoppedProcess;
 pub use self::{
     admin::{LogKept, Members},
     clock::SkewedClock,
@@ -23,30 +20,32 @@ pub use self::{
     partition::Dropped,
     process::{CrashLooped, Killed, Paused, Slowed, StartKilled, Starved, Stopped, Successor},
 };
+#[allow(deprecated, reason = "re-exported at its released path")]
+pub use crate::compat::{ClockSeen, Fates};
 use crate::{node::Node, text::joined};
 
-/// How a fault ended. Only [`Effect::Installed`] counts towards coverage.
-#[must_use = "a fault without proof must not be counted as done"]
+/// The outcome of a fault. Only [`Effect::Installed`] counts toward coverage.
+#[must_use = "an unconfirmed fault must not be counted as injected"]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "status", content = "detail", rename_all = "kebab-case")]
 pub enum Effect {
-    /// It happened; here is the evidence.
+    /// The fault took effect, as the evidence confirms.
     Installed(Proof),
-    /// It was not tried: nobody to do it to, no lever for it, or the run ended first.
+    /// The fault was not attempted, because it had no target or no backend, or the run ended first.
     Skipped(String),
-    /// The lever was pulled and undone, and nothing changed in between.
+    /// The fault was injected and healed, but affected nothing.
     NoEffect(String),
-    /// The lever failed, or its evidence did not arrive: it may or may not have happened.
+    /// The fault may or may not have taken effect, because a backend failed or evidence is missing.
     Indeterminate(String),
 }
 
 impl Effect {
-    /// Whether the fault is proven to have happened.
+    /// Returns true if the fault is confirmed to have taken effect.
     pub fn is_installed(&self) -> bool {
         matches!(self, Self::Installed(_))
     }
 
-    /// The word that events and reports use: `installed`, `skipped`, …
+    /// Returns the name of the outcome: `installed`, `skipped`, `no effect` or `indeterminate`.
     pub fn status(&self) -> &'static str {
         match self {
             Self::Installed(_) => "installed",
@@ -57,118 +56,120 @@ impl Effect {
     }
 }
 
-/// Evidence that a fault happened.
+/// Evidence that a fault took effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Proof {
-    /// The old process was reaped after SIGKILL; once healed, another one serves in its place.
+    /// Processes were reaped after SIGKILL. After healing, their replacements serve.
     Killed {
-        /// What was killed, in order.
+        /// The killed processes, in node order.
         processes: Vec<Killed>,
     },
-    /// Every thread of all processes of the node was seen in state `T`.
+    /// Every thread of each node's processes was observed in state `T` (stopped).
     Paused {
-        /// What was paused, in order.
+        /// The paused processes, in node order.
         processes: Vec<Paused>,
     },
-    /// The old process was reaped after SIGTERM; once healed, another one serves in its place.
+    /// Processes were reaped after SIGTERM. After healing, their replacements serve.
     Stopped {
-        /// What was stopped, in order.
+        /// The stopped processes, in node order.
         processes: Vec<Stopped>,
     },
-    /// Several processes in turn were reaped after SIGKILL, each seen to serve before.
+    /// Successive processes of a node were reaped after SIGKILL, each after it started serving.
     CrashLooped {
-        /// Whose, in order.
+        /// The affected nodes, in node order.
         nodes: Vec<CrashLooped>,
     },
-    /// A process was reaped that had started and was not up yet.
+    /// A process was killed before it finished starting.
     StartKilled {
-        /// What was killed, in order.
+        /// The killed processes, in node order.
         processes: Vec<StartKilled>,
     },
-    /// The process was seen to be stopped and continued, over and over.
+    /// A throttled process was observed to stop and resume repeatedly.
     Slowed {
-        /// What was slowed, in order.
+        /// The throttled processes, in node order.
         processes: Vec<Slowed>,
     },
-    /// The process met with a limit to its memory.
+    /// A process reached its memory limit.
     Starved {
-        /// What was limited, in order.
+        /// The limited processes, in node order.
         processes: Vec<Starved>,
     },
-    /// Packets met the cut and went no further.
+    /// A partition dropped packets.
     Cut(Dropped),
-    /// Packets met with what was to be done to them; each effect planned happened at least once.
+    /// Every effect of a packet fault hit at least one packet.
     Shaped(Shaped),
-    /// The process was reaped, its disk holds only what survived; once healed, another one serves.
+    /// Processes were reaped and their unsynced writes dropped. After healing, their replacements
+    /// serve.
     PowerLost {
-        /// Who lost power, in order.
+        /// The nodes that lost power, in node order.
         nodes: Vec<PowerLost>,
     },
-    /// Requests to disks met with what ails them.
+    /// Disk requests hit an injected disk fault.
     DiskMet {
-        /// Whose disks, in order.
+        /// The affected disks, in node order.
         nodes: Vec<DiskMet>,
     },
-    /// Bytes of disks are not what they were.
+    /// Stored bytes were changed or removed.
     Damaged {
-        /// Whose disks, in order.
+        /// The damaged disks, in node order.
         nodes: Vec<DamagedNode>,
     },
-    /// Wall clocks were read, and were wrong.
+    /// Wall clocks were read back and found to be skewed.
     Clocks {
-        /// Whose, in order.
+        /// The skewed clocks, in node order.
         nodes: Vec<SkewedClock>,
     },
-    /// A leader has committed other members; once healed, the first ones again.
+    /// A leader committed a new membership and, after healing, the original one again.
     Members {
-        /// Before.
+        /// The membership before the fault.
         before: Members,
-        /// While it lasted.
+        /// The membership while the fault was active.
         during: Members,
-        /// After the heal; absent until healed.
+        /// The membership after healing, or `None` until then.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         after: Option<Members>,
     },
-    /// A leader that no other node heard took the order.
+    /// A leader accepted an admin command while it was partitioned from all other nodes.
     AskedAlone {
-        /// Who was asked.
+        /// The isolated leader.
         node: Node,
-        /// The order that it took.
+        /// The accepted command, in its text form.
         order: String,
-        /// Packets that met the cut.
+        /// The packets that the partition dropped.
         dropped: Dropped,
-        /// Who the members were after the heal; absent until healed, and where members are no
-        /// concern of the order.
+        /// The membership after healing. `None` until then, or if the command did not change the
+        /// membership.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         after: Option<Members>,
     },
-    /// Another term, as ordered.
+    /// An admin command resulted in a leader in a higher term.
     Led {
-        /// Who led before, and in which term.
+        /// The leader and term before the command.
         before: (Node, u64),
-        /// Who led afterwards, and in which term.
+        /// The leader and term after the command.
         after: (Node, u64),
     },
-    /// Logs that begin later, or have a newer snapshot.
+    /// A node took a newer snapshot or compacted its log.
     Logs {
-        /// Whose, in order.
+        /// The log indexes of the affected nodes, in node order.
         nodes: Vec<LogKept>,
     },
 }
 
 impl Proof {
-    /// The nodes that ended by this fault and came back as another process; as often as they did.
+    /// Returns the nodes that this fault stopped and that came back as a new process. A node
+    /// appears once per restart.
     pub fn restarted(&self) -> Vec<Node> {
         match self {
-            Self::Killed { processes } => back(processes),
-            Self::PowerLost { nodes } => back(nodes),
-            Self::Damaged { nodes } => back(nodes),
-            Self::DiskMet { nodes } => back(nodes),
-            Self::Stopped { processes } => back(processes),
-            Self::StartKilled { processes } => back(processes),
-            Self::Starved { processes } => back(processes),
-            Self::CrashLooped { nodes } => looped(nodes),
+            Self::Killed { processes } => replaced(processes),
+            Self::PowerLost { nodes } => replaced(nodes),
+            Self::Damaged { nodes } => replaced(nodes),
+            Self::DiskMet { nodes } => replaced(nodes),
+            Self::Stopped { processes } => replaced(processes),
+            Self::StartKilled { processes } => replaced(processes),
+            Self::Starved { processes } => replaced(processes),
+            Self::CrashLooped { nodes } => loop_restarts(nodes),
             Self::Paused { .. } | Self::Slowed { .. } => Vec::new(),
             Self::Cut(_) | Self::Shaped(_) | Self::Clocks { .. } => Vec::new(),
             Self::Members { .. } | Self::AskedAlone { .. } => Vec::new(),
@@ -177,20 +178,24 @@ impl Proof {
     }
 }
 
-fn back(ended: &[impl EndedProcess]) -> Vec<Node> {
-    let back = ended.iter().filter(|one| one.successor().is_some());
-    back.map(EndedProcess::node).collect()
+fn replaced(ended: &[impl StoppedProcess]) -> Vec<Node> {
+    let replaced = ended.iter().filter(|process| process.successor().is_some());
+    replaced.map(StoppedProcess::node).collect()
 }
 
-/// Every kill but the last was followed by a start; the last one, where somebody serves.
-fn looped(nodes: &[CrashLooped]) -> Vec<Node> {
-    let times = |one: &CrashLooped| {
-        let last_is_missing = one.successor.is_none();
-        one.pids.len().saturating_sub(usize::from(last_is_missing))
+/// Returns each node once per restart. Every kill but the last was followed by a restart, and the
+/// last one too if a replacement serves.
+fn loop_restarts(nodes: &[CrashLooped]) -> Vec<Node> {
+    let times = |process: &CrashLooped| {
+        let last_is_missing = process.successor.is_none();
+        process
+            .pids
+            .len()
+            .saturating_sub(usize::from(last_is_missing))
     };
     let each = nodes
         .iter()
-        .flat_map(|one| std::iter::repeat_n(one.node, times(one)));
+        .flat_map(|process| std::iter::repeat_n(process.node, times(process)));
     each.collect()
 }
 
@@ -227,7 +232,9 @@ impl fmt::Display for Proof {
                 after,
             } => {
                 write!(f, "{before}, then {during}")?;
-                after.iter().try_for_each(|it| write!(f, ", then {it}"))
+                after
+                    .iter()
+                    .try_for_each(|members| write!(f, ", then {members}"))
             }
             Self::AskedAlone {
                 node,
@@ -235,14 +242,17 @@ impl fmt::Display for Proof {
                 dropped,
                 after,
             } => {
-                write!(f, "{node} took `{order}` alone, {dropped}")?;
+                write!(f, "isolated leader {node} accepted `{order}`, {dropped}")?;
                 after
                     .iter()
-                    .try_for_each(|it| write!(f, ", afterwards {it}"))
+                    .try_for_each(|members| write!(f, ", after healing {members}"))
             }
             Self::Led { before, after } => {
                 let ((before, old), (after, new)) = (before, after);
-                write!(f, "{before} led term {old}, {after} led term {new}")
+                write!(
+                    f,
+                    "leader {before} in term {old}, then {after} in term {new}"
+                )
             }
             Self::Logs { nodes } => each(f, nodes),
         }
@@ -250,5 +260,5 @@ impl fmt::Display for Proof {
 }
 
 fn each<T: fmt::Display>(f: &mut fmt::Formatter<'_>, all: &[T]) -> fmt::Result {
-    f.write_str(&joined(all, ", "))
+    f.write_str(&joined(all, "; "))
 }

@@ -1,26 +1,27 @@
-//! Scripted scenarios: steps that come one after the other, each when the one before is done.
+//! Scripted scenarios: sequences of steps, each of which starts when the previous one is done.
 //!
 //! ```text
-//!  [[scenario.step]] ──▶ Step ──▶ Script ──checked──▶ Play ◀── Observation (what is seen now)
-//!     (text)             (data)                        └────▶ Act  (inject, heal, hold, resume)
+//!  [[scenario.step]] ──▶ Step ──▶ Script ──validated──▶ Play ◀── Observation (cluster state)
+//!     (text)             (data)                          └────▶ Act  (inject, heal, hold, resume)
 //! ```
 //!
-//! Pure: a [`Play`] is asked again and again what to do next, with what was seen; whoever asks it
-//! has the levers, the clock and the eyes. Same script, same seed and same observations: same acts.
+//! This module does no I/O. The caller repeatedly passes an observation to a [`Play`] and performs
+//! the actions that it returns. The same script, seed and observations give the same actions.
 //!
-//! | step | is done when |
+//! | step | done when |
 //! |---|---|
-//! | `let = "old"`, `is = "$leader"` | the nodes are known, and from then on meant by `$old` |
-//! | `inject = "kill $old"`, `as = "crash"`, `for = "2s"` | it is proven to be in force |
-//! | `admin = "transfer $follower"`, `admin = "grow n6"` | it is proven to be done |
-//! | `heal = "crash"`, `heal = "all"` | it is gone, and that was verified |
-//! | `wait = "leader is not $old"`, `within = "5s"` | it holds; not in time: the scenario ends |
-//! | `wait = "2s"` | so much time has passed |
-//! | `expect = "leader is $new"`, `within = "1s"`, `for = "2s"` | it was seen to hold, or not to |
-//! | `workload = "hold"`, `workload = "resume"` | no operation is under way; at once |
+//! | `let = "old"`, `is = "$leader"` | the nodes are resolved and bound to `$old` |
+//! | `inject = "kill $old"`, `as = "crash"`, `for = "2s"` | the fault is confirmed |
+//! | `admin = "transfer $follower"`, `admin = "grow n6"` | the command's result is confirmed |
+//! | `heal = "crash"`, `heal = "all"` | the fault is verified to be healed |
+//! | `wait = "leader is not $old"`, `within = "5s"` | the condition holds |
+//! | `wait = "2s"` | the time has passed |
+//! | `expect = "leader is $new"`, `within = "1s"`, `for = "2s"` | the condition held or failed |
+//! | `workload = "hold"` | no operation is in flight |
+//! | `workload = "resume"` | immediately |
 //!
-//! A wait that is missed says that the scenario did not come about; an expectation that fails says
-//! something about the target, and the scenario goes on.
+//! A `wait` that times out means that the intended situation was not reached, and ends the
+//! scenario. A failed `expect` is a finding about the target, and the scenario continues.
 
 mod condition;
 mod duration;
@@ -37,6 +38,5 @@ pub use self::play::{Act, End, Play, StepEvent, StepStatus, Turn};
 pub use self::script::{Close, Script, ScriptError};
 pub use self::step::{Heal, Step, StepDraft, StepError, Workload};
 pub use self::template::{Template, TemplateError};
-/// As the first release calls them.
-#[doc(no_inline)]
-pub use self::{NodeObservation as Seen, Observation as Sight, StepStatus as StepWhat};
+#[allow(deprecated, reason = "re-exported at its released path")]
+pub use crate::compat::{Seen, Sight, StepWhat};

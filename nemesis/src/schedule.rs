@@ -1,6 +1,7 @@
-//! A schedule: which fault, when, for how long. Plain data that a plan stores and replays.
+//! Fault schedules: plain data that lists each fault with its time and duration.
 //!
-//! In a plan's TOML, embedded as `#[serde(rename = "fault", default)] schedule: Schedule`:
+//! To store a schedule in a TOML plan, embed it as `#[serde(rename = "fault", default)] schedule:
+//! Schedule`:
 //!
 //! ```toml
 //! [[fault]]
@@ -21,115 +22,115 @@ use crate::{
     node::Node,
 };
 
-/// Faults in the order of their injection.
+/// A list of faults in injection order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Schedule {
-    /// Sorted by `at_ms`, which [`Schedule::validate`] checks.
+    /// The faults, sorted by `at_ms`. [`Schedule::validate`] checks the order.
     pub faults: Vec<PlannedFault>,
 }
 
-/// A schedule that cannot be run as it is written.
+/// The reason that a schedule is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ScheduleError {
-    /// Two faults share an id.
-    #[error("two faults have the id {0}; give each its own")]
+    /// Two faults have the same id.
+    #[error("duplicate fault id {0}; ids must be unique")]
     SameId(u32),
-    /// The faults are out of order.
-    #[error("fault {id} at {at_ms} ms stands after a later one; sort the faults by at_ms")]
+    /// The faults are not sorted by injection time.
+    #[error("fault {id} at {at_ms} ms is listed after a later fault; sort the faults by at_ms")]
     Order {
-        /// The fault.
+        /// The id of the misplaced fault.
         id: u32,
-        /// Its time.
+        /// Its injection time, in milliseconds.
         at_ms: u64,
     },
-    /// A fault names a node that the cluster has not.
-    #[error("fault {id} names {node}, but the cluster has only n1 … n{count}")]
+    /// A fault names a node that is not in the cluster.
+    #[error("fault {id} names {node}, but the cluster has only n1 to n{count}")]
     NoSuchNode {
-        /// The fault.
+        /// The id of the fault.
         id: u32,
-        /// The node it names.
+        /// The node that does not exist.
         node: Node,
-        /// The size of the cluster.
+        /// The number of nodes in the cluster.
         count: u16,
     },
-    /// A fault would change nothing.
-    #[error("fault {id} (`{fault}`) would change nothing in a cluster of {count}")]
+    /// A fault would have no effect in a cluster of this size.
+    #[error("fault {id} (`{fault}`) would have no effect in a {count}-node cluster")]
     NoOp {
-        /// The fault.
+        /// The id of the fault.
         id: u32,
-        /// Its text.
+        /// The fault's notation.
         fault: String,
-        /// The size of the cluster.
+        /// The number of nodes in the cluster.
         count: u16,
     },
-    /// A fault lasts no time.
-    #[error("fault {0} has for_ms = 0; give it at least 1 ms")]
+    /// The fault with this id has a duration of zero.
+    #[error("fault {0} has for_ms = 0; the duration must be at least 1 ms")]
     NoTime(u32),
-    /// A fault would still be there when the main phase ends.
+    /// A fault would still be active when the main phase ends.
     #[error("fault {id} heals at {heal_ms} ms, after the main phase ends at {time_ms} ms")]
     TooLate {
-        /// The fault.
+        /// The id of the fault.
         id: u32,
-        /// When it heals.
+        /// Its healing time, in milliseconds.
         heal_ms: u64,
-        /// The end of the main phase.
+        /// The end of the main phase, in milliseconds.
         time_ms: u64,
     },
-    /// Two process faults would hit one node at the same time.
+    /// Two overlapping process faults may target the same node.
     #[error("faults {first} and {second} overlap and may both hit {node}'s process")]
     SameProcess {
-        /// The earlier fault.
+        /// The id of the earlier fault.
         first: u32,
-        /// The later one.
+        /// The id of the later fault.
         second: u32,
-        /// A node that both may hit.
+        /// A node that both may target.
         node: Node,
     },
-    /// Two faults would set one clock at the same time.
-    #[error("faults {first} and {second} overlap and may both set the clock of {node}")]
+    /// Two overlapping clock faults may target the same node.
+    #[error("faults {first} and {second} overlap and may both skew the clock of {node}")]
     SameClock {
-        /// The earlier fault.
+        /// The id of the earlier fault.
         first: u32,
-        /// The later one.
+        /// The id of the later fault.
         second: u32,
-        /// A node that both may hit.
+        /// A node that both may target.
         node: Node,
     },
-    /// Two faults would change the members at the same time.
-    #[error("faults {first} and {second} overlap and both change the members")]
+    /// Two membership changes overlap.
+    #[error("faults {first} and {second} overlap and both change the membership")]
     SameMembers {
-        /// The earlier fault.
+        /// The id of the earlier fault.
         first: u32,
-        /// The later one.
+        /// The id of the later fault.
         second: u32,
     },
-    /// A change of the members that cannot be.
-    #[error("fault {id} (`{fault}`): {why}, in a cluster of n1 … n{count}")]
+    /// A membership change is impossible in this cluster.
+    #[error("fault {id} (`{fault}`) is invalid in a {count}-node cluster: {why}")]
     Members {
-        /// The fault.
+        /// The id of the fault.
         id: u32,
-        /// Its text.
+        /// The fault's notation.
         fault: String,
-        /// What is wrong.
+        /// The rule that the change breaks.
         why: &'static str,
-        /// The size of the cluster.
+        /// The number of nodes in the cluster.
         count: u16,
     },
 }
 
 impl Schedule {
-    /// The classes that occur.
+    /// Returns the fault classes in the schedule.
     pub fn classes(&self) -> BTreeSet<FaultClass> {
         self.each().map(Fault::class).collect()
     }
 
-    /// What ails disks.
+    /// Returns the kinds of disk faults in the schedule.
     pub fn ailments(&self) -> BTreeSet<Ailment> {
         self.each().filter_map(Fault::ailment).collect()
     }
 
-    /// The effects on packets that occur.
+    /// Returns the packet effects in the schedule.
     pub fn effects(&self) -> BTreeSet<PacketEffect> {
         let shapings = self.each().filter_map(|fault| match fault {
             Fault::Packets(packets) => Some(&packets.shaping),
@@ -138,7 +139,8 @@ impl Schedule {
         shapings.flat_map(Shaping::effects).collect()
     }
 
-    /// How many nodes must run besides the `count` of the cluster, to join it when a fault says so.
+    /// Returns the number of spare nodes that the schedule needs in addition to the `count` initial
+    /// members.
     pub fn spares(&self, count: u16) -> u16 {
         let highest = self.each().filter_map(|fault| match fault {
             Fault::Member(fault) => fault.joining().last().copied(),
@@ -148,7 +150,7 @@ impl Schedule {
         highest.unwrap_or(count).saturating_sub(count)
     }
 
-    /// The kinds of orders that a target must take.
+    /// Returns the kinds of admin commands that the target must support to run the schedule.
     pub fn orders(&self) -> BTreeSet<OrderKind> {
         let kinds = self.each().flat_map(|fault| match fault {
             Fault::Member(_) => &[OrderKind::Membership][..],
@@ -162,11 +164,11 @@ impl Schedule {
         self.faults.iter().map(|planned| &planned.fault)
     }
 
-    /// Whether this can be run on `count` nodes in a main phase of `time_ms`.
+    /// Checks that the schedule can run on `count` nodes in a main phase of `time_ms` milliseconds.
     ///
     /// # Errors
     ///
-    /// The first thing that is wrong, by the fault's id.
+    /// Returns the first problem found, with the id of the fault.
     pub fn validate(&self, count: u16, time_ms: u64) -> Result<(), ScheduleError> {
         let mut ids = BTreeSet::new();
         let mut previous_ms = 0;
@@ -199,24 +201,25 @@ impl Schedule {
     }
 
     fn validate_overlaps(&self, count: u16) -> Result<(), ScheduleError> {
-        // The faults are in order by now, so one that has healed before this begins is done with.
-        let mut in_force: Vec<&PlannedFault> = Vec::new();
+        // The faults are sorted, so one that heals before this one starts cannot overlap later
+        // ones.
+        let mut active: Vec<&PlannedFault> = Vec::new();
         for second in &self.faults {
-            in_force.retain(|first| first.heal_ms() > second.at_ms);
-            if let Some(error) = in_force
+            active.retain(|first| first.heal_ms() > second.at_ms);
+            if let Some(error) = active
                 .iter()
-                .find_map(|first| clash(first, second, count))
+                .find_map(|first| conflict(first, second, count))
             {
                 return Err(error);
             }
-            in_force.push(second);
+            active.push(second);
         }
         Ok(())
     }
 }
 
-/// Why these two cannot be in force at the same time, if so.
-fn clash(one: &PlannedFault, other: &PlannedFault, count: u16) -> Option<ScheduleError> {
+/// Returns an error if the two faults must not be active at the same time.
+fn conflict(one: &PlannedFault, other: &PlannedFault, count: u16) -> Option<ScheduleError> {
     let (first, second) = (one.id, other.id);
     let (one, other) = (&one.fault, &other.fault);
     let shared = || (&one.possible_targets(count) & &other.possible_targets(count)).pop_first();
@@ -236,7 +239,8 @@ fn clash(one: &PlannedFault, other: &PlannedFault, count: u16) -> Option<Schedul
     })
 }
 
-/// Every node that the cluster may have to do without: its process hit, or no member any more.
+/// Returns the nodes that `fault` may make unavailable, by stopping their processes or removing
+/// them from the cluster.
 pub(crate) fn missing(fault: &Fault, count: u16) -> BTreeSet<Node> {
     let is_missing = match fault {
         Fault::Member(member) => member.asked == Addressee::Leader,
@@ -269,7 +273,7 @@ pub(crate) fn validate_targets(id: u32, fault: &Fault, count: u16) -> Result<(),
     })
 }
 
-/// One fault a line: when, for how long, what.
+/// Formats one line per fault, with its id, time, duration and notation.
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut faults = self.faults.iter();

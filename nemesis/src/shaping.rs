@@ -1,16 +1,18 @@
-//! What is done to packets, as one line: `delay 50ms ±10ms, loss 20%, rate 1mbit`.
+//! Packet effects and their notation, such as `delay 50ms ±10ms, loss 20%, rate 1mbit`.
 //!
-//! | term | what happens to each packet |
+//! A percentage is the probability that the effect hits a packet.
+//!
+//! | term | effect on a packet |
 //! |---|---|
-//! | `delay 50ms`, `delay 50ms ±10ms` | it arrives so much later, evenly spread over the range |
-//! | `loss 20%` | with this probability it is dropped |
-//! | `duplicate 20%` | a second one follows, delayed on its own |
-//! | `reorder 20%` | it is held back 10 ms longer, so that those behind it overtake it |
-//! | `corrupt 20%` | one bit flips, and the receiver's checksum finds it: it is dropped there |
-//! | `corrupt-deliver 20%` | one bit of its payload flips, and its checksum is made to fit |
-//! | `reset 20%` | a TCP segment resets its connection, at both ends |
-//! | `refuse 20%` | a TCP connection is refused when it is opened; open ones go on |
-//! | `rate 1mbit` | so many bits a second pass, with half a second of room to wait in |
+//! | `delay 50ms`, `delay 50ms ±10ms` | delayed by a time chosen uniformly from the range |
+//! | `loss 20%` | dropped |
+//! | `duplicate 20%` | followed by a copy, which is delayed independently |
+//! | `reorder 20%` | held for an extra 10 ms, so that later packets overtake it |
+//! | `corrupt 20%` | one bit is flipped, so the receiver drops it for its checksum |
+//! | `corrupt-deliver 20%` | one payload bit is flipped, and the checksum is recomputed |
+//! | `reset 20%` | its TCP connection is reset at both ends |
+//! | `refuse 20%` | a new TCP connection is refused; open connections are not affected |
+//! | `rate 1mbit` | limited to this many bits per second, with a queue of half a second |
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
 
@@ -19,65 +21,66 @@ use serde::{Deserialize, Serialize};
 use crate::text::{fixed_point, joined, named_enum, stored_as_text, unsigned};
 
 named_enum! {
-    /// A kind of thing that can be done to packets, in the order in which they are written.
+    /// A kind of packet effect. The variants are in the order in which the notation prints them.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
     pub enum PacketEffect {
-        /// It arrives later.
+        /// The packet is delayed.
         Delay = "delay",
-        /// It never arrives.
+        /// The packet is dropped.
         Loss = "loss",
-        /// It arrives twice.
+        /// The packet is delivered twice.
         Duplicate = "duplicate",
-        /// It arrives after one that was sent later.
+        /// The packet arrives after one that was sent later.
         Reorder = "reorder",
-        /// It arrives broken, and is dropped by its receiver's checksum.
+        /// The packet is corrupted, and the receiver drops it because its checksum fails.
         Corrupt = "corrupt",
-        /// It arrives with another payload, and a checksum that fits.
+        /// The packet's payload is corrupted, but its checksum is valid.
         CorruptDeliver = "corrupt-deliver",
-        /// Its TCP connection is reset.
+        /// The packet's TCP connection is reset.
         Reset = "reset",
-        /// It was to open a TCP connection, and is refused.
+        /// The packet's attempt to open a TCP connection is refused.
         Refuse = "refuse",
-        /// It waits until there is room for it on the line.
+        /// The packet is queued on a link with limited bandwidth.
         Rate = "rate",
     }
 }
 
-/// What is done to every packet of an edge. Never nothing: only [`FromStr`] and the planner, which
-/// goes through it, make one.
+/// The effects to apply to every packet on an edge. It always has at least one effect, because it
+/// can only be constructed through [`FromStr`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Shaping {
     delay: Option<Delay>,
-    /// Effects that happen with a probability; neither delay nor rate is among them.
+    /// The probability of each effect other than delay and rate.
     shares: BTreeMap<PacketEffect, Share>,
     rate: Option<Rate>,
 }
 
-/// A delay, spread evenly from `by - jitter` to `by + jitter`.
+/// A delay that is uniformly distributed from `by_us - jitter_us` to `by_us + jitter_us`
+/// microseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Delay {
     by_us: u32,
-    /// At most `by_us`.
+    /// The maximum deviation from `by_us`, which it never exceeds.
     jitter_us: u32,
 }
 
-/// A probability in parts of a million, above 0.
+/// A nonzero probability in parts per million.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Share(u32);
 
-/// Bits a second, above 0.
+/// A nonzero bandwidth in bits per second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Rate(u64);
 
-/// A whole in parts of a million.
+/// A probability of 100%, in parts per million.
 pub(crate) const WHOLE: u32 = 1_000_000;
-/// Longer delays are cuts.
+/// The longest delay, 60 s. A longer one is effectively a partition.
 const DELAY_US_MAX: u32 = 60_000_000;
 
 impl Shaping {
-    /// The effects it has, in order.
+    /// Returns the configured effects, in the order of [`PacketEffect::ALL`].
     pub fn effects(&self) -> impl Iterator<Item = PacketEffect> + '_ {
         PacketEffect::ALL.into_iter().filter(|effect| match effect {
             PacketEffect::Delay => self.delay.is_some(),
@@ -86,24 +89,25 @@ impl Shaping {
         })
     }
 
-    /// How probable an effect is, in parts of a million.
+    /// Returns the probability of `effect` in parts per million, or 0 if it is not configured.
     pub(crate) fn share(&self, effect: PacketEffect) -> u32 {
         self.shares.get(&effect).map_or(0, |share| share.0)
     }
 
-    /// The shortest delay, and how far above it the longest is.
+    /// Returns the minimum delay and the width of the jitter range above it, if a delay is
+    /// configured.
     pub(crate) fn delay(&self) -> Option<(Duration, Duration)> {
         let Delay { by_us, jitter_us } = self.delay?;
         let us = |us: u32| Duration::from_micros(us.into());
         Some((us(by_us - jitter_us), us(jitter_us) * 2))
     }
 
-    /// How many bits pass a second, where a rate bounds them.
+    /// Returns the bandwidth limit in bits per second, if there is one.
     pub(crate) fn rate(&self) -> Option<u64> {
         self.rate.map(|rate| rate.0)
     }
 
-    /// How long the line is busy with a packet of so many bytes.
+    /// Returns the transmission time of a packet of `bytes` bytes, if there is a bandwidth limit.
     pub(crate) fn time_on_line(&self, bytes: usize) -> Option<Duration> {
         let Rate(bits_per_second) = self.rate?;
         let bits = u64::try_from(bytes).unwrap_or(u64::MAX).saturating_mul(8);
@@ -112,23 +116,23 @@ impl Shaping {
     }
 }
 
-/// A shaping's text that cannot be read.
+/// An error from parsing a list of packet effects.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ShapingTextError {
-    /// The first word of a term is unknown.
+    /// A term starts with an unknown effect name.
     #[error(
-        "`{0}` is nothing that is done to packets: use {list}",
+        "unknown packet effect `{0}`; expected one of {list}",
         list = joined(PacketEffect::ALL, ", ")
     )]
     Effect(String),
-    /// The value of a term cannot be read, or is out of its bounds.
-    #[error("write it as `{0}`")]
+    /// A delay or rate is malformed or out of range. The field holds usage examples.
+    #[error("expected a form like `{0}`")]
     Form(&'static str),
-    /// A share of packets cannot be read, or is out of its bounds.
-    #[error("write it as `{0} 20%` (0.0001% to 100%) or `{0} 0.5%`")]
+    /// The probability of this effect is malformed or out of range.
+    #[error("expected a form like `{0} 20%` (0.0001% to 100%) or `{0} 0.5%`")]
     Share(PacketEffect),
-    /// A term stands there twice.
-    #[error("{0} is given twice")]
+    /// This effect is listed twice.
+    #[error("{0} is listed twice")]
     Twice(PacketEffect),
 }
 
@@ -167,8 +171,8 @@ impl FromStr for Shaping {
                 PacketEffect::Delay => shaping.delay = Some(value.parse()?),
                 PacketEffect::Rate => shaping.rate = Some(value.parse()?),
                 share => {
-                    let probable = Share::read(value).ok_or(ShapingTextError::Share(share))?;
-                    shaping.shares.insert(share, probable);
+                    let probability = Share::parse(value).ok_or(ShapingTextError::Share(share))?;
+                    shaping.shares.insert(share, probability);
                 }
             }
         }
@@ -179,8 +183,13 @@ impl FromStr for Shaping {
 impl fmt::Display for Delay {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.jitter_us {
-            0 => f.write_str(&span(self.by_us)),
-            jitter_us => write!(f, "{} ±{}", span(self.by_us), span(jitter_us)),
+            0 => f.write_str(&format_micros(self.by_us)),
+            jitter_us => write!(
+                f,
+                "{} ±{}",
+                format_micros(self.by_us),
+                format_micros(jitter_us)
+            ),
         }
     }
 }
@@ -191,19 +200,19 @@ impl FromStr for Delay {
     fn from_str(text: &str) -> Result<Self, ShapingTextError> {
         let error = || {
             ShapingTextError::Form(
-                "delay 50ms` (1us to 60s) or `delay 50ms ±10ms` (no longer than the delay) or \
+                "delay 50ms` (1us to 60s) or `delay 50ms ±10ms` (jitter at most the delay) or \
                  `delay 100us",
             )
         };
         let mut words = text.split_whitespace();
-        let by_us = words.next().and_then(read_span).ok_or_else(error)?;
+        let by_us = words.next().and_then(parse_micros).ok_or_else(error)?;
         let jitter_us = match words.next() {
             None => 0,
-            // `+-` for keyboards without `±`.
+            // `+-` is the ASCII spelling of `±`.
             Some(word) => word
                 .strip_prefix('±')
                 .or_else(|| word.strip_prefix("+-"))
-                .and_then(read_span)
+                .and_then(parse_micros)
                 .ok_or_else(error)?,
         };
         let in_bounds = jitter_us <= by_us && by_us <= DELAY_US_MAX;
@@ -214,7 +223,7 @@ impl FromStr for Delay {
     }
 }
 
-fn span(us: u32) -> String {
+fn format_micros(us: u32) -> String {
     if us.is_multiple_of(1000) {
         format!("{}ms", us / 1000)
     } else {
@@ -222,13 +231,13 @@ fn span(us: u32) -> String {
     }
 }
 
-/// Microseconds of `10us`, `50ms` or `2s`.
-fn read_span(text: &str) -> Option<u32> {
+/// Parses a duration such as `10us`, `50ms` or `2s` into microseconds.
+fn parse_micros(text: &str) -> Option<u32> {
     let units = [("us", 1), ("ms", 1000), ("s", 1_000_000)];
     quantity(text, units)?.try_into().ok()
 }
 
-/// Digits and one of these units, times that unit's factor.
+/// Parses an integer followed by one of `units`, and multiplies it by that unit's factor.
 fn quantity(text: &str, units: [(&str, u64); 3]) -> Option<u64> {
     let split = |(unit, factor)| Some((text.strip_suffix(unit)?, factor));
     let (digits, factor) = units.into_iter().find_map(split)?;
@@ -247,8 +256,8 @@ impl fmt::Display for Share {
 }
 
 impl Share {
-    /// `20%`, `0.5%`: at most four decimals.
-    fn read(text: &str) -> Option<Self> {
+    /// Parses a percentage with at most four decimals, such as `20%` or `0.5%`.
+    fn parse(text: &str) -> Option<Self> {
         let share = fixed_point(text.strip_suffix('%')?, 4)?;
         (1..=WHOLE).contains(&share).then_some(Self(share))
     }
@@ -283,7 +292,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shaping_is_read_back_from_the_text_it_prints() {
+    fn shaping_text_round_trips() {
         for text in [
             "delay 50ms",
             "delay 1500us ±250us",
@@ -299,34 +308,27 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_text_is_refused_with_the_form_to_use() {
-        for (text, part) in [
-            (
-                "",
-                "`` is nothing that is done to packets: use delay, loss,",
-            ),
-            ("lag 5ms", "`lag` is nothing"),
-            ("delay", "write it as `delay 50ms`"),
-            ("delay 0ms", "write it as `delay 50ms`"),
-            ("delay 5", "write it as `delay 50ms`"),
-            (
-                "delay 5ms ±6ms",
-                "`delay 50ms ±10ms` (no longer than the delay)",
-            ),
-            ("delay 61s", "(1us to 60s)"),
-            ("delay 5ms ±1ms 3", "write it as `delay 50ms`"),
-            ("delay 99999999s", "write it as `delay 50ms`"),
-            ("loss 0%", "`loss 20%` (0.0001% to 100%)"),
-            ("duplicate 101%", "`duplicate 20%` (0.0001% to 100%)"),
-            ("loss 20", "write it as `loss 20%`"),
-            ("loss +2%", "write it as `loss 20%`"),
-            ("loss 0.00001%", "write it as `loss 20%`"),
-            ("rate 0mbit", "write it as `rate 1mbit` (1bit or more)"),
-            ("rate 99999999999999999mbit", "write it as `rate 1mbit`"),
-            ("loss 1%, loss 2%", "loss is given twice"),
-        ] {
-            let message = text.parse::<Shaping>().unwrap_err().to_string();
-            assert!(message.contains(part), "{text:?}: {message}`");
-        }
+    fn rejects_invalid_terms() {
+        let lines = [
+            "",
+            "lag 5ms",
+            "delay",
+            "delay 0ms",
+            "delay 5",
+            "delay 5ms ±6ms",
+            "delay 61s",
+            "delay 5ms ±1ms 3",
+            "delay 99999999s",
+            "loss 0%",
+            "duplicate 101%",
+            "loss 20",
+            "loss +2%",
+            "loss 0.00001%",
+            "rate 0mbit",
+            "rate 99999999999999999999mbit",
+            "loss 1%, loss 2%",
+        ]
+        .map(|text| format!("{text:?} => {}", text.parse::<Shaping>().unwrap_err()));
+        insta::assert_snapshot!(lines.join("\n"));
     }
 }

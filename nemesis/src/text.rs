@@ -1,32 +1,41 @@
-//! Values that are text in every format, with one spelling: what they print is what is stored, and
-//! is read back by their `FromStr`. And the words and numbers that such texts are made of.
+//! Support for values that are serialized as text in every format: they are stored as their
+//! `Display` output and read back with `FromStr`. Also has the shared formatting and number-parsing
+//! functions.
 
 use std::{fmt, str::FromStr};
 
-/// What each of these displays, with `between` between any two.
-pub(crate) fn joined(items: impl IntoIterator<Item: fmt::Display>, between: &str) -> String {
+/// Formats `items` and joins them with `separator`.
+pub(crate) fn joined(items: impl IntoIterator<Item: fmt::Display>, separator: &str) -> String {
     let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
-    items.join(between)
+    items.join(separator)
 }
 
-/// These names with a space between any two.
+/// Formats `names` and joins them with spaces.
 pub(crate) fn spaced(names: impl IntoIterator<Item: fmt::Display>) -> String {
     joined(names, " ")
 }
 
-/// A number of digits alone: `parse` would take `+5` too, which is not printed as it was read.
+/// Formats `count` followed by `noun`, which gets a plural `s` unless `count` is 1.
+pub(crate) fn counted(count: impl fmt::Display, noun: &str) -> String {
+    let count = count.to_string();
+    let plural = if count == "1" { "" } else { "s" };
+    format!("{count} {noun}{plural}")
+}
+
+/// Parses a number without a sign. `str::parse` also accepts `+5`, which would not round-trip.
 pub(crate) fn unsigned<T: FromStr>(text: &str) -> Option<T> {
     text.parse().ok().filter(|_| !text.starts_with(['+', '-']))
 }
 
-/// `1.05` in units of its last allowed decimal: 10500, where there may be four.
+/// Parses a decimal number with at most `decimals` decimals, scaled to an integer. With four
+/// decimals, `1.05` becomes 10500.
 pub(crate) fn fixed_point(text: &str, decimals: usize) -> Option<u32> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let is_well_formed = !whole.is_empty() && fraction.len() <= decimals;
     unsigned(&format!("{whole}{fraction:0<decimals$}")).filter(|_| is_well_formed)
 }
 
-/// Declares an enum whose variants each have a word: with `ALL`, `name` and `Display`.
+/// Declares an enum whose variants have text names, and implements `ALL`, `name` and `Display`.
 macro_rules! named_enum {
     (
         $(#[$attribute:meta])*
@@ -38,10 +47,10 @@ macro_rules! named_enum {
         }
 
         impl $type {
-            /// Every one, in order.
+            /// All variants, in declaration order.
             pub const ALL: [$type; [$($name),+].len()] = [$(Self::$variant),+];
 
-            /// The word by which it is written.
+            /// Returns the variant's name, as it is written in plans, flags and output.
             pub fn name(self) -> &'static str {
                 match self { $(Self::$variant => $name,)+ }
             }
@@ -57,7 +66,8 @@ macro_rules! named_enum {
 
 pub(crate) use named_enum;
 
-/// For `#[serde(into = "String", try_from = "String")]`: each value as what it displays.
+/// Implements the conversions that `#[serde(into = "String", try_from = "String")]` needs, using
+/// `Display` and `FromStr`.
 macro_rules! stored_as_text {
     ($($name:ty),+ $(,)?) => {$(
         impl From<$name> for String {

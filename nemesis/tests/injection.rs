@@ -1,4 +1,5 @@
-//! Schedules run for real: sandbox, switch, processes, planner and injector together.
+//! End-to-end tests that run schedules against real processes, using the sandbox, the switch, the
+//! planner and the injector.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod support;
@@ -28,27 +29,29 @@ use tempfile::TempDir;
 
 fn main() -> ExitCode {
     support::main(&cases![
-        Inside every_kind_of_fault_is_installed_with_its_proof,
-        Inside a_node_behind_a_script_is_back_when_it_serves,
-        Inside random_schedules_are_proven_and_leave_nothing_in_force,
-        Inside a_stopped_run_heals_at_once,
-        Inside a_process_killed_by_somebody_else_is_a_death_and_no_fault_of_ours,
-        Program talks,
+        Inside process_and_network_faults_are_confirmed,
+        Inside node_behind_wrapper_script_recovers,
+        Inside random_schedules_are_confirmed_and_healed,
+        Inside stop_request_heals_immediately,
+        Inside external_kill_is_an_unplanned_exit,
+        Program test_node,
     ])
 }
 
 const PORT: u16 = 9000;
 const NODES: u16 = 5;
 
-/// A node that sends to every other node all the time, and tells its pid to who asks.
-fn talks(args: &[String]) {
+/// A test node that continuously sends to all other nodes and responds to queries with its pid.
+fn test_node(args: &[String]) {
     let own: Node = args[0].parse().unwrap();
     let socket = UdpSocket::bind((address(own), PORT)).unwrap();
-    let speaker = socket.try_clone().unwrap();
+    let sender_socket = socket.try_clone().unwrap();
     std::thread::spawn(move || {
         loop {
             for other in Node::first(NODES).filter(|other| *other != own) {
-                speaker.send_to(b"beat", (address(other), PORT)).unwrap();
+                sender_socket
+                    .send_to(b"beat", (address(other), PORT))
+                    .unwrap();
             }
             std::thread::sleep(Duration::from_millis(2));
         }
@@ -56,7 +59,7 @@ fn talks(args: &[String]) {
     let mut buffer = [0; 16];
     loop {
         let (length, sender) = socket.recv_from(&mut buffer).unwrap();
-        if &buffer[..length] == b"who?" {
+        if &buffer[..length] == b"pid?" {
             socket
                 .send_to(&std::process::id().to_ne_bytes(), sender)
                 .unwrap();
@@ -68,11 +71,11 @@ struct Cluster {
     switch: Arc<Switch>,
     processes: Arc<Processes>,
     deaths: Arc<Mutex<Vec<Death>>>,
-    eyes: BTreeMap<Node, UdpSocket>,
+    status_sockets: BTreeMap<Node, UdpSocket>,
     stop: Stop,
-    /// Whether nodes are started by a script: then another process answers than the one started.
+    /// Whether the nodes are started by a wrapper script, so that a child process responds.
     is_wrapped: bool,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 impl Cluster {
@@ -82,22 +85,22 @@ impl Cluster {
 
     fn of(sandbox: &Sandbox, is_wrapped: bool) -> Self {
         let switch = Arc::new(Switch::create(sandbox, NODES, &SwitchOptions::default()).unwrap());
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let program = std::env::current_exe().unwrap();
         let script = ["sh", "-c", "\"$0\" \"$@\" & wait $!"];
         let wrapper = if is_wrapped { &script[..] } else { &[] };
-        let words = wrapper.iter().copied().chain([program.to_str().unwrap()]);
-        let words: Vec<&str> = words.chain(["--case", "talks"]).collect();
+        let argv = wrapper.iter().copied().chain([program.to_str().unwrap()]);
+        let argv: Vec<&str> = argv.chain(["--case", "test_node"]).collect();
         let command = |node: Node| NodeCommand {
-            program: words[0].into(),
-            args: words[1..]
+            program: argv[0].into(),
+            args: argv[1..]
                 .iter()
                 .map(Into::into)
                 .chain([node.to_string().into()])
                 .collect(),
             env: Vec::new(),
-            cwd: folder.path().to_owned(),
-            log: folder.path().join(format!("{node}.log")),
+            cwd: directory.path().to_owned(),
+            log: directory.path().join(format!("{node}.log")),
         };
         let deaths: Arc<Mutex<Vec<Death>>> = Arc::default();
         let commands = Node::first(NODES)
@@ -106,11 +109,11 @@ impl Cluster {
         let seen = Arc::clone(&deaths);
         let on_death = move |death| seen.lock().unwrap().push(death);
         let processes = Arc::new(Processes::new(&*switch, commands, on_death));
-        let eye = |node| {
+        let status_socket = |node| {
             let bind = || UdpSocket::bind("0.0.0.0:0").unwrap();
             let socket = switch
                 .namespace(node)
-                .spawn("eye", bind)
+                .spawn("status", bind)
                 .unwrap()
                 .join()
                 .unwrap();
@@ -119,25 +122,25 @@ impl Cluster {
                 .unwrap();
             (node, socket)
         };
-        let eyes = Node::first(NODES).map(eye).collect();
+        let status_sockets = Node::first(NODES).map(status_socket).collect();
         let cluster = Self {
             switch,
             processes,
             deaths,
-            eyes,
+            status_sockets,
             stop: Stop::new(),
             is_wrapped,
-            _folder: folder,
+            _directory: directory,
         };
         for node in Node::first(NODES) {
             let since = Instant::now();
             let pid = cluster.processes.start(node).unwrap();
-            support::eventually("it serves", || cluster.serves_since(node, pid, since));
+            support::eventually("the node serves", || cluster.serves_since(node, pid, since));
         }
         cluster
     }
 
-    /// Runs the schedule while clients ask every node all the time.
+    /// Runs `schedule` while a client continuously queries every node.
     fn run(&self, schedule: &Schedule) -> (Vec<FaultRecord>, Vec<FaultEvent>) {
         let levers = Levers {
             processes: Some(self.processes.clone()),
@@ -157,7 +160,7 @@ impl Cluster {
                 while !over.load(Relaxed) {
                     for node in Node::first(NODES) {
                         client
-                            .send_to(b"who?", SocketAddr::from((address(node), PORT)))
+                            .send_to(b"pid?", SocketAddr::from((address(node), PORT)))
                             .unwrap();
                     }
                     std::thread::sleep(Duration::from_millis(2));
@@ -181,7 +184,7 @@ impl Cluster {
         (records, events.into_inner().unwrap())
     }
 
-    fn assert_whole(&self) {
+    fn assert_healthy(&self) {
         assert_eq!(
             (self.switch.cuts(), self.switch.shapings()),
             (vec![], vec![])
@@ -191,40 +194,45 @@ impl Cluster {
                 panic!("{node}: {:?}", self.processes.state(node))
             };
             let since = Instant::now();
-            support::eventually("it serves", || self.serves_since(node, pid, since));
+            support::eventually("the node serves", || self.serves_since(node, pid, since));
         }
     }
 
-    /// Who answers at this node, asked just now.
-    fn answers(&self, node: Node) -> Option<u32> {
-        let eye = &self.eyes[&node];
+    /// Queries `node` and returns the pid of the process that responds.
+    fn responder(&self, node: Node) -> Option<u32> {
+        let status_socket = &self.status_sockets[&node];
         let mut buffer = [0; 4];
-        // What was asked before may have been answered since.
-        eye.set_nonblocking(true).unwrap();
-        while eye.recv(&mut buffer).is_ok() {}
-        eye.set_nonblocking(false).unwrap();
-        eye.send_to(b"who?", SocketAddr::from((address(node), PORT)))
+        // Discard late responses to earlier queries.
+        status_socket.set_nonblocking(true).unwrap();
+        while status_socket.recv(&mut buffer).is_ok() {}
+        status_socket.set_nonblocking(false).unwrap();
+        status_socket
+            .send_to(b"pid?", SocketAddr::from((address(node), PORT)))
             .ok()?;
-        eye.recv(&mut buffer).ok()?;
+        status_socket.recv(&mut buffer).ok()?;
         Some(u32::from_ne_bytes(buffer))
     }
 }
 
 impl Observer for Cluster {
-    /// Whoever runs first in order plays the leader.
+    /// Treats the first running node as the leader.
     fn leader(&self) -> Option<Node> {
         let runs = |node: &Node| matches!(self.processes.state(*node), State::Running { .. });
         Node::first(NODES).find(runs)
     }
 
     fn serving(&self, node: Node, pid: u32) -> bool {
-        assert!(!self.is_wrapped, "it is not the process that answers");
-        self.answers(node) == Some(pid)
+        assert!(
+            !self.is_wrapped,
+            "a wrapped node responds with its child's pid"
+        );
+        self.responder(node) == Some(pid)
     }
 
     fn serves_since(&self, node: Node, pid: u32, _: Instant) -> bool {
         if self.is_wrapped {
-            self.answers(node).is_some_and(|answers| answers != pid)
+            self.responder(node)
+                .is_some_and(|responder| responder != pid)
         } else {
             self.serving(node, pid)
         }
@@ -248,7 +256,7 @@ fn schedule(faults: &[&str]) -> Schedule {
     plan.fault
 }
 
-fn every_kind_of_fault_is_installed_with_its_proof(sandbox: &Sandbox) {
+fn process_and_network_faults_are_confirmed(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     let runs: [&[&str]; 6] = [
         &[
@@ -268,7 +276,7 @@ fn every_kind_of_fault_is_installed_with_its_proof(sandbox: &Sandbox) {
             "200 bridge n1 n2 | n3 | n4 n5",
             "250 cut clients -> n4, n1 | n2",
         ],
-        // Each alone: how long a restart takes depends on the machine.
+        // Run these separately, because the time that a restart takes depends on the machine.
         &["0 kill all"],
         &["0 pause all"],
         &["0 pause leader"],
@@ -278,14 +286,14 @@ fn every_kind_of_fault_is_installed_with_its_proof(sandbox: &Sandbox) {
         let (records, events) = cluster.run(&schedule(faults));
         for record in &records {
             assert!(record.effect.is_installed() && record.healed, "{record:#?}");
-            assert_life(record, &events);
+            assert_lifecycle(record, &events);
         }
-        cluster.assert_whole();
+        cluster.assert_healthy();
     }
     assert_eq!(cluster.deaths.lock().unwrap().as_slice(), []);
 }
 
-fn a_node_behind_a_script_is_back_when_it_serves(sandbox: &Sandbox) {
+fn node_behind_wrapper_script_recovers(sandbox: &Sandbox) {
     let cluster = Cluster::of(sandbox, true);
     for fault in [
         "0 kill n1 n3",
@@ -302,13 +310,13 @@ fn a_node_behind_a_script_is_back_when_it_serves(sandbox: &Sandbox) {
             panic!("{records:?}")
         };
         assert!(record.effect.is_installed() && record.healed, "{record:#?}");
-        cluster.assert_whole();
+        cluster.assert_healthy();
     }
     assert_eq!(cluster.deaths.lock().unwrap().as_slice(), []);
 }
 
-/// Asserts that the fault's events tell a whole life, and its window lies within them.
-fn assert_life(record: &FaultRecord, events: &[FaultEvent]) {
+/// Asserts that the fault emitted all four lifecycle events, and that its window lies between them.
+fn assert_lifecycle(record: &FaultRecord, events: &[FaultEvent]) {
     let own = events
         .iter()
         .filter(|event| event.fault == record.planned.id);
@@ -329,14 +337,14 @@ fn assert_life(record: &FaultRecord, events: &[FaultEvent]) {
     );
 }
 
-fn random_schedules_are_proven_and_leave_nothing_in_force(sandbox: &Sandbox) {
+fn random_schedules_are_confirmed_and_healed(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     let mixed = BTreeSet::from([FaultClass::Kill, FaultClass::Pause, FaultClass::Partition]);
     let mut classes = BTreeSet::new();
     for seed in 0..2 {
         let all = FaultClass::ALL.iter().copied();
         let spec = PlanSpec {
-            // There are no disks of ours here.
+            // This cluster has no disk backend.
             without: all.filter(|class| !mixed.contains(class)).collect(),
             interval_ms: 50..=200,
             duration_ms: 50..=400,
@@ -349,26 +357,26 @@ fn random_schedules_are_proven_and_leave_nothing_in_force(sandbox: &Sandbox) {
             assert!(record.healed, "{record:#?}");
             match record.effect {
                 Effect::Installed(_) => drop(classes.insert(record.planned.fault.class())),
-                // Everybody may be cut off from a leader that is paused: no packet, no proof.
+                // A partition around a paused leader may drop no packets.
                 Effect::NoEffect(_) => {}
                 other => panic!("seed {seed}: {}: {other}", record.planned),
             }
         }
-        cluster.assert_whole();
+        cluster.assert_healthy();
     }
     assert_eq!(classes, mixed);
     assert_eq!(cluster.deaths.lock().unwrap().as_slice(), []);
 }
 
-fn a_stopped_run_heals_at_once(sandbox: &Sandbox) {
+fn stop_request_heals_immediately(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     let mut schedule = schedule(&["0 kill n1", "10 pause n2", "20 isolate n3", "59000 kill n4"]);
     for planned in &mut schedule.faults[..3] {
         planned.for_ms = 50_000;
     }
     let (records, took) = std::thread::scope(|scope| {
-        let asking = scope.spawn(|| {
-            support::eventually("all three are in force", || {
+        let stopper = scope.spawn(|| {
+            support::eventually("all three faults are active", || {
                 matches!(cluster.processes.state(Node(1)), State::Ended { .. })
                     && matches!(cluster.processes.state(Node(2)), State::Paused { .. })
                     && cluster.switch.traffic().cut > 0
@@ -377,7 +385,7 @@ fn a_stopped_run_heals_at_once(sandbox: &Sandbox) {
             Instant::now()
         });
         let (records, _) = cluster.run(&schedule);
-        (records, asking.join().unwrap().elapsed())
+        (records, stopper.join().unwrap().elapsed())
     });
     assert!(took < Duration::from_secs(5), "healing took {took:?}");
     let statuses: Vec<_> = records
@@ -385,13 +393,13 @@ fn a_stopped_run_heals_at_once(sandbox: &Sandbox) {
         .map(|record| record.effect.status())
         .collect();
     assert_eq!(statuses, ["installed", "installed", "installed", "skipped"]);
-    cluster.assert_whole();
+    cluster.assert_healthy();
 }
 
-fn a_process_killed_by_somebody_else_is_a_death_and_no_fault_of_ours(sandbox: &Sandbox) {
+fn external_kill_is_an_unplanned_exit(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     let State::Running { pid } = cluster.processes.state(Node(4)) else {
-        panic!("it runs")
+        panic!("n4 is not running")
     };
     kill(
         nix::unistd::Pid::from_raw(pid.try_into().unwrap()),
@@ -405,13 +413,10 @@ fn a_process_killed_by_somebody_else_is_a_death_and_no_fault_of_ours(sandbox: &S
     for record in records {
         assert_eq!(record.effect.status(), "skipped");
         let text = record.effect.to_string();
-        assert!(
-            text.ends_with("n4: it died by itself (signal: 9 (SIGKILL))"),
-            "{text}"
-        );
+        assert!(text.contains("n4") && text.contains("SIGKILL"), "{text}");
     }
     let State::Died(death) = cluster.processes.state(Node(4)) else {
-        panic!("it stays dead")
+        panic!("n4 was restarted")
     };
     assert_eq!(cluster.deaths.lock().unwrap().as_slice(), [death]);
 }

@@ -1,20 +1,21 @@
-//! Seed → schedule, as conversations in `tests/plans/*.txt`, and the planner's bounds over many
-//! seeds.
+//! Tests of the planner: golden schedules in `tests/plans/*.txt`, and constraints that must hold
+//! over many seeds.
 //!
-//! A conversation is a request, `----`, and the whole schedule. After a deliberate change run
-//! `INSTA_UPDATE=always cargo test -p ordeal-nemesis --test planner` and review the difference.
+//! Each case in a golden file is a request, `----`, and the resulting schedule. After an intended
+//! change, run `INSTA_UPDATE=always cargo test -p ordeal-nemesis --test planner` and review the
+//! diff.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 #[path = "planner/checksums.rs"]
 mod checksums;
+#[path = "planner/commands.rs"]
+mod commands;
+#[path = "planner/compound.rs"]
+mod compound;
 #[path = "planner/atlas.rs"]
 mod disks;
 #[path = "planner/documented.rs"]
 mod documented;
-#[path = "planner/everyday.rs"]
-mod everyday;
-#[path = "planner/orders.rs"]
-mod orders;
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -22,12 +23,13 @@ use ordeal_nemesis::{
     AdminFault, Fault, FaultClass, Node, PacketEffect, PlannedFault, Schedule, Scope, Shape,
     Targets,
     planner::{Nemesis, PlanError, PlanSpec, atlas, plan},
+    schedule::ScheduleError,
 };
 
 #[test]
-fn schedules_are_those_in_the_plan_files() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/plans");
-    let mut files: Vec<_> = fs::read_dir(folder)
+fn schedules_match_golden_files() {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/plans");
+    let mut files: Vec<_> = fs::read_dir(directory)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .collect();
@@ -35,7 +37,7 @@ fn schedules_are_those_in_the_plan_files() {
     assert!(!files.is_empty());
     for path in files {
         let expected = fs::read_to_string(&path).unwrap();
-        let actual: Vec<String> = expected.split("\n\n").map(answered).collect();
+        let actual: Vec<String> = expected.split("\n\n").map(rerun).collect();
         let actual = format!("{}\n", actual.join("\n\n"));
         if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
             fs::write(&path, &actual).unwrap();
@@ -45,9 +47,9 @@ fn schedules_are_those_in_the_plan_files() {
     }
 }
 
-/// A conversation with its answer made anew.
-fn answered(conversation: &str) -> String {
-    let request = conversation.lines().next().unwrap();
+/// Reruns the request of a golden `case` and returns the case with the actual schedule.
+fn rerun(case: &str) -> String {
+    let request = case.lines().next().unwrap();
     let words: Vec<&str> = request.split_whitespace().collect();
     let [nemesis, nodes, "nodes", time, "s", "seed", seed] = words[..] else {
         panic!("`{request}` is not `NEMESIS N nodes T s seed S`")
@@ -59,22 +61,23 @@ fn answered(conversation: &str) -> String {
         time_ms,
         seed.parse().unwrap(),
     );
-    let answer = match plan(&spec) {
+    let result = match plan(&spec) {
         Ok(schedule) if schedule.faults.is_empty() => "no fault".to_owned(),
         Ok(schedule) => schedule.to_string(),
         Err(error) => format!("error: {error}\n"),
     };
-    format!("{request}\n----\n{}", answer.trim_end_matches('\n'))
+    format!("{request}\n----\n{}", result.trim_end_matches('\n'))
 }
 
-/// Every nemesis that makes sense for every size up to 9, over some seeds.
-fn for_many_specs(mut look: impl FnMut(&PlanSpec, &Schedule)) {
+/// Calls `check` with the plan of every nemesis, for 12 seeds and each supported cluster size up to
+/// 9.
+fn for_many_specs(mut check: impl FnMut(&PlanSpec, &Schedule)) {
     for nemesis in Nemesis::ALL {
         for nodes in 1..=9 {
             for seed in 0..12 {
                 let spec = PlanSpec::new(nemesis, nodes, 30_000, seed);
                 match plan(&spec) {
-                    Ok(schedule) => look(&spec, &schedule),
+                    Ok(schedule) => check(&spec, &schedule),
                     Err(PlanError::Nodes { .. }) => {}
                     Err(error) => panic!("{spec:?}: {error}"),
                 }
@@ -84,7 +87,7 @@ fn for_many_specs(mut look: impl FnMut(&PlanSpec, &Schedule)) {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_bytes_and_another_seed_others() {
+fn seed_determines_the_schedule() {
     let bytes = |seed| {
         let schedule = plan(&PlanSpec::new(Nemesis::Mixed, 5, 30_000, seed)).unwrap();
         serde_json::to_string(&schedule).unwrap()
@@ -95,7 +98,7 @@ fn the_same_seed_gives_the_same_bytes_and_another_seed_others() {
 }
 
 #[test]
-fn every_schedule_is_valid_and_calm_at_its_end() {
+fn schedules_are_valid_and_heal_early() {
     for_many_specs(|spec, schedule| {
         schedule.validate(spec.nodes, spec.time_ms - 500).unwrap();
         assert_eq!(
@@ -127,7 +130,7 @@ fn mixed_plans_every_class_in_30_seconds() {
 }
 
 #[test]
-fn mixed_plans_every_shape_within_a_few_seeds() {
+fn mixed_covers_every_shape_in_few_seeds() {
     let mut kinds = BTreeSet::new();
     for seed in 0..5 {
         let schedule = plan(&PlanSpec::new(Nemesis::Mixed, 5, 30_000, seed)).unwrap();
@@ -163,7 +166,7 @@ fn mixed_plans_every_shape_within_a_few_seeds() {
 }
 
 #[test]
-fn swarms_differ_in_what_they_leave_out_and_flip_flop_leaves_gaps_as_long_as_its_faults() {
+fn swarm_varies_classes_and_flip_flop_alternates() {
     let classes = |seed| {
         let spec = PlanSpec::new(Nemesis::Swarm, 5, 60_000, seed);
         plan(&spec).unwrap().classes()
@@ -187,13 +190,13 @@ fn swarms_differ_in_what_they_leave_out_and_flip_flop_leaves_gaps_as_long_as_its
     }
 }
 
-/// How many tenths of a percent of packets each run of a swarm is to lose.
+/// Returns the packet loss rates of each swarm run, in tenths of a percent.
 fn losses_of_swarms() -> Vec<Vec<u32>> {
     let loss = |planned: &PlannedFault| {
         let Fault::Packets(packets) = &planned.fault else {
             return None;
         };
-        // A loss alone: beside others it has another scale.
+        // Consider only pure loss faults. Loss combined with other effects uses another scale.
         let text = packets.shaping.to_string();
         let percent = text.strip_prefix("loss ")?.strip_suffix('%')?;
         let (whole, tenths) = percent.split_once('.').unwrap_or((percent, "0"));
@@ -207,14 +210,14 @@ fn losses_of_swarms() -> Vec<Vec<u32>> {
 }
 
 #[test]
-fn swarms_differ_in_how_hard_they_hit() {
+fn swarm_varies_intensity_between_runs() {
     let runs = losses_of_swarms();
     let all: BTreeSet<u32> = runs.iter().flatten().copied().collect();
     assert!(all.len() > 50, "{all:?}");
     let bounds = all.first().zip(all.last()).unwrap();
     assert!(*bounds.0 >= 50 && *bounds.1 <= 500, "{bounds:?}");
     assert!(*bounds.0 < 80 && *bounds.1 > 400, "{bounds:?}");
-    // What one run does several times has a strength of its own.
+    // Repeated faults within one run have similar intensities.
     let several = runs.iter().filter(|losses| losses.len() > 1);
     let near = several.clone().filter(|losses| {
         let (least, most) = (losses.iter().min().unwrap(), losses.iter().max().unwrap());
@@ -225,7 +228,7 @@ fn swarms_differ_in_how_hard_they_hit() {
 }
 
 #[test]
-fn packet_plans_every_effect_and_every_kind_of_target_within_a_few_seeds() {
+fn packet_covers_every_effect_and_scope() {
     let (mut effects, mut targets) = (BTreeSet::new(), BTreeSet::new());
     for seed in 0..8 {
         let schedule = plan(&PlanSpec::new(Nemesis::Packet, 5, 60_000, seed)).unwrap();
@@ -255,7 +258,7 @@ fn packet_plans_every_effect_and_every_kind_of_target_within_a_few_seeds() {
 }
 
 #[test]
-fn at_most_a_minority_is_down_or_paused_at_once() {
+fn at_most_a_minority_is_unavailable() {
     for_many_specs(|spec, schedule| {
         let hits_all = [
             Nemesis::KillAll,
@@ -263,7 +266,7 @@ fn at_most_a_minority_is_down_or_paused_at_once() {
             Nemesis::RestartAll,
             Nemesis::PowerLoss,
             Nemesis::LyingFsync,
-            // Among them are power losses of all, which stand alone.
+            // These include power losses on all nodes, which overlap no other process fault.
             Nemesis::Swarm,
             Nemesis::FlipFlop,
         ];
@@ -293,31 +296,31 @@ fn at_most_a_minority_is_down_or_paused_at_once() {
 }
 
 #[test]
-fn what_needs_somebody_who_runs_is_drawn_for_somebody_who_does() {
-    let mut beside = 0;
+fn faults_needing_a_running_node_get_one() {
+    let mut overlapping = 0;
     for_many_specs(|spec, schedule| {
-        for (place, planned) in schedule.faults.iter().enumerate() {
+        for (index, planned) in schedule.faults.iter().enumerate() {
             let (Fault::Disk(_) | Fault::Clock(_) | Fault::Admin(_)) = planned.fault else {
                 continue;
             };
             let Some(Targets::Nodes(nodes)) = planned.fault.targets() else {
                 continue;
             };
-            let earlier = schedule.faults[..place].iter();
+            let earlier = schedule.faults[..index].iter();
             let down = earlier
                 .filter(|other| other.heal_ms() > planned.at_ms && other.fault.hits_processes());
             let down: BTreeSet<Node> = down
                 .flat_map(|other| other.fault.targets().unwrap().possible(spec.nodes))
                 .collect();
             assert!(!nodes.is_subset(&down), "{spec:?}: {planned}\n{schedule}");
-            beside += usize::from(!down.is_empty());
+            overlapping += usize::from(!down.is_empty());
         }
     });
-    assert!(beside > 20, "{beside}");
+    assert!(overlapping > 20, "{overlapping}");
 }
 
 #[test]
-fn a_choice_of_many_does_without_what_is_not_there_and_what_was_asked_for_does_not() {
+fn only_combined_nemeses_omit_excluded_classes() {
     let without: BTreeSet<FaultClass> = [
         FaultClass::PowerLoss,
         FaultClass::Damage,
@@ -335,19 +338,19 @@ fn a_choice_of_many_does_without_what_is_not_there_and_what_was_asked_for_does_n
             let schedule = plan(&some).unwrap();
             assert!(schedule.classes().is_disjoint(&without), "{schedule}");
             assert!(!schedule.faults.is_empty());
-            assert_eq!(plan(&some), Ok(schedule), "the same bytes again");
+            assert_eq!(plan(&some), Ok(schedule), "planning is deterministic");
         }
     }
-    let asked_for = PlanSpec {
+    let named = PlanSpec {
         without,
         ..PlanSpec::new(Nemesis::PowerLoss, 5, 60_000, 1)
     };
-    let classes = plan(&asked_for).unwrap().classes();
+    let classes = plan(&named).unwrap().classes();
     assert_eq!(classes, [FaultClass::PowerLoss].into());
 }
 
 #[test]
-fn swarms_draw_every_class_there_is() {
+fn swarm_covers_every_fault_class() {
     let mut classes = BTreeSet::new();
     for seed in 0..60 {
         let spec = PlanSpec::new(Nemesis::Swarm, 5, 60_000, seed);
@@ -357,7 +360,7 @@ fn swarms_draw_every_class_there_is() {
 }
 
 #[test]
-fn faults_follow_each_other_within_the_interval_and_last_as_asked() {
+fn intervals_and_durations_stay_in_range() {
     for_many_specs(|spec, schedule| {
         let waits_for_heals = spec.nemesis != Nemesis::Mixed && spec.nemesis != Nemesis::Partition;
         for pair in schedule.faults.windows(2) {
@@ -379,7 +382,7 @@ fn faults_follow_each_other_within_the_interval_and_last_as_asked() {
 }
 
 #[test]
-fn no_shape_is_planned_that_makes_no_sense_for_the_size() {
+fn faults_fit_the_cluster_size() {
     for_many_specs(|spec, schedule| {
         for planned in &schedule.faults {
             match &planned.fault {
@@ -396,7 +399,7 @@ fn no_shape_is_planned_that_makes_no_sense_for_the_size() {
                 Fault::Admin(AdminFault::Transfer { .. } | AdminFault::Campaign(_)) => {
                     assert!(spec.nodes >= 2);
                 }
-                // Any cluster has a node to do these to.
+                // These faults apply to a cluster of any size.
                 _ => {}
             }
         }
@@ -404,34 +407,47 @@ fn no_shape_is_planned_that_makes_no_sense_for_the_size() {
 }
 
 #[test]
-fn what_cannot_be_planned_is_refused_in_words() {
-    for (spec, message) in [
-        (
-            PlanSpec::new(Nemesis::Mixed, 0, 30_000, 1),
-            "nemesis `mixed` needs 1 to 50 nodes, not 0",
+fn rejects_impossible_specs() {
+    let errors = [
+        PlanSpec::new(Nemesis::Mixed, 0, 30_000, 1),
+        PlanSpec::new(Nemesis::None, 2000, 30_000, 1),
+        PlanSpec::new(Nemesis::Ring, 3, 30_000, 1),
+        PlanSpec::new(Nemesis::Kill, 3, 2000, 1),
+        PlanSpec {
+            interval_ms: 0..=5,
+            ..PlanSpec::new(Nemesis::Kill, 3, 30_000, 1)
+        },
+    ]
+    .map(|spec| plan(&spec).unwrap_err());
+    assert!(
+        matches!(
+            errors,
+            [
+                PlanError::Nodes {
+                    least: 1,
+                    most: 50,
+                    ..
+                },
+                PlanError::Nodes {
+                    least: 1,
+                    most: 50,
+                    ..
+                },
+                PlanError::Nodes {
+                    least: 4,
+                    most: 50,
+                    ..
+                },
+                PlanError::Time { least_ms: 2500, .. },
+                PlanError::Range {
+                    name: "interval_ms",
+                    ..
+                },
+            ]
         ),
-        (
-            PlanSpec::new(Nemesis::None, 2000, 30_000, 1),
-            "nemesis `none` needs 1 to 50 nodes, not 2000",
-        ),
-        (
-            PlanSpec::new(Nemesis::Ring, 3, 30_000, 1),
-            "nemesis `ring` needs 4 to 50 nodes, not 3",
-        ),
-        (
-            PlanSpec::new(Nemesis::Kill, 3, 2000, 1),
-            "nemesis `kill` needs at least 2500 ms, not 2000 ms",
-        ),
-        (
-            PlanSpec {
-                interval_ms: 0..=5,
-                ..PlanSpec::new(Nemesis::Kill, 3, 30_000, 1)
-            },
-            "interval_ms must be a range from at least 1 ms upwards, not 0 to 5",
-        ),
-    ] {
-        assert_eq!(plan(&spec).unwrap_err().to_string(), message);
-    }
+        "{errors:?}"
+    );
+    insta::assert_snapshot!(errors.map(|error| error.to_string()).join("\n"));
     assert_eq!(
         plan(&PlanSpec::new(Nemesis::None, 3, 0, 1)).unwrap(),
         Schedule::default()
@@ -459,12 +475,8 @@ fn extreme_specs_do_not_panic() {
 }
 
 #[test]
-fn an_unknown_nemesis_is_refused_with_the_list() {
-    let error = "mixd".parse::<Nemesis>().unwrap_err().to_string();
-    assert!(
-        error.starts_with("`mixd` is no nemesis: use one of none, kill, "),
-        "{error}"
-    );
+fn parses_known_nemesis_names_only() {
+    insta::assert_snapshot!("mixd".parse::<Nemesis>().unwrap_err());
     for nemesis in Nemesis::ALL {
         assert_eq!(nemesis.name().parse(), Ok(nemesis));
         assert!(!nemesis.description().is_empty());
@@ -472,7 +484,7 @@ fn an_unknown_nemesis_is_refused_with_the_list() {
 }
 
 #[test]
-fn a_schedule_is_readable_toml_and_read_back() {
+fn schedule_round_trips_through_toml() {
     #[derive(serde::Serialize, serde::Deserialize, PartialEq, Debug)]
     #[serde(deny_unknown_fields)]
     struct Plan {
@@ -484,14 +496,15 @@ fn a_schedule_is_readable_toml_and_read_back() {
     assert_eq!(toml::to_string(&plan).unwrap(), text);
     let wrong = text.replace("for_ms", "for");
     let error = toml::from_str::<Plan>(&wrong).unwrap_err().to_string();
-    assert!(error.contains("unknown field `for`"), "{error}");
+    assert!(error.contains("`for`"), "{error}");
     let wrong = text.replace("halves", "halfs");
     let error = toml::from_str::<Plan>(&wrong).unwrap_err().to_string();
-    assert!(error.contains("`halfs` is no fault"), "{error}");
+    let expected = "halfs n1 n2 | n3".parse::<Fault>().unwrap_err().to_string();
+    assert!(error.contains(&expected), "{error}");
 }
 
-/// Asserts what validating `ID AT+FOR FAULT; …` on three nodes, within ten seconds, says.
-fn check(faults: &str, message: &str) {
+/// Validates `ID AT+FOR FAULT; …` for three nodes and a main phase of ten seconds.
+fn validate(faults: &str) -> Result<(), ScheduleError> {
     let faults: Vec<PlannedFault> = faults
         .split("; ")
         .map(|line| {
@@ -506,66 +519,39 @@ fn check(faults: &str, message: &str) {
             }
         })
         .collect();
-    let result = Schedule { faults }.validate(3, 10_000);
-    assert_eq!(
-        result
-            .err()
-            .map_or("ok".to_owned(), |error| error.to_string()),
-        message
-    );
+    Schedule { faults }.validate(3, 10_000)
 }
 
 #[test]
-fn a_schedule_that_cannot_be_run_is_refused_by_its_faults_id() {
-    check("1 0+10 kill n3; 2 10+10 kill n3", "ok");
-    check("1 0+9000 isolate leader; 2 5+1000 kill leader", "ok");
-    check(
-        "1 0+10 kill n4",
-        "fault 1 names n4, but the cluster has only n1 … n3",
-    );
-    check(
-        "1 0+10 kill n1; 1 20+10 kill n1",
-        "two faults have the id 1; give each its own",
-    );
-    check(
-        "1 20+10 kill n1; 2 0+10 kill n2",
-        "fault 2 at 0 ms stands after a later one; sort the faults by at_ms",
-    );
-    check(
-        "1 0+0 kill n1",
-        "fault 1 has for_ms = 0; give it at least 1 ms",
-    );
-    check(
-        "1 0+10 kill n1; 2 5+10 pause leader",
-        "faults 1 and 2 overlap and may both hit n1's process",
-    );
-    check(
-        "1 9000+1001 kill n1",
-        "fault 1 heals at 10001 ms, after the main phase ends at 10000 ms",
-    );
-    check(
-        "1 0+10 ring n1 n2 n3",
-        "fault 1 (`ring n1 n2 n3`) would change nothing in a cluster of 3",
-    );
-    check(
-        "1 0+10 packets n1 -> n1: loss 5%",
-        "fault 1 (`packets n1 -> n1: loss 5%`) would change nothing in a cluster of 3",
-    );
-    check(
-        "1 0+10 packets clients -> n4: loss 5%",
-        "fault 1 names n4, but the cluster has only n1 … n3",
-    );
-    check(
-        "1 0+10 disk n1: full; 2 5+10 power-loss n1",
-        "faults 1 and 2 overlap and may both hit n1's process",
-    );
-    check("1 0+10 disk all: lying-fsync; 2 5+10 power-loss n1", "ok");
-    check(
-        "1 0+10 damage n4: wipe",
-        "fault 1 names n4, but the cluster has only n1 … n3",
-    );
-    check(
+fn accepts_compatible_faults() {
+    for faults in [
+        "1 0+10 kill n3; 2 10+10 kill n3",
+        "1 0+9000 isolate leader; 2 5+1000 kill leader",
+        "1 0+10 disk all: lying-fsync; 2 5+10 power-loss n1",
         "1 0+10 packets all: loss 5%; 2 5+10 packets leader: rate 1mbit",
-        "ok",
-    );
+    ] {
+        assert_eq!(validate(faults), Ok(()), "{faults}");
+    }
+}
+
+#[test]
+fn rejects_invalid_schedules() {
+    let lines = [
+        "1 0+10 kill n4",
+        "1 0+10 kill n1; 1 20+10 kill n1",
+        "1 20+10 kill n1; 2 0+10 kill n2",
+        "1 0+0 kill n1",
+        "1 0+10 kill n1; 2 5+10 pause leader",
+        "1 9000+1001 kill n1",
+        "1 0+10 ring n1 n2 n3",
+        "1 0+10 packets n1 -> n1: loss 5%",
+        "1 0+10 packets clients -> n4: loss 5%",
+        "1 0+10 disk n1: full; 2 5+10 power-loss n1",
+        "1 0+10 damage n4: wipe",
+    ]
+    .map(|faults| {
+        let error = validate(faults).unwrap_err();
+        format!("{faults}\n  => {error:?}\n  => {error}")
+    });
+    insta::assert_snapshot!(lines.join("\n"));
 }

@@ -1,22 +1,23 @@
-//! What is asked of the cluster as its administrator would: who is a member, who leads, what of the
-//! log is kept.
+//! Faults that use admin commands: membership changes, leadership changes, snapshots and log
+//! compaction.
 //!
-//! | text | what happens, and what heals it |
-//! |---|---|
-//! | `grow n6 n7` | spare nodes join and vote; removed again |
-//! | `shrink n2`, `shrink leader` | removed from the cluster; join again |
-//! | `replace n2 -> n6`, `replace leader -> n6` | one leaves, a spare takes its place; and back |
-//! | `shrink n2: isolated` | the leader is cut off, and then asked; the cut is healed |
-//! | `transfer n3`, `transfer any` | the leader hands over to n3, to any other |
-//! | `transfer any: isolated` | the leader is cut off, and then asked; the cut is healed |
-//! | `campaign n2`, `campaign any` | n2, any other than the leader, begins an election |
-//! | `step-down` | the leader stops to lead |
-//! | `snapshot n1`, `snapshot leader`, `snapshot all` | each takes a snapshot |
-//! | `compact n1`, `compact leader`, `compact all` | the same, and drops the log it stands for |
+//! | notation | effect | healing |
+//! |---|---|---|
+//! | `grow n6 n7` | the spare nodes join as voters | removes them |
+//! | `shrink n2`, `shrink leader` | the node is removed | adds it back |
+//! | `replace n2 -> n6`, `replace leader -> n6` | a spare replaces the node | swaps them back |
+//! | `shrink n2: isolated` | the leader is partitioned, then gets the command | reconnects it |
+//! | `transfer n3`, `transfer any` | leadership moves to n3, or to any follower | |
+//! | `transfer any: isolated` | the leader is partitioned, then gets the command | reconnects it |
+//! | `campaign n2`, `campaign any` | n2, or any follower, starts an election | |
+//! | `step-down` | the leader steps down | |
+//! | `snapshot n1`, `snapshot leader`, `snapshot all` | each node takes a snapshot | |
+//! | `compact n1`, `compact leader`, `compact all` | each takes a snapshot and compacts its log | |
 //!
-//! Spares are the nodes beyond the cluster's size: `n6`, `n7` in a cluster of five. They run from
-//! the start, and belong to nothing until a fault takes them in. Whatever changed the members, the
-//! heal brings back the first ones, and looks that a leader has committed them.
+//! Spares are the nodes numbered above the cluster size, such as `n6` and `n7` in a five-node
+//! cluster. They run from the start but are not members until a fault adds them. Healing any
+//! membership change restores the original members and verifies that a leader has committed that
+//! configuration.
 
 pub(crate) mod generators;
 mod injection;
@@ -25,85 +26,84 @@ mod strategy;
 
 use std::{collections::BTreeSet, fmt};
 
-/// As the first release calls them.
-#[doc(no_inline)]
-pub use self::{Addressee as Asked, Follower as Whom};
 use super::{
     notation::{NotationError, disjoint, name_set, one_node},
     parameters::{FaultParameters, InvalidFault},
     target::{Targets, targets},
 };
+#[allow(deprecated, reason = "re-exported at its released path")]
+pub use crate::compat::{Asked, Whom};
 use crate::{
     lever::OrderKind,
     node::{NODES_MAX, Node},
     text::spaced,
 };
 
-/// Who is a member, changed.
+/// A fault that changes the cluster's membership.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberFault {
-    /// How.
+    /// The nodes to add or remove.
     pub change: MemberChange,
-    /// Who is asked.
+    /// Whether the leader is partitioned before it receives the command.
     pub asked: Addressee,
 }
 
-/// How the members change.
+/// The nodes that a membership fault adds or removes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MemberChange {
-    /// These spares join.
+    /// Adds these spare nodes.
     Grow(BTreeSet<Node>),
-    /// These leave.
+    /// Removes these members.
     Shrink(Targets),
-    /// Some leave, and spares take their place.
+    /// Replaces members with spare nodes.
     Replace {
-        /// Who leaves.
+        /// The members to remove.
         old: Targets,
-        /// Who joins.
+        /// The spare nodes to add.
         new: BTreeSet<Node>,
     },
 }
 
-/// Who is asked for something that only a leader can do.
+/// The recipient of an admin command that only a leader can execute.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Addressee {
-    /// Whoever leads.
+    /// The current leader.
     Leader,
-    /// Whoever leads, once no other node hears it any more.
+    /// The current leader, after it has been partitioned from all other nodes.
     Isolated,
 }
 
-/// An order without anything to undo.
+/// A fault that sends an admin command and needs no healing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AdminFault {
-    /// The leader is to hand over.
+    /// Transfers leadership to a follower.
     Transfer {
-        /// To whom.
+        /// The intended new leader.
         to: Follower,
-        /// Which leader.
+        /// Whether the leader is partitioned before it receives the command.
         asked: Addressee,
     },
-    /// A node is to begin an election.
+    /// Makes a follower start an election.
     Campaign(Follower),
-    /// The leader is to stop.
+    /// Makes the leader step down.
     StepDown,
-    /// Nodes are to take snapshots.
+    /// Makes the nodes take a snapshot.
     Snapshot(Targets),
-    /// Nodes are to take snapshots, and drop the log that these stand for.
+    /// Makes the nodes take a snapshot and discard the log entries that it covers.
     Compact(Targets),
 }
 
-/// One node other than the leader.
+/// A node other than the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Follower {
-    /// Any: drawn from the plan's seed when the time has come.
+    /// A follower chosen at injection time from the plan's seed.
     Any,
-    /// This one.
+    /// A specific node.
     Node(Node),
 }
 
 impl MemberFault {
-    /// Who leaves, if anybody.
+    /// Returns the members that the fault removes, if any.
     pub fn leaving(&self) -> Option<&Targets> {
         match &self.change {
             MemberChange::Grow(_) => None,
@@ -111,7 +111,7 @@ impl MemberFault {
         }
     }
 
-    /// The spares that join.
+    /// Returns the spare nodes that the fault adds.
     pub fn joining(&self) -> BTreeSet<Node> {
         match &self.change {
             MemberChange::Grow(new) | MemberChange::Replace { new, .. } => new.clone(),
@@ -121,7 +121,7 @@ impl MemberFault {
 }
 
 impl AdminFault {
-    /// The nodes whose logs it is about.
+    /// Returns the nodes that a snapshot or compaction targets, or `None` for other commands.
     pub fn targets(&self) -> Option<&Targets> {
         match self {
             Self::Snapshot(targets) | Self::Compact(targets) => Some(targets),
@@ -129,7 +129,7 @@ impl AdminFault {
         }
     }
 
-    /// What a target must take for it.
+    /// Returns the kinds of admin commands that the target must support for this fault.
     pub fn kinds(&self) -> &'static [OrderKind] {
         match self {
             Self::Transfer { .. } => &[OrderKind::Transfer],
@@ -165,7 +165,7 @@ impl fmt::Display for AdminFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Transfer { to, asked } => write!(f, "transfer {to}{asked}"),
-            Self::Campaign(who) => write!(f, "campaign {who}"),
+            Self::Campaign(follower) => write!(f, "campaign {follower}"),
             Self::StepDown => f.write_str("step-down"),
             Self::Snapshot(targets) => write!(f, "snapshot {targets}"),
             Self::Compact(targets) => write!(f, "compact {targets}"),
@@ -184,11 +184,11 @@ impl fmt::Display for Follower {
 
 impl FaultParameters for MemberFault {
     fn read(word: &str, rest: &str) -> Result<Self, NotationError> {
-        let (what, asked) = asked(rest, SHRINK)?;
+        let (nodes, asked) = split_recipient(rest, SHRINK)?;
         let change = match word {
-            "grow" => MemberChange::Grow(name_set(what, "grow n6` or `grow n6 n7")?),
-            "shrink" => MemberChange::Shrink(leavers(what, SHRINK)?),
-            _ => replace(what)?,
+            "grow" => MemberChange::Grow(name_set(nodes, "grow n6` or `grow n6 n7")?),
+            "shrink" => MemberChange::Shrink(parse_leaving(nodes, SHRINK)?),
+            _ => parse_replace(nodes)?,
         };
         Ok(Self { change, asked })
     }
@@ -201,37 +201,37 @@ impl FaultParameters for MemberFault {
         false
     }
 
-    /// Whoever joins must be a spare, and somebody must stay.
+    /// Checks that every joining node is a spare and that at least one member remains.
     fn validate(&self, count: u16) -> Result<(), InvalidFault> {
         let joining = self.joining();
         let leaving = self.leaving().map_or(0, |old| old.most(count));
-        let why = if joining.iter().any(|node| node.0 <= count) {
-            "whoever joins must be a spare, numbered above the cluster's nodes"
+        let reason = if joining.iter().any(|node| node.0 <= count) {
+            "a joining node must be a spare, numbered above the existing nodes"
         } else if joining.iter().any(|node| node.0 > NODES_MAX) {
-            "there is no room for so many nodes"
+            "a joining node exceeds the maximum cluster size"
         } else if leaving >= usize::from(count) + joining.len() {
-            "nobody would be left"
+            "at least one member must remain"
         } else {
             return Ok(());
         };
-        Err(InvalidFault::Members(why))
+        Err(InvalidFault::Members(reason))
     }
 }
 
 const SHRINK: &str = "shrink n2` or `shrink leader` or `shrink n2: isolated";
 
-/// Somebody has to stay.
-fn leavers(text: &str, form: &'static str) -> Result<Targets, NotationError> {
+/// Parses the members to remove. Rejects `all`, because at least one member must remain.
+fn parse_leaving(text: &str, form: &'static str) -> Result<Targets, NotationError> {
     match targets(text, form)? {
         Targets::All => Err(NotationError::Form(form)),
         some => Ok(some),
     }
 }
 
-fn replace(text: &str) -> Result<MemberChange, NotationError> {
+fn parse_replace(text: &str) -> Result<MemberChange, NotationError> {
     const FORM: &str = "replace n2 -> n6` or `replace leader -> n6";
     let (old, new) = text.split_once("->").ok_or(NotationError::Form(FORM))?;
-    let old = leavers(old.trim(), FORM)?;
+    let old = parse_leaving(old.trim(), FORM)?;
     let new = name_set(new, FORM)?;
     if let Targets::Nodes(old) = &old {
         disjoint(old, &new)?;
@@ -239,11 +239,16 @@ fn replace(text: &str) -> Result<MemberChange, NotationError> {
     Ok(MemberChange::Replace { old, new })
 }
 
-/// What stands before the colon, and who is asked.
-fn asked<'a>(text: &'a str, form: &'static str) -> Result<(&'a str, Addressee), NotationError> {
+/// Splits off an optional `: isolated` suffix and returns the preceding text and the recipient.
+fn split_recipient<'a>(
+    text: &'a str,
+    form: &'static str,
+) -> Result<(&'a str, Addressee), NotationError> {
     match text.split_once(':') {
         None => Ok((text, Addressee::Leader)),
-        Some((what, how)) if how.trim() == "isolated" => Ok((what.trim(), Addressee::Isolated)),
+        Some((nodes, suffix)) if suffix.trim() == "isolated" => {
+            Ok((nodes.trim(), Addressee::Isolated))
+        }
         Some(_) => Err(NotationError::Form(form)),
     }
 }
@@ -255,11 +260,11 @@ impl FaultParameters for AdminFault {
     fn read(word: &str, rest: &str) -> Result<Self, NotationError> {
         match word {
             "transfer" => {
-                let (to, asked) = asked(rest, TRANSFER)?;
-                let to = follower(to, TRANSFER)?;
+                let (to, asked) = split_recipient(rest, TRANSFER)?;
+                let to = parse_follower(to, TRANSFER)?;
                 Ok(Self::Transfer { to, asked })
             }
-            "campaign" => follower(rest, CAMPAIGN).map(Self::Campaign),
+            "campaign" => parse_follower(rest, CAMPAIGN).map(Self::Campaign),
             "step-down" if rest.is_empty() => Ok(Self::StepDown),
             "step-down" => Err(NotationError::Form("step-down")),
             "snapshot" => targets(rest, "snapshot n1` or `snapshot leader` or `snapshot all")
@@ -301,7 +306,7 @@ impl FaultParameters for AdminFault {
     }
 }
 
-fn follower(text: &str, form: &'static str) -> Result<Follower, NotationError> {
+fn parse_follower(text: &str, form: &'static str) -> Result<Follower, NotationError> {
     match text {
         "any" => Ok(Follower::Any),
         _ => one_node(text, form).map(Follower::Node),

@@ -1,10 +1,10 @@
-//! Wall clocks that are wrong: `clock n1: +288s`, `clock leader: rate 1.05`.
+//! Wall-clock faults. Healing resets the clock to the correct time.
 //!
-//! | text | what happens, and what heals it |
+//! | notation | effect |
 //! |---|---|
-//! | `clock n1 n2: +288s`, `clock leader: -11ms` | so far ahead, or behind; right again |
-//! | `clock all: rate 1.05`, `clock n1: rate 0.5` | so fast, from now on; right again |
-//! | `clock n1: strobe +200ms every 10ms` | so long wrong, so long right, in turn; right again |
+//! | `clock n1 n2: +288s`, `clock leader: -11ms` | the clock jumps ahead or back by the offset |
+//! | `clock all: rate 1.05`, `clock n1: rate 0.5` | the clock runs at this rate from now on |
+//! | `clock n1: strobe +200ms every 10ms` | the offset is switched on and off every 10 ms |
 
 pub(crate) mod generators;
 mod injection;
@@ -20,20 +20,20 @@ use super::{
 pub use crate::clock::Skew;
 use crate::text::fixed_point;
 
-/// A clock that is wrong.
+/// A fault that skews the wall clocks of some nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClockFault {
-    /// Whose.
+    /// The nodes whose clocks are skewed.
     pub targets: Targets,
-    /// How.
+    /// The offset, rate or strobe to apply.
     pub skew: Skew,
 }
 
 const MS: i64 = 1_000_000;
 
-/// Ten years: what a clock that forgot the year is off by.
+/// The largest offset: ten years, enough to simulate a clock that has lost the date.
 const OFFSET_MS_MAX: i64 = 315_360_000_000;
-/// A hundredth to a hundredfold, in millionths.
+/// The accepted clock rates, 0.01 to 100, in millionths.
 const RATE: std::ops::RangeInclusive<u32> = 10_000..=100_000_000;
 const PERIOD_MS_MAX: i64 = 60_000;
 
@@ -46,17 +46,18 @@ impl fmt::Display for ClockFault {
 const CLOCK: &str = "clock n1: +288s` or `clock leader: -11ms` or `clock all: rate 1.05` or \
                      `clock n1: strobe +200ms every 10ms";
 
-const OFFSET: &str = "clock n1: +288s` (with its sign, 1ms to 315360000s) or `clock leader: -11ms";
-const RATES: &str = "clock all: rate 1.05` (0.01 to 100 and not 1, at most six decimals) or \
-                     `clock n1: rate 0.5";
-const STROBE: &str = "clock n1: strobe +200ms every 10ms` (by 1ms to 315360000s, every 1ms to \
-                      60000ms) or `clock all: strobe -5s every 40ms";
+const OFFSET: &str = "clock n1: +288s` (sign required, 1ms to 315360000s) or `clock leader: -11ms";
+const RATES: &str =
+    "clock all: rate 1.05` (0.01 to 100 except 1, at most six decimals) or `clock n1: rate 0.5";
+const STROBE: &str = "clock n1: strobe +200ms every 10ms` (offset 1ms to 315360000s, period 1ms \
+                      to 60000ms) or `clock all: strobe -5s every 40ms";
 
 impl FaultParameters for ClockFault {
     fn read(_: &str, text: &str) -> Result<Self, NotationError> {
-        let (who, how) = text.split_once(':').ok_or(NotationError::Form(CLOCK))?;
-        let skew = skew(how.trim()).ok_or(NotationError::Form(form_of(how.trim())))?;
-        let targets = targets(who.trim(), CLOCK)?;
+        let (nodes, argument) = text.split_once(':').ok_or(NotationError::Form(CLOCK))?;
+        let skew =
+            parse_skew(argument.trim()).ok_or(NotationError::Form(usage_for(argument.trim())))?;
+        let targets = targets(nodes.trim(), CLOCK)?;
         Ok(Self { targets, skew })
     }
 
@@ -69,9 +70,9 @@ impl FaultParameters for ClockFault {
     }
 }
 
-/// How to write what this was meant to be.
-fn form_of(how: &str) -> &'static str {
-    match how.split_whitespace().next() {
+/// Returns the usage examples for the kind of skew that `argument` most resembles.
+fn usage_for(argument: &str) -> &'static str {
+    match argument.split_whitespace().next() {
         Some("rate") => RATES,
         Some("strobe") => STROBE,
         Some(word) if word.ends_with('s') => OFFSET,
@@ -79,7 +80,7 @@ fn form_of(how: &str) -> &'static str {
     }
 }
 
-fn skew(text: &str) -> Option<Skew> {
+fn parse_skew(text: &str) -> Option<Skew> {
     let words: Vec<&str> = text.split_whitespace().collect();
     Some(match words.as_slice() {
         ["rate", rate] => Skew::Rate {
@@ -96,19 +97,19 @@ fn skew(text: &str) -> Option<Skew> {
     })
 }
 
-/// `+288s`, `-11ms`: with a sign, and not nothing.
+/// Parses a signed, nonzero offset such as `+288s` or `-11ms` into nanoseconds.
 fn offset_ns(text: &str) -> Option<i64> {
     let (unit, unit_ms) = if text.ends_with("ms") {
         ("ms", 1)
     } else {
         ("s", 1000)
     };
-    let most = OFFSET_MS_MAX / unit_ms;
-    let ns = number(text, unit, -most..=most)? * unit_ms * MS;
+    let max = OFFSET_MS_MAX / unit_ms;
+    let ns = number(text, unit, -max..=max)? * unit_ms * MS;
     (ns != 0 && text.starts_with(['+', '-'])).then_some(ns)
 }
 
-/// `1.05`, `2`: at most six digits behind the point, and other than 1.
+/// Parses a rate such as `1.05` into millionths. Rejects 1 and more than six decimals.
 fn millionths(text: &str) -> Option<u32> {
     let rate = fixed_point(text, 6).filter(|_| !text.ends_with('.'))?;
     (rate != 1_000_000 && RATE.contains(&rate)).then_some(rate)

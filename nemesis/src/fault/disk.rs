@@ -1,24 +1,27 @@
-//! What happens to disks: power lost, requests that fail or lie, bytes that are not what they were.
+//! Disk faults: power loss, failing or misleading I/O, and damaged data.
 //!
-//! | text | what happens, and what heals it |
+//! | notation | effect |
 //! |---|---|
-//! | `power-loss n1` | cut off, SIGKILL, what was not fsynced is lost; started again |
-//! | `power-loss leader: some` | the same, but any of the unsynced writes may have survived |
-//! | `power-loss all: torn` | the same, and a write may have survived in part, by sectors |
-//! | `disk n1: read-error` | every read fails with EIO; reads again |
-//! | `disk n1: write-error` | every write fails with EIO; writes again |
-//! | `disk n1: fsync-error` | fsync fails with EIO, what it was to write is lost; syncs again |
-//! | `disk n1: full` | what needs room fails with ENOSPC; there is room again |
-//! | `disk n1: full after 64kb` | the same once its files have grown by so much |
-//! | `disk n1: slow-fsync 20ms` | every fsync takes so much longer; at once again |
-//! | `disk n1: lying-fsync` | fsync says that it did, and does nothing; syncs again |
-//! | `damage n1: bit-flip 3` | SIGKILL, so many bits of its files flip, started again |
-//! | `damage n1: truncate` | SIGKILL, the last bytes of one file are gone, started again |
-//! | `damage n1: restore` | SIGKILL, the disk is as it was when faults began, started again |
-//! | `damage n1: wipe` | SIGKILL, the disk is empty, started again |
+//! | `power-loss n1` | the node is isolated and killed, and loses its unsynced writes |
+//! | `power-loss leader: some` | as above, but any of the unsynced writes may survive |
+//! | `power-loss all: torn` | as above, and individual sectors of a write may survive |
+//! | `disk n1: read-error` | every read fails with EIO |
+//! | `disk n1: write-error` | every write fails with EIO |
+//! | `disk n1: fsync-error` | fsync fails with EIO, and the data it should flush is lost |
+//! | `disk n1: full` | requests that need space fail with ENOSPC |
+//! | `disk n1: full after 64kb` | as above, once the files have grown by 64 KiB |
+//! | `disk n1: slow-fsync 20ms` | every fsync takes 20 ms longer |
+//! | `disk n1: lying-fsync` | fsync reports success without flushing |
+//! | `damage n1: bit-flip 3` | three bits in the node's files are flipped |
+//! | `damage n1: truncate` | one file loses its last bytes |
+//! | `damage n1: restore` | the disk is rolled back to its state before the first fault |
+//! | `damage n1: wipe` | the disk is emptied |
 //!
-//! Damage stays. What heals is the node: one that ended because of what it found, as a careful
-//! node does, gets the damage undone and is started again.
+//! Healing restarts the node after a power loss, and restores normal I/O after a `disk` fault.
+//!
+//! A `damage` fault kills the node, changes its files and restarts it. The damage is permanent
+//! unless the node refuses to run on the damaged disk, as a node that detects corruption should.
+//! Healing then undoes the damage and restarts the node.
 
 mod damage;
 pub(crate) mod generators;
@@ -35,30 +38,30 @@ use super::{
 };
 pub use crate::disk::{Ailment, Damage, Keep};
 
-/// Power lost, by some nodes at once.
+/// A fault that cuts the power of one or more nodes at the same time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PowerLoss {
-    /// By whom.
+    /// The nodes that lose power.
     pub targets: Targets,
-    /// What of the unsynced survives.
+    /// Which unsynced writes survive.
     pub keep: Keep,
 }
 
-/// Requests to a disk that do not go as they should.
+/// A fault that makes disk requests fail, stall or falsely report success.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskFault {
-    /// On whose disk.
+    /// The nodes whose disks are affected.
     pub targets: Targets,
-    /// How.
+    /// The kind of disk fault.
     pub ailment: Ailment,
 }
 
-/// Bytes changed under a node's feet.
+/// A fault that alters a node's stored data while the node is down.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DamageFault {
-    /// On whose disk.
+    /// The nodes whose disks are damaged.
     pub targets: Targets,
-    /// Which.
+    /// The kind of damage.
     pub damage: Damage,
 }
 
@@ -89,14 +92,14 @@ const POWER_LOSS: &str = "power-loss n1 n2` or `power-loss leader: some` or `pow
 
 impl FaultParameters for PowerLoss {
     fn read(_: &str, text: &str) -> Result<Self, NotationError> {
-        let (who, keep) = text.split_once(':').unwrap_or((text, "none"));
+        let (nodes, keep) = text.split_once(':').unwrap_or((text, "none"));
         let keep = match keep.trim() {
             "none" => Keep::Nothing,
             "some" => Keep::Some,
             "torn" => Keep::Torn,
             _ => return Err(NotationError::Form(POWER_LOSS)),
         };
-        let targets = targets(who.trim(), POWER_LOSS)?;
+        let targets = targets(nodes.trim(), POWER_LOSS)?;
         Ok(Self { targets, keep })
     }
 
@@ -114,9 +117,9 @@ const FULL: &str = "disk n1: full` or `disk n1: full after 64kb` (1kb to 4294967
 
 impl FaultParameters for DiskFault {
     fn read(_: &str, text: &str) -> Result<Self, NotationError> {
-        let (who, how) = text.split_once(':').ok_or(NotationError::Form(DISK))?;
-        let ailment = ailment(how).map_err(NotationError::Form)?;
-        let targets = targets(who.trim(), DISK)?;
+        let (nodes, argument) = text.split_once(':').ok_or(NotationError::Form(DISK))?;
+        let ailment = parse_kind(argument).map_err(NotationError::Form)?;
+        let targets = targets(nodes.trim(), DISK)?;
         Ok(Self { targets, ailment })
     }
 
@@ -129,11 +132,11 @@ impl FaultParameters for DiskFault {
     }
 }
 
-/// A process that waits for an fsync cannot be killed before it ends: no longer than this.
+/// The longest fsync delay. A process that is blocked in fsync cannot be killed until it returns.
 const SLOW_MS_MAX: u64 = 2000;
 
-/// The error is the form in which to write what this was meant to be.
-fn ailment(text: &str) -> Result<Ailment, &'static str> {
+/// Parses the kind of a disk fault. On failure, returns the usage examples to show.
+fn parse_kind(text: &str) -> Result<Ailment, &'static str> {
     let words: Vec<&str> = text.split_whitespace().collect();
     Ok(match words.as_slice() {
         ["read-error"] => Ailment::ReadError,
@@ -142,8 +145,8 @@ fn ailment(text: &str) -> Result<Ailment, &'static str> {
         ["lying-fsync"] => Ailment::LyingFsync,
         ["lying-write"] => Ailment::LyingWrite,
         ["read-flip"] => Ailment::ReadFlip,
-        ["slow-fsync", late] => {
-            let ms = number(late, "ms", 1..=SLOW_MS_MAX).ok_or(SLOW)?;
+        ["slow-fsync", delay] => {
+            let ms = number(delay, "ms", 1..=SLOW_MS_MAX).ok_or(SLOW)?;
             Ailment::SlowFsync(Duration::from_millis(ms))
         }
         ["slow-fsync", ..] => return Err(SLOW),
@@ -160,8 +163,8 @@ const BIT_FLIP: &str = "damage n1: bit-flip 3` (1 to 65535 bits) or `damage lead
 
 impl FaultParameters for DamageFault {
     fn read(_: &str, text: &str) -> Result<Self, NotationError> {
-        let (who, how) = text.split_once(':').ok_or(NotationError::Form(DAMAGE))?;
-        let words: Vec<&str> = how.split_whitespace().collect();
+        let (nodes, argument) = text.split_once(':').ok_or(NotationError::Form(DAMAGE))?;
+        let words: Vec<&str> = argument.split_whitespace().collect();
         let damage = match words.as_slice() {
             ["truncate"] => Damage::Truncate,
             ["restore"] => Damage::Restore,
@@ -172,7 +175,7 @@ impl FaultParameters for DamageFault {
             }
             _ => return Err(NotationError::Form(DAMAGE)),
         };
-        let targets = targets(who.trim(), DAMAGE)?;
+        let targets = targets(nodes.trim(), DAMAGE)?;
         Ok(Self { targets, damage })
     }
 

@@ -1,5 +1,5 @@
-//! Generators: each makes faults of one kind, and says when one may come. Each family of faults has
-//! its own in `fault/FAMILY/generators.rs`.
+//! Fault generators. Each produces random faults of one kind and defines when they may be
+//! scheduled. The generators of each family are in `fault/FAMILY/generators.rs`.
 
 mod draw;
 mod strength;
@@ -13,47 +13,49 @@ use crate::{
     node::{NODES_MAX, Node},
 };
 
-/// A kind of fault whose parameters are still to be drawn.
+/// A source of random faults of one kind, with its scheduling constraints.
 #[derive(Clone, Copy)]
 pub(crate) struct Generator {
     pub(crate) class: FaultClass,
-    /// The smallest cluster in which it changes something.
+    /// The smallest cluster in which the fault has an effect.
     pub(crate) nodes_min: u16,
-    /// The largest cluster in which there is room for it.
+    /// The largest cluster that supports the fault.
     pub(crate) nodes_max: u16,
     pub(crate) blast_radius: BlastRadius,
     pub(crate) duration: DurationRule,
-    /// Whether it may come close to damage: it leaves alone who has which copy, and who leads.
-    pub(crate) suits_damage: bool,
-    /// Draws the parameters.
+    /// Whether the fault may be scheduled close to disk damage, because it affects neither
+    /// replication nor leadership.
+    pub(crate) is_damage_safe: bool,
+    /// The function that generates a fault with random parameters.
     pub(crate) draw: fn(&mut Draw<'_>) -> Fault,
 }
 
-/// Whose processes it may end or stop: for these it waits.
+/// The nodes whose processes a fault may kill or stop. The fault is scheduled only when such nodes
+/// are available.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BlastRadius {
-    /// Nobody's.
-    Nobody,
-    /// Those of some nodes that no other fault hits.
+    /// No process is affected.
+    NoNodes,
+    /// Some nodes that no other process fault affects.
     Some,
-    /// The same, of nodes whose disks may be damaged.
+    /// Some unaffected nodes whose disks may be damaged.
     Expendable,
-    /// The same, of nodes whose fsyncs may fail.
+    /// Some unaffected nodes whose fsyncs may fail.
     Unsyncable,
-    /// Anybody's, so that it stands alone.
-    Anybody,
+    /// Any node, so the fault must not overlap another process fault.
+    AnyNode,
 }
 
-/// How long it lasts.
+/// The rule that determines a generated fault's duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DurationRule {
-    /// As long as is drawn.
-    AsDrawn,
-    /// Until who was killed can have come up, at least.
-    UntilUpAgain,
-    /// Until a successor was elected, at least, where that one is to be hit too.
-    UntilSucceeded,
-    /// From the beginning to the end: a lie is worth nothing once it is over.
+    /// A random duration.
+    Random,
+    /// At least long enough for a killed node to start serving again.
+    UntilServing,
+    /// At least long enough to elect a new leader, if the next fault is to hit that leader.
+    UntilNewLeader,
+    /// The whole run. A lying fsync matters only if it is active when the power is lost.
     Throughout,
 }
 
@@ -68,44 +70,44 @@ impl Generator {
             nodes_min: 1,
             nodes_max: NODES_MAX,
             blast_radius,
-            duration: DurationRule::AsDrawn,
-            suits_damage: false,
+            duration: DurationRule::Random,
+            is_damage_safe: false,
             draw,
         }
     }
 
-    /// The same in clusters of so many nodes or more.
+    /// Restricts the generator to clusters of at least `nodes_min` nodes.
     pub(crate) const fn at_least(self, nodes_min: u16) -> Self {
         Self { nodes_min, ..self }
     }
 
-    /// Whether machines lose what was not fsynced.
+    /// Returns true if the generator produces power losses.
     pub(crate) fn takes_power(&self) -> bool {
         self.class == FaultClass::PowerLoss
     }
 
-    /// Whether it has to wait for nodes, or for the members to be the first ones again.
+    /// Returns true if the fault must wait for available nodes or for the original membership.
     pub(crate) fn hits_processes(&self) -> bool {
-        self.blast_radius != BlastRadius::Nobody || self.class == FaultClass::Membership
+        self.blast_radius != BlastRadius::NoNodes || self.class == FaultClass::Membership
     }
 
-    /// Whether one may come now.
+    /// Returns true if a fault of this kind may be scheduled in the cluster state `view`.
     pub(crate) fn is_possible(&self, view: &ClusterView) -> bool {
-        let is_its_time = match self.class {
-            _ if view.is_forgetting && !self.suits_damage => false,
-            FaultClass::Clock => view.clocks_are_right,
-            FaultClass::Membership => view.members_are_first,
+        let is_class_allowed = match self.class {
+            _ if view.has_damaged_node && !self.is_damage_safe => false,
+            FaultClass::Clock => view.clocks_are_correct,
+            FaultClass::Membership => view.has_original_members,
             FaultClass::Damage => view.all_caught_up,
             _ => true,
         };
-        let has_one = |among: &[Node]| view.budget > 0 && !among.is_empty();
-        is_its_time
+        let has_candidate = |among: &[Node]| view.budget > 0 && !among.is_empty();
+        is_class_allowed
             && match self.blast_radius {
-                BlastRadius::Nobody => true,
-                BlastRadius::Some => has_one(&view.nodes),
-                BlastRadius::Expendable => has_one(&view.among(&view.expendable)),
-                BlastRadius::Unsyncable => has_one(&view.among(&view.unsyncable)),
-                BlastRadius::Anybody => view.nobody_is_hit,
+                BlastRadius::NoNodes => true,
+                BlastRadius::Some => has_candidate(&view.nodes),
+                BlastRadius::Expendable => has_candidate(&view.among(&view.expendable)),
+                BlastRadius::Unsyncable => has_candidate(&view.among(&view.unsyncable)),
+                BlastRadius::AnyNode => view.all_available,
             }
     }
 }

@@ -1,11 +1,11 @@
-//! One planned fault from its time to its record: what all kinds of faults have in common.
+//! The lifecycle that all faults share, from injection to the final record.
 
 mod cause;
 mod outcome;
 mod record;
 mod reservation;
 mod serving;
-mod trigger;
+mod stimulus;
 
 use std::{
     collections::BTreeSet,
@@ -14,17 +14,15 @@ use std::{
 
 use rand::{Rng, SeedableRng, rngs::ChaCha8Rng};
 
-use self::trigger::TriggerSchedule;
-pub use self::{
-    cause::trusted_caches,
-    record::{FaultEvent, FaultPhase, FaultRecord},
-};
+pub use self::record::{FaultEvent, FaultPhase, FaultRecord};
+use self::stimulus::StimulusSchedule;
 pub(crate) use self::{
     outcome::{
         Abort, Failures, FaultResult, at_least_one, at_least_one_ended, each, each_in_parallel,
     },
     reservation::{NodeReservations, ReservationGuard, ReservedNode},
     serving::{LATE_EXIT, STARTS_MAX},
+    stimulus::Stimulus,
 };
 use crate::{
     disk::Disks,
@@ -35,22 +33,25 @@ use crate::{
     process::Lifecycle,
     proof::{Effect, Proof},
     sync::Stop,
-    text::spaced,
+    text::{joined, spaced},
 };
 
-/// Between two looks at something that the injector can only ask for.
+/// The default interval between polls of process, disk and leader state.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// How long the injector waits for what it does not control.
+/// The injector's timeouts for events that it does not control.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timeouts {
-    /// For a leader to be known when a fault wants one.
+    /// How long to wait for a leader if a fault needs one.
     pub leader: Duration,
-    /// For a restarted process to serve, and for a node that another fault has reserved.
+    /// How long to wait for a restarted node to serve, or for a node that another fault has
+    /// reserved.
     pub serving: Duration,
-    /// For a node that serves on a damaged disk to find out, from the others, that it must not.
+    /// How long to watch a node that serves on a damaged disk, in case it detects the damage by
+    /// talking to its peers and exits.
     pub refusal: Duration,
-    /// For the first members to be back after a heal: other faults may still be in the way.
+    /// How long to wait for the original members to be restored. Other active faults may delay
+    /// this.
     pub members: Duration,
 }
 
@@ -65,51 +66,53 @@ impl Default for Timeouts {
     }
 }
 
-/// Everything a run of a schedule needs; how it runs stands in `injector.rs`.
+/// Injects and heals faults. Use [`Injector::run`] for a schedule and [`Injector::inject`] for a
+/// single fault.
 pub struct Injector<'a> {
-    /// How many nodes the cluster has at first.
+    /// The initial number of cluster members.
     pub nodes: u16,
-    /// How many spares run besides.
+    /// The number of spare nodes that run in addition to the members.
     pub spares: u16,
-    /// What can be pulled.
+    /// The fault backends.
     pub levers: &'a Levers,
-    /// Who is asked about leaders and restarted nodes.
+    /// The source of the current leader and of the nodes' serving state.
     pub observer: &'a dyn Observer,
-    /// The harness's clock, in nanoseconds.
+    /// A function that returns the harness's monotonic time in nanoseconds.
     pub clock: &'a (dyn Fn() -> u64 + Sync),
-    /// Gets every event as it happens.
+    /// A callback that receives each fault event as it happens.
     pub sink: &'a (dyn Fn(FaultEvent) + Sync),
-    /// Ends the run early.
+    /// A signal that ends the run early.
     pub stop: &'a Stop,
-    /// The plan's seed: what decides by chance about packets.
+    /// The plan's seed. It determines random choices at injection time, such as which packets a
+    /// fault hits.
     pub seed: u64,
-    /// How long to wait.
+    /// The timeouts for leaders, restarts and membership changes.
     pub patience: Timeouts,
 }
 
-/// One planned fault under way. Each family of faults adds its methods in its own folder.
+/// The state of one fault while it is being injected. Each fault family adds its own methods.
 pub(crate) struct Injection<'a> {
     pub(crate) injector: &'a Injector<'a>,
     pub(crate) planned: &'a PlannedFault,
-    /// Which nodes other faults of the same schedule have.
+    /// The nodes reserved by the faults of the same schedule, or `None` outside a schedule.
     pub(crate) reservations: Option<&'a NodeReservations>,
-    /// When it was to be injected.
+    /// The scheduled injection time.
     pub(crate) due: Instant,
-    /// When to heal.
+    /// The time at which to heal the fault.
     heal_at: Instant,
-    /// Who `leader` and the like meant, where what is done names only edges.
+    /// For a network fault on a role such as `leader`, the nodes that held the role.
     pub(crate) role_holders: Vec<Node>,
-    /// Who said that they lead when its time came, where that had to be asked.
+    /// The nodes that claimed leadership at injection time. Empty if the fault needs no leader.
     pub(crate) leaders: Vec<Node>,
-    trigger_schedule: TriggerSchedule,
-    /// The triggers so far, each with its time.
-    triggers: Vec<String>,
+    stimulus_schedule: StimulusSchedule,
+    /// The stimuli applied so far, each with the milliseconds from injection to its first use.
+    stimuli: Vec<(Stimulus, u64)>,
     nodes: Vec<Node>,
     edges: Vec<Edge>,
     window_ns: Option<(u64, u64)>,
-    /// Whether a proof was announced.
+    /// Whether the fault has been reported as confirmed.
     pub(crate) is_installed: bool,
-    /// The processes that met it, of a fault that may end one.
+    /// The node and pid of each process that hit the fault, if the fault can make a process exit.
     pub(crate) met_by: Vec<(Node, u32)>,
 }
 
@@ -127,8 +130,8 @@ impl<'a> Injection<'a> {
             heal_at: start + Duration::from_millis(planned.heal_ms()),
             role_holders: Vec::new(),
             leaders: Vec::new(),
-            trigger_schedule: TriggerSchedule::of(Duration::from_millis(planned.for_ms)),
-            triggers: Vec::new(),
+            stimulus_schedule: StimulusSchedule::of(Duration::from_millis(planned.for_ms)),
+            stimuli: Vec::new(),
             nodes: Vec::new(),
             edges: Vec::new(),
             window_ns: None,
@@ -137,49 +140,51 @@ impl<'a> Injection<'a> {
         }
     }
 
-    /// The lever of processes; `which` says what they were wanted for, where there is none.
-    pub(crate) fn processes(&self, which: &str) -> Result<&'a dyn Lifecycle, Abort> {
+    /// Returns the process backend, or skips the fault if there is none.
+    pub(crate) fn processes(&self) -> Result<&'a dyn Lifecycle, Abort> {
         let processes = self.injector.levers.processes.as_deref();
-        processes.ok_or_else(|| Abort::skipped(format!("there are no processes {which} here")))
+        processes.ok_or_else(|| Abort::skipped("no process backend is available"))
     }
 
-    pub(crate) fn network(&self, which: &str) -> Result<&'a dyn Network, Abort> {
+    pub(crate) fn network(&self) -> Result<&'a dyn Network, Abort> {
         let network = self.injector.levers.network.as_deref();
-        network.ok_or_else(|| Abort::skipped(format!("there is no network {which} here")))
+        network.ok_or_else(|| Abort::skipped("no network backend is available"))
     }
 
     pub(crate) fn disks(&self) -> Result<&'a dyn Disks, Abort> {
         let disks = self.injector.levers.disks.as_deref();
-        disks.ok_or_else(|| Abort::skipped("there is no disk of ours under the nodes' data"))
+        disks.ok_or_else(|| Abort::skipped("no disk backend is available"))
     }
 
     pub(crate) fn admin(&self) -> Result<&'a dyn Admin, Abort> {
         let admin = self.injector.levers.admin.as_deref();
-        admin.ok_or_else(|| Abort::skipped("the target takes no orders of an administrator"))
+        admin.ok_or_else(|| Abort::skipped("the target does not support admin commands"))
     }
 
-    /// How many nodes run: those of the cluster, and the spares.
+    /// Returns the number of nodes, including spares.
     pub(crate) fn node_count(&self) -> u16 {
         self.injector.nodes + self.injector.spares
     }
 
-    /// Where what this fault does to a node by chance comes from: the plan's seed, its id and the
-    /// node.
+    /// Returns the seed for this fault's random choices on `node`, derived from the plan's seed,
+    /// the fault's id and the node.
     pub(crate) fn seed_of(&self, node: Node) -> u64 {
         let mut rng = ChaCha8Rng::seed_from_u64(self.injector.seed);
         rng.set_stream(u64::from(self.planned.id) << 16 | u64::from(node.0));
         rng.next_u64()
     }
 
-    /// Who leads; waits for somebody to, but not into the second half of the fault's time.
+    /// Returns the nodes that claim leadership, waiting for one for at most half the fault's
+    /// duration.
     pub(crate) fn find_leaders(&self) -> Vec<Node> {
         let half = Duration::from_millis(self.planned.for_ms / 2);
         self.find_leaders_within(half)
     }
 
-    /// The same, within this time.
-    pub(crate) fn find_leaders_within(&self, most: Duration) -> Vec<Node> {
-        let until = Instant::now() + self.injector.patience.leader.min(most);
+    /// Returns the nodes that claim leadership, waiting for one for at most `limit` or the leader
+    /// timeout, whichever is shorter.
+    pub(crate) fn find_leaders_within(&self, limit: Duration) -> Vec<Node> {
+        let until = Instant::now() + self.injector.patience.leader.min(limit);
         let mut leaders = self.injector.observer.leaders();
         while leaders.is_empty() && Instant::now() < until && !self.wait_to_poll() {
             leaders = self.injector.observer.leaders();
@@ -187,160 +192,163 @@ impl<'a> Injection<'a> {
         leaders
     }
 
-    /// Waits a little; returns whether a stop was requested meanwhile.
+    /// Waits for one poll interval. Returns true if a stop was requested.
     pub(crate) fn wait_to_poll(&self) -> bool {
         self.wait_to_poll_after(POLL_INTERVAL)
     }
 
-    /// Waits so long; returns whether a stop was requested meanwhile.
+    /// Waits for `interval`. Returns true if a stop was requested.
     pub(crate) fn wait_to_poll_after(&self, interval: Duration) -> bool {
         self.injector.stop.wait_for(interval)
     }
 
-    /// Waits a little whether or not a stop was requested.
+    /// Sleeps for one poll interval, even if a stop was requested.
     pub(crate) fn sleep_to_poll(&self) {
         std::thread::sleep(POLL_INTERVAL);
     }
 
-    /// Whether it is time to heal.
+    /// Returns true if the fault's duration has elapsed or a stop was requested.
     pub(crate) fn is_over(&self) -> bool {
         Instant::now() >= self.heal_at || self.injector.stop.is_requested()
     }
 
-    /// Whether it is time to heal a fault that nobody has met yet. While other faults keep all the
-    /// nodes down that it concerns, nobody could: its time then counts from when one is back.
-    pub(crate) fn is_over_unmet(&mut self, concerned: &BTreeSet<Node>) -> bool {
-        let patience = Duration::from_millis(self.planned.for_ms) + self.injector.patience.serving;
-        let is_away = || {
+    /// Returns true if it is time to heal a fault that has not been hit yet. Nothing can hit it
+    /// while other faults keep all `concerned` nodes down, so its duration restarts when one of
+    /// them is back. The extension is bounded by the serving timeout.
+    pub(crate) fn is_due_unhit(&mut self, concerned: &BTreeSet<Node>) -> bool {
+        let extension = Duration::from_millis(self.planned.for_ms) + self.injector.patience.serving;
+        let all_down = || {
             let reservations = self.reservations;
             reservations
                 .is_some_and(|reservations| reservations.all_reserved(concerned, self.planned.id))
         };
         let now = Instant::now();
-        if now < self.due + patience && is_away() {
-            self.lasts_from(now);
+        if now < self.due + extension && all_down() {
+            self.restart_duration(now);
         }
         self.is_over()
     }
 
-    /// Whether it is time to give up on what only a leader can do: later than the heal, by as long
-    /// as it takes to elect one.
+    /// Returns true if it is time to give up on an action that needs a leader. The deadline is the
+    /// healing time plus the leader timeout.
     pub(crate) fn is_overdue(&self) -> bool {
-        let by_then = self.heal_at + self.injector.patience.leader;
-        Instant::now() >= by_then || self.injector.stop.is_requested()
+        let deadline = self.heal_at + self.injector.patience.leader;
+        Instant::now() >= deadline || self.injector.stop.is_requested()
     }
 
-    /// It lasts as long as planned, from this moment on.
-    pub(crate) fn lasts_from(&mut self, moment: Instant) {
+    /// Restarts the fault's planned duration at `moment`.
+    pub(crate) fn restart_duration(&mut self, moment: Instant) {
         self.heal_at = moment + Duration::from_millis(self.planned.for_ms);
     }
 
-    /// Keeps the fault until it is time to heal, and announces that.
+    /// Waits until it is time to heal, then emits the `healing` event.
     pub(crate) fn await_healing(&mut self) {
         self.injector.stop.wait_until(self.heal_at);
         self.healing();
     }
 
-    /// Announces that the lever is about to be pulled.
-    pub(crate) fn injecting(&mut self, nodes: Vec<Node>, edges: Vec<Edge>, what: &str) {
+    /// Records the affected nodes and edges, and emits the `injecting` event.
+    pub(crate) fn injecting(&mut self, nodes: Vec<Node>, edges: Vec<Edge>, action: &str) {
         (self.nodes, self.edges) = (nodes, edges);
-        self.emit(FaultPhase::Injecting, None, self.with_triggers(what));
+        self.emit(FaultPhase::Injecting, None, self.annotate(action));
     }
 
-    /// The same of a fault that hits no edges.
-    pub(crate) fn injecting_at(&mut self, nodes: &BTreeSet<Node>, what: &str) {
-        self.injecting(nodes.iter().copied().collect(), Vec::new(), what);
+    /// Emits the `injecting` event for a fault that affects only nodes.
+    pub(crate) fn injecting_at(&mut self, nodes: &BTreeSet<Node>, action: &str) {
+        self.injecting(nodes.iter().copied().collect(), Vec::new(), action);
     }
 
-    /// Takes down a trigger: told with what came of it.
-    pub(crate) fn record_trigger(&mut self, what: &str) {
+    /// Records the first use of `stimulus`, for inclusion in later event messages.
+    pub(crate) fn record_stimulus(&mut self, stimulus: Stimulus) {
         let since = self.window_ns.map_or(0, |(from, _)| from);
         let after_ms = (self.injector.clock)().saturating_sub(since) / 1_000_000;
-        if !self
-            .triggers
-            .iter()
-            .any(|trigger| trigger.starts_with(what))
-        {
-            self.triggers.push(format!("{what} after {after_ms} ms"));
+        if self.stimuli.iter().all(|(used, _)| *used != stimulus) {
+            self.stimuli.push((stimulus, after_ms));
         }
     }
 
-    /// The message with the role holders before it, and the triggers so far behind it.
-    fn with_triggers(&self, message: &str) -> String {
-        let mut all = String::new();
+    /// Returns `message` prefixed with the role holders and followed by the stimuli applied so far.
+    fn annotate(&self, message: &str) -> String {
+        let mut text = String::new();
         if !self.role_holders.is_empty() {
-            all = format!("{}: ", spaced(&self.role_holders));
+            text = format!("{}: ", spaced(&self.role_holders));
         }
-        all.push_str(message);
-        if !self.triggers.is_empty() {
-            all.push_str(&format!(" ({})", self.triggers.join(", ")));
+        text.push_str(message);
+        if !self.stimuli.is_empty() {
+            let stimuli = self.stimuli.iter();
+            let stimuli = stimuli.map(|(stimulus, ms)| format!("{stimulus} after {ms} ms"));
+            text.push_str(&format!(" ({})", joined(stimuli, ", ")));
         }
-        all
+        text
     }
 
-    /// The lever is pulled: from here to [`Injection::healing`] the fault is in force.
-    pub(crate) fn mark_in_force(&mut self) {
-        self.mark_in_force_since((self.injector.clock)());
+    /// Starts the fault's active window now. [`Injection::healing`] ends it.
+    pub(crate) fn mark_active(&mut self) {
+        self.mark_active_since((self.injector.clock)());
     }
 
-    /// The same where it was at that time, on the harness's clock.
-    pub(crate) fn mark_in_force_since(&mut self, time_ns: u64) {
+    /// Starts the fault's active window at `time_ns` on the harness's clock.
+    pub(crate) fn mark_active_since(&mut self, time_ns: u64) {
         self.window_ns = Some((time_ns, time_ns));
     }
 
-    /// Announces the proof, unless one was announced before.
+    /// Emits the `installed` event with `proof`. Later calls do nothing.
     pub(crate) fn installed(&mut self, proof: &Proof) {
         if std::mem::replace(&mut self.is_installed, true) {
             return;
         }
-        let message = self.with_triggers(&proof.to_string());
+        let message = self.annotate(&proof.to_string());
         self.emit(FaultPhase::Installed, Some(proof.clone()), message);
     }
 
-    /// The lever is about to be put back.
+    /// Emits the `healing` event and ends the fault's active window.
     pub(crate) fn healing(&mut self) {
-        let why = if self.injector.stop.is_requested() {
-            "the run is stopped"
+        let reason = if self.injector.stop.is_requested() {
+            "the run was stopped"
         } else {
-            "its time is over"
+            "duration elapsed"
         };
-        self.emit(FaultPhase::Healing, None, why.to_owned());
+        self.emit(FaultPhase::Healing, None, reason.to_owned());
         if let Some((_, end)) = &mut self.window_ns {
             *end = (self.injector.clock)();
         }
     }
 
-    /// The end of a fault that was given up.
+    /// Ends the fault as skipped or indeterminate, and returns its record.
     pub(crate) fn abort(self, abort: Abort) -> FaultRecord {
         let effect = if abort.is_skipped {
-            Effect::Skipped(abort.why)
+            Effect::Skipped(abort.reason)
         } else {
-            Effect::Indeterminate(abort.why)
+            Effect::Indeterminate(abort.reason)
         };
         self.finish(effect, abort.healed)
     }
 
-    /// The end of a fault that was tried: emits its last event.
+    /// Emits the fault's final event and returns its record.
     pub(crate) fn finish(self, mut effect: Effect, healed: bool) -> FaultRecord {
-        let left = if healed { "" } else { "; it may not be undone" };
-        if let Effect::NoEffect(why) | Effect::Indeterminate(why) = &mut effect {
-            *why = self.with_triggers(why);
+        let warning = if healed {
+            ""
+        } else {
+            "; the fault may still be active"
+        };
+        if let Effect::NoEffect(reason) | Effect::Indeterminate(reason) = &mut effect {
+            *reason = self.annotate(reason);
         }
-        let (step, proof, message) = match &effect {
+        let (phase, proof, message) = match &effect {
             Effect::Installed(proof) => {
-                let step = if healed {
+                let phase = if healed {
                     FaultPhase::Healed
                 } else {
                     FaultPhase::Indeterminate
                 };
-                let message = self.with_triggers(&proof.to_string());
-                (step, Some(proof.clone()), message)
+                let message = self.annotate(&proof.to_string());
+                (phase, Some(proof.clone()), message)
             }
-            Effect::Skipped(why) => (FaultPhase::Skipped, None, why.clone()),
-            Effect::NoEffect(why) => (FaultPhase::NoEffect, None, why.clone()),
-            Effect::Indeterminate(why) => (FaultPhase::Indeterminate, None, why.clone()),
+            Effect::Skipped(reason) => (FaultPhase::Skipped, None, reason.clone()),
+            Effect::NoEffect(reason) => (FaultPhase::NoEffect, None, reason.clone()),
+            Effect::Indeterminate(reason) => (FaultPhase::Indeterminate, None, reason.clone()),
         };
-        self.emit(step, proof, message + left);
+        self.emit(phase, proof, message + warning);
         FaultRecord {
             planned: self.planned.clone(),
             nodes: self.nodes,

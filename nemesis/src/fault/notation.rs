@@ -1,4 +1,4 @@
-//! What the texts of all faults have in common: names of nodes, numbers, and what can be wrong.
+//! Parsers and errors shared by the notation of all faults.
 
 use std::{collections::BTreeSet, ops::RangeInclusive, str::FromStr};
 
@@ -7,23 +7,23 @@ use crate::{
     shaping::ShapingTextError,
 };
 
-/// What is wrong with a fault's text.
+/// The reason that a fault's notation is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum NotationError {
-    /// Its first word is none of these.
-    #[error("`{0}` is no fault: use {list}", list = listed(.1))]
+    /// The first word is not one of the listed keywords.
+    #[error("unknown fault type `{0}`; expected {list}", list = listed(.1))]
     Kind(String, &'static [&'static str]),
-    #[error("write it as `{0}`")]
+    #[error("expected a form like `{0}`")]
     Form(&'static str),
-    #[error("{0} is named twice")]
-    Twice(String),
+    #[error("{0} is listed twice")]
+    Repeated(String),
     #[error(transparent)]
     Name(#[from] NameError),
     #[error(transparent)]
     Shaping(#[from] ShapingTextError),
 }
 
-/// `a, b or c`.
+/// Formats `words` as `a, b or c`.
 fn listed(words: &[&str]) -> String {
     match words {
         [all @ .., last] => format!("{} or {last}", all.join(", ")),
@@ -31,19 +31,20 @@ fn listed(words: &[&str]) -> String {
     }
 }
 
-/// A node or an endpoint.
+/// A type that can appear in a list of names: a node or an endpoint.
 pub(super) trait Name: FromStr<Err = NameError> + Ord + ToString {}
 
 impl Name for Node {}
 impl Name for Endpoint {}
 
-/// At least one name, none twice, in the order in which they stand.
+/// Parses a nonempty list of distinct names, preserving their order. `form` is the usage example
+/// for the error.
 pub(super) fn names<T: Name>(text: &str, form: &'static str) -> Result<Vec<T>, NotationError> {
     let mut list = Vec::new();
     for word in text.split_whitespace() {
         let name: T = word.parse()?;
         if list.contains(&name) {
-            return Err(NotationError::Twice(name.to_string()));
+            return Err(NotationError::Repeated(name.to_string()));
         }
         list.push(name);
     }
@@ -54,7 +55,7 @@ pub(super) fn names<T: Name>(text: &str, form: &'static str) -> Result<Vec<T>, N
     }
 }
 
-/// The same where the order does not matter.
+/// Parses a nonempty set of distinct names.
 pub(super) fn name_set<T: Name>(
     text: &str,
     form: &'static str,
@@ -62,7 +63,7 @@ pub(super) fn name_set<T: Name>(
     names(text, form).map(BTreeSet::from_iter)
 }
 
-/// Exactly one node.
+/// Parses exactly one node name.
 pub(super) fn one_node(text: &str, form: &'static str) -> Result<Node, NotationError> {
     match names(text, form)?.as_slice() {
         [node] => Ok(*node),
@@ -70,30 +71,32 @@ pub(super) fn one_node(text: &str, form: &'static str) -> Result<Node, NotationE
     }
 }
 
-/// The names on either side of `between`; none stands on both.
+/// Parses two disjoint sets of names that are separated by `separator`.
 pub(super) fn sides<T: Name>(
     text: &str,
-    between: &str,
+    separator: &str,
     form: &'static str,
 ) -> Result<[BTreeSet<T>; 2], NotationError> {
-    let (left, right) = text.split_once(between).ok_or(NotationError::Form(form))?;
+    let (left, right) = text
+        .split_once(separator)
+        .ok_or(NotationError::Form(form))?;
     let (left, right) = (name_set(left, form)?, name_set(right, form)?);
     disjoint(&left, &right)?;
     Ok([left, right])
 }
 
-/// Refuses a name that is in both.
+/// Returns an error if the two sets share a name.
 pub(super) fn disjoint<T: Name>(
     one: &BTreeSet<T>,
     other: &BTreeSet<T>,
 ) -> Result<(), NotationError> {
     match one.intersection(other).next() {
-        Some(name) => Err(NotationError::Twice(name.to_string())),
+        Some(name) => Err(NotationError::Repeated(name.to_string())),
         None => Ok(()),
     }
 }
 
-/// A number within `range` that is followed by `unit`: `20ms`.
+/// Parses a number followed by `unit`, such as `20ms`. Returns `None` if it is outside `range`.
 pub(super) fn number<T: FromStr + PartialOrd>(
     text: &str,
     unit: &str,

@@ -1,9 +1,9 @@
-//! What is done to packets, and to which: `packets n1 n2: delay 50ms ±10ms, loss 20%`.
+//! Packet faults, such as `packets n1 n2: delay 50ms ±10ms, loss 20%`.
 //!
-//! | scope | the directed edges |
+//! | scope | affected directed edges |
 //! |---|---|
-//! | `all`, `leader`, `n1 n2` | between any of these nodes and every other node, both ways |
-//! | `n1 n2 -> n3`, `clients -> n1` | from each on the left to each on the right |
+//! | `all`, `leader`, `n1 n2` | both directions between these nodes and every other node |
+//! | `n1 n2 -> n3`, `clients -> n1` | from each endpoint on the left to each on the right |
 
 pub(crate) mod generators;
 mod injection;
@@ -23,20 +23,20 @@ use crate::{
     text::spaced,
 };
 
-/// Something done to the packets of some edges.
+/// A fault that applies effects such as delay or loss to the packets on some edges.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Packets {
-    /// To whose packets.
+    /// The affected edges.
     pub scope: Scope,
-    /// What.
+    /// The effects to apply.
     pub shaping: Shaping,
 }
 
-/// Machines further apart than this are rarely one cluster.
+/// The longest delay that counts as normal latency between the nodes of one cluster.
 const DISTANCE_MAX: Duration = Duration::from_millis(10);
 
 impl Packets {
-    /// Whether all packets between nodes arrive a little later, and nothing else happens to them.
+    /// Returns true if the only effect is a delay of at most 10 ms between all nodes.
     pub(super) fn is_distance(&self) -> bool {
         let longest = self.shaping.delay().map(|(from, more)| from + more);
         self.scope == Scope::Around(Targets::All)
@@ -45,22 +45,23 @@ impl Packets {
     }
 }
 
-/// Which directed edges are meant.
+/// The directed edges that a packet fault affects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Scope {
-    /// Every edge between one of these nodes and another node; clients are not concerned.
+    /// All edges between one of these nodes and any other node. Client traffic is not affected.
     Around(Targets),
-    /// From each of these to each of those.
+    /// The edges from each sender to each receiver.
     Between {
-        /// Who sends.
+        /// The senders.
         from: BTreeSet<Endpoint>,
-        /// Who receives.
+        /// The receivers.
         to: BTreeSet<Endpoint>,
     },
 }
 
 impl Scope {
-    /// The edges meant, in a cluster of `count`, with the nodes that [`Targets::resolve`] finds.
+    /// Returns the affected edges in a cluster of `count` nodes. Roles are resolved with
+    /// [`Targets::resolve`].
     pub fn edges(&self, count: u16, leader: Option<Node>, seed: u64) -> BTreeSet<Edge> {
         let pairs: Vec<Edge> = match self {
             Self::Around(targets) => {
@@ -75,7 +76,7 @@ impl Scope {
         between_two.collect()
     }
 
-    /// The nodes that its text names.
+    /// Returns the nodes that the scope names explicitly.
     pub fn named(&self) -> BTreeSet<Node> {
         match self {
             Self::Around(Targets::Nodes(nodes)) => nodes.clone(),
@@ -102,7 +103,7 @@ impl fmt::Display for Scope {
 
 const FORM: &str = "packets n1 n2: delay 50ms` or `packets leader: loss 20%` or \
                     `packets clients -> n1: rate 1mbit";
-const CLIENTS: &str = "packets clients -> n1: loss 20%` (clients are an end of a direction) or \
+const CLIENTS: &str = "packets clients -> n1: loss 20%` (`clients` requires a direction) or \
                        `packets n1 n2 -> clients: delay 50ms";
 
 impl FaultParameters for Packets {
@@ -138,7 +139,7 @@ impl FaultParameters for Packets {
     }
 
     fn validate(&self, count: u16) -> Result<(), InvalidFault> {
-        // Who leads does not matter here: any node stands for the leader.
+        // The result does not depend on which node is the leader.
         let leader = Node::first(count).next();
         validate_edges(self.scope.edges(count, leader, 0))
     }
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scope_means_exactly_its_edges() {
+    fn scope_resolves_to_exact_edges() {
         assert_eq!(
             edges("leader", 3),
             ["n1 -> n2", "n2 -> n1", "n2 -> n3", "n3 -> n2"]
@@ -164,7 +165,7 @@ mod tests {
         assert_eq!(
             edges("n1 n2", 4).len(),
             10,
-            "one pair of four is left alone"
+            "only the n3/n4 pair is unaffected"
         );
         assert_eq!(
             edges("clients n1 -> n1 n2", 2),
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_leader_means_no_edges_yet() {
+    fn leader_scope_is_empty_without_a_leader() {
         let packets = Packets::read("packets", "leader: loss 1%").unwrap();
         assert!(packets.scope.edges(3, None, 0).is_empty());
     }

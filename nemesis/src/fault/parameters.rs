@@ -1,26 +1,27 @@
-//! The parameters of a fault: all but its kind, such as `n1: 5` of `crash-loop n1: 5`.
+//! The parameters of a fault: everything after its keyword, such as `n1: 5` in `crash-loop n1: 5`.
 
 use std::{collections::BTreeSet, fmt};
 
 use super::{notation::NotationError, target::Targets};
 use crate::node::{Edge, Endpoint, Node};
 
-/// Each type that stands in the table of faults.
+/// The interface of every parameter type in the fault table.
 pub(super) trait FaultParameters: fmt::Display {
-    /// Reads what follows the fault's first word.
+    /// Parses `rest`, the text after the fault's keyword.
     fn read(word: &str, rest: &str) -> Result<Self, NotationError>
     where
         Self: Sized;
 
-    /// Writes the whole fault, whose first word this is.
-    fn write(&self, _word: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// Writes the complete notation of the fault, including its keyword.
+    fn write(&self, _keyword: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.fmt(f)
     }
 
-    /// The nodes it is aimed at, unless it is the network's.
+    /// Returns the nodes that the fault targets, or `None` if it has no node list, as for network
+    /// faults.
     fn targets(&self) -> Option<&Targets>;
 
-    /// The nodes that its text names.
+    /// Returns the nodes that the notation names explicitly.
     fn named(&self) -> BTreeSet<Node> {
         match self.targets() {
             Some(Targets::Nodes(nodes)) => nodes.clone(),
@@ -28,30 +29,31 @@ pub(super) trait FaultParameters: fmt::Display {
         }
     }
 
-    /// Whether it may end a process.
+    /// Returns true if the fault may kill or stop a process.
     fn hits_processes(&self) -> bool {
         self.targets().is_some()
     }
 
-    /// Whether somebody has to be asked who leads before.
+    /// Returns true if the current leader must be known before injection.
     fn needs_leader(&self) -> bool {
         self.targets().is_some_and(Targets::need_leader)
     }
 
-    /// Whether it can be done to a cluster of `count` nodes that has all that it names.
+    /// Checks that the fault applies to a cluster of `count` nodes. The caller must already have
+    /// checked that all named nodes exist.
     fn validate(&self, count: u16) -> Result<(), InvalidFault> {
         let nodes = self.targets().map(|targets| targets.possible(count));
-        let is_somebody = |nodes: BTreeSet<Node>| !nodes.is_empty() && !nodes.contains(&Node(0));
-        InvalidFault::unless(nodes.is_some_and(is_somebody))
+        let are_valid = |nodes: BTreeSet<Node>| !nodes.is_empty() && !nodes.contains(&Node(0));
+        InvalidFault::unless(nodes.is_some_and(are_valid))
     }
 }
 
-/// Why a fault cannot be done to a cluster.
+/// The reason that a fault does not apply to a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum InvalidFault {
-    /// It would change nothing.
+    /// The fault would have no effect.
     NoOp,
-    /// The members cannot change so.
+    /// The membership change is impossible, for the given reason.
     Members(&'static str),
 }
 
@@ -61,9 +63,9 @@ impl InvalidFault {
     }
 }
 
-/// There must be some, and no end may be a node 0: nodes are counted from 1.
+/// Checks that `edges` is nonempty and does not involve node 0. Nodes are numbered from 1.
 pub(super) fn validate_edges(edges: impl IntoIterator<Item = Edge>) -> Result<(), InvalidFault> {
     let mut edges = edges.into_iter().peekable();
-    let is_one = |edge: Edge| ![edge.from, edge.to].contains(&Endpoint::Node(Node(0)));
-    InvalidFault::unless(edges.peek().is_some() && edges.all(is_one))
+    let is_valid = |edge: Edge| ![edge.from, edge.to].contains(&Endpoint::Node(Node(0)));
+    InvalidFault::unless(edges.peek().is_some() && edges.all(is_valid))
 }

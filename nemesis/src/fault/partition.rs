@@ -1,15 +1,15 @@
-//! Shapes of partitions, and their text.
+//! Partition shapes and their notation.
 //!
-//! | text | what happens until it is removed |
+//! | notation | blocked traffic |
 //! |---|---|
-//! | `halves n1 n2 \| n3 n4 n5` | the two sides do not hear each other |
-//! | `isolate n3`, `isolate leader` | one node and all others do not hear each other |
-//! | `isolate leaders` | each node that says it leads is alone |
-//! | `bridge n1 n2 \| n3 \| n4 n5` | two sides that do not hear each other; the middle hears both |
-//! | `ring n3 n1 n5 n2 n4` | each node hears only its neighbours in this circle |
-//! | `one-way n1 n2 -> n3` | nothing from the left reaches the right |
-//! | `clients n1 n2` | clients and these nodes do not hear each other |
-//! | `cut n1 -> n2 n3, n4 \| clients` | exactly these directions: one (`->`) or both (`\|`) |
+//! | `halves n1 n2 \| n3 n4 n5` | between the two sides |
+//! | `isolate n3`, `isolate leader` | between one node and all other nodes |
+//! | `isolate leaders` | between each node that claims leadership and all other nodes |
+//! | `bridge n1 n2 \| n3 \| n4 n5` | between the outer sides; the middle reaches both |
+//! | `ring n3 n1 n5 n2 n4` | between nodes that are not neighbors in this ring |
+//! | `one-way n1 n2 -> n3` | from the left nodes to the right nodes |
+//! | `clients n1 n2` | between the clients and these nodes |
+//! | `cut n1 -> n2 n3, n4 \| clients` | exactly these edges, one-way (`->`) or two-way (`\|`) |
 
 pub(crate) mod generators;
 pub(crate) mod injection;
@@ -28,49 +28,49 @@ use crate::{
     text::spaced,
 };
 
-/// How a partition is drawn.
+/// The topology of a network partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Shape {
-    /// Two sides that do not hear each other.
+    /// Two sides that cannot reach each other.
     Halves {
-        /// One side.
+        /// The nodes on one side.
         left: BTreeSet<Node>,
-        /// The other.
+        /// The nodes on the other side.
         right: BTreeSet<Node>,
     },
-    /// One node against all others.
+    /// One node is separated from all other nodes.
     Isolate(Node),
-    /// Whoever leads at the moment of injection against all others; clients still reach it.
+    /// The leader at injection time is separated from all other nodes. Clients can still reach it.
     IsolateLeader,
-    /// Everybody who says that they lead at the moment of injection, each alone.
+    /// Each node that claims leadership at injection time is separated from all other nodes.
     IsolateLeaders,
-    /// Two sides that do not hear each other, and some who hear both.
+    /// Two sides that cannot reach each other, and a middle group that reaches both.
     Bridge {
-        /// One side.
+        /// The nodes on one side.
         left: BTreeSet<Node>,
-        /// Who hears everybody, and is heard.
+        /// The nodes that stay connected to both sides.
         middle: BTreeSet<Node>,
-        /// The other side.
+        /// The nodes on the other side.
         right: BTreeSet<Node>,
     },
-    /// Each node hears only its neighbours in this circle: see [`Grudge::ring`].
+    /// Each node reaches only its neighbors in this ring. See [`Grudge::ring`].
     MajoritiesRing(Vec<Node>),
-    /// Nothing from `from` reaches `to`; the way back is open.
+    /// Packets from `from` to `to` are dropped. The reverse direction still works.
     OneWay {
-        /// Who is not heard.
+        /// The senders whose packets are dropped.
         from: BTreeSet<Node>,
-        /// Who does not hear.
+        /// The receivers that do not get those packets.
         to: BTreeSet<Node>,
     },
-    /// Clients and these nodes do not hear each other.
+    /// The clients and these nodes cannot reach each other.
     ClientCut(BTreeSet<Node>),
-    /// Exactly these edges.
+    /// Exactly these directed edges are blocked.
     Edges(Grudge),
 }
 
 impl Shape {
-    /// The edges to block, in a cluster of `count`; `None` when a leader is meant and none known.
-    /// The first of `leaders` is whom `leader` means.
+    /// Returns the edges to block in a cluster of `count` nodes. The role `leader` is the first of
+    /// `leaders`. Returns `None` if the shape needs a leader and `leaders` is empty.
     pub fn grudge(&self, count: u16, leaders: &[Node]) -> Option<Grudge> {
         let leader = leaders.first().copied();
         Some(match self {
@@ -79,8 +79,8 @@ impl Shape {
             Self::IsolateLeader => Grudge::isolate(leader?, count),
             Self::IsolateLeaders => {
                 leader?;
-                let alone = leaders.iter().map(|node| Grudge::isolate(*node, count));
-                alone.fold(Grudge::default(), Grudge::union)
+                let isolated = leaders.iter().map(|node| Grudge::isolate(*node, count));
+                isolated.fold(Grudge::default(), Grudge::union)
             }
             Self::Bridge { left, right, .. } => Grudge::halves(left, right),
             Self::MajoritiesRing(order) => Grudge::ring(order),
@@ -90,7 +90,7 @@ impl Shape {
         })
     }
 
-    /// The first word of the shape's text: `halves`, `isolate`, `bridge`, `ring`, …
+    /// Returns the keyword that starts the shape's notation, such as `halves` or `isolate`.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Halves { .. } => "halves",
@@ -177,7 +177,7 @@ impl FaultParameters for Shape {
     }
 
     fn validate(&self, count: u16) -> Result<(), InvalidFault> {
-        // Who leads does not matter here: any node stands for the leader.
+        // The result does not depend on which node is the leader.
         let leader: Vec<Node> = Node::first(count).take(1).collect();
         let grudge = self.grudge(count, &leader).unwrap_or_default();
         validate_edges(grudge.edges())
@@ -198,20 +198,20 @@ fn bridge(text: &str) -> Result<Shape, NotationError> {
     })
 }
 
-/// What a grudge prints: terms of `n1 -> n2` and `n1 | n2`.
+/// Parses a grudge: comma-separated terms of the form `n1 -> n2` or `n1 | n2`.
 fn edges(text: &str) -> Result<Grudge, NotationError> {
     const FORM: &str = "cut n1 -> n2 n3, n4 | clients";
     let mut grudge = Grudge::default();
     for term in text.split(',') {
-        let (sign, both) = match (term.contains("->"), term.contains('|')) {
+        let (separator, both) = match (term.contains("->"), term.contains('|')) {
             (true, false) => ("->", false),
             (false, true) => ("|", true),
             _ => return Err(NotationError::Form(FORM)),
         };
-        let [from, to] = sides::<Endpoint>(term, sign, FORM)?;
-        let there = product(&from, &to);
+        let [from, to] = sides::<Endpoint>(term, separator, FORM)?;
+        let forward = product(&from, &to);
         let back = product(&from, &to).map(Edge::reversed).filter(|_| both);
-        grudge = grudge.union(there.chain(back).collect());
+        grudge = grudge.union(forward.chain(back).collect());
     }
     Ok(grudge)
 }

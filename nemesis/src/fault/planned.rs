@@ -1,4 +1,4 @@
-//! A fault with its time.
+//! A fault with its scheduled time and duration.
 
 use std::fmt;
 
@@ -6,22 +6,22 @@ use serde::{Deserialize, Serialize};
 
 use super::Fault;
 
-/// One fault at one time.
+/// One entry of a schedule: a fault, its injection time and its duration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PlannedFault {
-    /// Its name in events and reports; unique in its schedule.
+    /// The identifier used in events and reports. It is unique within the schedule.
     pub id: u32,
-    /// When to inject, in milliseconds from the start of the main phase.
+    /// The injection time, in milliseconds from the start of the main phase.
     pub at_ms: u64,
-    /// How long to keep it before healing, in milliseconds.
+    /// The time from injection to healing, in milliseconds.
     pub for_ms: u64,
-    /// What to do.
+    /// The fault to inject.
     pub fault: Fault,
 }
 
 impl PlannedFault {
-    /// When to heal, in milliseconds from the start of the main phase.
+    /// Returns the healing time, in milliseconds from the start of the main phase.
     pub fn heal_ms(&self) -> u64 {
         self.at_ms.saturating_add(self.for_ms)
     }

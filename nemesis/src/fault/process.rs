@@ -1,18 +1,18 @@
-//! Faults of processes, a file each: its text, how it is drawn, injected and tried on a machine.
+//! Process faults. Each has one file with its notation, generator, injection and probe.
 //!
-//! | text | what happens, and what heals it |
-//! |---|---|
-//! | `kill n1 n3`, `kill leader`, `kill minority` | SIGKILL; started again |
-//! | `pause n2`, `pause followers`, `pause all` | SIGSTOP; SIGCONT |
-//! | `stop n1`, `stop leader` | SIGTERM, seen to end in order; started again |
-//! | `restart n1 n2`, `restart all` | the same, and started again at once |
-//! | `crash-loop n1: 5` | SIGKILL as often as it comes up, at most so many times; left alone |
-//! | `kill-starting n1: 20ms` | SIGKILL, and again within that time of its start; started again |
-//! | `slow-cpu n1: 20%` | it runs that share of the time, by SIGSTOP and SIGCONT; all of it again |
-//! | `memory n1: 4mb` | it gets so much more memory than it has, and no more; as before |
+//! | notation | effect | healing |
+//! |---|---|---|
+//! | `kill n1 n3`, `kill leader`, `kill minority` | SIGKILL | restart |
+//! | `pause n2`, `pause followers`, `pause all` | SIGSTOP | SIGCONT |
+//! | `stop n1`, `stop leader` | SIGTERM and a graceful exit | restart |
+//! | `restart n1 n2`, `restart all` | as `stop`, with an immediate restart | |
+//! | `crash-loop n1: 5` | SIGKILL each time it serves, at most 5 times | restart |
+//! | `kill-starting n1: 20ms` | SIGKILL, and again within 20 ms of its restart | restart |
+//! | `slow-cpu n1: 20%` | runs 20% of the time, using SIGSTOP and SIGCONT | unthrottle |
+//! | `memory n1: 4mb` | may allocate at most 4 MiB more | lift the limit |
 //!
-//! A node that ends itself because it gets no memory does what most programs do: it is started
-//! again when there is memory.
+//! Most programs exit when they run out of memory, so such an exit is not a bug. The node is
+//! restarted after the limit is lifted.
 
 pub(crate) mod crash_loop;
 pub(crate) mod kill;
@@ -35,7 +35,7 @@ use crate::{
     text::unsigned,
 };
 
-/// Of `kill`, `pause`, `stop` and `restart`: the nodes are all there is.
+/// The parameters of `kill`, `pause`, `stop` and `restart`, which consist only of the target nodes.
 impl FaultParameters for Targets {
     fn read(word: &str, text: &str) -> Result<Self, NotationError> {
         let form = match word {
@@ -56,9 +56,9 @@ impl FaultParameters for Targets {
     }
 }
 
-/// The text of a fault that has targets and one number, `WORD n1 n2: 20UNIT`: its type and word,
-/// the number's field, range and unit, and the form to show for a wrong text. Behind `as` stand the
-/// conversions of a field that is no number.
+/// Implements parsing and printing for a fault of the form `KEYWORD n1 n2: 20UNIT`. The arguments
+/// are the type, the keyword, the numeric field with its range and unit, and the usage example for
+/// errors. For a field that is not an integer, `as FROM | TO` gives the conversions.
 macro_rules! notation {
     (
         $type:ident $word:literal, $field:ident $(as $from:path | $to:path)?: $range:expr,
@@ -94,26 +94,27 @@ fn targets_and_number<T: TryFrom<u32> + PartialOrd>(
     unit: &str,
     form: &'static str,
 ) -> Result<(Targets, T), NotationError> {
-    let wrong = || NotationError::Form(form);
-    let (who, how) = text.split_once(':').ok_or_else(wrong)?;
-    let number = how.trim().strip_suffix(unit).and_then(unsigned::<u32>);
-    let number = number.ok_or_else(wrong)?;
-    let targets = targets(who.trim(), form)?;
+    let error = || NotationError::Form(form);
+    let (nodes, argument) = text.split_once(':').ok_or_else(error)?;
+    let number = argument.trim().strip_suffix(unit).and_then(unsigned::<u32>);
+    let number = number.ok_or_else(error)?;
+    let targets = targets(nodes.trim(), form)?;
     let number = T::try_from(number).ok().filter(|it| range.contains(it));
-    Ok((targets, number.ok_or_else(wrong)?))
+    Ok((targets, number.ok_or_else(error)?))
 }
 
 const fn some(class: FaultClass, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
     Generator::new(class, BlastRadius::Some, draw)
 }
 
-const fn anybody(class: FaultClass, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(class, BlastRadius::Anybody, draw)
+const fn any_nodes(class: FaultClass, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
+    Generator::new(class, BlastRadius::AnyNode, draw)
 }
 
-/// Some of those that are free; where all are, the leader half of the time.
+/// Picks some available nodes. If all nodes are available, picks the leader instead half of the
+/// time.
 fn some_or_leader(draw: &mut Draw<'_>) -> Targets {
-    if draw.view.nobody_is_hit && draw.rng.random_bool(0.5) {
+    if draw.view.all_available && draw.rng.random_bool(0.5) {
         Targets::Leader
     } else {
         draw.some()
@@ -121,5 +122,5 @@ fn some_or_leader(draw: &mut Draw<'_>) -> Targets {
 }
 
 fn small(number: u64) -> u8 {
-    u8::try_from(number).expect("a share of a hundred")
+    u8::try_from(number).expect("the value is at most 100")
 }

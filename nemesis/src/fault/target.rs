@@ -1,4 +1,4 @@
-//! The nodes that a fault is about, by name or by what they are.
+//! The nodes that a fault targets, given by name or by role.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -7,27 +7,27 @@ use rand::{SeedableRng, rngs::ChaCha8Rng};
 use super::notation::{NotationError, name_set};
 use crate::{node::Node, text::spaced};
 
-/// The nodes a fault of nodes hits.
+/// The nodes that a fault targets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Targets {
-    /// These, known when the plan is made: one, a minority, any list.
+    /// An explicit list of nodes, fixed when the plan is made.
     Nodes(BTreeSet<Node>),
-    /// One node, drawn at the moment of injection.
+    /// One node, chosen randomly at injection time.
     One,
-    /// The largest minority, drawn then.
+    /// The largest possible minority, chosen randomly at injection time.
     Minority,
-    /// The smallest majority, drawn then.
+    /// The smallest possible majority, chosen randomly at injection time.
     Majority,
-    /// Whoever leads at the moment of injection.
+    /// The leader at injection time.
     Leader,
-    /// Everybody else then.
+    /// All nodes except the leader at injection time.
     Followers,
-    /// Every node.
+    /// All nodes.
     All,
 }
 
-/// The words for those that are no list of names.
-const WORDS: [(&str, Targets); 6] = [
+/// The notation for each role.
+const ROLES: [(&str, Targets); 6] = [
     ("one", Targets::One),
     ("minority", Targets::Minority),
     ("majority", Targets::Majority),
@@ -37,17 +37,17 @@ const WORDS: [(&str, Targets); 6] = [
 ];
 
 impl Targets {
-    /// One node, by its name.
+    /// Returns the targets that consist of only `node`.
     pub fn one(node: Node) -> Self {
         Self::Nodes(BTreeSet::from([node]))
     }
 
-    /// Whether somebody has to be asked who leads.
+    /// Returns true if resolving these targets requires the current leader.
     pub fn need_leader(&self) -> bool {
         matches!(self, Self::Leader | Self::Followers)
     }
 
-    /// How many nodes they are at most, in a cluster of `count`.
+    /// Returns the maximum number of targeted nodes in a cluster of `count` nodes.
     pub fn most(&self, count: u16) -> usize {
         let count = usize::from(count);
         match self {
@@ -61,7 +61,8 @@ impl Targets {
         }
     }
 
-    /// Every node that may be meant: the leader may be anybody.
+    /// Returns every node that could be targeted in a cluster of `count` nodes. A role such as
+    /// `leader` can match any node.
     pub fn possible(&self, count: u16) -> BTreeSet<Node> {
         match self {
             Self::Nodes(nodes) => nodes.clone(),
@@ -70,8 +71,8 @@ impl Targets {
         }
     }
 
-    /// The nodes meant, in a cluster of `count`; what is drawn is drawn from `seed`. Nobody where
-    /// the leader has to be known and is not, and where the cluster has no such nodes.
+    /// Returns the targeted nodes in a cluster of `count` nodes, using `seed` for random roles. The
+    /// result is empty if a required leader is unknown or if no node matches the role.
     pub fn resolve(&self, count: u16, leader: Option<Node>, seed: u64) -> BTreeSet<Node> {
         let all = || Node::first(count);
         match self {
@@ -95,14 +96,14 @@ impl fmt::Display for Targets {
         if let Self::Nodes(nodes) = self {
             return f.write_str(&spaced(nodes));
         }
-        let word = WORDS.iter().find(|(_, targets)| targets == self);
-        f.write_str(word.map_or("", |(word, _)| word))
+        let role = ROLES.iter().find(|(_, targets)| targets == self);
+        f.write_str(role.map_or("", |(role, _)| role))
     }
 }
 
-/// Reads names, or one of the words.
+/// Parses a role or a list of node names.
 pub(super) fn targets(text: &str, form: &'static str) -> Result<Targets, NotationError> {
-    match WORDS.into_iter().find(|(word, _)| *word == text) {
+    match ROLES.into_iter().find(|(role, _)| *role == text) {
         Some((_, targets)) => Ok(targets),
         None => name_set(text, form).map(Targets::Nodes),
     }
@@ -112,38 +113,42 @@ pub(super) fn targets(text: &str, form: &'static str) -> Result<Targets, Notatio
 mod tests {
     use super::*;
 
-    fn resolved(word: &str, count: u16, leader: Option<u16>, seed: u64) -> String {
-        let targets = targets(word, "").unwrap();
+    fn resolved(role: &str, count: u16, leader: Option<u16>, seed: u64) -> String {
+        let targets = targets(role, "").unwrap();
         let nodes = targets.resolve(count, leader.map(Node), seed);
         let possible = targets.possible(count);
-        assert!(nodes.is_subset(&possible), "{word} of {count}");
-        assert!(nodes.len() <= targets.most(count), "{word} of {count}");
+        assert!(nodes.is_subset(&possible), "{role} of {count}");
+        assert!(nodes.len() <= targets.most(count), "{role} of {count}");
         spaced(&nodes)
     }
 
     #[test]
-    fn a_word_means_the_nodes_that_it_says_at_that_moment() {
+    fn roles_resolve_to_the_expected_nodes() {
         assert_eq!(resolved("leader", 5, Some(2), 0), "n2");
         assert_eq!(resolved("followers", 5, Some(2), 0), "n1 n3 n4 n5");
         assert_eq!(resolved("all", 3, None, 0), "n1 n2 n3");
-        for (word, sizes) in [
+        for (role, sizes) in [
             ("one", [1, 1, 1, 1, 1]),
             ("minority", [0, 0, 1, 1, 2]),
             ("majority", [1, 2, 2, 3, 3]),
         ] {
             for (count, size) in (1..).zip(sizes) {
-                let nodes = resolved(word, count, None, 7);
-                assert_eq!(nodes.split_whitespace().count(), size, "{word} of {count}");
-                assert_eq!(nodes, resolved(word, count, None, 7), "the same seed again");
+                let nodes = resolved(role, count, None, 7);
+                assert_eq!(nodes.split_whitespace().count(), size, "{role} of {count}");
+                assert_eq!(
+                    nodes,
+                    resolved(role, count, None, 7),
+                    "the same seed gives the same nodes"
+                );
             }
         }
         let ones: BTreeSet<String> = (0..50).map(|seed| resolved("one", 5, None, seed)).collect();
-        assert_eq!(ones.len(), 5, "over many seeds everybody has its turn");
+        assert_eq!(ones.len(), 5, "every node is chosen by some seed");
     }
 
     #[test]
-    fn it_is_nobody_where_there_is_none() {
-        for (word, count, leader) in [
+    fn unmatched_role_resolves_to_no_nodes() {
+        for (role, count, leader) in [
             ("leader", 3, None),
             ("followers", 3, None),
             ("followers", 1, Some(1)),
@@ -151,7 +156,7 @@ mod tests {
             ("all", 0, None),
             ("one", 0, None),
         ] {
-            assert_eq!(resolved(word, count, leader, 0), "", "{word} of {count}");
+            assert_eq!(resolved(role, count, leader, 0), "", "{role} of {count}");
         }
     }
 }

@@ -1,37 +1,40 @@
-//! How far a schedule is behind its times, because it waited for orders.
+//! Tracks how far a schedule has fallen behind while waiting for admin commands.
 //!
 //! ```text
 //!   planned   ├ transfer n1 ┤ ├── isolate n1 ──┤             ├ kill n2 ┤
-//!   done      ├ transfer n1 ──────┤├── isolate n1 ──┤        ├ kill n2 ┤
+//!   actual    ├ transfer n1 ──────┤├── isolate n1 ──┤        ├ kill n2 ┤
 //! ```
 //!
-//! What is planned for after an order counts on it: that this node leads, that the log is gone, or
-//! that the members are back. So it waits, and what overlaps it keeps its distance. The next time
-//! without a fault makes up for that.
+//! A fault planned after an admin command relies on its result: a new leader, a compacted log or
+//! the restored members. It therefore waits for the command, and the faults that overlap it shift
+//! by the same amount. The schedule catches up in the next fault-free interval.
 
 use crate::{
     fault::{FaultClass, PlannedFault},
     planner::atlas::CATCH_UP_MS,
 };
 
-/// A schedule that is so far behind waits for no order any more.
+/// The maximum lag. A schedule that is this far behind stops waiting for admin commands.
 const LAG_MAX_MS: u64 = 1000;
 
-/// Follows the faults of a schedule in their order. Times count from its start.
+/// The current lag of a schedule. Faults must be passed in schedule order, and all times are
+/// milliseconds from the start of the schedule.
 #[derive(Debug, Default)]
 pub(super) struct Lag {
     ms: u64,
-    /// When the faults so far were all to be healed.
+    /// The latest planned healing time of the faults so far.
     busy_until_ms: u64,
 }
 
 impl Lag {
-    /// When the next fault is due, if it has nothing to wait for.
+    /// Returns the time at which `next` is due, after using the preceding fault-free interval to
+    /// reduce the lag.
     pub(super) fn due_ms(&mut self, next: &PlannedFault) -> u64 {
-        // The calm around damage is not to spare: nodes catch up in it.
+        // The fault-free interval around disk damage cannot be shortened, because nodes need it to
+        // catch up.
         let needed_ms = u64::from(next.fault.class() == FaultClass::Damage) * CATCH_UP_MS;
-        let calm_ms = next.at_ms.saturating_sub(self.busy_until_ms);
-        self.ms = self.ms.saturating_sub(calm_ms.saturating_sub(needed_ms));
+        let idle_ms = next.at_ms.saturating_sub(self.busy_until_ms);
+        self.ms = self.ms.saturating_sub(idle_ms.saturating_sub(needed_ms));
         let until_ms = if next.fault.is_distance() {
             next.at_ms
         } else {
@@ -41,7 +44,8 @@ impl Lag {
         next.at_ms.saturating_add(self.ms)
     }
 
-    /// That fault still has to wait at this time; whether it does.
+    /// Records that `next` is still blocked at `now_ms`. Returns true if it should keep waiting, or
+    /// false if the lag has reached its maximum.
     pub(super) fn grows(&mut self, next: &PlannedFault, now_ms: u64) -> bool {
         self.ms = now_ms.saturating_sub(next.at_ms).min(LAG_MAX_MS);
         self.ms < LAG_MAX_MS
@@ -52,7 +56,8 @@ impl Lag {
     }
 }
 
-/// Whether `next` waits until `earlier` is over: an order, or a change of the members.
+/// Returns true if `next` must wait for `earlier`: an admin command or membership change that was
+/// planned to end before `next` starts.
 pub(super) fn follows(next: &PlannedFault, earlier: &PlannedFault) -> bool {
     earlier.fault.class().is_offered_by_target() && earlier.heal_ms() <= next.at_ms
 }
@@ -71,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn what_overlaps_keeps_its_distance_and_calm_makes_up_for_the_lag() {
+    fn lag_shifts_overlapping_faults_then_shrinks() {
         let (mut lag, cut) = (Lag::default(), planned(400, 1000, "isolate n1"));
         assert_eq!(lag.due_ms(&planned(0, 9000, "packets all: delay 1ms")), 0);
         assert_eq!(lag.due_ms(&planned(0, 300, "transfer n1")), 0);
@@ -83,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn the_calm_that_damage_needs_stays() {
+    fn catch_up_interval_around_damage_is_preserved() {
         let (mut lag, cut) = (Lag::default(), planned(0, 1000, "isolate n1"));
         lag.due_ms(&cut);
         lag.grows(&cut, 500);
@@ -92,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_order_that_was_to_be_over_is_waited_for_and_not_for_ever() {
+    fn waits_only_for_overdue_commands_up_to_limit() {
         let next = planned(400, 1000, "isolate n1");
         assert!(follows(&next, &planned(0, 400, "shrink n2")));
         assert!(!follows(&next, &planned(0, 401, "transfer n1")));

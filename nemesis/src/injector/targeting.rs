@@ -1,4 +1,4 @@
-//! The targets of a fault: resolved when its time has come, and reserved.
+//! Resolves and reserves a fault's target nodes at injection time.
 
 use std::{
     collections::BTreeSet,
@@ -13,67 +13,69 @@ use crate::{
     node::Node,
 };
 
-/// Whoever is found later than this was waited for.
-const SOON: Duration = Duration::from_millis(50);
+/// If resolving the targets takes longer than this, the fault's duration starts when they are
+/// found.
+const DELAY_TOLERANCE: Duration = Duration::from_millis(50);
 
 impl<'a> Injection<'a> {
-    /// Waits for the fault's targets, injects it, keeps it as long as planned and heals it.
+    /// Waits for the fault's targets, injects the fault, keeps it for its duration, and heals it.
     pub(super) fn run(mut self) -> FaultRecord {
         match self.acquire_targets() {
             Ok((nodes, _reserved)) => match self.inject(&nodes) {
                 Ok((effect, healed)) => self.finish(effect, healed),
                 Err(abort) => self.abort(abort),
             },
-            Err(why) => self.abort(Abort::skipped(why)),
+            Err(reason) => self.abort(Abort::skipped(reason)),
         }
     }
 
-    /// The fault's targets now, reserved where it may end their processes. Waits for whoever
-    /// another fault still has, is bringing back or has just brought back, and for somebody to
-    /// lead; from there on it lasts as long as planned. Or why there is nobody.
+    /// Resolves the fault's targets and reserves them if the fault may stop their processes. Waits
+    /// for a leader if one is needed, and for nodes that another fault holds or has just released.
+    /// After a wait, the fault still lasts for its full duration. On failure, returns the reason to
+    /// skip the fault.
     fn acquire_targets(
         &mut self,
     ) -> Result<(BTreeSet<Node>, Option<ReservationGuard<'a>>), String> {
-        let (begun, mut has_waited) = (Instant::now(), false);
+        let (started, mut has_waited) = (Instant::now(), false);
         loop {
             let resolved = self
                 .resolve_targets()
                 .map(|targets| (self.reserve(&targets), targets));
             let ReservedNode { node, fault } = match resolved {
                 Ok((Ok(guard), targets)) => {
-                    if has_waited || begun.elapsed() > SOON {
-                        self.lasts_from(Instant::now());
+                    if has_waited || started.elapsed() > DELAY_TOLERANCE {
+                        self.restart_duration(Instant::now());
                     }
                     return Ok((targets, guard));
                 }
                 Ok((Err(reserved), _)) => reserved,
-                // There may be no leader only because another fault keeps nodes down.
-                Err(why) => match self
+                // The leader may be missing only because another fault is keeping nodes down.
+                Err(reason) => match self
                     .reservations
                     .and_then(|reservations| reservations.any_reserved(self.planned))
                 {
                     Some(reserved) => reserved,
-                    None => return Err(why),
+                    None => return Err(reason),
                 },
             };
             has_waited = true;
             if self.wait_to_poll() {
                 return Err(format!(
-                    "the run was stopped while it waited for {node}, which fault {fault} had in \
-                     hand"
+                    "the run was stopped while waiting for {node} to recover from fault {fault}"
                 ));
             }
-            let waited = begun.elapsed();
-            if waited > self.injector.patience.serving {
+            let timeout = self.injector.patience.serving;
+            if started.elapsed() > timeout {
                 return Err(format!(
-                    "{node} was not back from fault {fault} after {} ms more",
-                    waited.as_millis()
+                    "{node} did not recover from fault {fault} within {} ms",
+                    timeout.as_millis()
                 ));
             }
         }
     }
 
-    /// Finds who leads, and the nodes that the fault is done to: none where it is the network's.
+    /// Looks up the leader if needed and returns the targeted nodes. The set is empty for faults
+    /// without a node list, such as network faults.
     fn resolve_targets(&mut self) -> Result<BTreeSet<Node>, String> {
         let fault = &self.planned.fault;
         let leaders = if fault.needs_leader() {
@@ -83,22 +85,23 @@ impl<'a> Injection<'a> {
         };
         let leader = leaders.first().copied();
         if fault.needs_leader() && leader.is_none() {
-            return Err("nobody was known to lead".to_owned());
+            return Err("no leader was found".to_owned());
         }
         let nodes = fault.targets().map(|targets| match targets {
-            // A spare may have become a member: what is done to all is done to spares too.
+            // `all` includes the spares, because they may have become members.
             Targets::All => targets.resolve(self.node_count(), leader, self.seed_of(Node(0))),
             _ => targets.resolve(self.injector.nodes, leader, self.seed_of(Node(0))),
         });
         if nodes.as_ref().is_some_and(BTreeSet::is_empty) {
-            return Err("there are no such nodes in this cluster".to_owned());
+            return Err("the fault matches no node in this cluster".to_owned());
         }
         self.role_holders = self.find_role_holders(&leaders);
         self.leaders = leaders;
         Ok(nodes.unwrap_or_default())
     }
 
-    /// Reserves the nodes, where the fault may end their processes or needs them to run.
+    /// Reserves `nodes` if the fault may stop their processes, or waits for them if it needs them
+    /// running.
     fn reserve(
         &self,
         nodes: &BTreeSet<Node>,
@@ -108,12 +111,12 @@ impl<'a> Injection<'a> {
         };
         let planned = self.planned;
         match &self.planned.fault {
-            // Who forgets does so while all others can have everything: see the atlas.
+            // Damage must wait until all nodes are up and can catch up. See the atlas module.
             Fault::Damage(_) => match reservations.any_reserved(planned) {
                 Some(reserved) => Err(reserved),
                 None => reservations.reserve(nodes, planned).map(Some),
             },
-            // A node that is down takes no order.
+            // A node that is down cannot receive a command.
             Fault::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_)) => {
                 reservations.reserve(nodes, planned).map(|_| None)
             }
@@ -122,7 +125,8 @@ impl<'a> Injection<'a> {
         }
     }
 
-    /// Of a fault of the network that is about whoever has some part then: who that was.
+    /// For a network fault that names a role such as `leader`, returns the nodes that hold the
+    /// role.
     fn find_role_holders(&self, leaders: &[Node]) -> Vec<Node> {
         match &self.planned.fault {
             Fault::Partition(Shape::IsolateLeader) => leaders.iter().copied().take(1).collect(),

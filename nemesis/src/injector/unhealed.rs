@@ -1,4 +1,4 @@
-//! What is still in force when all faults are over, since healing it failed: tried once more.
+//! Retries failed heals at the end of a run.
 
 use std::time::Instant;
 
@@ -10,73 +10,81 @@ use crate::{
 };
 
 impl Injector<'_> {
-    /// Heals what failed heals have left in the network and then of the members, which a fault of
-    /// the network may have kept from coming back, and says what came of it. To be called when
-    /// every fault is over.
+    /// Retries the heals that failed, updates `records` and emits an event for each affected fault.
+    /// Call this after all faults have finished.
+    ///
+    /// The network is healed first, because a network fault may have prevented the original members
+    /// from being restored.
     pub fn heal_left(&self, records: &mut [FaultRecord]) {
-        let still = self.heal_network(records);
-        if still.is_none() {
+        let remaining = self.heal_network(records);
+        if remaining.is_none() {
             self.heal_members(records);
         }
     }
 
-    /// What is left in the network all the same; tells of every fault that it may be of.
+    /// Removes all remaining network faults and reports on each fault that may have left one.
+    /// Returns the errors if any fault is still active.
     fn heal_network(&self, records: &mut [FaultRecord]) -> Option<String> {
         let network = self.levers.network.as_deref()?;
         if is_clean(network) {
             return None;
         }
-        let trouble = heal_all(network);
-        let still = (!is_clean(network)).then(|| trouble.join("; "));
+        let errors = heal_all(network);
+        let remaining = (!is_clean(network)).then(|| errors.join("; "));
         for record in records.iter_mut().filter(|record| !record.healed) {
-            // Others may leave more than what is in the network.
-            let is_all = match record.planned.fault.class() {
+            // Some classes can leave more than network rules behind, so they stay unhealed.
+            let is_network_only = match record.planned.fault.class() {
                 FaultClass::Partition | FaultClass::Packet => true,
                 FaultClass::PowerLoss | FaultClass::Membership | FaultClass::Admin => false,
                 _ => continue,
             };
-            record.healed = is_all && still.is_none();
-            let message = match &still {
-                Some(why) => format!("it may still be in force at the end of the run: {why}"),
-                None if is_all => "healed at the end of the run".to_owned(),
+            record.healed = is_network_only && remaining.is_none();
+            let message = match &remaining {
+                Some(reason) => {
+                    format!("the fault may still be active at the end of the run: {reason}")
+                }
+                None if is_network_only => "healed at the end of the run".to_owned(),
                 None => continue,
             };
-            self.tell_left(record, message);
+            self.emit_retry(record, message);
         }
-        still
+        remaining
     }
 
-    /// The first members again, now that nothing separates them. A change that a leader took while
-    /// it was cut off may have won since its heal: that one may have led again, with its entry.
+    /// Restores the original members once the network is healthy. This also rechecks changes sent
+    /// to an isolated leader: if that node was reelected after healing, its change may have been
+    /// committed since.
     fn heal_members(&self, records: &mut [FaultRecord]) {
-        let is_left = |record: &&mut FaultRecord| {
-            let is_doubtful = matches!(record.effect, Effect::Installed(Proof::AskedAlone { .. }));
-            (!record.healed || is_doubtful)
+        let needs_retry = |record: &&mut FaultRecord| {
+            let was_isolated = matches!(record.effect, Effect::Installed(Proof::AskedAlone { .. }));
+            (!record.healed || was_isolated)
                 && record.planned.fault.class() == FaultClass::Membership
         };
-        let mut left: Vec<&mut FaultRecord> = records.iter_mut().filter(is_left).collect();
-        let (Some(admin), Some(one)) = (self.levers.admin.as_deref(), left.first()) else {
+        let mut pending: Vec<&mut FaultRecord> = records.iter_mut().filter(needs_retry).collect();
+        let (Some(admin), Some(first)) = (self.levers.admin.as_deref(), pending.first()) else {
             return;
         };
-        let planned = one.planned.clone();
+        let planned = first.planned.clone();
         let injection = Injection::new(self, &planned, Instant::now());
-        if left.iter().all(|record| record.healed) && !injection.has_other_voters(admin) {
+        if pending.iter().all(|record| record.healed) && !injection.has_other_voters(admin) {
             return;
         }
-        let back = injection.bring_members_back(admin);
-        for record in &mut left {
-            record.healed = back.is_ok();
-            let message = match &back {
+        let restored = injection.restore_members(admin);
+        for record in &mut pending {
+            record.healed = restored.is_ok();
+            let message = match &restored {
                 Ok(members) => {
-                    format!("the first members are back at the end of the run: {members}")
+                    format!("restored the original members at the end of the run: {members}")
                 }
-                Err(why) => format!("it may still be in force at the end of the run: {why}"),
+                Err(reason) => {
+                    format!("the fault may still be active at the end of the run: {reason}")
+                }
             };
-            self.tell_left(record, message);
+            self.emit_retry(record, message);
         }
     }
 
-    fn tell_left(&self, record: &FaultRecord, message: String) {
+    fn emit_retry(&self, record: &FaultRecord, message: String) {
         (self.sink)(FaultEvent {
             time_ns: (self.clock)(),
             fault: record.planned.id,
@@ -94,7 +102,7 @@ fn is_clean(network: &dyn Network) -> bool {
     network.cuts().is_empty() && network.shapings().is_empty()
 }
 
-/// Heals whatever is in force; returns what went wrong.
+/// Removes all active partitions and packet faults, and returns the errors.
 fn heal_all(network: &dyn Network) -> Vec<String> {
     let cuts = network.cuts().into_iter();
     let cuts = cuts.filter_map(|cut| network.heal(cut).err());

@@ -1,7 +1,8 @@
-//! What an administrator can order of a target, as a lever that it may offer.
+//! The interface for sending admin commands to a target.
 //!
-//! An order goes to one node, over a way that no fault blocks: so a leader that is cut off can be
-//! asked too. An order that was taken has only begun; what came of it is seen by looking at nodes.
+//! A command goes to one node over a path that network faults do not block, so it can reach a
+//! partitioned leader. An accepted command has only started. Its result is observed by polling the
+//! nodes' status.
 
 use std::collections::BTreeSet;
 
@@ -10,78 +11,78 @@ use serde::{Deserialize, Serialize};
 use super::Order;
 use crate::node::Node;
 
-/// Orders to single nodes, and a look at where one stands.
+/// A backend that sends admin commands to individual nodes and queries their status.
 ///
-/// Both block until the node has answered or a deadline of the lever's own has passed.
+/// Both methods block until the node responds or the implementation's own timeout expires.
 pub trait Admin: Send + Sync {
-    /// Tells one node to do something.
+    /// Sends an admin command to the node `at`.
     ///
     /// # Errors
     ///
-    /// When the node refuses, or nobody knows whether it took the order.
+    /// Fails if the node rejects the command, or if it is unknown whether the node accepted it.
     fn order(&self, at: Node, order: &Order) -> Result<(), OrderError>;
 
-    /// Where a node stands, by its own account.
+    /// Returns the status that `node` reports about itself.
     ///
     /// # Errors
     ///
-    /// When it does not answer.
+    /// Fails if the node does not respond.
     fn standing(&self, node: Node) -> Result<Standing, OrderError>;
 }
 
-/// An order that was not, or not surely, taken.
+/// An admin command that was rejected or whose outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OrderError {
-    /// The node said no; nothing has changed by this order.
-    #[error("{node} refused to {order}: {why}")]
+    /// The node rejected the command, so it had no effect.
+    #[error("{node} rejected `{order}`: {why}")]
     Refused {
-        /// Which node.
+        /// The node that received the command.
         node: Node,
-        /// What it was told.
+        /// The command, in its text form.
         order: String,
-        /// Why, in its words.
+        /// The reason that the node gave.
         why: String,
     },
-    /// No answer, or none that says: the order may have been taken.
-    #[error("{node} did not answer when told to {order}: {why}")]
+    /// The node gave no conclusive response, so it may have accepted the command.
+    #[error("{node} did not acknowledge `{order}`: {why}")]
     Unclear {
-        /// Which node.
+        /// The node to which the command was sent.
         node: Node,
-        /// What it was told.
+        /// The command, in its text form.
         order: String,
-        /// What came instead of an answer.
+        /// The timeout, error or unexpected response that occurred.
         why: String,
     },
 }
 
 impl OrderError {
-    /// Whether the order surely did nothing.
+    /// Returns true if the command was rejected and therefore had no effect.
     pub fn is_refusal(&self) -> bool {
         matches!(self, Self::Refused { .. })
     }
 }
 
-/// Where a node stands, by its own account.
+/// A node's replication status, as reported by the node itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Standing {
-    /// Whether it believes that it leads.
+    /// Whether the node considers itself the leader.
     pub leads: bool,
-    /// Its term.
+    /// The node's current term.
     pub term: u64,
-    /// Who votes in the configuration that it goes by.
+    /// The voters in the node's current configuration.
     pub voters: BTreeSet<Node>,
-    /// Who gets the log without a vote.
+    /// The learners, which receive the log but do not vote.
     pub learners: BTreeSet<Node>,
-    /// Whether that configuration is committed, and no change under way.
+    /// Whether the configuration is committed and no change is in progress.
     pub is_settled: bool,
-    /// Where in the log that configuration stands.
+    /// The log index of the configuration.
     pub members_index: u64,
-    /// The end of its log.
+    /// The highest index in the node's log.
     pub last: u64,
-    /// Lowest index that is still in its log.
+    /// The lowest index that is still in the node's log.
     pub first: u64,
-    /// Last index in its newest snapshot, 0 where there is none.
+    /// The last index covered by the latest snapshot, or 0 if there is none.
     pub snapshot: u64,
-    /// Highest index applied.
+    /// The highest log index that the node has applied.
     pub applied: u64,
 }

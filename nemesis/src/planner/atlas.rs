@@ -1,52 +1,54 @@
-//! The atlas: whose disks may be destroyed, and when, so that a cluster can be expected to survive.
+//! The fault atlas (TigerBeetle's term): rules for which disks may be destroyed, and when, so that
+//! a correct cluster can be expected to survive.
 //!
-//! A node whose disk was damaged may have forgotten what it had acknowledged and whom it had voted
-//! for, and may be out for good once it finds out. These destroy:
+//! A node with a destroyed disk may have lost acknowledged writes and its vote, and may shut down
+//! permanently when it notices. These faults count as destroying a disk:
 //!
-//! - damage of any kind: bits flipped, a file cut, an older copy restored, a disk wiped; the one
-//!   flipped bit that no checksum finds is as bad as an empty disk, and a log that is cut short
-//!   after a broken record is a log that has forgotten its end;
-//! - reads that return what is not on the disk: who starts from them may cut its log short;
-//! - a lying fsync or write, where the same run takes the power from that node;
-//! - an fsync that fails, where the same run takes the power from that node later. It says so, but
-//!   what it was to write stays in the page cache, where it counts as clean: no later fsync writes
-//!   it. A process that goes on, or ends itself and reads its log back from that cache, has on its
-//!   disk less than it acknowledges from then on (Rebello et al., "Can Applications Recover from
-//!   fsync Failures?", USENIX ATC 2020: what five widely used systems do about it is not enough).
+//! - Any damage: flipped bits, a truncated file, a restored older copy or a wipe. One flipped bit
+//!   that no checksum detects is as bad as an empty disk, and a log that is truncated at a corrupt
+//!   record has lost its tail.
+//! - Corrupted reads, because a node that sees them during startup may truncate its log.
+//! - A lying fsync or write, if the node also loses power in the same run.
+//! - A failed fsync, if the node loses power later in the run. The error is reported, but the data
+//!   stays in the page cache marked clean, so no later fsync writes it. A process that continues,
+//!   or restarts and reads its log from the cache, then acknowledges data that is not on disk
+//!   (Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020, found that
+//!   none of five widely used systems handles this fully).
 //!
-//! Two rules. **Over a whole run at most a minority** of the nodes may meet with it, however far
-//! apart in time: what every majority has acknowledged, some undamaged node has.
+//! **Rule 1: at most a minority of the disks is destroyed in a whole run**, however far apart the
+//! faults are. Every write that a majority acknowledged then survives on an undamaged node.
 //!
-//! **It stands alone in time.** The first rule is not enough where a node comes back and votes. Of
-//! three nodes, a and b have acknowledged an entry, and c is behind, cut off or down. b's disk is
-//! wiped: b and c are a majority without the entry, and elect c. One wipe is enough in any cluster
-//! of an odd size: an entry on a bare majority q is left on q - 1 nodes, and the other n - q + 1
-//! are q. So a damaged node counts as a vote that is lost until it has caught up, and while it is,
-//! nothing may keep any other node from having all that was acknowledged:
+//! **Rule 2: destruction is isolated in time.** Rule 1 is not enough if the damaged node comes back
+//! and votes. Suppose nodes a and b have acknowledged an entry while c is lagging, partitioned or
+//! down. If b is wiped, b and c form a majority without the entry and can elect c. One wipe is
+//! enough in any cluster of odd size n: an entry on a bare majority q remains on q - 1 nodes, and
+//! the other n - q + 1 = q nodes are a majority. A damaged node therefore counts as a lost vote
+//! until it has caught up, and during that time nothing may prevent another node from receiving all
+//! acknowledged entries. This is safe because:
 //!
-//! 1. It is killed, and stays away until the others have a leader (the injector sees to that).
-//!    Those who are left are a majority at least, and have the entry among them; whoever leads them
-//!    has it (Raft, 5.4.1, with a node that is merely down), and all of them are up and hear each
-//!    other, so all of them get it.
-//! 2. Only then it comes back, with an empty memory. Any majority has one of those who were left in
-//!    it, and without the votes of those nobody without the entry is elected. No election is under
-//!    way in which it could vote a second time.
-//! 3. It acknowledges nothing new before it has all that is old, since logs are filled in order.
+//! 1. The node is killed, and the injector keeps it down until the others have a leader. The
+//!    remaining nodes are at least a majority and one of them has the entry, so their leader has it
+//!    (Raft paper, section 5.4.1, with one node down). They are all up and connected, so they all
+//!    receive it.
+//! 2. Only then does the damaged node restart. Every majority includes one of the remaining nodes,
+//!    which does not vote for a candidate without the entry. No election is in progress in which
+//!    the damaged node could vote a second time.
+//! 3. Logs are filled in order, so the node acknowledges nothing new until it has all old entries.
 //!
-//! A failed fsync is the one of these that a system is told of, and can do something about: write
-//! anew, elsewhere or at the same place, what it has read back. So only the first rule holds for
-//! it. A system that trusts its page cache may lose what it acknowledged all the same, where the
-//! others have not got it yet; it is convicted, and the verdict says by what
-//! ([`crate::injector::trusted_caches`]).
+//! To enforce rule 2, no fault that stops, slows or separates nodes, or moves leadership, may be
+//! active from [`CATCH_UP_MS`] before the damage until the same time after it is healed. Faults
+//! that affect neither the nodes nor the links between them, such as client partitions and
+//! snapshots, are allowed.
 //!
-//! For this no other fault that stops, slows or separates nodes, or moves the leadership, may be in
-//! force from [`CATCH_UP_MS`] before the damage until as long after its heal. What leaves the nodes
-//! and the edges between them alone may: cuts of clients, snapshots.
+//! Only rule 1 applies to a failed fsync, because the system sees the error and can recover by
+//! rewriting the data that it reads back. A system that trusts its page cache may still lose an
+//! acknowledged write that the other nodes have not received. That is reported as a violation, and
+//! the verdict names the faults.
 //!
-//! Even then a protocol may need every node to remember (Alagappan et al., "Protocol-Aware Recovery
-//! for Consensus-Based Storage", FAST 2018). The rules are what can be asked of a cluster, not what
-//! any protocol keeps. They speak of the times that are planned: a node that takes longer to come
-//! back than planned shortens the distance.
+//! Some protocols need every node to keep its state even under these rules (Alagappan et al.,
+//! "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018). The rules define what can
+//! reasonably be required of a cluster, and do not imply that every protocol meets it. They apply
+//! to planned times, so a node that recovers more slowly than planned shortens the margin.
 
 use std::collections::BTreeSet;
 
@@ -57,22 +59,24 @@ use crate::{
     schedule::{PlannedFault, Schedule},
 };
 
-/// How long every node is given, after a fault has healed, to have what the others have.
+/// The time, in milliseconds, that nodes are given to catch up after a fault is healed.
 pub const CATCH_UP_MS: u64 = 4000;
 
-/// How many disks may be destroyed in a cluster of `count`: a minority.
+/// Returns how many disks may be destroyed in a cluster of `count` nodes: the largest minority.
 pub fn expendable_most(count: u16) -> usize {
     Targets::Minority.most(count)
 }
 
-/// Whose they are, drawn once for a run.
+/// Returns the nodes whose disks may be destroyed in this run. The choice depends only on the seed
+/// and the cluster size.
 pub(super) fn expendable(spec: &PlanSpec) -> BTreeSet<Node> {
     let nodes = Node::shuffled(spec.nodes, &mut spec.rng(Stream::Expendable));
     let most = expendable_most(spec.nodes);
     nodes.into_iter().take(most).collect()
 }
 
-/// Every node whose disk the schedule may destroy: a leader may be anybody.
+/// Returns every node whose disk `schedule` could destroy. A role such as `leader` can match any
+/// node.
 pub fn destroyed(schedule: &Schedule, count: u16) -> BTreeSet<Node> {
     let (mut destroyed, mut powered_off, mut lied_to) =
         (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
@@ -82,13 +86,14 @@ pub fn destroyed(schedule: &Schedule, count: u16) -> BTreeSet<Node> {
         match &planned.fault {
             Fault::Damage(_) => destroyed.extend(nodes),
             Fault::PowerLoss(_) => {
-                // What an fsync writes that fails only afterwards was never acknowledged.
+                // Only earlier fsync errors count: data whose fsync fails later was never
+                // acknowledged.
                 destroyed.extend(nodes.intersection(&unwritten));
                 powered_off.extend(nodes);
             }
             Fault::Disk(fault) if fault.ailment.is_lie() => lied_to.extend(nodes),
             Fault::Disk(fault) if fault.ailment == Ailment::FsyncError => unwritten.extend(nodes),
-            // A node that starts may cut its log where it reads what cannot be.
+            // A node that reads corrupt data during startup may truncate its log.
             Fault::Disk(fault) if fault.ailment == Ailment::ReadFlip => destroyed.extend(nodes),
             _ => {}
         }
@@ -97,22 +102,23 @@ pub fn destroyed(schedule: &Schedule, count: u16) -> BTreeSet<Node> {
     destroyed
 }
 
-/// Whether a fault leaves alone who has which copy, and who leads: it may come with damage.
-pub(super) fn suits_damage(fault: &Fault) -> bool {
+/// Returns true if `fault` affects neither replication nor leadership, so that it may overlap disk
+/// damage.
+pub(super) fn is_damage_safe(fault: &Fault) -> bool {
     match fault {
         Fault::Partition(Shape::ClientCut(_)) => true,
         Fault::Admin(AdminFault::Snapshot(_) | AdminFault::Compact(_)) => true,
-        // What a lie does shows only where the power goes.
+        // A lying disk has no effect until the power is lost.
         Fault::Disk(fault) => fault.ailment.is_lie(),
         fault => fault.is_distance(),
     }
 }
 
-/// Two faults that are too close: the first makes nodes forget, while the second may keep others
-/// from having what those forgot.
+/// Returns a pair of faults that are too close in time, if there is one. The first makes a node
+/// lose stored data, and the second may prevent other nodes from having a copy of that data.
 pub fn too_close(schedule: &Schedule, count: u16) -> Option<(&PlannedFault, &PlannedFault)> {
     let faults = &schedule.faults;
-    let forgets = |planned: &PlannedFault| match &planned.fault {
+    let loses_data = |planned: &PlannedFault| match &planned.fault {
         Fault::Damage(_) => true,
         Fault::Disk(fault) => fault.ailment == Ailment::ReadFlip,
         Fault::PowerLoss(_) => {
@@ -125,21 +131,21 @@ pub fn too_close(schedule: &Schedule, count: u16) -> Option<(&PlannedFault, &Pla
         }
         _ => false,
     };
-    let away_until = |planned: &PlannedFault| planned.heal_ms().saturating_add(CATCH_UP_MS);
-    faults.iter().filter(|one| forgets(one)).find_map(|one| {
+    let recovered_ms = |planned: &PlannedFault| planned.heal_ms().saturating_add(CATCH_UP_MS);
+    faults.iter().filter(|one| loses_data(one)).find_map(|one| {
         let close = faults.iter().find(|other| {
-            let overlap = other.at_ms < away_until(one) && one.at_ms < away_until(other);
-            other.id != one.id && overlap && !suits_damage(&other.fault)
+            let overlap = other.at_ms < recovered_ms(one) && one.at_ms < recovered_ms(other);
+            other.id != one.id && overlap && !is_damage_safe(&other.fault)
         });
         close.map(|other| (one, other))
     })
 }
 
-/// How many disks the schedule may destroy at most: where a word stands for nodes that are known
-/// only when the time has come, each fault may find others.
+/// Returns an upper bound on the number of disks that `schedule` destroys. A role such as `leader`
+/// may match different nodes in each fault.
 pub fn destroyed_most(schedule: &Schedule, count: u16) -> usize {
     let (mut named, mut unnamed) = (Schedule::default(), 0);
-    // The named nodes whose fsyncs fail, and how many of them lose power afterwards.
+    // The named nodes with fsync errors, and how many of them lose power afterward.
     let (mut failing, mut powered_off) = (BTreeSet::new(), 0);
     for (index, planned) in schedule.faults.iter().enumerate() {
         let fault = &planned.fault;
@@ -167,7 +173,8 @@ pub fn destroyed_most(schedule: &Schedule, count: u16) -> usize {
     usize::from(count).min(named.len() + unwritten + unnamed)
 }
 
-/// Of the nodes whose fsyncs fail by the first fault, how many lose power by the other at most.
+/// Returns an upper bound on the number of nodes that the fsync error `failing` and the power loss
+/// `other` both hit, or 0 if `other` is not a power loss.
 fn powered_off_most(failing: &Fault, other: &Fault, count: u16) -> usize {
     let Fault::PowerLoss(loss) = other else {
         return 0;
@@ -200,14 +207,14 @@ mod tests {
     }
 
     #[test]
-    fn damage_counts_over_the_whole_run() {
+    fn damage_accumulates_over_the_run() {
         let faults = ["damage n1: bit-flip 1", "kill n3", "damage n2: wipe"];
         assert_eq!(destroyed_by(&faults), "n1 n2");
         assert_eq!(destroyed_by(&["damage leader: truncate"]), "n1 n2 n3 n4 n5");
     }
 
     #[test]
-    fn a_word_may_mean_others_each_time_but_no_more_than_it_says() {
+    fn each_role_counts_as_new_nodes() {
         let most = |faults: &[&str]| destroyed_most(&schedule(faults), 5);
         assert_eq!(most(&["damage leader: truncate"]), 1);
         assert_eq!(most(&["damage leader: truncate", "damage one: wipe"]), 2);
@@ -221,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_fsync_destroys_with_a_power_loss_that_comes_later() {
+    fn fsync_error_destroys_only_before_power_loss() {
         let failing = "disk n1 n2: fsync-error";
         assert_eq!(destroyed_by(&[failing]), "");
         assert_eq!(destroyed_by(&["power-loss all", failing]), "");
@@ -243,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lie_destroys_only_with_a_power_loss() {
+    fn lying_fsync_destroys_only_with_power_loss() {
         assert_eq!(destroyed_by(&["disk all: lying-fsync"]), "");
         assert_eq!(
             destroyed_by(&["power-loss all: torn", "disk n2: fsync-error"]),
@@ -255,7 +262,8 @@ mod tests {
         );
     }
 
-    /// The ids of those that are too close, in a cluster of three; each as when, how long and what.
+    /// Returns the ids of two faults that are too close in a three-node cluster. Each fault is
+    /// given as start time, duration and notation.
     fn close(faults: &[(u64, u64, &str)]) -> Option<(u32, u32)> {
         let faults = (1..)
             .zip(faults)
@@ -272,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn who_forgets_does_so_while_all_others_can_have_everything() {
+    fn damage_must_not_be_near_disruptive_faults() {
         let wipe = (10_000, 2000, "damage n1: wipe");
         assert_eq!(close(&[wipe]), None);
         for other in [
@@ -288,19 +296,19 @@ mod tests {
             "damage n2: bit-flip 1",
         ] {
             assert!(close(&[(9000, 2000, other), wipe]).is_some(), "{other}");
-            // Not yet healed so long that everybody has caught up, or not yet caught up itself.
+            // The other fault heals too shortly before the wipe, or starts too soon after it.
             assert!(close(&[(5000, 2000, other), wipe]).is_some(), "{other}");
             assert!(close(&[wipe, (15_000, 1000, other)]).is_some(), "{other}");
             assert_eq!(close(&[(3000, 2999, other), wipe]), None, "{other}");
             assert_eq!(close(&[wipe, (16_000, 1000, other)]), None, "{other}");
         }
-        for beside in ["clients n1 n2", "snapshot all", "compact n2"] {
-            assert_eq!(close(&[(9000, 2000, beside), wipe]), None, "{beside}");
+        for harmless in ["clients n1 n2", "snapshot all", "compact n2"] {
+            assert_eq!(close(&[(9000, 2000, harmless), wipe]), None, "{harmless}");
         }
     }
 
     #[test]
-    fn a_lie_is_forgotten_when_the_power_goes() {
+    fn power_loss_after_lying_fsync_counts_as_damage() {
         let (lie, powered_off) = ("disk n1: lying-fsync", "power-loss n1");
         assert_eq!(close(&[(0, 20_000, lie), (9000, 1000, powered_off)]), None);
         assert_eq!(
@@ -323,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn a_minority_is_expendable() {
+    fn largest_minority_is_expendable() {
         let most: Vec<usize> = (0..=7).map(expendable_most).collect();
         assert_eq!(most, [0, 0, 0, 1, 1, 2, 2, 3]);
     }

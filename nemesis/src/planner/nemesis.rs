@@ -1,6 +1,6 @@
-//! The nemeses: one row each, with what it does and the faults that it draws from.
+//! The table of nemeses, each with its description and its fault generators.
 //!
-//! `cargo fmt` does not look into the table.
+//! `cargo fmt` does not format the table.
 
 use std::str::FromStr;
 
@@ -20,31 +20,34 @@ use crate::{
     text::{joined, named_enum, stored_as_text},
 };
 
-/// The first of the choices that draws a generator; those after it do so too.
+/// The narrowest combined nemesis that uses a generator. `swarm` and `flip-flop` also use those of
+/// `mixed`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Pool {
-    /// `mixed`. Of disks only what every node that writes meets at once: few read once they have
-    /// started, and need room that was not taken beforehand.
+    /// Used by `mixed`. Its disk faults are those that any writing node hits immediately, because
+    /// few nodes read after startup or need space that they have not preallocated.
     Mixed,
-    /// `swarm` and `flip-flop`: all of which a cluster must survive any choice.
+    /// Used by `swarm` and `flip-flop`. A cluster must survive any combination of these.
     Swarm,
-    /// None: it comes where it is asked for by its name.
+    /// Used only if the nemesis is selected by name.
     Named,
 }
 
-/// Declares the list: a variant, its name, its generators, what it does in a line. The generators
-/// are its own, each list behind its [`Pool`]; or, behind `=`, a selection of those of other rows.
+/// Declares the nemeses. Each row has a variant, a name, generators and a one-line description. The
+/// generators are either lists prefixed with their [`Pool`], or `=` and a selection from other
+/// rows.
 macro_rules! nemeses {
     ($(
         $variant:ident $name:literal $($pool:ident [$($generator:expr),+])* $(= $selection:expr)?,
         $description:literal;
     )*) => {
-        /// Every generator, in the order of the rows.
+        /// All generators, in table order.
         const GENERATORS: &[(Nemesis, Pool, Generator)] =
             &[$($($((Nemesis::$variant, Pool::$pool, $generator),)+)*)*];
 
         named_enum! {
-            /// A named way to break the cluster, as `--nemesis` and `ordeal list` have it.
+            /// A named fault-injection strategy, as accepted by `--nemesis` and shown by `ordeal
+            /// list`.
             #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
             #[derive(Serialize, Deserialize)]
             #[serde(into = "String", try_from = "String")]
@@ -54,12 +57,12 @@ macro_rules! nemeses {
         }
 
         impl Nemesis {
-            /// What it does, in one line.
+            /// Returns a one-line description of the faults that this nemesis injects.
             pub fn description(self) -> &'static str {
                 match self { $(Self::$variant => $description,)* }
             }
 
-            /// What makes its faults, each in turn.
+            /// Returns the fault generators of this nemesis.
             pub(super) fn generators(self) -> Vec<Generator> {
                 match self {
                     $($(Self::$variant => $selection,)?)*
@@ -71,156 +74,156 @@ macro_rules! nemeses {
 }
 
 nemeses! {
-    None "none", "no fault at all";
+    None "none", "inject no faults";
 
-    // Of processes.
+    // Process faults.
     Kill "kill" Mixed[kill::SOME],
-        "SIGKILL for up to a minority of the nodes, then start them again";
-    KillLeader "kill-leader" Mixed[kill::LEADER],
-        "SIGKILL for whoever leads at that moment, then start it again";
-    KillAll "kill-all" Named[kill::ALL],
-        "SIGKILL for every node at once, then start them all again";
-    Pause "pause" Mixed[pause::SOME], "SIGSTOP for up to a minority of the nodes, then SIGCONT";
-    PauseLeader "pause-leader" Mixed[pause::LEADER],
-        "SIGSTOP for whoever leads at that moment, then SIGCONT";
-    PauseAll "pause-all" Named[pause::ALL], "SIGSTOP for every node at once, then SIGCONT";
+        "kill up to a minority of the nodes (SIGKILL), then restart them";
+    KillLeader "kill-leader" Mixed[kill::LEADER], "kill the current leader, then restart it";
+    KillAll "kill-all" Named[kill::ALL], "kill all nodes at the same time, then restart them";
+    Pause "pause" Mixed[pause::SOME],
+        "pause up to a minority of the nodes (SIGSTOP), then resume them";
+    PauseLeader "pause-leader" Mixed[pause::LEADER], "pause the current leader, then resume it";
+    PauseAll "pause-all" Named[pause::ALL], "pause all nodes at the same time, then resume them";
     Stop "stop" Swarm[stop::SOME],
-        "SIGTERM for a minority or the leader, seen to end in order, then start them again";
-    Restart "restart" Swarm[stop::RESTART], "SIGTERM, and started again as soon as they have ended";
-    RestartAll "restart-all" Named[stop::RESTART_ALL], "every node restarted in order, all at once";
+        "shut down a minority or the leader gracefully (SIGTERM), restart later";
+    Restart "restart" Swarm[stop::RESTART],
+        "shut down a minority or the leader gracefully, restart immediately";
+    RestartAll "restart-all" Named[stop::RESTART_ALL],
+        "restart all nodes gracefully at the same time";
     CrashLoop "crash-loop" Swarm[crash_loop::SOME],
-        "SIGKILL as often as they come up, 3 to 10 times";
+        "kill nodes each time they start serving, 3 to 10 times";
     KillStarting "kill-starting" Swarm[kill_starting::SOME],
-        "SIGKILL within 2 to 50 ms after their start, before they listen";
-    SlowCpu "slow-cpu" Swarm[slow_cpu::SOME],
-        "they run 5 to 50 % of the time, by SIGSTOP and SIGCONT";
-    Memory "memory" Swarm[memory::SOME], "they get no more memory than they have, or 1 MiB";
+        "kill nodes within 2 to 50 ms of startup, before they listen";
+    SlowCpu "slow-cpu" Swarm[slow_cpu::SOME], "throttle nodes to between 5% and 50% CPU";
+    Memory "memory" Swarm[memory::SOME],
+        "limit nodes to their current memory usage plus at most 1 MiB";
 
-    // Of the network.
+    // Network faults.
     Partition "partition" = of_class(FaultClass::Partition, Pool::Mixed),
-        "cuts of every shape below, in turn";
-    Halves "halves" Mixed[partition::HALVES], "the cluster in two random sides";
-    Isolate "isolate" Mixed[partition::ISOLATE], "one random node cut off from all others";
+        "rotate through halves, isolate, isolate-leader, ring, one-way and client-cut";
+    Halves "halves" Mixed[partition::HALVES], "split the cluster into two random halves";
+    Isolate "isolate" Mixed[partition::ISOLATE], "partition one random node from all others";
     IsolateLeader "isolate-leader" Mixed[partition::ISOLATE_LEADER],
-        "whoever leads cut off from all other nodes; clients still reach it";
-    Ring "ring" Mixed[partition::RING],
-        "majorities ring: each node sees a majority, no two see the same one";
+        "partition the leader from the other nodes, but not from clients";
+    Ring "ring" Mixed[partition::RING], "majorities ring: each node sees a different majority";
     OneWay "one-way" Mixed[partition::ONE_WAY],
-        "some nodes are not heard by some others; the way back is open";
-    ClientCut "client-cut" Mixed[partition::CLIENTS],
-        "clients cut off from some of the nodes, which hear each other";
+        "block traffic between two groups of nodes in one direction only";
+    ClientCut "client-cut" Mixed[partition::CLIENTS], "partition the clients from some nodes";
     MinorityThird "minority-third" Swarm[partition::MINORITY_THIRD],
-        "a third of the nodes, or fewer, cut off from the rest";
+        "partition up to a third of the nodes from the rest";
     Bridge "bridge" Swarm[partition::BRIDGE],
-        "two sides that do not hear each other; one node hears both";
+        "split the cluster in two, with one node connected to both sides";
     IsolateLeaders "isolate-leaders" Swarm[partition::ISOLATE_LEADERS],
-        "everybody who says that they lead, each cut off alone";
+        "isolate every node that claims to be the leader";
     Packet "packet" = of_class(FaultClass::Packet, Pool::Swarm),
-        "what follows, but corrupt-deliver, in turn: slow, lossy, broken, reset, refused";
-    Delay "delay" Swarm[effect!(Delay)], "packets arrive later, more or less";
-    Loss "loss" Swarm[effect!(Loss)], "packets are lost";
-    Duplicate "duplicate" Swarm[effect!(Duplicate)], "packets arrive twice";
-    Reorder "reorder" Swarm[effect!(Reorder)], "packets overtake each other";
-    Corrupt "corrupt" Swarm[effect!(Corrupt)], "packets arrive broken, and their checksum finds it";
-    // TCP promises that payloads are not altered, so few clusters look for it.
+        "rotate through all packet faults except corrupt-deliver";
+    Delay "delay" Swarm[effect!(Delay)], "delay packets, with jitter";
+    Loss "loss" Swarm[effect!(Loss)], "drop packets";
+    Duplicate "duplicate" Swarm[effect!(Duplicate)], "duplicate packets";
+    Reorder "reorder" Swarm[effect!(Reorder)], "reorder packets";
+    Corrupt "corrupt" Swarm[effect!(Corrupt)], "corrupt packets so that their checksums fail";
+    // Most systems rely on TCP for payload integrity, so they are not expected to survive this.
     CorruptDeliver "corrupt-deliver" Named[effect!(CorruptDeliver)],
-        "payloads change on the way, unnoticed: beyond what TCP promises";
-    Reset "reset" Swarm[effect!(Reset)], "TCP connections are reset at both ends";
-    Refuse "refuse" Swarm[effect!(Refuse)], "new TCP connections are refused, open ones go on";
-    Rate "rate" Swarm[effect!(Rate)], "packets wait for a slow line";
+        "corrupt payloads but keep checksums valid (breaks TCP's guarantees)";
+    Reset "reset" Swarm[effect!(Reset)], "reset TCP connections at both ends";
+    Refuse "refuse" Swarm[effect!(Refuse)], "refuse new TCP connections";
+    Rate "rate" Swarm[effect!(Rate)], "limit bandwidth";
     Flaky "flaky" Swarm[packets::FLAKY],
-        "several effects on packets at once: delay, loss, duplicates, a slow line";
+        "combine delay, loss, duplication, reordering and bandwidth limits";
 
-    // Of disks.
+    // Disk faults.
     PowerLoss "power-loss" Mixed[disk::POWER_LOSS, disk::POWER_LOSS_LEADER]
         Swarm[disk::POWER_LOSS_ALL],
-        "machines lose power, and what was not fsynced: some, the leader, or all at once";
+        "cut power to some nodes, the leader or all nodes, losing unsynced writes";
     Disk "disk" = select(|row, _, class| class == FaultClass::Disk && row != Nemesis::LyingFsync),
-        "what follows, but lying-fsync, in turn: disks fail, are full or slow";
-    ReadError "read-error" Swarm[disk::READ_ERROR], "reads from disk fail with EIO";
-    WriteError "write-error" Mixed[disk::WRITE_ERROR], "writes to disk fail with EIO";
+        "rotate through read-error, write-error, fsync-error, disk-full and slow-fsync";
+    ReadError "read-error" Swarm[disk::READ_ERROR], "fail disk reads with EIO";
+    WriteError "write-error" Mixed[disk::WRITE_ERROR], "fail disk writes with EIO";
     FsyncError "fsync-error" Mixed[disk::FSYNC_ERROR],
-        "fsyncs fail with EIO, and what they were to write is lost";
-    // Who takes no orders may need no room for long.
-    DiskFull "disk-full" Named[disk::FULL], "there is no room on the disk: ENOSPC";
-    SlowFsync "slow-fsync" Mixed[disk::SLOW_FSYNC], "fsyncs take 5 to 100 ms longer";
+        "fail fsyncs with EIO and drop the data that they should have flushed";
+    // Without a snapshot command, a node may not need new space for a long time.
+    DiskFull "disk-full" Named[disk::FULL], "fail writes that need space with ENOSPC";
+    SlowFsync "slow-fsync" Mixed[disk::SLOW_FSYNC], "delay fsyncs by 5 to 100 ms";
     LyingFsync "lying-fsync" Named[disk::LYING_FSYNC, disk::BLACKOUT],
-        "fsyncs do nothing, and every node loses power: beyond what any survives";
+        "ignore fsyncs, then cut power to all nodes (no system can survive this)";
     Damage "damage" = of_class(FaultClass::Damage, Pool::Swarm),
-        "what follows, in turn, to a minority of the disks over the whole run";
-    BitFlip "bit-flip" Swarm[disk::BIT_FLIP], "bits of files flip";
-    Truncate "truncate" Swarm[disk::TRUNCATE], "the end of a file is gone";
-    Restore "restore" Swarm[disk::RESTORE], "a disk is as it was when faults began";
-    Wipe "wipe" Swarm[disk::WIPE], "a disk is empty";
+        "rotate through bit-flip, truncate, restore and wipe on a minority of disks";
+    BitFlip "bit-flip" Swarm[disk::BIT_FLIP], "flip bits in a node's files";
+    Truncate "truncate" Swarm[disk::TRUNCATE], "truncate one of a node's files";
+    Restore "restore" Swarm[disk::RESTORE], "roll a disk back to its state before the first fault";
+    Wipe "wipe" Swarm[disk::WIPE], "erase a node's disk";
 
-    // Of clocks.
+    // Clock faults.
     Clock "clock" = of_class(FaultClass::Clock, Pool::Swarm),
-        "what follows, in turn: wall clocks of some, the leader or all are wrong";
+        "rotate through clock-offset, clock-rate and clock-strobe";
     ClockOffset "clock-offset" Swarm[clock::OFFSET],
-        "wall clocks are 11 ms to an hour ahead or behind";
-    ClockRate "clock-rate" Swarm[clock::RATE], "wall clocks run at half to twice their pace";
+        "move wall clocks forward or back by 11 ms to an hour";
+    ClockRate "clock-rate" Swarm[clock::RATE], "run wall clocks at half to twice the normal rate";
     ClockStrobe "clock-strobe" Swarm[clock::STROBE],
-        "wall clocks are wrong and right in turn, every 1 to 100 ms";
+        "switch a wall-clock offset on and off every 1 to 100 ms";
 
-    // Of an administrator.
+    // Admin commands.
     Membership "membership" = of_class(FaultClass::Membership, Pool::Swarm),
-        "what follows, in turn; the heal brings back the first members";
-    Grow "grow" Swarm[admin::GROW], "spare nodes join the cluster, and leave it again";
+        "rotate through grow, shrink and replace; healing restores the members";
+    Grow "grow" Swarm[admin::GROW], "add spare nodes to the cluster, then remove them";
     Shrink "shrink" Swarm[admin::SHRINK, admin::SHRINK_LEADER, admin::SHRINK_ISOLATED],
-        "members are removed; also asked of a leader that is cut off";
+        "remove members, sometimes through a partitioned leader";
     Replace "replace" Swarm[admin::REPLACE, admin::REPLACE_LEADER],
-        "spare nodes take the place of members";
+        "replace members with spare nodes";
     Transfer "transfer" Swarm[admin::TRANSFER, admin::TRANSFER_ISOLATED],
-        "leaders are told to hand over; also when they are cut off";
-    Campaign "campaign" Swarm[admin::CAMPAIGN], "followers are told to begin an election";
-    StepDown "step-down" Swarm[admin::STEP_DOWN], "leaders are told to stop";
-    Snapshot "snapshot" Swarm[admin::SNAPSHOT], "nodes are told to take a snapshot";
-    Compact "compact" Swarm[admin::COMPACT],
-        "nodes are told to take a snapshot, and to drop the log before it";
+        "transfer leadership, sometimes from a partitioned leader";
+    Campaign "campaign" Swarm[admin::CAMPAIGN], "make followers start elections";
+    StepDown "step-down" Swarm[admin::STEP_DOWN], "make the leader step down";
+    Snapshot "snapshot" Swarm[admin::SNAPSHOT], "make nodes take snapshots";
+    Compact "compact" Swarm[admin::COMPACT], "make nodes take snapshots and compact their logs";
 
-    // Choices of many.
+    // Combined nemeses.
     Mixed "mixed" = select(|_, pool, _| pool == Pool::Mixed),
-        "kills, pauses, cuts, power losses and failing disks, overlapping; orders in between; \
-         from 20 s on also resets and wrong clocks";
+        "overlapping kills, pauses, partitions, power losses, disk faults and admin commands; \
+         runs of 20 s or more add resets and clock skew";
     Swarm "swarm" = survivable(),
-        "a random choice of all that can be survived, as hard and as fast as drawn";
+        "a random subset of all survivable faults, with random intensity and pace";
     FlipFlop "flip-flop" = survivable(),
-        "all that can be survived, one at a time, and as long again nothing";
+        "all survivable faults, one at a time, with equally long fault-free intervals";
 }
 
-/// The generators that are wanted by their row, their pool and their class.
+/// Returns the generators for which `is_wanted` accepts the row, the pool and the fault class.
 fn select(is_wanted: impl Fn(Nemesis, Pool, FaultClass) -> bool) -> Vec<Generator> {
     let all = GENERATORS.iter().copied();
     let wanted = all.filter(|(row, pool, generator)| is_wanted(*row, *pool, generator.class));
     wanted.map(|(_, _, generator)| generator).collect()
 }
 
-/// Those of a class that this choice draws.
+/// Returns the generators of class `wanted` that the pool `choice` includes.
 fn of_class(wanted: FaultClass, choice: Pool) -> Vec<Generator> {
     select(|_, pool, class| class == wanted && pool <= choice)
 }
 
-/// The same kind of fault, done to whoever leads.
+/// Returns the generator of `class` that targets the leader, if there is one.
 pub(super) fn at_leader(class: FaultClass) -> Option<Generator> {
     let all = [kill::LEADER, pause::LEADER, disk::POWER_LOSS_LEADER];
-    all.into_iter().find(|one| one.class == class)
+    all.into_iter().find(|generator| generator.class == class)
 }
 
-/// What swarms are drawn from. The plan of a seed depends on the order: those of `mixed` first,
-/// then the others by their rows, but clocks before disks.
+/// Returns the generators of `swarm` and `flip-flop`. A seed's plan depends on their order: those
+/// of `mixed` first, then the rest in table order, except that clock faults precede disk faults.
 fn survivable() -> Vec<Generator> {
     let mut others = select(|_, pool, _| pool == Pool::Swarm);
-    others.sort_by_key(|one| one.class.needs_disk() || one.class.is_offered_by_target());
+    others.sort_by_key(|generator| {
+        generator.class.needs_disk() || generator.class.is_offered_by_target()
+    });
     [Nemesis::Mixed.generators(), others].concat()
 }
 
-/// A name that is no nemesis.
+/// An error from parsing a nemesis name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is no nemesis: use one of {list}", list = joined(Nemesis::ALL, ", "))]
+#[error("unknown nemesis `{0}`; expected one of {list}", list = joined(Nemesis::ALL, ", "))]
 pub struct NemesisNameError(String);
 
 impl Nemesis {
-    /// Whether it is a choice of many kinds of faults, and the same without some of them.
+    /// Returns true for `mixed`, `swarm` and `flip-flop`, which combine many fault classes and can
+    /// omit unsupported ones.
     pub fn is_a_choice(self) -> bool {
         matches!(self, Self::Mixed | Self::Swarm | Self::FlipFlop)
     }

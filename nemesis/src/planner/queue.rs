@@ -1,12 +1,12 @@
-//! In which order generators have their turn.
+//! Orders the planner's queue of generators.
 
 use std::collections::BTreeSet;
 
 use crate::fault::generator::Generator;
 
-/// Puts a generator in the place of the first one of its class.
-pub(super) fn first_of_its_class(queue: &mut [Generator], is_it: impl Fn(&Generator) -> bool) {
-    let Some(index) = queue.iter().position(is_it) else {
+/// Swaps the first generator that matches `predicate` with the first generator of the same class.
+pub(super) fn first_of_its_class(queue: &mut [Generator], predicate: impl Fn(&Generator) -> bool) {
+    let Some(index) = queue.iter().position(predicate) else {
         return;
     };
     let class = queue[index].class;
@@ -14,9 +14,11 @@ pub(super) fn first_of_its_class(queue: &mut [Generator], is_it: impl Fn(&Genera
     queue.swap(first.unwrap_or(index), index);
 }
 
-/// Moves the first generator of each class to the front, in the order in which they lie.
+/// Moves the first generator of each class to the front, preserving their relative order.
 pub(super) fn one_of_each_class_first(queue: Vec<Generator>) -> Vec<Generator> {
     let mut seen = BTreeSet::new();
-    let (first, rest): (Vec<_>, _) = queue.into_iter().partition(|one| seen.insert(one.class));
+    let (first, rest): (Vec<_>, _) = queue
+        .into_iter()
+        .partition(|generator| seen.insert(generator.class));
     [first, rest].concat()
 }

@@ -1,4 +1,4 @@
-//! What a schedule is drawn for, and why there may be none.
+//! The planner's input and its errors.
 
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
@@ -7,65 +7,65 @@ use rand::{SeedableRng, rngs::ChaCha8Rng};
 use super::nemesis::Nemesis;
 use crate::fault::FaultClass;
 
-/// What to plan for.
+/// The parameters from which a fault schedule is generated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlanSpec {
-    /// The size of the cluster.
+    /// The number of nodes in the cluster.
     pub nodes: u16,
-    /// What kinds of faults.
+    /// The nemesis, which selects the kinds of faults.
     pub nemesis: Nemesis,
-    /// The length of the main phase, in milliseconds. Everything heals before it ends.
+    /// The length of the main phase, in milliseconds. All faults heal before it ends.
     pub time_ms: u64,
-    /// From one injection to the next, in milliseconds; default 1000 to 5000.
+    /// The range of intervals between injections, in milliseconds. The default is 1000 to 5000.
     pub interval_ms: RangeInclusive<u64>,
-    /// How long a fault lasts, in milliseconds; default 1000 to 5000.
+    /// The range of fault durations, in milliseconds. The default is 1000 to 5000.
     pub duration_ms: RangeInclusive<u64>,
-    /// Where every random choice comes from.
+    /// The seed for all random choices.
     pub seed: u64,
-    /// Classes that cannot be injected here, or that the target does not offer: a nemesis that is a
-    /// choice of many does without them. One that was asked for by its name does not.
+    /// The fault classes that the machine or the target does not support. `mixed`, `swarm` and
+    /// `flip-flop` omit them. Other nemeses ignore this field.
     pub without: BTreeSet<FaultClass>,
 }
 
-/// Why there is no plan.
+/// The reason that no schedule can be generated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
-    /// The cluster is too small for this nemesis to change anything, or larger than can be run.
+    /// The cluster is too small for the nemesis to have an effect, or exceeds the size limit.
     #[error("nemesis `{nemesis}` needs {least} to {most} nodes, not {nodes}")]
     Nodes {
-        /// What was asked for.
+        /// The requested nemesis.
         nemesis: Nemesis,
-        /// The smallest cluster in which it changes something.
+        /// The smallest supported cluster size.
         least: u16,
-        /// The largest cluster there is room for.
+        /// The largest supported cluster size.
         most: u16,
-        /// The size given.
+        /// The requested cluster size.
         nodes: u16,
     },
-    /// No fault fits into the time.
-    #[error("nemesis `{nemesis}` needs at least {least_ms} ms, not {time_ms} ms")]
+    /// The main phase is too short for a single fault.
+    #[error("nemesis `{nemesis}` needs a run of at least {least_ms} ms, got {time_ms} ms")]
     Time {
-        /// What was asked for.
+        /// The requested nemesis.
         nemesis: Nemesis,
-        /// The shortest main phase into which one fault fits.
+        /// The shortest main phase that fits one fault, in milliseconds.
         least_ms: u64,
-        /// The time given.
+        /// The requested length of the main phase, in milliseconds.
         time_ms: u64,
     },
     /// A range of times is empty or starts at 0.
-    #[error("{name} must be a range from at least 1 ms upwards, not {from} to {to}")]
+    #[error("{name} must be a nonempty range that starts at 1 ms or more, got {from} to {to}")]
     Range {
-        /// `interval_ms` or `duration_ms`.
+        /// The name of the field: `interval_ms` or `duration_ms`.
         name: &'static str,
-        /// Its start.
+        /// The start of the range, in milliseconds.
         from: u64,
-        /// Its end.
+        /// The end of the range, in milliseconds.
         to: u64,
     },
 }
 
 impl PlanSpec {
-    /// The usual intervals and durations.
+    /// Creates a spec with the default intervals and durations and no excluded classes.
     pub fn new(nemesis: Nemesis, nodes: u16, time_ms: u64, seed: u64) -> Self {
         Self {
             nodes,
@@ -79,18 +79,18 @@ impl PlanSpec {
     }
 }
 
-/// Between the last heal and the end of the main phase: clients see the cluster whole again.
-pub(super) const CALM_MS: u64 = 500;
+/// The fault-free time at the end of the main phase, in which clients see a healthy cluster.
+pub(super) const FINAL_IDLE_MS: u64 = 500;
 
-/// The parts of a schedule that are drawn from a random stream of their own, so that the others do
-/// not depend on them. The plan of a seed depends on these numbers.
+/// The independent random streams for the parts of a schedule. Changing these numbers changes the
+/// plan that a seed generates.
 #[derive(Clone, Copy)]
 pub(super) enum Stream {
     Faults = 0,
     Expendable = 1,
-    Orders = 2,
-    Everyday = 3,
-    Compositions = 4,
+    Commands = 2,
+    Background = 3,
+    Compounds = 4,
 }
 
 impl PlanSpec {
@@ -100,11 +100,11 @@ impl PlanSpec {
         rng
     }
 
-    /// The shortest main phase into which one fault fits for sure: the longest time until the
-    /// first, the shortest fault, and calm.
+    /// Returns the shortest main phase that is certain to fit one fault: the latest start of the
+    /// first fault, the shortest duration, and the final fault-free interval.
     pub(super) fn least_ms(&self) -> u64 {
         let (first, shortest) = (*self.interval_ms.start(), *self.duration_ms.start());
-        first.saturating_add(shortest).saturating_add(CALM_MS)
+        first.saturating_add(shortest).saturating_add(FINAL_IDLE_MS)
     }
 }
 

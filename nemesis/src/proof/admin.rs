@@ -1,4 +1,4 @@
-//! What proves that members changed, that somebody else leads, and that logs keep less.
+//! Evidence of membership changes, snapshots and log compactions.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -6,27 +6,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::{node::Node, text::spaced};
 
-/// A configuration that a leader has committed.
+/// A cluster configuration that a leader has committed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
-    /// Who votes.
+    /// The voting members.
     pub voters: BTreeSet<Node>,
-    /// The leader that says so.
+    /// The leader that reported the configuration.
     pub leader: Node,
-    /// Its term.
+    /// The leader's term.
     pub term: u64,
-    /// Where in the log the configuration stands.
+    /// The log index of the configuration.
     pub index: u64,
 }
 
-/// What one node keeps of its log.
+/// The change in one node's log and snapshot indexes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogKept {
-    /// Whose.
+    /// The node that received the command.
     pub node: Node,
-    /// Lowest index in its log, before and after.
+    /// The lowest index in the log, before and after the command.
     pub first: (u64, u64),
-    /// Last index in its newest snapshot, before and after.
+    /// The last index covered by the latest snapshot, before and after the command.
     pub snapshot: (u64, u64),
 }
 
@@ -34,7 +34,10 @@ impl fmt::Display for Members {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (names, leader, term, index) =
             (spaced(&self.voters), self.leader, self.term, self.index);
-        write!(f, "{names} vote ({leader} in term {term}, entry {index})")
+        write!(
+            f,
+            "voters {names} (leader {leader}, term {term}, index {index})"
+        )
     }
 }
 
@@ -47,14 +50,14 @@ impl fmt::Display for LogKept {
         } = self;
         let moved = |(before, after): &(u64, u64)| {
             if before == after {
-                format!("at {after}")
+                format!("{after} (unchanged)")
             } else {
-                format!("from {before} to {after}")
+                format!("{before} -> {after}")
             }
         };
         write!(
             f,
-            "{node} snapshot {}, log begins {}",
+            "{node} snapshot index {}, first log index {}",
             moved(snapshot),
             moved(first)
         )

@@ -1,4 +1,4 @@
-//! What proves that wall clocks were wrong.
+//! Evidence of clock faults.
 
 use std::{fmt, time::Duration};
 
@@ -6,19 +6,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::Node;
 
-/// One wall clock that was wrong.
+/// The measured skew of one node's wall clock. Offsets are in nanoseconds, and negative if the
+/// clock is behind.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SkewedClock {
-    /// Whose.
+    /// The node whose clock was skewed.
     pub node: Node,
-    /// The process it was read from.
+    /// The process from which the clock was read.
     pub pid: u32,
-    /// How far ahead it was when the fault began, in nanoseconds, read from the process.
+    /// The offset read from the process when the fault began, in nanoseconds.
     pub ahead_ns: i64,
-    /// The same by the node's own words, some time later; absent where it does not tell the time.
+    /// The offset that the node itself reported during the fault, in nanoseconds. `None` if the
+    /// node does not report its time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub told_ns: Option<i64>,
-    /// How far ahead it was at the end, before the heal; absent until then, and where the node had
+    /// The offset read just before healing, in nanoseconds. `None` until then, or if the node had
     /// no process.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end_ns: Option<i64>,
@@ -27,22 +29,22 @@ pub struct SkewedClock {
 impl fmt::Display for SkewedClock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = |ns: i64| Duration::from_nanos(ns.unsigned_abs()).as_secs_f64();
-        let told = |f: &mut fmt::Formatter<'_>, ns: i64| {
+        let write_offset = |f: &mut fmt::Formatter<'_>, ns: i64| {
             if ns < 0 {
                 write!(f, "{:.3} s behind", seconds(ns))
             } else {
                 write!(f, "{:.3} s ahead", seconds(ns))
             }
         };
-        write!(f, "{} pid {} ", self.node, self.pid)?;
-        told(f, self.ahead_ns)?;
+        write!(f, "{} pid {} clock ", self.node, self.pid)?;
+        write_offset(f, self.ahead_ns)?;
         if let Some(ns) = self.told_ns {
-            f.write_str(", by its own words ")?;
-            told(f, ns)?;
+            f.write_str(", node reported ")?;
+            write_offset(f, ns)?;
         }
         if let Some(ns) = self.end_ns {
-            f.write_str(", in the end ")?;
-            told(f, ns)?;
+            f.write_str(", finally ")?;
+            write_offset(f, ns)?;
         }
         Ok(())
     }

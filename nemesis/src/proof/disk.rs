@@ -1,11 +1,11 @@
-//! What proves that machines lost power, and that disks failed or were damaged.
+//! Evidence of power losses, disk faults and disk damage.
 
 use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
 use super::process::{Killed, Successor, ended};
-use crate::node::Node;
+use crate::{node::Node, text::counted};
 
 ended! {
     PowerLost, killed;
@@ -13,58 +13,58 @@ ended! {
     DiskMet;
 }
 
-/// One machine that lost power.
+/// Evidence that one node lost power.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PowerLost {
-    /// Its process.
+    /// The node's killed process.
     #[serde(flatten)]
     pub killed: Killed,
-    /// What was lost with it.
+    /// The unsynced data that was lost.
     pub lost: Lost,
 }
 
-/// What was not durable when the power went, and did not survive.
+/// The unsynced data that did not survive a power loss.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lost {
-    /// Files that are not what they were.
+    /// The number of files whose contents changed.
     pub files: u64,
-    /// Bytes that were written to them.
+    /// The number of written bytes that were lost.
     pub bytes: u64,
-    /// Names that were made, moved or removed.
+    /// The number of lost directory changes: creations, renames and removals.
     pub names: u64,
 }
 
-/// One disk that failed.
+/// Evidence that requests hit a fault on one node's disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskMet {
-    /// Whose.
+    /// The node that owns the disk.
     pub node: Node,
-    /// How many requests met it.
+    /// The number of requests that hit the fault.
     pub requests: u64,
-    /// Who serves in the place of a process that ended because of it; absent where it did not.
+    /// The replacement process, if the node exited because of the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor: Option<Successor>,
 }
 
-/// One disk that was damaged.
+/// Evidence that one node's disk was damaged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DamagedNode {
-    /// The process that was killed for it.
+    /// The process that was killed before the damage was applied.
     #[serde(flatten)]
     pub killed: Killed,
-    /// What was done.
+    /// The extent of the damage.
     pub damaged: Damaged,
-    /// Whether its successor refused the damaged disk, so that the damage was undone.
+    /// Whether the node failed to run on the damaged disk, so that the damage was undone.
     #[serde(default)]
     pub refused: bool,
 }
 
-/// What is not as it was on a disk.
+/// The extent of the damage to one disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Damaged {
-    /// How many bytes differ, or are gone.
+    /// The number of bytes that were changed or removed.
     pub bytes: u64,
-    /// In which files.
+    /// The affected files.
     pub files: BTreeSet<String>,
 }
 
@@ -83,16 +83,20 @@ impl fmt::Display for Lost {
         } = self;
         write!(
             f,
-            "{bytes} unsynced bytes in {files} files and {names} names"
+            "{} in {} and {}",
+            counted(bytes, "unsynced byte"),
+            counted(files, "file"),
+            counted(names, "directory change")
         )
     }
 }
 
 impl fmt::Display for DiskMet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} requests met it", self.node, self.requests)?;
+        let requests = counted(self.requests, "disk request");
+        write!(f, "{requests} hit the fault on {}", self.node)?;
         match &self.successor {
-            Some(successor) => write!(f, ", ended by it, pid {} serving", successor.pid),
+            Some(successor) => write!(f, ", node exited, restarted as pid {}", successor.pid),
             None => Ok(()),
         }
     }
@@ -101,13 +105,13 @@ impl fmt::Display for DiskMet {
 impl fmt::Display for DamagedNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Damaged { bytes, files } = &self.damaged;
-        write!(f, "{}, {bytes} bytes damaged in ", self.killed)?;
+        write!(f, "{}, {} damaged in ", self.killed, counted(bytes, "byte"))?;
         match files.iter().collect::<Vec<_>>().as_slice() {
-            [one] => f.write_str(one)?,
+            [file] => f.write_str(file)?,
             several => write!(f, "{} files", several.len())?,
         }
         if self.refused {
-            f.write_str(", refused by the node and undone")?;
+            f.write_str(", repaired because the node would not run on it")?;
         }
         Ok(())
     }

@@ -1,29 +1,33 @@
-//! What proves that packets were slowed, lost, doubled or broken.
+//! Evidence of packet faults.
 
 use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{node::Edge, shaping::PacketEffect};
+use crate::{
+    node::Edge,
+    shaping::PacketEffect,
+    text::{counted, joined},
+};
 
-/// What one shaping did to packets, per directed edge.
+/// The packet counts of one packet fault, per directed edge.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shaped {
-    /// Edge → what came of its packets.
+    /// The counts for each affected edge.
     pub edges: BTreeMap<Edge, PacketCounts>,
 }
 
-/// What came of the packets of one edge.
+/// The number of packets on an edge, and how many of them each effect hit.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PacketCounts {
-    /// All that were sent over it.
+    /// The total number of packets sent.
     pub packets: u64,
-    /// How many of them met with each effect planned; those that none met are listed with 0.
+    /// The number of packets that each configured effect hit, including effects with a count of 0.
     pub effects: BTreeMap<PacketEffect, u64>,
 }
 
 impl Shaped {
-    /// Over all edges.
+    /// Returns the counts summed over all edges.
     pub fn total(&self) -> PacketCounts {
         let mut total = PacketCounts::default();
         for counts in self.edges.values() {
@@ -35,22 +39,24 @@ impl Shaped {
         total
     }
 
-    /// The effects planned that no packet met with.
+    /// Returns the configured effects that hit no packet.
     pub fn missing(&self) -> Vec<PacketEffect> {
         let effects = self.total().effects.into_iter();
-        let unmet = effects.filter(|(_, packets)| *packets == 0);
-        unmet.map(|(effect, _)| effect).collect()
+        let missing = effects.filter(|(_, packets)| *packets == 0);
+        missing.map(|(effect, _)| effect).collect()
     }
 }
 
 impl fmt::Display for Shaped {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let PacketCounts { packets, effects } = self.total();
-        write!(f, "of {packets} packets on {} edges:", self.edges.len())?;
-        for (index, (effect, packets)) in effects.iter().enumerate() {
-            let comma = if index == 0 { "" } else { "," };
-            write!(f, "{comma} {effect} {packets}")?;
-        }
-        Ok(())
+        let (packets, edges) = (
+            counted(packets, "packet"),
+            counted(self.edges.len(), "edge"),
+        );
+        let hits = effects
+            .iter()
+            .map(|(effect, hits)| format!("{effect} hit {hits}"));
+        write!(f, "{packets} on {edges}: {}", joined(hits, ", "))
     }
 }

@@ -1,24 +1,25 @@
-//! What proves that a cut was there.
+//! Evidence of partitions.
 
 use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use crate::node::Edge;
+use crate::{node::Edge, text::counted};
 
-/// Packets dropped by one cut, per directed edge. Edges that dropped none are listed with 0.
+/// The number of packets that one partition dropped, per directed edge.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dropped {
-    /// Edge → packets.
+    /// The drop count for each blocked edge, including edges with a count of 0.
     pub packets: BTreeMap<Edge, u64>,
-    /// How long after the heal the last connection over these edges sends again what it lost: TCP's
-    /// own back-off, by the kernel's timers, where it does not bound it and a connection waited.
+    /// The time from healing until the last waiting TCP connection on these edges retransmits, in
+    /// milliseconds, read from the kernel's timers. `None` if the backoff is bounded or no
+    /// connection was waiting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resumed_after_ms: Option<u64>,
 }
 
 impl Dropped {
-    /// Over all edges.
+    /// Returns the number of dropped packets on all edges.
     pub fn total(&self) -> u64 {
         self.packets.values().sum()
     }
@@ -31,14 +32,14 @@ impl fmt::Display for Dropped {
             .values()
             .filter(|packets| **packets > 0)
             .count();
-        let edges = self.packets.len();
+        let edges = counted(self.packets.len(), "edge");
         write!(
             f,
-            "{} packets dropped on {hit} of {edges} edges",
-            self.total()
+            "{} dropped on {hit} of {edges}",
+            counted(self.total(), "packet")
         )?;
         match self.resumed_after_ms {
-            Some(ms) => write!(f, ", TCP's back-off lasts {ms} ms more"),
+            Some(ms) => write!(f, ", TCP retransmits in {ms} ms"),
             None => Ok(()),
         }
     }

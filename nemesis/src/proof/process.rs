@@ -1,13 +1,13 @@
-//! What proves that something became of processes.
+//! Evidence of process faults.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::node::Node;
+use crate::{node::Node, text::counted};
 
-/// A node that a fault ended, and who serves in its place.
-pub(crate) trait EndedProcess {
+/// Evidence about a node that a fault stopped, with the process that replaced it.
+pub(crate) trait StoppedProcess {
     fn node(&self) -> Node;
 
     fn successor(&self) -> Option<&Successor>;
@@ -15,10 +15,11 @@ pub(crate) trait EndedProcess {
     fn replace(&mut self, successor: Successor);
 }
 
-/// For types that have both, or a field that has them.
+/// Implements [`StoppedProcess`] for types that have `node` and `successor` fields, either directly
+/// or in the named field.
 macro_rules! ended {
     ($($type:ty $(, $field:ident)?;)+) => {$(
-        impl $crate::proof::EndedProcess for $type {
+        impl $crate::proof::StoppedProcess for $type {
             fn node(&self) -> Node {
                 self$(.$field)?.node
             }
@@ -44,151 +45,155 @@ ended! {
     Starved;
 }
 
-/// One node killed, with all its processes.
+/// Evidence that all processes of one node were killed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Killed {
-    /// Whose.
+    /// The killed node.
     pub node: Node,
-    /// Its first process, which was reaped when nobody else was left.
+    /// The node's main process, which is reaped after all its descendants have exited.
     pub pid: u32,
-    /// From the signal to the reaped process, in microseconds.
+    /// The time from the signal until the process was reaped, in microseconds.
     pub gone_after_us: u64,
-    /// Who serves in its place; absent until healed.
+    /// The replacement process, or `None` until the fault is healed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor: Option<Successor>,
 }
 
-/// The process that took over after a kill, and serves, itself or by whoever came of it.
+/// The process that replaced a stopped one. Either it or one of its descendants serves requests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Successor {
-    /// Its process id, in the sandbox.
+    /// The process id inside the sandbox.
     pub pid: u32,
-    /// From its start until the node was seen to serve, in milliseconds.
+    /// The time from its start until the node was observed to serve, in milliseconds.
     pub serving_after_ms: u64,
 }
 
-/// One process paused.
+/// Evidence that one node was paused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Paused {
-    /// Whose.
+    /// The paused node.
     pub node: Node,
-    /// The process.
+    /// The node's main process.
     pub pid: u32,
-    /// How many processes it was with whoever came of it.
-    #[serde(default = "one")]
+    /// The number of paused processes, including descendants.
+    #[serde(default = "default_process_count")]
     pub processes: u32,
-    /// How many threads they had, all of them in state `T`.
+    /// The total number of threads, all of which were in state `T` (stopped).
     pub threads: u32,
-    /// From the signal until all of them were seen to stand still, in microseconds.
+    /// The time from the signal until all threads were observed to be stopped, in microseconds.
     pub stopped_after_us: u64,
 }
 
-/// What was told of a pause before the processes were counted.
-fn one() -> u32 {
+/// Returns the process count to assume for older records that lack the field.
+fn default_process_count() -> u32 {
     1
 }
 
-/// One node told to end.
+/// Evidence that one node exited after SIGTERM.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stopped {
-    /// Whose.
+    /// The stopped node.
     pub node: Node,
-    /// Its first process, which was reaped when nobody else was left.
+    /// The node's main process, which is reaped after all its descendants have exited.
     pub pid: u32,
-    /// How that ended: `exit status: 0`, `signal: 15 (SIGTERM)`.
+    /// The exit status, such as `exit status: 0` or `signal: 15 (SIGTERM)`.
     pub status: String,
-    /// Whether all of it ended in order: in time, and with nothing amiss in that status.
+    /// Whether the shutdown was graceful: all processes exited in time and the status shows no
+    /// error.
     pub in_order: bool,
-    /// From the signal to the reaped process, in microseconds.
+    /// The time from the signal until the process was reaped, in microseconds.
     pub gone_after_us: u64,
-    /// Who serves in its place; absent until healed.
+    /// The replacement process, or `None` until the fault is healed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor: Option<Successor>,
 }
 
-/// One process killed as often as it came up.
+/// Evidence that one node was killed repeatedly.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CrashLooped {
-    /// Whose.
+    /// The killed node.
     pub node: Node,
-    /// The processes that were reaped after SIGKILL; each after the first had been seen to serve.
+    /// The processes that were reaped after SIGKILL. Each after the first was observed to serve
+    /// before it was killed.
     pub pids: Vec<u32>,
-    /// Who serves at last; absent until healed.
+    /// The final replacement process, or `None` until the fault is healed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor: Option<Successor>,
 }
 
-/// One process killed while it started.
+/// Evidence of an attempt to kill one node during its startup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StartKilled {
-    /// Whose.
+    /// The killed node.
     pub node: Node,
-    /// The process that was reaped.
+    /// The process that was killed and reaped.
     pub pid: u32,
-    /// From its start, when its program was executed, to SIGKILL, in microseconds.
+    /// The time from the process's `exec` to the kill, in microseconds.
     pub killed_after_us: u64,
-    /// Whether it was up: a socket of its machine listened, or it was seen to serve. Looked at
-    /// while all its threads stood still.
+    /// Whether startup had already finished: the node had a listening socket or was observed to
+    /// serve. This is checked while all its threads are stopped.
     pub was_up: bool,
-    /// Who serves in its place; absent until healed.
+    /// The replacement process, or `None` until the fault is healed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor: Option<Successor>,
 }
 
-/// One node that ran a share of the time.
+/// Evidence that one node's CPU time was throttled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Slowed {
-    /// Whose.
+    /// The throttled node.
     pub node: Node,
-    /// The process.
+    /// The node's main process.
     pub pid: u32,
-    /// How often all threads of all its processes were seen in state `T`, and continued.
+    /// The number of times that all its threads were observed in state `T` (stopped) and then
+    /// resumed.
     pub stops: u64,
-    /// How long it was stopped, in microseconds.
+    /// The total time for which the node was stopped, in microseconds.
     pub stopped_us: u64,
-    /// How long the fault was in force, in microseconds.
+    /// The time for which the fault was active, in microseconds.
     pub lasted_us: u64,
-    /// The processor time that they had meanwhile, in microseconds, as the kernel counts it.
+    /// The CPU time that the node used during the fault according to the kernel, in microseconds.
     pub cpu_us: u64,
 }
 
-/// One node that got no more memory: none of its processes more than so much above what it had.
+/// The memory usage of a node under a limit. Each of its processes is limited to its own usage plus
+/// the same headroom.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Starved {
-    /// Whose.
+    /// The limited node.
     pub node: Node,
-    /// The process.
+    /// The node's main process.
     pub pid: u32,
-    /// How many bytes of data it had when the limit came, and the room for more.
+    /// The data size limit in bytes: the initial usage plus the headroom.
     pub limit: u64,
-    /// How many it had then.
+    /// The data size in bytes when the limit was applied.
     pub had: u64,
-    /// The most it was seen to have since; of several processes, by the one that had the least
-    /// room left.
+    /// The peak data size in bytes under the limit. If the node has several processes, this is
+    /// taken from the one with the least headroom left.
     pub most: u64,
-    /// How it ended, where it did for want of memory, by its own words; or what one of its
-    /// processes said of that, whom another one replaced.
+    /// The exit status, if the node exited and reported a lack of memory. If only a child process
+    /// failed and was replaced, this is that process's error message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended: Option<String>,
-    /// Who serves in its place, where it ended.
+    /// The replacement process, if the node exited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor: Option<Successor>,
 }
 
 impl Starved {
-    /// Whether it met its limit: it ended by it, or got more and then had all of it but what a
-    /// thread's stack takes.
+    /// Returns true if the node reached its limit: it exited for lack of memory, or its usage grew
+    /// to within 256 KiB (about one thread stack) of the limit.
     pub fn met(&self) -> bool {
         const NEAR: u64 = 256 << 10;
-        let has_all = self.most.saturating_add(NEAR) >= self.limit;
-        self.ended.is_some() || (self.most > self.had && has_all)
+        let is_near_limit = self.most.saturating_add(NEAR) >= self.limit;
+        self.ended.is_some() || (self.most > self.had && is_near_limit)
     }
 }
 
 impl fmt::Display for Killed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} pid {} gone", self.node, self.pid)?;
-        serving(f, self.successor.as_ref())
+        write!(f, "{} pid {} killed", self.node, self.pid)?;
+        write_successor(f, self.successor.as_ref())
     }
 }
 
@@ -198,10 +203,14 @@ impl fmt::Display for Paused {
             node, pid, threads, ..
         } = self;
         match self.processes {
-            1 => write!(f, "{node} pid {pid} in state T ({threads} threads)"),
+            1 => write!(
+                f,
+                "{node} pid {pid} paused ({})",
+                counted(threads, "thread")
+            ),
             processes => write!(
                 f,
-                "{node} pid {pid} in state T ({threads} threads of {processes} processes)"
+                "{node} pid {pid} paused ({threads} threads in {processes} processes)"
             ),
         }
     }
@@ -212,37 +221,42 @@ impl fmt::Display for Stopped {
         let Self {
             node, pid, status, ..
         } = self;
-        let order = if self.in_order { "" } else { " not in order:" };
+        let manner = if self.in_order { "" } else { " uncleanly" };
         let after_ms = self.gone_after_us / 1000;
         write!(
             f,
-            "{node} pid {pid} ended{order} after {after_ms} ms ({status})"
+            "{node} pid {pid} exited{manner} after {after_ms} ms ({status})"
         )?;
-        serving(f, self.successor.as_ref())
+        write_successor(f, self.successor.as_ref())
     }
 }
 
 impl fmt::Display for CrashLooped {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} killed {} times", self.node, self.pids.len())?;
-        serving(f, self.successor.as_ref())
+        write!(
+            f,
+            "{} killed {}",
+            self.node,
+            counted(self.pids.len(), "time")
+        )?;
+        write_successor(f, self.successor.as_ref())
     }
 }
 
 impl fmt::Display for StartKilled {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { node, pid, .. } = self;
-        let up = if self.was_up {
-            "up by then"
+        let phase = if self.was_up {
+            "already running"
         } else {
-            "not up yet"
+            "still starting"
         };
         let after_us = self.killed_after_us;
         write!(
             f,
-            "{node} pid {pid} gone {after_us} µs after its start, {up}"
+            "{node} pid {pid} killed {after_us} µs after exec, {phase}"
         )?;
-        serving(f, self.successor.as_ref())
+        write_successor(f, self.successor.as_ref())
     }
 }
 
@@ -251,10 +265,10 @@ impl fmt::Display for Slowed {
         let ms = |us: u64| us / 1000;
         write!(
             f,
-            "{} pid {} stopped {} times, {} of {} ms; {} ms of processor time",
+            "{} pid {} stopped {} for {} of {} ms, used {} ms of CPU time",
             self.node,
             self.pid,
-            self.stops,
+            counted(self.stops, "time"),
             ms(self.stopped_us),
             ms(self.lasted_us),
             ms(self.cpu_us)
@@ -267,7 +281,7 @@ impl fmt::Display for Starved {
         let kib = |bytes: u64| bytes >> 10;
         write!(
             f,
-            "{} pid {} had {} KiB of data, at most {} of {}",
+            "{} pid {} used {} KiB, peak {} KiB, limit {} KiB",
             self.node,
             self.pid,
             kib(self.had),
@@ -275,15 +289,15 @@ impl fmt::Display for Starved {
             kib(self.limit)
         )?;
         if let Some(status) = &self.ended {
-            write!(f, ", ended by it ({status})")?;
+            write!(f, ", ran out of memory ({status})")?;
         }
-        serving(f, self.successor.as_ref())
+        write_successor(f, self.successor.as_ref())
     }
 }
 
-fn serving(f: &mut fmt::Formatter<'_>, successor: Option<&Successor>) -> fmt::Result {
+fn write_successor(f: &mut fmt::Formatter<'_>, successor: Option<&Successor>) -> fmt::Result {
     match successor {
-        Some(successor) => write!(f, ", pid {} serving", successor.pid),
+        Some(successor) => write!(f, ", restarted as pid {}", successor.pid),
         None => Ok(()),
     }
 }

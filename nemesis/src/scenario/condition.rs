@@ -1,20 +1,21 @@
-//! What a step waits for or expects.
+//! The conditions that a scenario step can wait for or expect.
 //!
-//! | text | holds when |
+//! | notation | holds if |
 //! |---|---|
-//! | `2s` | so much time has passed since the step began (to wait for only) |
-//! | `leader`, `no leader` | some node says that it leads · none does |
-//! | `leader is $new`, `leader is not $old` | it is one of these · it is one, none of these |
-//! | `leads $old` | each of these says that it leads, whoever else does |
-//! | `answers $old`, `silent $old` | each of these answers who looks past every cut · none does |
-//! | `down $old` | none of these has a process |
-//! | `serves $all` | a client got an answer from each of these since the step began |
-//! | `ok 50`, `ok 5 at $new` | so many operations succeeded since the step began |
-//! | `no ok`, `no ok at $old` | none did |
-//! | `caught-up $old` | each has applied what the leader had applied when the step began |
-//! | `installed $old` | each has taken a snapshot in the place of its log since it was started |
-//! | `converged` | all nodes answer and have applied the same |
-//! | `term same` | no node is in a higher term than any was when the step began |
+//! | `2s` | this time has passed since the step began (`wait` only) |
+//! | `leader`, `no leader` | some node claims leadership; no node does |
+//! | `leader is $new` | the leader is one of these nodes |
+//! | `leader is not $old` | there is a leader, and it is none of these nodes |
+//! | `leads $old` | each of these nodes claims leadership, even if others do too |
+//! | `answers $old`, `silent $old` | each of these nodes responds to status polls; none does |
+//! | `down $old` | none of these nodes has a process |
+//! | `serves $all` | each of these nodes has served a client since the step began |
+//! | `ok 50`, `ok 5 at $new` | at least this many operations succeeded since the step began |
+//! | `no ok`, `no ok at $old` | no operation succeeded since the step began |
+//! | `caught-up $old` | each has reached the highest applied index from the start of the step |
+//! | `installed $old` | each has installed a snapshot from another node since it was started |
+//! | `converged` | all nodes respond and have the same applied index |
+//! | `term same` | the highest term has not increased since the step began |
 
 use std::{fmt, str::FromStr, time::Duration};
 
@@ -30,74 +31,75 @@ use crate::{
     text::{spaced, stored_as_text},
 };
 
-/// Something that holds at a moment, or does not.
+/// A predicate on the observed state of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub enum Condition {
-    /// So much time has passed.
+    /// This much time has passed since the step began.
     Passed(Duration),
-    /// Somebody leads.
+    /// Some node claims leadership.
     Leader,
-    /// Nobody leads.
+    /// No node claims leadership.
     NoLeader,
-    /// The leader is one of these.
+    /// The leader is one of these nodes.
     LeaderIs(Template),
-    /// Somebody leads who is none of these.
+    /// There is a leader, and it is none of these nodes.
     LeaderIsNot(Template),
-    /// Each of these says that it leads.
+    /// Each of these nodes claims leadership.
     Leads(Template),
-    /// Each of these answers out of band.
+    /// Each of these nodes responds to status polls, which bypass network faults.
     Answers(Template),
-    /// None of these answers out of band.
+    /// None of these nodes responds to status polls, which bypass network faults.
     Silent(Template),
-    /// None of these has a process.
+    /// None of these nodes has a process.
     Down(Template),
-    /// Each of these has served a client.
+    /// Each of these nodes has served a client since the step began.
     Serves(Template),
-    /// At least so many operations succeeded, at these nodes.
+    /// At least this many operations have succeeded on these nodes since the step began.
     Ok(u64, Template),
-    /// No operation succeeded at these nodes.
+    /// No operation has succeeded on these nodes since the step began.
     NoOk(Template),
-    /// Each of these has applied what the leader had.
+    /// Each of these nodes has reached the highest index that any node had applied when the step
+    /// began.
     CaughtUp(Template),
-    /// Each of these has taken a snapshot of another node in the place of its log.
+    /// Each of these nodes has installed a snapshot from another node since it was started.
     Installed(Template),
-    /// All have applied the same.
+    /// All nodes respond and have the same applied index.
     Converged,
-    /// Nobody is in a higher term.
+    /// The highest term has not increased since the step began.
     TermSame,
 }
 
-/// A text that is no condition.
+/// An error from parsing a condition.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConditionError {
-    /// No such condition.
+    /// The text matches no known condition.
     #[error(
-        "`{0}` is no condition: use a time like 2s, or leader, no leader, leader is NODES, leader \
-         is not NODES, leads NODES, answers NODES, silent NODES, down NODES, serves NODES, \
-         ok N [at NODES], no ok [at NODES], caught-up NODES, installed NODES, converged or term \
-         same"
+        "unknown condition `{0}`; expected a duration such as 2s, or one of: leader, no leader, \
+         leader is NODES, leader is not NODES, leads NODES, answers NODES, silent NODES, down \
+         NODES, serves NODES, ok N [at NODES], no ok [at NODES], caught-up NODES, installed \
+         NODES, converged, term same"
     )]
     Kind(String),
-    /// Its nodes are none.
-    #[error("`{text}`: {why}")]
+    /// The condition's node list is invalid.
+    #[error("invalid condition `{text}`: {why}")]
     Nodes {
-        /// The condition.
+        /// The text of the condition.
         text: String,
-        /// Why not.
+        /// The problem with the node list.
         why: String,
     },
-    /// A name that is none.
+    /// The condition contains an invalid `$name`.
     #[error(transparent)]
     Name(#[from] TemplateError),
 }
 
-/// Makes a condition of the nodes that it is about.
-type AboutNodes = fn(Template) -> Condition;
+/// A constructor of a condition that takes a node list.
+type Constructor = fn(Template) -> Condition;
 
-/// With a node in its place, the forms that take nodes.
-const WITH_NODES: [(&str, AboutNodes); 9] = [
-    // The longer word first: `leader is not` begins with `leader is`.
+/// The prefixes of the conditions that take a node list, with their constructors.
+const WITH_NODES: [(&str, Constructor); 9] = [
+    // `leader is not` must come before its prefix `leader is`.
     ("leader is not ", Condition::LeaderIsNot),
     ("leader is ", Condition::LeaderIs),
     ("leads ", Condition::Leads),
@@ -112,7 +114,7 @@ const WITH_NODES: [(&str, AboutNodes); 9] = [
 const ALL: &str = "$all";
 
 impl Condition {
-    /// Whose nodes it is about.
+    /// Returns the condition's node list, if it has one.
     pub(super) fn nodes(&self) -> Option<&Template> {
         match self {
             Self::LeaderIs(nodes)
@@ -130,59 +132,72 @@ impl Condition {
         }
     }
 
-    /// Whether it comes to hold in the course of time: to be looked at when that is over.
-    pub(super) fn adds_up(&self) -> bool {
+    /// Returns true if the condition measures progress since the step began, so that it cannot fail
+    /// before the step's time is up.
+    pub(super) fn is_cumulative(&self) -> bool {
         matches!(self, Self::Ok(..) | Self::Serves(_) | Self::CaughtUp(_))
     }
 
-    /// Whether it holds now, for these nodes, in a step that began when `then` was observed; what
-    /// was seen, in words.
+    /// Evaluates the condition for `nodes` in the observation `now`, where `then` is the
+    /// observation from the start of the step. Returns the result and a description of the observed
+    /// state.
     pub(super) fn holds(
         &self,
         now: &Observation,
         then: &Observation,
         nodes: &[Node],
     ) -> (bool, String) {
-        let each = |what: &str, is_so: &dyn Fn(&NodeObservation) -> bool| {
-            let odd = |node: &&Node| !now.of(**node).is_some_and(is_so);
-            match nodes.iter().find(odd) {
-                Some(node) => (false, format!("{node} {what}")),
-                None => (true, "each of them".to_owned()),
+        let each = |failure: &str, predicate: &dyn Fn(&NodeObservation) -> bool| {
+            let fails = |node: &&Node| !now.of(**node).is_some_and(predicate);
+            match nodes.iter().find(fails) {
+                Some(node) => (false, format!("{node} {failure}")),
+                None => (true, format!("true for {}", spaced(nodes))),
             }
         };
         let ok = |nodes: &[Node]| now.ok_at(nodes).saturating_sub(then.ok_at(nodes));
         let leader = now.leader();
-        let who = leader.map_or("nobody leads".to_owned(), |node| format!("{node} leads"));
+        let leadership = leader.map_or("there is no leader".to_owned(), |node| {
+            format!("{node} is the leader")
+        });
         match self {
             Self::Passed(time) => {
                 let passed = now.now_ms.saturating_sub(then.now_ms);
                 (passed >= duration::millis(*time), format!("{passed} ms"))
             }
-            Self::Leader => (leader.is_some(), who),
-            Self::NoLeader => (leader.is_none(), who),
-            Self::LeaderIs(_) => (leader.is_some_and(|node| nodes.contains(&node)), who),
-            Self::LeaderIsNot(_) => (leader.is_some_and(|node| !nodes.contains(&node)), who),
+            Self::Leader => (leader.is_some(), leadership),
+            Self::NoLeader => (leader.is_none(), leadership),
+            Self::LeaderIs(_) => (leader.is_some_and(|node| nodes.contains(&node)), leadership),
+            Self::LeaderIsNot(_) => (
+                leader.is_some_and(|node| !nodes.contains(&node)),
+                leadership,
+            ),
             Self::Leads(_) => match nodes.iter().find(|node| !now.leaders.contains(node)) {
-                Some(node) => (false, format!("{node} does not lead")),
-                None => (true, who),
+                Some(node) => (false, format!("{node} is not a leader")),
+                None => (true, leadership),
             },
-            Self::Answers(_) => each("is silent", &|seen| seen.answers),
-            Self::Silent(_) => each("answers", &|seen| !seen.answers),
-            Self::Down(_) => each("runs", &|seen| !seen.runs),
+            Self::Answers(_) => each("does not respond", &|state| state.answers),
+            Self::Silent(_) => each("responds", &|state| !state.answers),
+            Self::Down(_) => each("is running", &|state| !state.runs),
             Self::Serves(_) => match nodes.iter().find(|node| ok(&[**node]) == 0) {
-                Some(node) => (false, format!("{node} has served nobody")),
-                None => (true, "each of them".to_owned()),
+                Some(node) => (false, format!("{node} has served no client")),
+                None => (true, format!("true for {}", spaced(nodes))),
             },
-            Self::Ok(least, _) => (ok(nodes) >= *least, format!("{} ok", ok(nodes))),
-            Self::NoOk(_) => (ok(nodes) == 0, format!("{} ok", ok(nodes))),
+            Self::Ok(min, _) => (
+                ok(nodes) >= *min,
+                format!("{} operations succeeded", ok(nodes)),
+            ),
+            Self::NoOk(_) => (
+                ok(nodes) == 0,
+                format!("{} operations succeeded", ok(nodes)),
+            ),
             Self::CaughtUp(_) => caught_up(now, then, nodes),
-            Self::Installed(_) => each("has taken no snapshot of another", &|seen| {
-                seen.installed.is_some_and(|snapshots| snapshots > 0)
+            Self::Installed(_) => each("has not installed a snapshot", &|state| {
+                state.installed.is_some_and(|snapshots| snapshots > 0)
             }),
             Self::Converged => converged(now),
             Self::TermSame => {
                 let term =
-                    |observed: &Observation| observed.nodes.iter().map(|seen| seen.term).max();
+                    |observed: &Observation| observed.nodes.iter().map(|state| state.term).max();
                 let (before, after) = (term(then).unwrap_or(0), term(now).unwrap_or(0));
                 (after <= before, format!("term {before}, then {after}"))
             }
@@ -191,33 +206,40 @@ impl Condition {
 }
 
 fn caught_up(now: &Observation, then: &Observation, nodes: &[Node]) -> (bool, String) {
-    let highest = then.nodes.iter().filter_map(|seen| seen.applied).max();
+    let highest = then.nodes.iter().filter_map(|state| state.applied).max();
     let Some(target) = highest else {
-        return (false, "no node tells what it has applied".to_owned());
+        return (false, "no node reports its applied index".to_owned());
     };
     let behind = |node: &&Node| {
-        let seen = now.of(**node).filter(|seen| seen.answers);
-        seen.and_then(|seen| seen.applied)
+        let state = now.of(**node).filter(|state| state.answers);
+        state
+            .and_then(|state| state.applied)
             .is_none_or(|applied| applied < target)
     };
     match nodes.iter().find(behind) {
         Some(node) => {
-            let applied = now.of(*node).and_then(|seen| seen.applied);
-            let applied = applied.map_or("nothing it tells".to_owned(), |it| it.to_string());
-            (false, format!("{node} has applied {applied} of {target}"))
+            let applied = now.of(*node).and_then(|state| state.applied);
+            let applied = applied.map_or("unknown".to_owned(), |index| index.to_string());
+            (
+                false,
+                format!("{node} has applied index {applied}, expected at least {target}"),
+            )
         }
-        None => (true, format!("each of them has applied {target}")),
+        None => (true, format!("{} reached index {target}", spaced(nodes))),
     }
 }
 
 fn converged(now: &Observation) -> (bool, String) {
-    let applied = |seen: &NodeObservation| seen.applied.filter(|_| seen.answers);
+    let applied = |state: &NodeObservation| state.applied.filter(|_| state.answers);
     let all: Option<Vec<u64>> = now.nodes.iter().map(applied).collect();
     let Some(all) = all else {
-        return (false, "not every node answers".to_owned());
+        return (
+            false,
+            "some nodes did not report their applied index".to_owned(),
+        );
     };
-    let same = all.iter().all(|one| Some(one) == all.first());
-    (same, format!("applied {}", spaced(&all)))
+    let same = all.iter().all(|index| Some(index) == all.first());
+    (same, format!("applied indexes {}", spaced(&all)))
 }
 
 impl FromStr for Condition {
@@ -230,9 +252,9 @@ impl FromStr for Condition {
             "no leader" => Self::NoLeader,
             "converged" => Self::Converged,
             "term same" => Self::TermSame,
-            _ => counted(text).map_or_else(|| about_nodes(text), Ok)?,
+            _ => parse_quantity(text).map_or_else(|| parse_with_nodes(text), Ok)?,
         };
-        match condition.nodes().and_then(Template::is_not_nodes) {
+        match condition.nodes().and_then(Template::node_list_error) {
             None => Ok(condition),
             Some(why) => Err(ConditionError::Nodes {
                 text: text.to_owned(),
@@ -242,29 +264,29 @@ impl FromStr for Condition {
     }
 }
 
-/// A time, or a number of operations.
-fn counted(text: &str) -> Option<Condition> {
+/// Parses a duration or a condition on the number of successful operations.
+fn parse_quantity(text: &str) -> Option<Condition> {
     if let Some(time) = duration::parse(text) {
         return Some(Condition::Passed(time));
     }
-    let (what, nodes) = match text.split_once(" at ") {
-        Some((what, nodes)) => (what, nodes),
+    let (head, nodes) = match text.split_once(" at ") {
+        Some((head, nodes)) => (head, nodes),
         None => (text, ALL),
     };
     let nodes = nodes.parse().ok()?;
-    match what.split_whitespace().collect::<Vec<_>>().as_slice() {
+    match head.split_whitespace().collect::<Vec<_>>().as_slice() {
         ["no", "ok"] => Some(Condition::NoOk(nodes)),
-        ["ok", least] => {
-            let least = least.parse().ok().filter(|least| *least > 0)?;
-            Some(Condition::Ok(least, nodes))
+        ["ok", min] => {
+            let min = min.parse().ok().filter(|min| *min > 0)?;
+            Some(Condition::Ok(min, nodes))
         }
         _ => None,
     }
 }
 
-fn about_nodes(text: &str) -> Result<Condition, ConditionError> {
-    for (words, condition) in WITH_NODES {
-        if let Some(nodes) = text.strip_prefix(words) {
+fn parse_with_nodes(text: &str) -> Result<Condition, ConditionError> {
+    for (prefix, condition) in WITH_NODES {
+        if let Some(nodes) = text.strip_prefix(prefix) {
             return Ok(condition(nodes.parse()?));
         }
     }
@@ -288,7 +310,7 @@ impl fmt::Display for Condition {
             Self::Silent(nodes) => write!(f, "silent {nodes}"),
             Self::Down(nodes) => write!(f, "down {nodes}"),
             Self::Serves(nodes) => write!(f, "serves {nodes}"),
-            Self::Ok(least, nodes) => write!(f, "ok {least}{}", at(nodes)),
+            Self::Ok(min, nodes) => write!(f, "ok {min}{}", at(nodes)),
             Self::NoOk(nodes) => write!(f, "no ok{}", at(nodes)),
             Self::CaughtUp(nodes) => write!(f, "caught-up {nodes}"),
             Self::Installed(nodes) => write!(f, "installed {nodes}"),
@@ -305,7 +327,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_condition_is_read_back_from_the_text_it_prints() {
+    fn condition_text_round_trips() {
         for text in [
             "1500ms",
             "leader",
@@ -343,7 +365,7 @@ mod tests {
     }
 
     fn observed(leaders: &[u16], nodes: &[(u64, Option<u64>, u64)]) -> Observation {
-        let seen = |&(term, applied, ok): &(u64, Option<u64>, u64)| NodeObservation {
+        let state = |&(term, applied, ok): &(u64, Option<u64>, u64)| NodeObservation {
             runs: true,
             answers: applied.is_some(),
             term,
@@ -353,13 +375,13 @@ mod tests {
         };
         Observation {
             leaders: leaders.iter().copied().map(Node).collect(),
-            nodes: nodes.iter().map(seen).collect(),
+            nodes: nodes.iter().map(state).collect(),
             ..Observation::default()
         }
     }
 
     #[test]
-    fn what_holds_is_decided_by_what_was_seen_since_the_step_began() {
+    fn conditions_compare_against_step_start() {
         let then = observed(&[1], &[(3, Some(7), 5), (3, Some(9), 5), (3, None, 5)]);
         let now = observed(&[2, 1], &[(3, Some(8), 5), (4, Some(10), 9), (4, None, 5)]);
         for (text, nodes, holds) in [

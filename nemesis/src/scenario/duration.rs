@@ -1,13 +1,13 @@
-//! Lengths of time in a step: `500ms`, `2s`, `1m`.
+//! Durations in scenario steps, such as `500ms`, `2s` or `1m`.
 
 use std::time::Duration;
 
 pub(super) use crate::sync::millis;
 
-/// An hour: a scenario is watched from its beginning to its end.
-const MOST: Duration = Duration::from_secs(3600);
+/// The longest duration that a step may specify.
+const MAX: Duration = Duration::from_secs(3600);
 
-/// Reads a length of time above nothing.
+/// Parses a duration. Returns `None` if it is malformed, zero or longer than an hour.
 pub(super) fn parse(text: &str) -> Option<Duration> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let (number, unit) = text.split_at(digits);
@@ -19,10 +19,10 @@ pub(super) fn parse(text: &str) -> Option<Duration> {
         _ => return None,
     };
     let time = Duration::from_millis(number.checked_mul(millis)?);
-    (!time.is_zero() && time <= MOST).then_some(time)
+    (!time.is_zero() && time <= MAX).then_some(time)
 }
 
-/// As [`parse`] reads it.
+/// Formats a duration in the largest exact unit that [`parse`] accepts.
 pub(super) fn print(time: Duration) -> String {
     match time.as_millis() {
         ms if ms % 60_000 == 0 => format!("{}m", ms / 60_000),
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_length_of_time_is_read_back_as_it_is_printed() {
+    fn duration_text_round_trips() {
         for text in ["1ms", "1500ms", "2s", "1m"] {
             assert_eq!(print(parse(text).unwrap()), text);
         }

@@ -1,74 +1,74 @@
-//! What is seen of the cluster and of the faults at one moment.
+//! A snapshot of the state of the cluster and of the injected faults.
 
 use std::collections::BTreeMap;
 
 use crate::node::Node;
 
-/// Everything that a [`super::Play`] decides by.
+/// The state from which a [`super::Play`] decides its next actions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Observation {
-    /// Since the scenario began, in milliseconds.
+    /// The time since the scenario began, in milliseconds.
     pub now_ms: u64,
-    /// Who leads, the highest term first: after a partition there may be several.
+    /// The nodes that claim leadership, highest term first. A partition can leave several.
     pub leaders: Vec<Node>,
-    /// Each node; n1 first.
+    /// The state of each node, starting with n1.
     pub nodes: Vec<NodeObservation>,
-    /// Operations that clients have begun and that have not ended.
+    /// The number of client operations in flight.
     pub under_way: u64,
-    /// The faults injected so far, by id.
+    /// The state of each fault injected so far, by id.
     pub faults: BTreeMap<u32, FaultState>,
 }
 
-/// One node at one moment.
+/// The observed state of one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeObservation {
-    /// Whether it has a process.
+    /// Whether the node has a process.
     pub runs: bool,
-    /// Whether it answers whoever looks at it out of band.
+    /// Whether the node responds to status polls, which bypass network faults.
     pub answers: bool,
-    /// Its term, as it says.
+    /// The term that the node reports.
     pub term: u64,
-    /// The highest index it has applied, where it tells.
+    /// The highest log index that the node has applied, if it reports one.
     pub applied: Option<u64>,
-    /// How many snapshots it has taken from others in the place of its log since it started, where
-    /// it tells.
+    /// The number of snapshots that the node has installed from other nodes since it started, if it
+    /// reports this.
     pub installed: Option<u64>,
-    /// How many operations of clients have succeeded at it so far.
+    /// The total number of client operations that have succeeded on the node.
     pub ok: u64,
 }
 
-/// What became of an injected fault so far.
+/// The current state of an injected fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FaultState {
-    /// The lever is about to be pulled, or was and is not proven yet.
+    /// The fault is being injected, or is active but not confirmed yet.
     Begun,
-    /// Proven to be in force.
+    /// The fault is confirmed to be active.
     Installed,
-    /// It is over: whether it was proven, and whether nothing of it is left.
+    /// The fault has finished.
     Over {
-        /// Proven to have happened.
+        /// Whether the fault was confirmed to have taken effect.
         proven: bool,
-        /// Undone, and that was verified.
+        /// Whether the fault was verified to be healed.
         healed: bool,
-        /// In words.
+        /// A human-readable description of the outcome.
         words: String,
     },
 }
 
 impl Observation {
-    /// Who leads.
+    /// Returns the leader with the highest term, if there is one.
     pub fn leader(&self) -> Option<Node> {
         self.leaders.first().copied()
     }
 
-    /// What is seen of this node.
+    /// Returns the state of `node`, or `None` if it was not observed.
     pub(super) fn of(&self, node: Node) -> Option<&NodeObservation> {
         self.nodes.get(usize::from(node.0).checked_sub(1)?)
     }
 
-    /// How many operations have succeeded at these nodes.
+    /// Returns the total number of operations that have succeeded on `nodes`.
     pub(super) fn ok_at(&self, nodes: &[Node]) -> u64 {
-        let seen = nodes.iter().filter_map(|node| self.of(*node));
-        seen.map(|seen| seen.ok).sum()
+        let state = nodes.iter().filter_map(|node| self.of(*node));
+        state.map(|state| state.ok).sum()
     }
 }

@@ -1,4 +1,4 @@
-//! A script being played: what to do next, given what is seen.
+//! The scenario interpreter, which turns observations into actions.
 
 mod progress;
 
@@ -7,7 +7,9 @@ use std::{collections::BTreeMap, time::Duration};
 use rand::{SeedableRng, rngs::ChaCha8Rng};
 use serde::{Deserialize, Serialize};
 
-use self::progress::{StepProgress, StepRun, done, healed, in_force, unknown};
+use self::progress::{
+    StepProgress, StepRun, command_progress, heal_progress, injection_progress, unbound_progress,
+};
 use super::{
     condition::Condition,
     duration::millis,
@@ -18,99 +20,101 @@ use super::{
 };
 use crate::{fault::Fault, node::Node, text::spaced};
 
-/// How long an operation that is under way may take, with the harness's own deadline far below.
-const HOLD_WITHIN_MS: u64 = 70_000;
+/// How long a `hold` step waits for operations in flight. The harness's operation timeout is much
+/// shorter.
+const HOLD_TIMEOUT_MS: u64 = 70_000;
 
-/// How long an order may take to show, unless the step says otherwise.
-const ORDER_LASTS: Duration = Duration::from_secs(5);
+/// The default time allowed for an admin command to take effect.
+const COMMAND_DURATION: Duration = Duration::from_secs(5);
 
-/// Something to be done with the levers.
+/// An action that the caller of [`Play::look`] must perform.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Act {
-    /// Inject this, and say under this id what becomes of it.
+    /// Inject a fault, and report its state under `id` in later observations.
     Inject {
-        /// Its id.
+        /// The id of the fault.
         id: u32,
-        /// What.
+        /// The fault to inject.
         fault: Fault,
-        /// When it heals by itself.
+        /// The time after which the fault heals automatically, if any.
         lasts: Option<Duration>,
     },
-    /// Heal these.
+    /// Heal the faults with these ids.
     Heal(Vec<u32>),
-    /// Let clients begin no more operations.
+    /// Stop clients from starting new operations.
     Hold,
-    /// Let them go on.
+    /// Let clients start operations again.
     Resume,
 }
 
-/// How a script ended.
+/// The way in which a script ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum End {
-    /// Every step was done.
+    /// All steps were executed.
     Done,
-    /// This step, counted from 1, was missed: the rest was not tried.
+    /// The step with this number (from 1) could not be completed, and the rest were not run.
     Missed(usize),
 }
 
-/// A line about a step.
+/// A change in the status of a scenario step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepEvent {
-    /// When, in nanoseconds on the harness's clock.
+    /// The time of the event, in nanoseconds on the harness's clock.
     pub time_ns: u64,
-    /// Which, counted from 1.
+    /// The step number, counted from 1.
     pub step: usize,
-    /// What happened to it.
+    /// The step's new status.
     pub what: StepStatus,
-    /// The step in words.
+    /// A human-readable form of the step.
     pub text: String,
-    /// What was seen.
+    /// A description of the observed state or outcome.
     pub message: String,
 }
 
-/// What happened to a step.
+/// The status of a scenario step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StepStatus {
-    /// It is its turn.
+    /// The step has started.
     Begun,
-    /// It is done, or came to hold.
+    /// The step completed, or its condition held.
     Met,
-    /// It did not come about in time, or could not be done: the scenario ends.
+    /// The step timed out or could not be performed, which ends the scenario.
     Missed,
-    /// What was expected did not hold: the scenario goes on.
+    /// The step's expectation did not hold. The scenario continues.
     Failed,
 }
 
-/// What comes of one look.
+/// The result of processing one observation.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Turn {
-    /// What to do, in this order.
+    /// The actions to perform, in order.
     pub acts: Vec<Act>,
-    /// What to take down.
+    /// The events to record.
     pub told: Vec<StepEvent>,
-    /// That it is over, and how.
+    /// How the script ended, or `None` if it is still running.
     pub end: Option<End>,
 }
 
-/// A script, as far as it was played.
+/// The execution state of a script.
 #[derive(Debug)]
 pub struct Play<'a> {
     script: &'a Script,
     nodes: u16,
     rng: ChaCha8Rng,
     bound: BTreeMap<String, Vec<Node>>,
-    /// The ids of the faults that have a name.
+    /// The ids of the faults that were named with `as`.
     faults: BTreeMap<String, u32>,
     injected: u32,
-    /// The step whose turn it is, counted from 0.
+    /// The zero-based index of the current step.
     step_index: usize,
-    /// What was seen when its turn came, and what it has got to.
+    /// The state of the current step, once it has started.
     run: Option<StepRun>,
 }
 
 impl<'a> Play<'a> {
-    /// A script that was checked for a cluster of `nodes`; what it draws comes from `seed`.
+    /// Creates an interpreter for `script`, which must have been validated for a cluster of `nodes`
+    /// nodes. `seed` determines the random choices of nodes.
     pub fn new(script: &'a Script, nodes: u16, seed: u64) -> Self {
         Self {
             script,
@@ -124,21 +128,22 @@ impl<'a> Play<'a> {
         }
     }
 
-    /// What to do, now that this is seen at `time_ns` on the harness's clock.
+    /// Advances the script using `observed`, which was taken at `time_ns` on the harness's clock.
+    /// Returns the actions to perform and the events to record.
     pub fn look(&mut self, observed: &Observation, time_ns: u64) -> Turn {
         let mut turn = Turn::default();
         let script = self.script;
         while let Some(step) = script.steps.get(self.step_index) {
             let mut run = self.run.take().unwrap_or_else(|| {
-                self.tell(&mut turn, time_ns, StepStatus::Begun, String::new());
+                self.emit(&mut turn, time_ns, StepStatus::Begun, String::new());
                 StepRun {
                     baseline: observed.clone(),
                     ..StepRun::default()
                 }
             });
-            let progress = self.go_on(step, &mut run, observed, &mut turn.acts);
+            let progress = self.advance(step, &mut run, observed, &mut turn.acts);
             let (status, message) =
-                match progress.unwrap_or_else(|why| unknown(why, &run, observed)) {
+                match progress.unwrap_or_else(|why| unbound_progress(why, &run, observed)) {
                     StepProgress::Pending => {
                         self.run = Some(run);
                         return turn;
@@ -147,12 +152,12 @@ impl<'a> Play<'a> {
                     StepProgress::Failed(message) => (StepStatus::Failed, message),
                     StepProgress::Missed(message) => (StepStatus::Missed, message),
                 };
-            self.tell(&mut turn, time_ns, status, message);
+            self.emit(&mut turn, time_ns, status, message);
             if turn.end.is_some() {
                 return turn;
             }
             self.step_index += 1;
-            // What an act has changed is seen at the next look only.
+            // The effect of an action is visible only in the next observation.
             let has_acted = run.acted || !turn.acts.is_empty();
             if has_acted && self.step_index < script.steps.len() {
                 return turn;
@@ -162,19 +167,20 @@ impl<'a> Play<'a> {
         turn
     }
 
-    /// Ends a script whose time is up.
+    /// Ends the script early. The current step, if there is one, is reported as missed with the
+    /// message `why`.
     pub fn give_up(&self, time_ns: u64, why: &str) -> Turn {
         let mut turn = Turn::default();
         if self.step_index < self.script.steps.len() {
-            self.tell(&mut turn, time_ns, StepStatus::Missed, why.to_owned());
+            self.emit(&mut turn, time_ns, StepStatus::Missed, why.to_owned());
         } else {
             turn.end = Some(End::Done);
         }
         turn
     }
 
-    /// Tells what happened to the step whose turn it is; one that was missed ends the script.
-    fn tell(&self, turn: &mut Turn, time_ns: u64, what: StepStatus, message: String) {
+    /// Adds an event for the current step to `turn`. A missed step also ends the script.
+    fn emit(&self, turn: &mut Turn, time_ns: u64, what: StepStatus, message: String) {
         let step = self.step_index + 1;
         turn.told.push(StepEvent {
             time_ns,
@@ -188,8 +194,9 @@ impl<'a> Play<'a> {
         }
     }
 
-    /// Takes the step as far as it goes now; the error is a name in it that means nobody.
-    fn go_on(
+    /// Advances `step` as far as `observed` allows. Fails if a `$name` in it currently matches no
+    /// node.
+    fn advance(
         &mut self,
         step: &Step,
         run: &mut StepRun,
@@ -199,24 +206,24 @@ impl<'a> Play<'a> {
         Ok(match step {
             Step::Let { name, nodes } => {
                 let nodes = nodes.nodes(&mut self.bindings(observed))?;
-                let words = format!("${name} is {}", spaced(&nodes));
+                let message = format!("${name} is {}", spaced(&nodes));
                 self.bound.insert(name.clone(), nodes);
-                StepProgress::Met(words)
+                StepProgress::Met(message)
             }
-            Step::Inject { .. } if run.acted => in_force(run, observed),
+            Step::Inject { .. } if run.acted => injection_progress(run, observed),
             Step::Inject { fault, name, lasts } => {
                 let text = fault.fill(&mut self.bindings(observed))?;
                 self.inject(&text, name.as_deref(), *lasts, run, acts)
             }
-            Step::Admin(_) if run.acted => done(run, observed),
-            Step::Admin(order) => {
-                let text = order.fill(&mut self.bindings(observed))?;
+            Step::Admin(_) if run.acted => command_progress(run, observed),
+            Step::Admin(command) => {
+                let text = command.fill(&mut self.bindings(observed))?;
                 self.inject(&text, None, None, run, acts)
             }
-            Step::Heal(_) if run.acted => healed(run, observed),
-            Step::Heal(what) => {
+            Step::Heal(_) if run.acted => heal_progress(run, observed),
+            Step::Heal(heal) => {
                 run.acted = true;
-                run.faults = self.meant(what, observed);
+                run.faults = self.faults_to_heal(heal, observed);
                 acts.push(Act::Heal(run.faults.clone()));
                 StepProgress::Pending
             }
@@ -236,7 +243,8 @@ impl<'a> Play<'a> {
             } => {
                 self.find_nodes(that, run, observed)?;
                 let (within, lasts) = (within.map_or(0, millis), lasts.map_or(0, millis));
-                run.expect(that, within, lasts, observed).blaming(observed)
+                run.expect(that, within, lasts, observed)
+                    .unless_unhealed(observed)
             }
         })
     }
@@ -253,8 +261,8 @@ impl<'a> Play<'a> {
             Ok(fault) => fault,
             Err(error) => return StepProgress::Missed(format!("{error}")),
         };
-        // There is nothing of an order to keep in force until the end.
-        let lasts = lasts.or(matches!(fault, Fault::Admin(_)).then_some(ORDER_LASTS));
+        // An admin command leaves nothing active, so it need not last until the scenario ends.
+        let lasts = lasts.or(matches!(fault, Fault::Admin(_)).then_some(COMMAND_DURATION));
         self.injected += 1;
         let id = self.injected;
         if let Some(name) = name {
@@ -266,9 +274,10 @@ impl<'a> Play<'a> {
         StepProgress::Pending
     }
 
-    /// The faults that a heal is about: those that are over need none.
-    fn meant(&self, what: &Heal, observed: &Observation) -> Vec<u32> {
-        match what {
+    /// Returns the ids of the faults that `heal` applies to. `all` excludes faults that have
+    /// finished.
+    fn faults_to_heal(&self, heal: &Heal, observed: &Observation) -> Vec<u32> {
+        match heal {
             Heal::Named(name) => self.faults.get(name).copied().into_iter().collect(),
             Heal::All => {
                 let is_over =
@@ -287,7 +296,7 @@ impl<'a> Play<'a> {
         }
     }
 
-    /// Finds out, once, whom the step's condition is about.
+    /// Resolves the condition's nodes, unless they were already resolved for this step.
     fn find_nodes(
         &mut self,
         condition: &Condition,
@@ -303,7 +312,7 @@ impl<'a> Play<'a> {
     }
 }
 
-/// Holds the workload, and waits until no operation is under way.
+/// Pauses the workload and waits until no operation is in flight.
 fn hold(run: &mut StepRun, observed: &Observation, acts: &mut Vec<Act>) -> StepProgress {
     if !run.acted {
         run.acted = true;
@@ -311,9 +320,9 @@ fn hold(run: &mut StepRun, observed: &Observation, acts: &mut Vec<Act>) -> StepP
         return StepProgress::Pending;
     }
     match observed.under_way {
-        0 => StepProgress::Met("no operation is under way".to_owned()),
-        open if run.waited(observed) > HOLD_WITHIN_MS => {
-            StepProgress::Missed(format!("{open} operations are still under way"))
+        0 => StepProgress::Met("no operations in flight".to_owned()),
+        count if run.waited(observed) > HOLD_TIMEOUT_MS => {
+            StepProgress::Missed(format!("{count} operations are still in flight"))
         }
         _ => StepProgress::Pending,
     }
@@ -322,10 +331,10 @@ fn hold(run: &mut StepRun, observed: &Observation, acts: &mut Vec<Act>) -> StepP
 #[cfg(test)]
 mod tests {
     use super::super::observation::NodeObservation;
-    use super::progress::LEADER_WITHIN_MS;
+    use super::progress::LEADER_TIMEOUT_MS;
     use super::*;
 
-    /// A cluster of three that n1 leads, at that time.
+    /// Returns an observation at `now_ms` of a healthy three-node cluster with n1 as the leader.
     fn observed(now_ms: u64) -> Observation {
         let node = |_| NodeObservation {
             runs: true,
@@ -350,11 +359,11 @@ mod tests {
         }
     }
 
-    /// Plays against these observations; what was told and done, one line each.
-    fn conversation(script: &Script, seen: Vec<Observation>) -> Vec<String> {
+    /// Runs `script` against the observations and returns one line per event and action.
+    fn transcript(script: &Script, observations: Vec<Observation>) -> Vec<String> {
         let mut play = Play::new(script, 3, 1);
         let mut lines = Vec::new();
-        for observed in seen {
+        for observed in observations {
             let turn = play.look(&observed, 0);
             for event in turn
                 .told
@@ -395,12 +404,12 @@ mod tests {
         FaultState::Over {
             proven,
             healed,
-            words: "it is over".to_owned(),
+            words: "fault outcome".to_owned(),
         }
     }
 
     #[test]
-    fn a_fault_is_injected_where_the_leader_is_at_that_moment_and_healed_by_name() {
+    fn injects_at_current_leader_and_heals_by_name() {
         let script = script(&[
             "let = 'old'\nis = '$leader'",
             "inject = 'kill $old'\nas = 'crash'",
@@ -411,7 +420,7 @@ mod tests {
             leaders: vec![Node(2)],
             ..observed(now_ms)
         };
-        let lines = conversation(
+        let lines = transcript(
             &script,
             vec![
                 observed(0),
@@ -422,50 +431,30 @@ mod tests {
                 with(moved(50), 1, over(true, true)),
             ],
         );
-        assert_eq!(
-            lines,
-            [
-                "0 1 Met let $old be $leader: $old is n1",
-                "0 Inject { id: 1, fault: Kill(Nodes({Node(1)})), lasts: None }",
-                "20 2 Met inject kill $old as crash: fault 1 is in force",
-                "30 3 Met wait until leader is not $old within 2s: after 0 ms: n2 leads",
-                "30 Heal([1])",
-                "50 4 Met heal crash: fault 1",
-                "50 Done",
-            ]
-        );
+        insta::assert_snapshot!(lines.join("\n"));
     }
 
     #[test]
-    fn a_deadline_that_passes_ends_the_scenario_and_a_failed_expectation_does_not() {
+    fn timeout_ends_scenario_but_failed_expectation_continues() {
         let steps = script(&[
             "expect = 'no leader'",
             "wait = 'no leader'\nwithin = '1s'",
             "wait = '1s'",
         ]);
-        let lines = conversation(&steps, vec![observed(0), observed(500), observed(1000)]);
-        assert_eq!(
-            lines,
-            [
-                "0 1 Failed expect no leader: n1 leads",
-                "1000 2 Missed wait until no leader within 1s: not within 1000 ms: n1 leads",
-                "1000 Missed(2)",
-            ]
-        );
+        let lines = transcript(&steps, vec![observed(0), observed(500), observed(1000)]);
+        assert_eq!(lines.last().unwrap(), "1000 Missed(2)");
         let held = script(&["expect = 'leader is n1'\nfor = '1s'"]);
         let moved = Observation {
             leaders: vec![Node(2)],
             ..observed(700)
         };
-        let lines = conversation(&held, vec![observed(0), moved]);
-        assert_eq!(
-            lines[0],
-            "700 1 Failed expect leader is n1 for 1s: held for 700 ms only: n2 leads"
-        );
+        let interrupted = transcript(&held, vec![observed(0), moved]);
+        assert!(interrupted[0].starts_with("700 1 Failed "));
+        insta::assert_snapshot!([lines, interrupted].concat().join("\n"));
     }
 
     #[test]
-    fn a_fault_that_could_not_be_done_or_undone_ends_the_scenario() {
+    fn unconfirmed_or_unhealed_fault_ends_scenario() {
         let script = script(&["inject = 'kill n1'", "heal = 'all'"]);
         for (states, end) in [
             ([over(false, true), over(false, true)], "10 Missed(1)"),
@@ -473,61 +462,53 @@ mod tests {
             ([FaultState::Installed, over(true, true)], "30 Done"),
         ] {
             let [first, second] = states;
-            let seen = vec![
+            let observations = vec![
                 observed(0),
                 with(observed(10), 1, first.clone()),
                 with(observed(20), 1, first),
                 with(observed(30), 1, second),
             ];
-            assert_eq!(conversation(&script, seen).last().unwrap(), end);
+            assert_eq!(transcript(&script, observations).last().unwrap(), end);
         }
     }
 
     #[test]
-    fn what_fails_while_a_fault_is_left_that_could_not_be_healed_is_not_the_targets_fault() {
+    fn failure_during_unhealed_fault_counts_as_missed() {
         let steps = script(&["expect = 'no leader'", "wait = '1s'"]);
         let healed = with(observed(0), 1, over(true, true));
         let left = with(observed(0), 1, over(false, false));
-        assert_eq!(
-            conversation(&steps, vec![healed]),
-            ["0 1 Failed expect no leader: n1 leads"]
-        );
-        assert_eq!(
-            conversation(&steps, vec![left]),
-            [
-                "0 1 Missed expect no leader: n1 leads; but fault 1 could not be healed",
-                "0 Missed(1)",
-            ]
-        );
+        let healed = transcript(&steps, vec![healed]);
+        let unhealed = transcript(&steps, vec![left]);
+        assert!(healed[0].starts_with("0 1 Failed "));
+        assert_eq!(unhealed.last().unwrap(), "0 Missed(1)");
+        insta::assert_snapshot!([healed, unhealed].concat().join("\n"));
     }
 
     #[test]
-    fn nobody_to_do_it_to_is_missed_and_never_done() {
+    fn step_without_a_leader_is_missed() {
         let leaderless = |now_ms| Observation {
             leaders: Vec::new(),
             ..observed(now_ms)
         };
         let steps = script(&["inject = 'kill $leader'"]);
-        let seen = vec![leaderless(0), leaderless(LEADER_WITHIN_MS)];
-        let lines = conversation(&steps, seen);
+        let observations = vec![leaderless(0), leaderless(LEADER_TIMEOUT_MS)];
+        let lines = transcript(&steps, observations);
+        assert_eq!(lines.last().unwrap(), "5000 Missed(1)");
+        insta::assert_snapshot!(lines.join("\n"));
+    }
+
+    #[test]
+    fn same_seed_picks_the_same_nodes() {
+        let steps = script(&["inject = 'kill $follower'", "inject = 'pause $minority'"]);
+        let observations = || vec![observed(0), with(observed(9), 1, FaultState::Installed)];
         assert_eq!(
-            lines,
-            [
-                "5000 1 Missed inject kill $leader: nobody led for 5000 ms",
-                "5000 Missed(1)",
-            ]
+            transcript(&steps, observations()),
+            transcript(&steps, observations())
         );
     }
 
     #[test]
-    fn the_same_seed_draws_the_same_nodes() {
-        let steps = script(&["inject = 'kill $follower'", "inject = 'pause $minority'"]);
-        let seen = || vec![observed(0), with(observed(9), 1, FaultState::Installed)];
-        assert_eq!(conversation(&steps, seen()), conversation(&steps, seen()));
-    }
-
-    #[test]
-    fn an_order_is_done_when_it_is_proven_and_missed_when_it_was_for_nothing() {
+    fn admin_step_is_met_only_if_confirmed() {
         let script = script(&["admin = 'transfer $follower'"]);
         for (state, end) in [
             (FaultState::Installed, "20 Done"),
@@ -535,7 +516,7 @@ mod tests {
             (over(false, true), "20 Missed(1)"),
         ] {
             let begun = with(observed(10), 1, FaultState::Begun);
-            let lines = conversation(
+            let lines = transcript(
                 &script,
                 vec![observed(0), begun, with(observed(20), 1, state)],
             );
@@ -546,22 +527,14 @@ mod tests {
     }
 
     #[test]
-    fn a_held_workload_is_waited_for() {
+    fn hold_waits_for_operations_in_flight() {
         let steps = script(&["workload = 'hold'", "workload = 'resume'"]);
         let busy = |now_ms| Observation {
             under_way: 3,
             ..observed(now_ms)
         };
-        let lines = conversation(&steps, vec![busy(0), busy(10), observed(20), observed(30)]);
-        assert_eq!(
-            lines,
-            [
-                "0 Hold",
-                "20 1 Met hold the workload: no operation is under way",
-                "30 2 Met resume the workload: ",
-                "30 Resume",
-                "30 Done",
-            ]
-        );
+        let lines = transcript(&steps, vec![busy(0), busy(10), observed(20), observed(30)]);
+        assert_eq!(lines.last().unwrap(), "30 Done");
+        insta::assert_snapshot!(lines.join("\n"));
     }
 }

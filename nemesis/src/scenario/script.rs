@@ -1,4 +1,4 @@
-//! The steps of a scenario together: what can be known of them before anything starts.
+//! Scenario scripts, and the validation that can be done before they run.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,30 +22,31 @@ use crate::{
     text::joined,
 };
 
-/// Steps in their order.
+/// The ordered steps of a scenario.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Script {
-    /// Counted from 1 in what is told of them.
+    /// The steps. Events and errors number them from 1.
     pub steps: Vec<Step>,
 }
 
-/// A step that cannot be done, whatever happens before it.
+/// An error in a step that makes it impossible to execute in any run.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("step {step}, `{key}`: {why}")]
 pub struct ScriptError {
-    /// Which, counted from 1.
+    /// The step number, counted from 1.
     pub step: usize,
-    /// Which key of it.
+    /// The key of the step that has the error.
     pub key: &'static str,
-    /// Why not.
+    /// A description of the error.
     pub why: String,
 }
 
-/// Two steps, counted from 1, and their faults.
+/// Two steps whose faults are too close in time, each as its step number (from 1) and its fault's
+/// notation.
 pub type Close = [(usize, String); 2];
 
-/// What is known of the names while the steps are gone through.
+/// The node and fault names that the steps so far have defined.
 #[derive(Default)]
 struct BoundNames {
     nodes: BTreeMap<String, Vec<Node>>,
@@ -53,11 +54,12 @@ struct BoundNames {
 }
 
 impl Script {
-    /// Whether every step can be done in a cluster of `count`; the faults that it may inject, each
-    /// with nodes in the places of those that are not known yet.
+    /// Validates the script for a cluster of `count` nodes. Returns the faults that it may inject,
+    /// with placeholder nodes for those that are known only at run time.
     ///
     /// # Errors
-    /// The first step that cannot.
+    ///
+    /// Returns the error of the first invalid step.
     pub fn check(&self, count: u16) -> Result<Schedule, ScriptError> {
         let mut possible = self.timeline(count)?.schedule();
         for planned in &mut possible.faults {
@@ -66,10 +68,11 @@ impl Script {
         Ok(possible)
     }
 
-    /// Goes through the steps: each is possible by itself, and with what may be in force then.
+    /// Builds the timeline, checking each step on its own and against the faults that may be active
+    /// at that point.
     fn timeline(&self, count: u16) -> Result<Timeline<'_>, ScriptError> {
         if self.steps.is_empty() {
-            let why = "a scenario has at least one step".to_owned();
+            let why = "a scenario needs at least one step".to_owned();
             return Err(ScriptError {
                 step: 1,
                 key: "step",
@@ -96,13 +99,17 @@ impl Script {
                     added.map_err(at("inject"))?;
                 }
                 Step::Admin(text) => {
-                    let fault = names.order(text, count).map_err(at("admin"))?;
+                    let fault = names.command(text, count).map_err(at("admin"))?;
                     let added = timeline.inject(number, step, text, fault, count);
                     added.map_err(at("admin"))?;
                 }
-                Step::Heal(Heal::Named(name)) => names.was_injected(name).map_err(at("heal"))?,
-                Step::Wait { until, .. } => names.asked(until, count).map_err(at("wait"))?,
-                Step::Expect { that, .. } => names.asked(that, count).map_err(at("expect"))?,
+                Step::Heal(Heal::Named(name)) => names.check_injected(name).map_err(at("heal"))?,
+                Step::Wait { until, .. } => {
+                    names.check_condition(until, count).map_err(at("wait"))?;
+                }
+                Step::Expect { that, .. } => {
+                    names.check_condition(that, count).map_err(at("expect"))?;
+                }
                 Step::Heal(Heal::All) | Step::Workload(_) => {}
             }
             timeline.pass(step);
@@ -110,8 +117,8 @@ impl Script {
         Ok(timeline)
     }
 
-    /// Two steps that are too close, as [`atlas::too_close`] has it: the first makes nodes forget,
-    /// while the second may keep others from having what those forgot.
+    /// Returns two steps whose faults are too close by [`atlas::too_close`]. The first makes a node
+    /// lose stored data, and the second may prevent other nodes from having a copy of that data.
     pub fn too_close(&self, count: u16) -> Option<Close> {
         let timeline = self.timeline(count).ok()?;
         let schedule = timeline.schedule();
@@ -122,8 +129,9 @@ impl Script {
         }))
     }
 
-    /// How many disks each step may destroy at most, where it may destroy any, with its number: who
-    /// is meant by a name is not known, so each fault counts on its own.
+    /// Returns the step number and the maximum number of destroyed disks for each step that may
+    /// destroy any. Each fault is counted separately, because the nodes behind a `$name` are not
+    /// known in advance.
     pub fn destroys(&self, count: u16) -> Vec<(usize, usize)> {
         let faults = self.timeline(count).unwrap_or_default().faults;
         let nodes = |fault: &Fault| fault.targets().map_or(0, |targets| targets.most(count));
@@ -137,7 +145,7 @@ impl Script {
             let disks = match (&one.fault, one.fault.ailment()) {
                 (Fault::Damage(_), _) | (_, Some(Ailment::ReadFlip)) => all,
                 (_, Some(ailment)) if ailment.is_lie() && power_losses_from(0) > 0 => all,
-                // Only a power loss that comes later takes what such an fsync was to write.
+                // The data of a failed fsync is lost only if a power loss follows.
                 (_, Some(Ailment::FsyncError)) => all.min(power_losses_from(index)),
                 _ => 0,
             };
@@ -146,7 +154,7 @@ impl Script {
         destroyed.filter(|(_, disks)| *disks > 0).collect()
     }
 
-    /// How long its waits and expectations may take, all together.
+    /// Returns the maximum total time of the script's `wait` and `expect` steps.
     pub fn longest(&self) -> Duration {
         let times = self.steps.iter().map(|step| match step {
             Step::Wait {
@@ -164,7 +172,7 @@ impl Script {
 }
 
 impl BoundNames {
-    /// Binds `name` to stand-ins for the nodes that the text means.
+    /// Binds `name` to placeholder nodes, as many as `template` will resolve to.
     fn bind(&mut self, name: &str, template: &Template, count: u16) -> Result<(), String> {
         self.known(template, count)?;
         let mut bindings = Bindings {
@@ -173,7 +181,7 @@ impl BoundNames {
             bound: &self.nodes,
             rng: &mut ChaCha8Rng::seed_from_u64(0),
         };
-        let nodes = template.nodes(&mut bindings).map_err(nobody)?;
+        let nodes = template.nodes(&mut bindings).map_err(unbound_message)?;
         self.nodes.insert(name.to_owned(), nodes);
         Ok(())
     }
@@ -183,11 +191,11 @@ impl BoundNames {
         if self.faults.insert(name.to_owned()) {
             Ok(())
         } else {
-            Err(format!("there is another fault of the name `{name}`"))
+            Err(format!("the fault name `{name}` is already in use"))
         }
     }
 
-    fn was_injected(&self, name: &str) -> Result<(), String> {
+    fn check_injected(&self, name: &str) -> Result<(), String> {
         if self.faults.contains(name) {
             return Ok(());
         }
@@ -197,11 +205,11 @@ impl BoundNames {
             joined(&self.faults, ", ")
         };
         Err(format!(
-            "no fault was injected as `{name}` before; there are: {known}"
+            "no earlier step injects a fault named `{name}`; known names: {known}"
         ))
     }
 
-    fn asked(&self, condition: &Condition, count: u16) -> Result<(), String> {
+    fn check_condition(&self, condition: &Condition, count: u16) -> Result<(), String> {
         match condition.nodes() {
             Some(nodes) => self.known(nodes, count),
             None => Ok(()),
@@ -216,41 +224,44 @@ impl BoundNames {
             Fault::Member(fault) => fault.joining(),
             _ => BTreeSet::new(),
         };
-        exist(template, count, &spares)?;
+        check_nodes_exist(template, count, &spares)?;
         validate_targets(1, &fault, count).map_err(|error| error.to_string())?;
         Ok(fault)
     }
 
-    fn order(&self, template: &Template, count: u16) -> Result<Fault, String> {
+    fn command(&self, template: &Template, count: u16) -> Result<Fault, String> {
         let fault = self.fault(template, count)?;
         if fault.class().is_offered_by_target() {
             return Ok(fault);
         }
         Err(format!(
-            "`{fault}` is no order of an administrator; inject it"
+            "`{fault}` is not an admin command; use `inject` instead"
         ))
     }
 
-    /// Whether every name means something, and every node exists.
+    /// Checks that every `$name` in `template` is defined and every named node exists.
     fn known(&self, template: &Template, count: u16) -> Result<(), String> {
         self.bound(template)?;
-        exist(template, count, &BTreeSet::new())
+        check_nodes_exist(template, count, &BTreeSet::new())
     }
 
-    /// Whether every name means something.
+    /// Checks that every `$name` in `template` is a role or was bound by `let`.
     fn bound(&self, template: &Template) -> Result<(), String> {
         let mut names = template.bound_names();
         match names.find(|name| !self.nodes.contains_key(*name)) {
-            Some(name) => Err(format!("no step before binds `${name}` with `let`")),
+            Some(name) => Err(format!(
+                "`${name}` is not defined; bind it with `let` in an earlier step"
+            )),
             None => Ok(()),
         }
     }
 
-    /// The text with nodes in the places of names, different ones as far as they go.
+    /// Substitutes placeholder nodes for the names in `template`, distinct ones if possible.
     fn fill(&self, template: &Template, count: u16) -> Result<String, String> {
         let used: Vec<Node> = template.literals().collect();
         let leader = Node::first(count).find(|node| !used.contains(node));
-        // A few draws: that a role and a name happen to be the same node is not their fault.
+        // Try several assignments, because a role and a name may resolve to the same node by
+        // chance.
         let mut last = String::new();
         for (seed, leader) in (0_u64..64).zip(leader.into_iter().chain(Node::first(count)).cycle())
         {
@@ -262,7 +273,7 @@ impl BoundNames {
                 bound: &bound,
                 rng: &mut rng,
             };
-            last = template.fill(&mut bindings).map_err(nobody)?;
+            last = template.fill(&mut bindings).map_err(unbound_message)?;
             if last.parse::<Fault>().is_ok() {
                 break;
             }
@@ -270,7 +281,7 @@ impl BoundNames {
         Ok(last)
     }
 
-    /// What `let` has bound, with other nodes in as many places.
+    /// Returns the `let` bindings with each one reassigned to the same number of random nodes.
     fn shuffled(&self, count: u16, rng: &mut ChaCha8Rng) -> BTreeMap<String, Vec<Node>> {
         let mut next = Node::shuffled(count, rng).into_iter().cycle();
         let bound = self.nodes.iter().map(|(name, nodes)| {
@@ -282,19 +293,23 @@ impl BoundNames {
     }
 }
 
-/// Whether every node that it names is one of the cluster, or of these spares.
-fn exist(template: &Template, count: u16, spares: &BTreeSet<Node>) -> Result<(), String> {
-    let is_odd = |node: &Node| node.0 > count && !spares.contains(node);
-    match template.literals().find(is_odd) {
-        Some(node) => Err(format!("{node} is no node of a cluster of {count}")),
+/// Checks that every node named in `template` is in the cluster or in `spares`.
+fn check_nodes_exist(
+    template: &Template,
+    count: u16,
+    spares: &BTreeSet<Node>,
+) -> Result<(), String> {
+    let is_missing = |node: &Node| node.0 > count && !spares.contains(node);
+    match template.literals().find(is_missing) {
+        Some(node) => Err(format!("{node} does not exist in a {count}-node cluster")),
         None => Ok(()),
     }
 }
 
-fn nobody(unbound: Unbound) -> String {
+fn unbound_message(unbound: Unbound) -> String {
     match unbound {
-        Unbound::NoLeader => "nobody leads".to_owned(),
-        Unbound::Nobody(why) => why,
+        Unbound::NoLeader => "there is no leader".to_owned(),
+        Unbound::NoNodes(why) => why,
     }
 }
 
@@ -310,60 +325,45 @@ mod tests {
         toml::from_str::<File>(text).unwrap().step
     }
 
-    fn error(steps: &[&str]) -> String {
+    fn error(steps: &[&str]) -> ScriptError {
         let text: Vec<String> = steps
             .iter()
             .map(|step| format!("[[step]]\n{step}\n"))
             .collect();
-        script(&text.concat()).check(3).unwrap_err().to_string()
+        script(&text.concat()).check(3).unwrap_err()
     }
 
     #[test]
-    fn a_step_that_cannot_be_done_is_refused_before_anything_starts() {
-        for (steps, why) in [
-            (
-                &["inject = \"kill $old\""][..],
-                "step 1, `inject`: no step before binds `$old`",
-            ),
-            (
-                &["heal = \"x\""],
-                "step 1, `heal`: no fault was injected as `x` before",
-            ),
-            (
-                &["inject = \"kill n7\""],
-                "step 1, `inject`: n7 is no node of a cluster of 3",
-            ),
-            (&["inject = \"shoot $leader\""], "`shoot` is no fault"),
-            (&["inject = \"halves $all | $rest\""], "`$rest` is nobody"),
-            (
-                &["inject = \"ring $all\""],
-                "would change nothing in a cluster of 3",
-            ),
-            (
-                &["wait = \"down $ghost\""],
-                "step 1, `wait`: no step before binds `$ghost`",
-            ),
-            (
-                &["admin = \"kill $leader\""],
-                "is no order of an administrator",
-            ),
+    fn rejects_invalid_steps_before_running() {
+        let mut lines = Vec::new();
+        for (steps, key) in [
+            (&["inject = 'kill $old'"][..], "inject"),
+            (&["heal = 'x'"], "heal"),
+            (&["inject = 'kill n7'"], "inject"),
+            (&["inject = 'shoot $leader'"], "inject"),
+            (&["inject = 'halves $all | $rest'"], "inject"),
+            (&["inject = 'ring $all'"], "inject"),
+            (&["wait = 'down $ghost'"], "wait"),
+            (&["admin = 'kill $leader'"], "admin"),
             (
                 &[
-                    "inject = \"kill n1\"\nas = \"x\"",
-                    "inject = \"kill n2\"\nas = \"x\"",
+                    "inject = 'kill n1'\nas = 'x'",
+                    "inject = 'kill n2'\nas = 'x'",
                 ],
-                "step 2, `as`: there is another fault of the name `x`",
+                "as",
             ),
         ] {
             let error = error(steps);
-            assert!(error.contains(why), "{steps:?}: {error}");
+            assert_eq!((error.step, error.key), (steps.len(), key), "{steps:?}");
+            lines.push(format!("{steps:?} => {error}"));
         }
-        assert!(Script::default().check(3).is_err());
+        lines.push(format!("[] => {}", Script::default().check(3).unwrap_err()));
+        insta::assert_snapshot!(lines.join("\n"));
     }
 
     #[test]
-    fn an_administrator_may_be_asked_for_whatever_a_target_offers() {
-        let orders = [
+    fn admin_step_accepts_every_command() {
+        let commands = [
             "transfer $follower",
             "transfer any: isolated",
             "campaign n2",
@@ -374,18 +374,18 @@ mod tests {
             "shrink $follower",
             "replace $leader -> n4",
         ];
-        let steps: Vec<String> = orders
+        let steps: Vec<String> = commands
             .iter()
-            .map(|order| format!("[[step]]\nadmin = \"{order}\"\n[[step]]\nheal = \"all\"\n"))
+            .map(|command| format!("[[step]]\nadmin = \"{command}\"\n[[step]]\nheal = \"all\"\n"))
             .collect();
         let script = script(&steps.concat());
         let possible = script.check(3).unwrap();
-        assert_eq!(possible.faults.len(), orders.len());
-        assert_eq!(possible.spares(3), 1, "n4 runs from the start");
+        assert_eq!(possible.faults.len(), commands.len());
+        assert_eq!(possible.spares(3), 1, "n4 is a spare");
     }
 
     #[test]
-    fn what_may_be_injected_is_known_before() {
+    fn reports_possible_faults_and_duration() {
         let script = script(
             "[[step]]\nlet = \"old\"\nis = \"$leader\"\n\
              [[step]]\nlet = \"new\"\nis = \"$follower\"\n\

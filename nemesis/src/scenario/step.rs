@@ -1,4 +1,4 @@
-//! One step of a scenario, and how it stands in a file.
+//! Scenario steps and their representation in a plan file.
 
 use std::{fmt, time::Duration};
 
@@ -10,133 +10,136 @@ use super::{
     template::{Template, TemplateError, is_name, is_role},
 };
 
-/// How long a wait lasts unless it says otherwise.
-const WITHIN: Duration = Duration::from_secs(10);
+/// The default timeout of a `wait` step.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// One step.
+/// One step of a scenario.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "StepDraft", try_from = "StepDraft")]
 pub enum Step {
-    /// From now on `$name` means these nodes.
+    /// Binds `$name` to a set of nodes for the following steps.
     Let {
-        /// The name.
+        /// The name, without the `$`.
         name: String,
-        /// Who is meant, now.
+        /// The nodes, resolved when the step runs.
         nodes: Template,
     },
     /// Injects a fault.
     Inject {
-        /// Its text, once the nodes are named.
+        /// The fault's notation, which may contain `$names`.
         fault: Template,
-        /// By which name it is healed.
+        /// The name by which a `heal` step can refer to the fault.
         name: Option<String>,
-        /// When it heals by itself; otherwise when told to, or at the end.
+        /// The time after which the fault heals automatically. If `None`, it lasts until a `heal`
+        /// step or the end of the scenario.
         lasts: Option<Duration>,
     },
-    /// Gives an administrator's order.
+    /// Sends an admin command.
     Admin(Template),
-    /// Heals what was injected.
+    /// Heals faults that earlier steps injected.
     Heal(Heal),
-    /// Waits until something holds; missing it ends the scenario.
+    /// Waits until a condition holds. A timeout ends the scenario.
     Wait {
-        /// What.
+        /// The condition to wait for.
         until: Condition,
-        /// How long at most.
+        /// The timeout.
         within: Duration,
     },
-    /// Something that must hold; a finding where it does not.
+    /// Asserts that a condition holds. A failure is reported as a finding.
     Expect {
-        /// What.
+        /// The expected condition.
         that: Condition,
-        /// How long it may take to come about; it must hold at once otherwise.
+        /// The time allowed for the condition to become true. If `None`, it must hold immediately.
         within: Option<Duration>,
-        /// How long it must hold.
+        /// The time for which the condition must keep holding.
         lasts: Option<Duration>,
     },
-    /// Clients stop or go on.
+    /// Pauses or resumes the clients.
     Workload(Workload),
 }
 
-/// What is healed.
+/// The faults that a `heal` step heals.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Heal {
-    /// Everything in force.
+    /// All active faults.
     All,
-    /// The fault that was injected `as` this.
+    /// The fault that was given this name with `as`.
     Named(String),
 }
 
-/// What clients are told.
+/// An instruction to pause or resume the client workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Workload {
-    /// Begin no more operations.
+    /// Clients start no new operations.
     Hold,
-    /// Go on.
+    /// Clients continue with new operations.
     Resume,
 }
 
-/// A step that says too little, too much or nonsense.
+/// An error in the keys or values of a single step.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StepError {
-    /// It is none, or two at once.
-    #[error("a step has exactly one of let, inject, admin, heal, wait, expect and workload; {0}")]
+    /// The step has no action key, or more than one.
+    #[error("a step needs exactly one of let, inject, admin, heal, wait, expect and workload; {0}")]
     Kind(String),
-    /// A key that means nothing in such a step.
-    #[error("`{key}` means nothing in a step with `{step}`")]
+    /// The step has a key that its action does not use.
+    #[error("`{key}` is not allowed in `{step}` steps")]
     Key {
-        /// The key.
+        /// The unexpected key.
         key: &'static str,
-        /// What the step does.
+        /// The step's action.
         step: &'static str,
     },
-    /// A key that is missing.
-    #[error("a step with `{step}` needs `{key}` too")]
+    /// The step lacks a key that its action requires.
+    #[error("`{step}` steps require the key `{key}`")]
     Missing {
-        /// The key.
+        /// The missing key.
         key: &'static str,
-        /// What the step does.
+        /// The step's action.
         step: &'static str,
     },
-    /// Not a length of time.
-    #[error("{key} = \"{text}\" is not a length of time: write 500ms, 2s or 1m, at most an hour")]
+    /// A duration is malformed or out of range.
+    #[error(
+        "invalid duration {key} = \"{text}\"; expected a value like 500ms, 2s or 1m, up to an hour"
+    )]
     Time {
-        /// Which key.
+        /// The key that holds the duration.
         key: &'static str,
-        /// What it says.
+        /// The rejected value.
         text: String,
     },
-    /// Not a name.
-    #[error("{key} = \"{name}\" is no name: {why}")]
+    /// A name for nodes or for a fault is invalid.
+    #[error("invalid name {key} = \"{name}\": {why}")]
     Name {
-        /// Which key.
+        /// The key that holds the name.
         key: &'static str,
-        /// What it says.
+        /// The rejected name.
         name: String,
-        /// Why not.
+        /// The rule that the name breaks.
         why: &'static str,
     },
-    /// Not nodes.
-    #[error("is = \"{text}\": {why}")]
+    /// The `is` value of a `let` step is not a list of nodes.
+    #[error("invalid node list is = \"{text}\": {why}")]
     Nodes {
-        /// What it says.
+        /// The rejected value.
         text: String,
-        /// Why not.
+        /// The problem with the value.
         why: String,
     },
-    /// A condition that cannot be asked here.
+    /// The condition is valid, but cannot be used in this step.
     #[error("{0}")]
     Condition(String),
-    /// Not a condition.
+    /// The condition could not be parsed.
     #[error(transparent)]
     NoCondition(#[from] ConditionError),
-    /// Not a template.
+    /// A value contains an invalid `$name`.
     #[error(transparent)]
     Template(#[from] TemplateError),
 }
 
-/// A step as it stands in a file, which may not be one: for whoever reads a file of many, and is to
-/// say which of them is wrong.
+/// An unvalidated step as it appears in a plan file. Deserializing into this type lets the caller
+/// report which step of a file is invalid.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StepDraft {
@@ -165,10 +168,11 @@ pub struct StepDraft {
 }
 
 impl StepDraft {
-    /// The step.
+    /// Validates the draft and converts it into a step.
     ///
     /// # Errors
-    /// What is wrong with it.
+    ///
+    /// Fails if the keys or values do not form a valid step.
     pub fn step(self) -> Result<Step, StepError> {
         self.try_into()
     }
@@ -184,16 +188,16 @@ impl StepDraft {
             ("workload", self.workload.is_some()),
         ];
         let given = kinds.into_iter().filter_map(|(key, is)| is.then_some(key));
-        let has = match given.collect::<Vec<_>>().as_slice() {
+        let found = match given.collect::<Vec<_>>().as_slice() {
             [one] => return Ok(one),
             [] => "none".to_owned(),
             several => several.join(" and "),
         };
-        Err(StepError::Kind(format!("this has {has}")))
+        Err(StepError::Kind(format!("found {found}")))
     }
 
-    /// No key is given that this kind of step has no use for.
-    fn refuse_others(&self, step: &'static str) -> Result<(), StepError> {
+    /// Rejects keys that the action `step` does not use.
+    fn reject_unused_keys(&self, step: &'static str) -> Result<(), StepError> {
         let keys = [
             ("is", self.is.is_some(), &["let"][..]),
             ("as", self.name.is_some(), &["inject"]),
@@ -214,23 +218,26 @@ impl TryFrom<StepDraft> for Step {
 
     fn try_from(draft: StepDraft) -> Result<Self, StepError> {
         let kind = draft.kind()?;
-        draft.refuse_others(kind)?;
+        draft.reject_unused_keys(kind)?;
         let within = time("within", draft.within)?;
         let lasts = time("for", draft.lasts)?;
         if let Some(name) = draft.bind {
             return bind(name, draft.is);
         }
         if let Some(fault) = draft.inject {
-            let name = draft.name.map(|name| named("as", name)).transpose()?;
+            let name = draft
+                .name
+                .map(|name| validate_name("as", name))
+                .transpose()?;
             return Ok(Self::Inject { fault, name, lasts });
         }
-        if let Some(order) = draft.admin {
-            return Ok(Self::Admin(order));
+        if let Some(command) = draft.admin {
+            return Ok(Self::Admin(command));
         }
-        if let Some(what) = draft.heal {
-            return Ok(Self::Heal(match what.as_str() {
+        if let Some(name) = draft.heal {
+            return Ok(Self::Heal(match name.as_str() {
                 "all" => Heal::All,
-                _ => Heal::Named(named("heal", what)?),
+                _ => Heal::Named(validate_name("heal", name)?),
             }));
         }
         if let Some(until) = draft.wait {
@@ -239,15 +246,15 @@ impl TryFrom<StepDraft> for Step {
         if let Some(that) = draft.expect {
             return expect(that, within, lasts);
         }
-        let workload = draft.workload.expect("it is of one kind");
+        let workload = draft.workload.expect("`kind` found exactly one action");
         Ok(Self::Workload(workload))
     }
 }
 
 fn bind(name: String, is: Option<Template>) -> Result<Step, StepError> {
-    let name = named("let", name)?;
+    let name = validate_name("let", name)?;
     if is_role(&name) {
-        let why = "it means something already";
+        let why = "it is a built-in role";
         return Err(StepError::Name {
             key: "let",
             name,
@@ -258,7 +265,7 @@ fn bind(name: String, is: Option<Template>) -> Result<Step, StepError> {
         key: "is",
         step: "let",
     })?;
-    if let Some(why) = nodes.is_not_nodes() {
+    if let Some(why) = nodes.node_list_error() {
         let text = nodes.to_string();
         return Err(StepError::Nodes { text, why });
     }
@@ -270,11 +277,11 @@ fn wait(until: Condition, within: Option<Duration>) -> Result<Step, StepError> {
         (Condition::Passed(_), Some(_)) => {
             return Err(StepError::Key {
                 key: "within",
-                step: "wait for a time",
+                step: "wait = DURATION",
             });
         }
         (Condition::Passed(time), None) => *time * 2,
-        (_, within) => within.unwrap_or(WITHIN),
+        (_, within) => within.unwrap_or(DEFAULT_TIMEOUT),
     };
     Ok(Step::Wait { until, within })
 }
@@ -285,15 +292,16 @@ fn expect(
     lasts: Option<Duration>,
 ) -> Result<Step, StepError> {
     if matches!(that, Condition::Passed(_)) {
-        let why = "time passes anyway: expect something that may fail, or `wait` so long";
+        let why = "`expect` needs a condition that can fail; use `wait` for a duration";
         return Err(StepError::Condition(why.to_owned()));
     }
-    if that.adds_up() && within.is_none() && lasts.is_none() {
-        let why = format!("`{that}` counts from the beginning of the step: give it `within`");
+    if that.is_cumulative() && within.is_none() && lasts.is_none() {
+        let why =
+            format!("`{that}` counts from the start of the step, so it needs `within` or `for`");
         return Err(StepError::Condition(why));
     }
     if matches!(that, Condition::NoOk(_) | Condition::TermSame) && lasts.is_none() {
-        let why = format!("`{that}` holds at the beginning of every step: give it `for`");
+        let why = format!("`{that}` always holds at the start of a step, so it needs `for`");
         return Err(StepError::Condition(why));
     }
     Ok(Step::Expect {
@@ -308,11 +316,11 @@ fn time(key: &'static str, text: Option<String>) -> Result<Option<Duration>, Ste
     text.map(read).transpose()
 }
 
-fn named(key: &'static str, name: String) -> Result<String, StepError> {
+fn validate_name(key: &'static str, name: String) -> Result<String, StepError> {
     if is_name(&name) && name != "all" {
         return Ok(name);
     }
-    let why = "use small letters, digits and -, beginning with a letter, and not `all`";
+    let why = "use lowercase letters, digits and `-`, starting with a letter; `all` is reserved";
     Err(StepError::Name { key, name, why })
 }
 
@@ -325,7 +333,7 @@ impl From<Step> for StepDraft {
             Step::Inject { fault, name, lasts } => {
                 (draft.inject, draft.name, draft.lasts) = (Some(fault), name, print(lasts));
             }
-            Step::Admin(order) => draft.admin = Some(order),
+            Step::Admin(command) => draft.admin = Some(command),
             Step::Heal(Heal::All) => draft.heal = Some("all".to_owned()),
             Step::Heal(Heal::Named(name)) => draft.heal = Some(name),
             Step::Wait { until, within } => {
@@ -355,12 +363,12 @@ impl fmt::Display for Step {
             })
         };
         match self {
-            Self::Let { name, nodes } => write!(f, "let ${name} be {nodes}"),
+            Self::Let { name, nodes } => write!(f, "let ${name} = {nodes}"),
             Self::Inject { fault, name, lasts } => {
                 write!(f, "inject {fault}{}", clause("for", *lasts))?;
                 name.iter().try_for_each(|name| write!(f, " as {name}"))
             }
-            Self::Admin(order) => write!(f, "order {order}"),
+            Self::Admin(command) => write!(f, "admin {command}"),
             Self::Heal(Heal::All) => f.write_str("heal all"),
             Self::Heal(Heal::Named(name)) => write!(f, "heal {name}"),
             Self::Wait { until, within } => match until {
@@ -390,67 +398,47 @@ mod tests {
     }
 
     #[test]
-    fn a_step_is_read_back_from_what_it_is_stored_as() {
-        for (text, words) in [
-            ("let = \"old\"\nis = \"$leader\"\n", "let $old be $leader"),
-            (
-                "inject = \"kill $old\"\nas = \"crash\"\nfor = \"2s\"\n",
-                "inject kill $old for 2s as crash",
-            ),
-            (
-                "admin = \"transfer $follower\"\n",
-                "order transfer $follower",
-            ),
-            ("heal = \"all\"\n", "heal all"),
-            ("heal = \"crash\"\n", "heal crash"),
-            ("wait = \"2s\"\n", "wait 2s"),
-            (
-                "wait = \"leader is not $old\"\nwithin = \"5s\"\n",
-                "wait until leader is not $old within 5s",
-            ),
-            (
-                "expect = \"leader is $new\"\nwithin = \"1s\"\nfor = \"2s\"\n",
-                "expect leader is $new within 1s for 2s",
-            ),
-            ("workload = \"hold\"\n", "hold the workload"),
-        ] {
+    fn step_round_trips_through_toml() {
+        let lines = [
+            "let = \"old\"\nis = \"$leader\"\n",
+            "inject = \"kill $old\"\nas = \"crash\"\nfor = \"2s\"\n",
+            "admin = \"transfer $follower\"\n",
+            "heal = \"all\"\n",
+            "heal = \"crash\"\n",
+            "wait = \"2s\"\n",
+            "wait = \"leader is not $old\"\nwithin = \"5s\"\n",
+            "expect = \"leader is $new\"\nwithin = \"1s\"\nfor = \"2s\"\n",
+            "workload = \"hold\"\n",
+        ]
+        .map(|text| {
             let step = read(text).unwrap();
-            assert_eq!(step.to_string(), words);
             assert_eq!(toml::to_string(&step).unwrap(), text);
-        }
+            format!("{text:?} => {step}")
+        });
+        insta::assert_snapshot!(lines.join("\n"));
     }
 
     #[test]
-    fn a_wrong_step_is_refused_with_its_reason() {
-        for (text, why) in [
-            ("", "this has none"),
-            ("heal = \"all\"\nwait = \"1s\"", "this has heal and wait"),
-            (
-                "heal = \"all\"\nfor = \"1s\"",
-                "`for` means nothing in a step with `heal`",
-            ),
-            ("let = \"old\"", "a step with `let` needs `is` too"),
-            (
-                "let = \"leader\"\nis = \"n1\"",
-                "it means something already",
-            ),
-            ("let = \"old\"\nis = \"the boss\"", "`the` is not a node"),
-            ("let = \"Old\"\nis = \"n1\"", "let = \"Old\" is no name"),
-            (
-                "wait = \"leader\"\nwithin = \"soon\"",
-                "within = \"soon\" is not a length of time",
-            ),
-            ("wait = \"1s\"\nwithin = \"2s\"", "`within` means nothing"),
-            ("wait = \"sunshine\"", "`sunshine` is no condition"),
-            ("expect = \"2s\"", "time passes anyway"),
-            ("expect = \"ok 5\"", "give it `within`"),
-            ("expect = \"no ok\"", "give it `for`"),
-            ("inject = \"kill $X\"", "`$X` is no name"),
-            ("workload = \"stop\"", "unknown variant `stop`"),
-            ("pause = \"n1\"", "unknown field `pause`"),
-        ] {
-            let error = read(text).unwrap_err();
-            assert!(error.contains(why), "{text:?}: {error}");
-        }
+    fn rejects_invalid_steps() {
+        let lines = [
+            "",
+            "heal = 'all'\nwait = '1s'",
+            "heal = 'all'\nfor = '1s'",
+            "let = 'old'",
+            "let = 'leader'\nis = 'n1'",
+            "let = 'old'\nis = 'the boss'",
+            "let = 'Old'\nis = 'n1'",
+            "wait = 'leader'\nwithin = 'soon'",
+            "wait = '1s'\nwithin = '2s'",
+            "wait = 'sunshine'",
+            "expect = '2s'",
+            "expect = 'ok 5'",
+            "expect = 'no ok'",
+            "inject = 'kill $X'",
+            "workload = 'stop'",
+            "pause = 'n1'",
+        ]
+        .map(|text| format!("{text:?} => {}", read(text).unwrap_err()));
+        insta::assert_snapshot!(lines.join("\n"));
     }
 }

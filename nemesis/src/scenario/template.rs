@@ -1,13 +1,13 @@
-//! Text in which nodes are still to be named: `halves $leader $follower | $rest`.
+//! Text with placeholders for nodes, such as `halves $leader $follower | $rest`.
 //!
-//! | word | nodes, at that moment |
+//! | placeholder | nodes, resolved when the step runs |
 //! |---|---|
-//! | `$leader` | who leads; waited for |
-//! | `$follower`, `$followers` | one of the others, drawn · all others |
-//! | `$one`, `$minority`, `$majority` | drawn: one, the largest minority, the smallest majority |
-//! | `$all` | every node |
-//! | `$rest` | every node that the same text does not name otherwise |
-//! | `$NAME` | what an earlier `let` has bound |
+//! | `$leader` | the current leader; the step waits until there is one |
+//! | `$follower`, `$followers` | one random follower; all followers |
+//! | `$one`, `$minority`, `$majority` | one random node; a largest minority; a smallest majority |
+//! | `$all` | all nodes |
+//! | `$rest` | all nodes that the same text does not otherwise name |
+//! | `$NAME` | the nodes that an earlier `let` step bound |
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
@@ -19,7 +19,7 @@ use crate::{
     text::{spaced, stored_as_text},
 };
 
-/// The words that mean nodes without a `let`.
+/// The built-in placeholders, which need no `let`.
 const ROLES: [&str; 8] = [
     "leader",
     "follower",
@@ -31,39 +31,39 @@ const ROLES: [&str; 8] = [
     "rest",
 ];
 
-/// Text with `$words` in it.
+/// Text that may contain `$name` placeholders for nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Template(String);
 
-/// A `$word` that is none.
+/// An error for a placeholder with an invalid name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`${0}` is no name: use small letters, digits and -, beginning with a letter")]
+#[error("invalid name `${0}`: use lowercase letters, digits and `-`, starting with a letter")]
 pub struct TemplateError(String);
 
-/// Who is who at one moment.
+/// The context in which placeholders are resolved.
 pub(super) struct Bindings<'a> {
-    /// The size of the cluster.
+    /// The number of nodes in the cluster.
     pub(super) count: u16,
-    /// Who leads.
+    /// The current leader, if there is one.
     pub(super) leader: Option<Node>,
-    /// What `let` has bound.
+    /// The names bound by `let` steps.
     pub(super) bound: &'a BTreeMap<String, Vec<Node>>,
-    /// What is drawn is drawn from it.
+    /// The random number generator for roles such as `$one`.
     pub(super) rng: &'a mut ChaCha8Rng,
 }
 
-/// Why a `$word` means nobody now.
+/// The reason that a placeholder matches no node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Unbound {
-    /// Nobody leads, which may change.
+    /// There is no leader at the moment.
     NoLeader,
-    /// This cluster has no such nodes.
-    Nobody(String),
+    /// The cluster has no matching nodes, as the message explains.
+    NoNodes(String),
 }
 
 impl Template {
-    /// The names in it, in their order, without the `$`.
+    /// Returns the placeholder names in order, without the `$`.
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         self.words().filter_map(|word| {
             let name = word.strip_prefix('$')?;
@@ -71,7 +71,7 @@ impl Template {
         })
     }
 
-    /// The names in it that only a `let` gives a meaning.
+    /// Returns the placeholder names that must be bound by `let`.
     pub(super) fn bound_names(&self) -> impl Iterator<Item = &str> {
         self.names().filter(|name| !is_role(name))
     }
@@ -80,7 +80,7 @@ impl Template {
         self.0.split_whitespace()
     }
 
-    /// The text with every name replaced by its nodes.
+    /// Returns the text with each placeholder replaced by its nodes.
     pub(super) fn fill(&self, bindings: &mut Bindings<'_>) -> Result<String, Unbound> {
         let mut named: Vec<Node> = self.words().filter_map(literal).collect();
         let mut chosen: BTreeMap<&str, Vec<Node>> = BTreeMap::new();
@@ -94,7 +94,7 @@ impl Template {
         let rest = Node::first(bindings.count).filter(|node| !named.contains(node));
         let rest: Vec<Node> = rest.collect();
         if rest.is_empty() && self.names().any(|name| name == "rest") {
-            return Err(Unbound::Nobody("`$rest` is nobody".to_owned()));
+            return Err(Unbound::NoNodes("`$rest` matches no node".to_owned()));
         }
         chosen.insert("rest", rest);
         let words = self.words().map(|word| {
@@ -107,14 +107,15 @@ impl Template {
         Ok(words.collect::<Vec<_>>().join(" "))
     }
 
-    /// The nodes meant by a text that is nothing but nodes: `n1 $old`.
+    /// Resolves a template that contains only nodes and placeholders, such as `n1 $old`, into
+    /// distinct nodes.
     pub(super) fn nodes(&self, bindings: &mut Bindings<'_>) -> Result<Vec<Node>, Unbound> {
         let filled = self.fill(bindings)?;
         let mut nodes = Vec::new();
         for word in filled.split_whitespace() {
             let node = word
                 .parse()
-                .map_err(|error| Unbound::Nobody(format!("{error}")))?;
+                .map_err(|error| Unbound::NoNodes(format!("{error}")))?;
             if !nodes.contains(&node) {
                 nodes.push(node);
             }
@@ -122,19 +123,19 @@ impl Template {
         Ok(nodes)
     }
 
-    /// Why this is not a text of nothing but nodes, if so.
-    pub(super) fn is_not_nodes(&self) -> Option<String> {
+    /// Returns an error message unless the template is a nonempty list of nodes and placeholders.
+    pub(super) fn node_list_error(&self) -> Option<String> {
         if self.0.is_empty() {
-            return Some("it names no node".to_owned());
+            return Some("the list of nodes is empty".to_owned());
         }
-        let odd = |word: &&str| !word.starts_with('$') && literal(word).is_none();
-        let word = self.words().find(odd)?;
+        let invalid = |word: &&str| !word.starts_with('$') && literal(word).is_none();
+        let word = self.words().find(invalid)?;
         Some(format!(
-            "`{word}` is not a node (n1, n2, … or $leader, $followers, …)"
+            "expected a node (n1, n2, …) or a placeholder ($leader, $followers, …), got `{word}`"
         ))
     }
 
-    /// The nodes that it names outright.
+    /// Returns the nodes that the template names explicitly.
     pub(super) fn literals(&self) -> impl Iterator<Item = Node> {
         self.words().filter_map(literal)
     }
@@ -163,8 +164,8 @@ impl Bindings<'_> {
             bound => self.bound.get(bound).cloned().unwrap_or_default(),
         };
         if found.is_empty() {
-            let why = format!("`${name}` is nobody in a cluster of {}", self.count);
-            return Err(Unbound::Nobody(why));
+            let why = format!("`${name}` matches no node in a {}-node cluster", self.count);
+            return Err(Unbound::NoNodes(why));
         }
         Ok(found)
     }
@@ -181,7 +182,8 @@ pub(super) fn is_role(name: &str) -> bool {
     ROLES.contains(&name)
 }
 
-/// Whether it may be a name at all.
+/// Returns true if `name` starts with a lowercase letter and contains only lowercase letters,
+/// digits and `-`.
 pub(super) fn is_name(name: &str) -> bool {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     name.starts_with(|c: char| c.is_ascii_lowercase()) && name.chars().all(plain)
@@ -196,8 +198,8 @@ impl FromStr for Template {
 
     fn from_str(text: &str) -> Result<Self, TemplateError> {
         let template = Self(text.split_whitespace().collect::<Vec<_>>().join(" "));
-        let odd = template.names().find(|name| !is_name(name));
-        match odd.map(str::to_owned) {
+        let invalid = template.names().find(|name| !is_name(name));
+        match invalid.map(str::to_owned) {
             Some(name) => Err(TemplateError(name)),
             None => Ok(template),
         }
@@ -231,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn names_become_the_nodes_that_they_mean_at_that_moment() {
+    fn placeholders_resolve_to_current_nodes() {
         for (text, filled) in [
             ("kill $leader", "kill n2"),
             ("kill $followers", "kill n1 n3 n4 n5"),
@@ -254,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_means_nobody_is_never_left_out() {
+    fn placeholder_without_nodes_is_an_error() {
         assert_eq!(fill("kill $leader", 3, None), Err(Unbound::NoLeader));
         for (text, count) in [
             ("kill $minority", 2),
@@ -262,18 +264,18 @@ mod tests {
             ("kill $x", 3),
         ] {
             assert!(
-                matches!(fill(text, count, Some(1)), Err(Unbound::Nobody(_))),
+                matches!(fill(text, count, Some(1)), Err(Unbound::NoNodes(_))),
                 "{text}"
             );
         }
         assert!(matches!(
             fill("halves $all | $rest", 3, None),
-            Err(Unbound::Nobody(_))
+            Err(Unbound::NoNodes(_))
         ));
     }
 
     #[test]
-    fn a_wrong_name_is_refused() {
+    fn rejects_invalid_placeholder_names() {
         for text in ["kill $", "kill $Old", "kill $1"] {
             assert!(text.parse::<Template>().is_err(), "{text}");
         }

@@ -1,11 +1,11 @@
-//! When the faults of a script are in force, as far as that is known before it is played.
+//! A static estimate of when each fault of a script is active.
 //!
-//! Waits for a condition, heals and injections may be over at once: so the least that can pass
-//! between two steps is what `wait = "2s"` and `for = "2s"` say. What is too close by that may
-//! turn out to be too close.
+//! Injections, heals and waits for a condition can finish immediately, so the only time that is
+//! certain to pass between two steps comes from `wait = "2s"` and `for = "2s"`. Faults that are too
+//! close on this timeline may therefore be too close in a real run.
 //!
-//! Two faults may not have the same clock, or the members, at the same time: the heal of one would
-//! undo the other.
+//! Two faults must not change the same clock, or the membership, at the same time, because healing
+//! one would undo the other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,44 +21,44 @@ use crate::{
     schedule::{PlannedFault, Schedule},
 };
 
-/// The faults of the steps so far, with as little time between them as there can be.
+/// The faults of the steps so far, placed as close together in time as they could occur.
 #[derive(Default)]
 pub(super) struct Timeline<'a> {
     pub(super) faults: Vec<ScriptedFault<'a>>,
     now_ms: u64,
-    /// What `let` has bound; `None` where who that is shows only when the script is played.
+    /// The nodes bound by each `let`, or `None` if they are known only at run time.
     bound: BTreeMap<&'a str, Option<BTreeSet<Node>>>,
 }
 
-/// The fault of one step.
+/// The fault that one step injects.
 pub(super) struct ScriptedFault<'a> {
-    /// That of its step, from 1.
+    /// The step number, counted from 1.
     pub(super) number: usize,
-    /// With stand-ins for the nodes that are not known yet.
+    /// The fault, with placeholder nodes for those that are known only at run time.
     pub(super) fault: Fault,
     text: &'a Template,
-    /// By which name it is healed.
+    /// The name given with `as`, if any.
     name: Option<&'a str>,
-    /// Whether it ends by itself: the step says `for` how long, or it leaves nothing to heal.
+    /// Whether the fault ends automatically, because it has a `for` duration or needs no healing.
     is_timed: bool,
     at_ms: u64,
-    /// `u64::MAX` until a step heals it, unless it ends by itself.
+    /// The healing time. For a fault without a duration, this is `u64::MAX` until a step heals it.
     heal_ms: u64,
-    /// Whose clocks it may set.
+    /// The nodes whose clocks the fault may skew.
     clocks: BTreeSet<Node>,
 }
 
 impl<'a> Timeline<'a> {
-    /// Follows what a step binds or heals, and the time that it takes in any case.
+    /// Applies the bindings, heals and minimum duration of `step` to the timeline.
     pub(super) fn pass(&mut self, step: &'a Step) {
         match step {
-            Step::Let { name, nodes } => drop(self.bound.insert(name, self.meant(nodes))),
+            Step::Let { name, nodes } => drop(self.bound.insert(name, self.static_nodes(nodes))),
             Step::Heal(heal) => {
-                let is_meant = |one: &&mut ScriptedFault<'_>| match heal {
+                let is_healed = |one: &&mut ScriptedFault<'_>| match heal {
                     Heal::All => true,
                     Heal::Named(name) => one.name == Some(name.as_str()),
                 };
-                for one in self.faults.iter_mut().filter(is_meant) {
+                for one in self.faults.iter_mut().filter(is_healed) {
                     one.heal_ms = one.heal_ms.min(self.now_ms);
                 }
             }
@@ -73,8 +73,8 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Adds the fault of a step, which is written as `text`, in a cluster of `count`. The error
-    /// says which earlier fault is in its way.
+    /// Adds `fault`, which step `number` writes as `text`, for a cluster of `count` nodes. Fails
+    /// with a message if it conflicts with an earlier fault that may still be active.
     pub(super) fn inject(
         &mut self,
         number: usize,
@@ -85,14 +85,15 @@ impl<'a> Timeline<'a> {
     ) -> Result<(), String> {
         let (name, lasts) = match step {
             Step::Inject { name, lasts, .. } => (name.as_deref(), lasts.map(millis)),
-            // Other members stay until they are healed; any other order is over at once.
+            // A membership change lasts until it is healed. Other admin commands finish
+            // immediately.
             _ => (None, matches!(fault, Fault::Admin(_)).then_some(0)),
         };
         let clocks = match (&fault, text.names().next()) {
             (Fault::Clock(_), None) => fault.possible_targets(count),
             (Fault::Clock(_), Some(_)) => {
-                let meant = self.meant(text);
-                meant.unwrap_or_else(|| Node::first(count).collect())
+                let static_nodes = self.static_nodes(text);
+                static_nodes.unwrap_or_else(|| Node::first(count).collect())
             }
             _ => BTreeSet::new(),
         };
@@ -106,15 +107,15 @@ impl<'a> Timeline<'a> {
             heal_ms: lasts.map_or(u64::MAX, |ms| self.now_ms + ms),
             clocks,
         };
-        let mut in_force = self.faults.iter().filter(|one| one.heal_ms > self.now_ms);
-        if let Some(why) = in_force.find_map(|earlier| next.clash(earlier)) {
+        let mut active = self.faults.iter().filter(|one| one.heal_ms > self.now_ms);
+        if let Some(why) = active.find_map(|earlier| next.conflict(earlier)) {
             return Err(why);
         }
         self.faults.push(next);
         Ok(())
     }
 
-    /// Its faults, with ids from 1.
+    /// Returns the faults as a schedule, with ids from 1.
     pub(super) fn schedule(&self) -> Schedule {
         let faults = (1..).zip(&self.faults).map(|(id, one)| PlannedFault {
             id,
@@ -127,8 +128,8 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// The nodes that a text means at any time; `None` where who they are shows only then.
-    fn meant(&self, template: &Template) -> Option<BTreeSet<Node>> {
+    /// Returns the nodes that `template` refers to, or `None` if they are known only at run time.
+    fn static_nodes(&self, template: &Template) -> Option<BTreeSet<Node>> {
         let mut nodes: BTreeSet<Node> = template.literals().collect();
         for name in template.names() {
             nodes.extend(self.bound.get(name)?.as_ref()?);
@@ -138,24 +139,24 @@ impl<'a> Timeline<'a> {
 }
 
 impl ScriptedFault<'_> {
-    /// Why it cannot come while an earlier one is in force, if so, and what to do about it.
-    fn clash(&self, earlier: &Self) -> Option<String> {
+    /// Returns a message with the cause and the fix if this fault cannot overlap `earlier`.
+    fn conflict(&self, earlier: &Self) -> Option<String> {
         let both = match (&earlier.fault, &self.fault) {
-            (Fault::Member(_), Fault::Member(_)) => "both change the members".to_owned(),
+            (Fault::Member(_), Fault::Member(_)) => "both change the membership".to_owned(),
             _ => {
                 let node = earlier.clocks.intersection(&self.clocks).next()?;
-                format!("both may set the clock of {node}")
+                format!("both may skew the clock of {node}")
             }
         };
         let heal = earlier.name.unwrap_or("all");
         let wait = if earlier.is_timed {
-            ", or let its time pass (a condition may hold at once)"
+            ", or wait for its duration (waiting for a condition may take no time)"
         } else {
             ""
         };
         Some(format!(
-            "`{}` while step {}, `{}`, may be in force: {both}, and the heal of one undoes the \
-             other; heal that first (`heal = \"{heal}\"`){wait}",
+            "`{}` may overlap step {} (`{}`): {both}, so healing one would undo the other; heal \
+             the earlier fault first (`heal = \"{heal}\"`){wait}",
             self.text, earlier.number, earlier.text
         ))
     }
@@ -184,23 +185,23 @@ mod tests {
     const WAIT: &str = "wait = \"4s\"";
 
     #[test]
-    fn what_makes_nodes_forget_stands_alone_by_the_time_that_passes_in_any_case() {
+    fn damage_needs_guaranteed_time_from_other_faults() {
         assert_eq!(close(&[WIPE]), None);
         assert_eq!(close(&[KILL, WIPE]), Some((2, 1)));
-        // Never healed.
+        // The kill is never healed.
         assert_eq!(close(&[KILL, WAIT, WAIT, WIPE]), Some((4, 1)));
         let heal = "heal = \"kill\"";
         assert_eq!(close(&[KILL, heal, WAIT, WIPE]), None);
         assert_eq!(close(&[KILL, "heal = \"all\"", WAIT, WIPE]), None);
-        // A condition may hold at once.
+        // Waiting for a condition may take no time.
         let serves = "wait = \"serves $all\"\nwithin = \"9s\"";
         assert_eq!(close(&[KILL, heal, serves, WIPE]), Some((4, 1)));
         let stays = "expect = \"serves $all\"\nfor = \"4s\"";
         assert_eq!(close(&[KILL, heal, stays, WIPE]), None);
-        // Afterwards.
+        // The other fault follows the damage.
         assert_eq!(close(&[WIPE, "heal = \"wipe\"", KILL]), Some((1, 3)));
         assert_eq!(close(&[WIPE, "heal = \"wipe\"", WAIT, KILL]), None);
-        // By itself.
+        // The other fault heals automatically.
         let short = "inject = \"kill n2\"\nfor = \"1s\"";
         assert_eq!(close(&[short, WAIT, WIPE]), Some((3, 1)));
         assert_eq!(close(&[short, "wait = \"5s\"", WIPE]), None);
@@ -209,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lie_and_a_power_loss_make_nodes_forget_together() {
+    fn lying_fsync_with_power_loss_counts_as_damage() {
         let lie = "inject = \"disk n1: lying-fsync\"";
         let loss = "inject = \"power-loss n1\"\nfor = \"1s\"";
         assert_eq!(close(&[lie, loss]), None);
@@ -217,13 +218,13 @@ mod tests {
         assert_eq!(close(&[KILL, loss]), None);
     }
 
-    fn refused(steps: &[&str]) -> Option<(usize, String)> {
+    fn rejection(steps: &[&str]) -> Option<(usize, String)> {
         let error = script(steps).check(3).err()?;
         Some((error.step, error.to_string()))
     }
 
     fn step(steps: &[&str]) -> Option<usize> {
-        refused(steps).map(|(step, _)| step)
+        rejection(steps).map(|(step, _)| step)
     }
 
     const FIRST: &str = "inject = \"clock n1: +10s\"\nas = \"c\"";
@@ -232,29 +233,24 @@ mod tests {
     const BRIEFLY: &str = "wait = \"2s\"";
 
     #[test]
-    fn a_clock_that_is_set_already_is_not_set_again() {
-        let (step_, why) = refused(&[FIRST, BRIEFLY, SECOND, "heal = \"c\""]).unwrap();
-        assert_eq!(step_, 3);
-        assert_eq!(
-            why,
-            "step 3, `inject`: `clock n1: -5s` while step 1, `clock n1: +10s`, may be in force: \
-             both may set the clock of n1, and the heal of one undoes the other; heal that first \
-             (`heal = \"c\"`)"
-        );
+    fn rejects_overlapping_clock_faults() {
+        let (number, message) = rejection(&[FIRST, BRIEFLY, SECOND, "heal = \"c\""]).unwrap();
+        assert_eq!(number, 3);
+        insta::assert_snapshot!(message);
         assert_eq!(step(&[FIRST, "heal = \"c\"", SECOND]), None);
         assert_eq!(step(&[FIRST, SECOND, "heal = \"all\""]), Some(2));
         assert_eq!(step(&[SHORT, SECOND, "heal = \"all\""]), Some(2));
         assert_eq!(step(&[FIRST, "heal = \"all\"", SECOND]), None);
         assert_eq!(step(&[FIRST, "inject = \"clock n2 n3: -5s\""]), None);
         assert_eq!(step(&[FIRST, "inject = \"kill n1\""]), None);
-        // By itself, but a condition may hold at once.
+        // The first fault heals automatically, but waiting for a condition may take no time.
         assert_eq!(step(&[SHORT, BRIEFLY, SECOND]), None);
         assert_eq!(step(&[SHORT, "wait = \"leader\"", SECOND]), Some(3));
         assert_eq!(step(&[SHORT, "wait = \"1s\"", SECOND]), Some(3));
     }
 
     #[test]
-    fn who_is_named_later_may_be_anybody() {
+    fn unresolved_role_may_match_any_clock() {
         let leader = "inject = \"clock $leader: -5s\"";
         assert_eq!(step(&[FIRST, leader]), Some(2));
         assert_eq!(step(&[FIRST, "inject = \"clock leader: rate 2\""]), Some(2));
@@ -279,11 +275,12 @@ mod tests {
     }
 
     #[test]
-    fn members_are_changed_once_at_a_time() {
+    fn rejects_overlapping_membership_changes() {
         let grow = "inject = \"grow n4\"\nas = \"a\"";
         let shrink = "inject = \"shrink n2\"\nas = \"b\"";
-        let (_, why) = refused(&[grow, shrink]).unwrap();
-        assert!(why.contains("both change the members"), "{why}");
+        let (number, message) = rejection(&[grow, shrink]).unwrap();
+        assert_eq!(number, 2);
+        insta::assert_snapshot!(message);
         assert_eq!(step(&[grow, "heal = \"a\"", shrink]), None);
         let ordered = [
             "admin = \"grow n4\"",

@@ -1,4 +1,4 @@
-//! Wrong clocks of nodes that tell the time: the wrong one, or the right one.
+//! Clock faults on nodes that report either the skewed time or the correct one.
 
 use ordeal_nemesis::{
     Skew,
@@ -8,15 +8,15 @@ use ordeal_nemesis::{
 
 use super::*;
 
-/// Says of every process that its clock is as it was set, and has each asked for the time.
+/// A fake clock backend and observer. Reading a clock always returns the configured skew.
 struct ReportingClocks {
     began: Instant,
-    /// Since when it is wrong, and how.
+    /// The active skew and the time at which it was set.
     skew: Mutex<Option<(u64, Skew)>>,
-    /// Who is told another time than the one that was set.
-    right: &'static [Node],
-    /// Who says what time it is; nobody else does.
-    tell: &'static [Node],
+    /// The nodes that report the correct time despite the skew.
+    unskewed: &'static [Node],
+    /// The nodes that report their time at all.
+    reporting: &'static [Node],
     events: Mutex<Vec<FaultEvent>>,
 }
 
@@ -43,13 +43,17 @@ impl ReportingClocks {
         }
     }
 
-    /// One fault of 150 ms on nodes of which some tell the time.
-    fn run(fault: &str, tell: &'static [Node], right: &'static [Node]) -> (FaultRecord, bool) {
+    /// Runs `fault` for 150 ms. Returns its record and whether it was reported as confirmed.
+    fn run(
+        fault: &str,
+        reporting: &'static [Node],
+        unskewed: &'static [Node],
+    ) -> (FaultRecord, bool) {
         let clocks = Arc::new(ReportingClocks {
             began: Instant::now(),
             skew: Mutex::default(),
-            right,
-            tell,
+            unskewed,
+            reporting,
             events: Mutex::default(),
         });
         let levers = Levers {
@@ -72,10 +76,10 @@ impl ReportingClocks {
         .run(&Schedule { faults });
         let [record] = <[FaultRecord; 1]>::try_from(records).unwrap();
         let events = clocks.events.lock().unwrap();
-        let was_told = events
+        let was_confirmed = events
             .iter()
             .any(|event| event.what == FaultPhase::Installed);
-        (record, was_told)
+        (record, was_confirmed)
     }
 }
 
@@ -102,13 +106,13 @@ impl Observer for ReportingClocks {
 
     fn clock_told(&self, node: Node) -> Option<ClockReport> {
         let asked_ns = self.now_ns();
-        let ahead_ns = if self.right.contains(&node) {
+        let ahead_ns = if self.unskewed.contains(&node) {
             0
         } else {
             self.ahead_ns(asked_ns)
         };
         let answered_ns = self.now_ns();
-        self.tell.contains(&node).then_some(ClockReport {
+        self.reporting.contains(&node).then_some(ClockReport {
             asked_ns,
             answered_ns,
             ahead_ns,
@@ -122,7 +126,8 @@ impl Observer for ReportingClocks {
 }
 
 #[test]
-fn a_clock_that_its_node_tells_to_be_right_is_not_proven_wrong() {
+fn skew_contradicted_by_node_is_indeterminate() {
+    let mut lines = Vec::new();
     for fault in [
         "clock n1: +3s",
         "clock n1: +900ms",
@@ -132,44 +137,40 @@ fn a_clock_that_its_node_tells_to_be_right_is_not_proven_wrong() {
         "clock n1: strobe +200ms every 40ms",
         "clock n1: strobe +200ms every 500ms",
     ] {
-        let (record, was_told) = ReportingClocks::run(fault, &[N1], &[]);
+        let (record, was_confirmed) = ReportingClocks::run(fault, &[N1], &[]);
         assert!(record.effect.is_installed(), "{fault}: {record:?}");
-        assert!(was_told, "{fault}");
+        assert!(was_confirmed, "{fault}");
         let Effect::Installed(Proof::Clocks { nodes }) = &record.effect else {
             panic!("{record:?}")
         };
         assert_ne!(nodes[0].told_ns.unwrap(), 0, "{fault}");
 
-        let (record, was_told) = ReportingClocks::run(fault, &[N1], &[N1]);
+        let (record, was_confirmed) = ReportingClocks::run(fault, &[N1], &[N1]);
         assert_eq!(
             record.effect.status(),
             "indeterminate",
             "{fault}: {record:?}"
         );
-        assert!(
-            why(&record).contains("in another way"),
-            "{fault}: {record:?}"
-        );
-        assert!(record.healed && !was_told, "{fault}: {record:?}");
+        lines.push(format!("{fault} => {}", without_measurements(why(&record))));
+        assert!(record.healed && !was_confirmed, "{fault}: {record:?}");
     }
+    insta::assert_snapshot!(lines.join("\n"));
 }
 
 #[test]
-fn one_node_that_tells_the_right_time_is_enough_to_doubt_it() {
+fn one_contradicting_node_makes_skew_indeterminate() {
     let (record, _) = ReportingClocks::run("clock n1 n2: rate 1.5", &[N1, N2], &[N2]);
-    assert!(why(&record).contains("n2 pid 7"), "{record:?}");
-    assert!(why(&record).contains("in another way"), "{record:?}");
+    assert!(why(&record).contains("n2"), "{record:?}");
+    insta::assert_snapshot!(without_measurements(why(&record)));
 }
 
 #[test]
-fn what_stands_in_the_process_counts_where_nobody_tells_the_time() {
-    let (record, was_told) = ReportingClocks::run("clock n1 n2: +900ms", &[], &[]);
-    assert!(record.effect.is_installed() && was_told, "{record:?}");
-    // Too little for its words to say anything.
-    let (record, was_told) = ReportingClocks::run("clock n1: +1ms", &[N1], &[N1]);
-    assert!(
-        why(&record).contains("nobody told a wrong time"),
-        "{record:?}"
-    );
-    assert!(!was_told);
+fn read_back_confirms_skew_without_node_reports() {
+    let (record, was_confirmed) = ReportingClocks::run("clock n1 n2: +900ms", &[], &[]);
+    assert!(record.effect.is_installed() && was_confirmed, "{record:?}");
+    // This offset is within the uncertainty of the node's report.
+    let (record, was_confirmed) = ReportingClocks::run("clock n1: +1ms", &[N1], &[N1]);
+    assert!(matches!(record.effect, Effect::Indeterminate(_)));
+    insta::assert_snapshot!(without_measurements(why(&record)));
+    assert!(!was_confirmed);
 }

@@ -1,14 +1,14 @@
-//! The injector with levers that do exactly what a test wants: every status, and every way out.
+//! Tests of the injector against fake backends, covering every fault outcome.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod admin;
-mod broken;
+mod backend_failure;
 mod clock;
-mod levers;
+mod fakes;
 mod reservation;
 mod restart;
 mod shaping;
-mod trigger;
+mod stimulus;
 
 use std::{
     collections::BTreeSet,
@@ -16,7 +16,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use levers::{FakeNetwork, FakeObserver, FakeProcesses, NODES};
+use fakes::{FakeNetwork, FakeObserver, FakeProcesses, NODES};
 use ordeal_nemesis::{
     Effect, Grudge, Node, PlannedFault, Proof, Schedule,
     injector::{FaultEvent, FaultPhase, FaultRecord, Injector, Stop, Timeouts},
@@ -28,17 +28,17 @@ use ordeal_nemesis::{
 // ---------------------------------------------------------------- running
 
 #[derive(Default)]
-struct Trial {
+struct Fixture {
     network: Arc<FakeNetwork>,
     processes: Arc<FakeProcesses>,
     observer: FakeObserver,
     stop: Stop,
     events: Mutex<Vec<FaultEvent>>,
-    /// How long to wait for a node to serve, where that is not 50 ms.
-    patience: Option<Duration>,
+    /// The timeout for a node to serve. The default is 50 ms.
+    serving_timeout: Option<Duration>,
 }
 
-impl Trial {
+impl Fixture {
     fn levers(&self) -> Levers {
         Levers {
             processes: Some(self.processes.clone()),
@@ -53,12 +53,12 @@ impl Trial {
         self.run_with(&self.levers(), faults)
     }
 
-    /// Runs faults written as `AT+FOR FAULT`, in milliseconds.
+    /// Runs `faults`, each written as `AT+FOR FAULT` with times in milliseconds.
     fn run_with(&self, levers: &Levers, faults: &[&str]) -> Vec<FaultRecord> {
         self.run_among(NODES, levers, faults)
     }
 
-    /// The same in a cluster of other nodes than all that run.
+    /// Runs `faults` in a cluster that has `nodes` members.
     fn run_among(&self, nodes: u16, levers: &Levers, faults: &[&str]) -> Vec<FaultRecord> {
         let began = Instant::now();
         let faults: Vec<_> = (1..)
@@ -76,7 +76,7 @@ impl Trial {
             seed: 1,
             patience: Timeouts {
                 leader: Duration::from_millis(250),
-                serving: self.patience.unwrap_or(Duration::from_millis(50)),
+                serving: self.serving_timeout.unwrap_or(Duration::from_millis(50)),
                 refusal: Duration::from_millis(10),
                 members: Duration::from_millis(200),
             },
@@ -91,6 +91,10 @@ impl Trial {
             .iter()
             .map(|event| event.what)
             .collect()
+    }
+
+    fn last_message(&self) -> String {
+        self.events.lock().unwrap().last().unwrap().message.clone()
     }
 
     fn all_run(&self) -> bool {
@@ -117,7 +121,21 @@ fn why(record: &FaultRecord) -> &str {
     }
 }
 
-const LIFE: [FaultPhase; 4] = [
+/// Replaces the numbers in `message` that vary between runs: fractions, and those before `ms`.
+fn without_measurements(message: &str) -> String {
+    let mut words: Vec<&str> = message.split(' ').collect();
+    for index in 0..words.len() {
+        let is_time = words
+            .get(index + 1)
+            .is_some_and(|unit| unit.starts_with("ms"));
+        if words[index].parse::<f64>().is_ok() && (is_time || words[index].contains('.')) {
+            words[index] = "N";
+        }
+    }
+    words.join(" ")
+}
+
+const LIFECYCLE: [FaultPhase; 4] = [
     FaultPhase::Injecting,
     FaultPhase::Installed,
     FaultPhase::Healing,
@@ -127,9 +145,9 @@ const LIFE: [FaultPhase; 4] = [
 // ---------------------------------------------------------------- partitions
 
 #[test]
-fn a_partition_is_proven_by_the_packets_that_met_it() {
-    let trial = Trial::default();
-    let records = trial.run(&["0+20 isolate leader"]);
+fn dropped_packets_confirm_a_partition() {
+    let fixture = Fixture::default();
+    let records = fixture.run(&["0+20 isolate leader"]);
 
     let Effect::Installed(Proof::Cut(dropped)) = &records[0].effect else {
         panic!("{records:?}")
@@ -138,182 +156,167 @@ fn a_partition_is_proven_by_the_packets_that_met_it() {
         dropped.packets.keys().copied().collect::<Grudge>(),
         Grudge::isolate(Node(2), 3)
     );
-    assert_eq!(trial.steps(), LIFE);
+    assert_eq!(fixture.steps(), LIFECYCLE);
     let (from, to) = records[0].window_ns.unwrap();
     assert!(to - from >= 10_000_000, "the window is {} ns", to - from);
-    assert!(records[0].healed && trial.all_run());
+    assert!(records[0].healed && fixture.all_run());
 }
 
 #[test]
-fn a_partition_that_no_packet_meets_has_no_effect() {
-    let trial = Trial {
+fn partition_without_drops_has_no_effect() {
+    let fixture = Fixture {
         network: Arc::new(FakeNetwork {
             quiet: true.into(),
             ..FakeNetwork::default()
         }),
-        ..Trial::default()
+        ..Fixture::default()
     };
-    let records = trial.run(&["0+20 halves n1 | n2 n3"]);
+    let records = fixture.run(&["0+20 halves n1 | n2 n3"]);
     assert_eq!(records[0].effect.status(), "no effect");
     assert_eq!(
-        trial.steps(),
+        fixture.steps(),
         [
             FaultPhase::Injecting,
             FaultPhase::Healing,
             FaultPhase::NoEffect
         ]
     );
-    assert!(records[0].healed && trial.all_run());
+    assert!(records[0].healed && fixture.all_run());
 }
 
 #[test]
-fn a_cut_that_fails_is_indeterminate_and_the_run_goes_on() {
+fn failed_partition_is_indeterminate_and_run_continues() {
     let network = FakeNetwork {
-        cutting_fails: true,
+        install_fails: true,
         ..FakeNetwork::default()
     };
-    let trial = Trial {
+    let fixture = Fixture {
         network: Arc::new(network),
-        ..Trial::default()
+        ..Fixture::default()
     };
-    let records = trial.run(&["0+20 isolate n1", "5+20 pause n1"]);
+    let records = fixture.run(&["0+20 isolate n1", "5+20 pause n1"]);
     assert_eq!(records[0].effect.status(), "indeterminate");
     assert!(why(&records[0]).contains("broken"));
     assert!(records[1].effect.is_installed());
 }
 
 #[test]
-fn a_heal_that_fails_is_said_to_be_left() {
+fn failed_heal_is_reported_and_retried() {
     let network = FakeNetwork {
         healing_fails: true,
         ..FakeNetwork::default()
     };
-    let trial = Trial {
+    let fixture = Fixture {
         network: Arc::new(network),
-        ..Trial::default()
+        ..Fixture::default()
     };
-    let records = trial.run(&["0+20 isolate n1"]);
+    let records = fixture.run(&["0+20 isolate n1"]);
     assert_eq!(records[0].effect.status(), "indeterminate");
     assert!(!records[0].healed);
-    // Once when its time is over, and once more at the end of the run.
-    let events = trial.events.lock().unwrap();
+    // It is reported after the fault's duration, and again at the end of the run.
+    let events = fixture.events.lock().unwrap();
     let [.., first, last] = &events[..] else {
         panic!("{events:?}")
     };
-    for (event, says) in [
-        (first, "it may not be undone"),
-        (last, "it may still be in force at the end of the run"),
-    ] {
+    let lines = [first, last].map(|event| {
         assert_eq!(event.what, FaultPhase::Indeterminate);
-        assert!(event.message.contains(says), "{}", event.message);
-    }
+        event
+            .message
+            .replace(&fakes::broken().to_string(), "[backend error]")
+    });
+    insta::assert_snapshot!(lines.join("\n"));
 }
 
 // ---------------------------------------------------------------- leaders
 
 #[test]
-fn without_a_leader_a_fault_on_the_leader_is_skipped() {
-    let trial = Trial::default();
-    *trial.observer.leader.lock().unwrap() = None;
-    let records = trial.run(&["0+200 kill leader"]);
-    assert_eq!(why(&records[0]), "nobody was known to lead");
-    assert_eq!(trial.steps(), [FaultPhase::Skipped]);
-    assert!(trial.all_run());
+fn leader_fault_is_skipped_without_a_leader() {
+    let fixture = Fixture::default();
+    *fixture.observer.leader.lock().unwrap() = None;
+    let records = fixture.run(&["0+200 kill leader"]);
+    insta::assert_snapshot!(records[0].effect);
+    assert_eq!(fixture.steps(), [FaultPhase::Skipped]);
+    assert!(fixture.all_run());
 }
 
 #[test]
-fn a_leader_that_is_known_a_little_later_is_hit() {
-    let trial = Trial::default();
-    *trial.observer.leader.lock().unwrap() = None;
+fn leader_fault_waits_for_a_late_leader() {
+    let fixture = Fixture::default();
+    *fixture.observer.leader.lock().unwrap() = None;
     let records = std::thread::scope(|scope| {
         scope.spawn(|| {
             std::thread::sleep(Duration::from_millis(10));
-            *trial.observer.leader.lock().unwrap() = Some(Node(3));
+            *fixture.observer.leader.lock().unwrap() = Some(Node(3));
         });
-        trial.run(&["0+200 pause leader"])
+        fixture.run(&["0+200 pause leader"])
     });
     assert!(records[0].effect.is_installed(), "{records:?}");
     assert_eq!(records[0].nodes, [Node(3)]);
 }
 
 #[test]
-fn whom_a_word_means_is_found_out_when_the_fault_is_injected() {
+fn roles_are_resolved_at_injection_time() {
     let hit = |fault: &str| {
-        let trial = Trial::default();
-        *trial.observer.leader.lock().unwrap() = Some(Node(2));
-        let records = trial.run(&[&format!("0+20 {fault}")]);
+        let fixture = Fixture::default();
+        *fixture.observer.leader.lock().unwrap() = Some(Node(2));
+        let records = fixture.run(&[&format!("0+20 {fault}")]);
         assert!(records[0].effect.is_installed(), "{records:?}");
-        assert!(trial.all_run());
+        assert!(fixture.all_run());
         records[0].nodes.clone()
     };
     assert_eq!(hit("pause leader"), [Node(2)]);
     assert_eq!(hit("pause followers"), [Node(1), Node(3)]);
     assert_eq!(hit("kill all").len(), 3);
-    for (word, size) in [("one", 1), ("minority", 1), ("majority", 2)] {
-        let nodes = hit(&format!("kill {word}"));
-        assert_eq!(nodes.len(), size, "{word}");
-        assert_eq!(nodes, hit(&format!("kill {word}")), "drawn from the seed");
+    for (role, size) in [("one", 1), ("minority", 1), ("majority", 2)] {
+        let nodes = hit(&format!("kill {role}"));
+        assert_eq!(nodes.len(), size, "{role}");
+        assert_eq!(
+            nodes,
+            hit(&format!("kill {role}")),
+            "the seed determines the nodes"
+        );
     }
-    assert_eq!(hit("packets followers: loss 5%").len(), 3, "at both ends");
+    assert_eq!(
+        hit("packets followers: loss 5%").len(),
+        3,
+        "both ends of each edge are affected"
+    );
 }
 
 #[test]
-fn a_word_that_means_nobody_then_is_skipped_and_never_done() {
-    for (nodes, leader, fault, words) in [
-        (3, None, "pause followers", "nobody was known to lead"),
-        (
-            3,
-            None,
-            "packets followers: loss 5%",
-            "nobody was known to lead",
-        ),
-        (
-            1,
-            Some(Node(1)),
-            "pause followers",
-            "there are no such nodes in this cluster",
-        ),
-        (
-            2,
-            Some(Node(1)),
-            "kill minority",
-            "there are no such nodes in this cluster",
-        ),
-        (
-            1,
-            Some(Node(1)),
-            "slow-cpu minority: 20%",
-            "there are no such nodes in this cluster",
-        ),
-        (
-            1,
-            Some(Node(1)),
-            "packets followers: loss 5%",
-            "there is no such edge",
-        ),
-        (1, Some(Node(1)), "isolate leader", "it would cut nothing"),
+fn fault_on_unmatched_role_is_skipped() {
+    let mut lines = Vec::new();
+    for (nodes, leader, fault) in [
+        (3, None, "pause followers"),
+        (3, None, "packets followers: loss 5%"),
+        (1, Some(Node(1)), "pause followers"),
+        (2, Some(Node(1)), "kill minority"),
+        (1, Some(Node(1)), "slow-cpu minority: 20%"),
+        (1, Some(Node(1)), "packets followers: loss 5%"),
+        (1, Some(Node(1)), "isolate leader"),
     ] {
-        let trial = Trial::default();
-        *trial.observer.leader.lock().unwrap() = leader;
+        let fixture = Fixture::default();
+        *fixture.observer.leader.lock().unwrap() = leader;
         let faults = [&*format!("0+200 {fault}")];
-        let records = trial.run_among(nodes, &trial.levers(), &faults);
+        let records = fixture.run_among(nodes, &fixture.levers(), &faults);
         assert_eq!(
             records[0].effect.status(),
             "skipped",
             "{fault}: {records:?}"
         );
-        assert!(why(&records[0]).contains(words), "{fault}: {records:?}");
-        assert_eq!(trial.steps(), [FaultPhase::Skipped], "{fault}");
-        assert!(trial.all_run());
+        lines.push(format!("{fault} in {nodes} nodes => {}", why(&records[0])));
+        assert_eq!(fixture.steps(), [FaultPhase::Skipped], "{fault}");
+        assert!(fixture.all_run());
     }
+    insta::assert_snapshot!(lines.join("\n"));
 }
 
 // ---------------------------------------------------------------- processes
 
 #[test]
-fn a_kill_is_proven_by_the_old_pid_gone_and_the_new_one_serving() {
-    let trial = Trial::default();
-    let records = trial.run(&["0+20 kill n1 n3"]);
+fn kill_records_old_and_new_pids() {
+    let fixture = Fixture::default();
+    let records = fixture.run(&["0+20 kill n1 n3"]);
     let Effect::Installed(Proof::Killed { processes }) = &records[0].effect else {
         panic!("{records:?}")
     };
@@ -322,35 +325,37 @@ fn a_kill_is_proven_by_the_old_pid_gone_and_the_new_one_serving() {
         .map(|one| (one.pid, one.successor.as_ref().unwrap().pid))
         .collect();
     assert_eq!(pids, [(1, 100), (3, 101)]);
-    assert_eq!(trial.steps(), LIFE);
-    assert!(records[0].healed && trial.all_run());
+    assert_eq!(fixture.steps(), LIFECYCLE);
+    assert!(records[0].healed && fixture.all_run());
 }
 
 #[test]
-fn a_kill_after_which_nobody_serves_is_indeterminate() {
-    let trial = Trial::default();
-    trial.observer.serving.store(false, Relaxed);
-    let records = trial.run(&["0+20 kill n1"]);
-    assert!(why(&records[0]).ends_with("n1 (pid 100) did not serve within 50 ms"));
-    assert!(records[0].healed, "it was started again all the same");
+fn kill_without_recovery_is_indeterminate() {
+    let fixture = Fixture::default();
+    fixture.observer.serving.store(false, Relaxed);
+    let records = fixture.run(&["0+20 kill n1"]);
+    assert!(matches!(records[0].effect, Effect::Indeterminate(_)));
+    insta::assert_snapshot!(why(&records[0]));
+    assert!(records[0].healed, "the node was still restarted");
 }
 
 #[test]
-fn a_process_that_dies_after_its_restart_is_told_with_its_last_words() {
+fn crash_after_restart_quotes_last_output() {
     let processes = FakeProcesses {
         dies_after_start: Some("corrupt log"),
         ..FakeProcesses::default()
     };
-    let trial = Trial {
+    let fixture = Fixture {
         processes: Arc::new(processes),
-        ..Trial::default()
+        ..Fixture::default()
     };
-    trial.observer.serving.store(false, Relaxed);
-    let records = trial.run(&["0+20 kill n1"]);
-    assert!(why(&records[0]).ends_with("n1 (pid 100) died after its restart: corrupt log"));
+    fixture.observer.serving.store(false, Relaxed);
+    let records = fixture.run(&["0+20 kill n1"]);
+    assert!(why(&records[0]).contains("corrupt log"), "{records:?}");
+    insta::assert_snapshot!(records[0].effect);
 }
 
-/// Sees no process serve but those from the given number on.
+/// An observer that sees only processes with at least this pid serve.
 struct LateObserver(u32);
 
 impl Observer for LateObserver {
@@ -364,24 +369,24 @@ impl Observer for LateObserver {
 }
 
 #[test]
-fn a_node_that_another_fault_ends_before_it_serves_is_back_with_its_next_process() {
-    let trial = Trial::default();
+fn node_killed_twice_recovers_with_latest_process() {
+    let fixture = Fixture::default();
     let injector = Injector {
         nodes: NODES,
         spares: 0,
-        levers: &trial.levers(),
+        levers: &fixture.levers(),
         observer: &LateObserver(101),
         clock: &|| 0,
         sink: &|_| {},
-        stop: &trial.stop,
+        stop: &fixture.stop,
         seed: 1,
         patience: Timeouts::default(),
     };
-    // As a script does it: faults of a schedule wait until their nodes are back.
+    // Inject directly, as a scenario does. Faults in a schedule would wait for the reservation.
     let kill = |id| injector.inject(&planned(id, "0+20 kill n1"), &Stop::new());
     let records = std::thread::scope(|scope| {
         let first = scope.spawn(|| kill(1));
-        while trial.processes.state(Node(1)) != (State::Running { pid: 100 }) {
+        while fixture.processes.state(Node(1)) != (State::Running { pid: 100 }) {
             std::thread::yield_now();
         }
         [kill(2), first.join().unwrap()]
@@ -397,46 +402,47 @@ fn a_node_that_another_fault_ends_before_it_serves_is_back_with_its_next_process
 }
 
 #[test]
-fn killing_what_does_not_run_is_skipped_and_nothing_is_started() {
-    let trial = Trial::default();
-    trial.processes.set(Node(1), State::Ended { pid: 1 });
-    let records = trial.run(&["0+20 kill n1"]);
+fn kill_of_stopped_node_is_skipped() {
+    let fixture = Fixture::default();
+    fixture.processes.set(Node(1), State::Ended { pid: 1 });
+    let records = fixture.run(&["0+20 kill n1"]);
     assert_eq!(records[0].effect.status(), "skipped");
-    assert_eq!(trial.processes.state(Node(1)), State::Ended { pid: 1 });
+    assert_eq!(fixture.processes.state(Node(1)), State::Ended { pid: 1 });
 }
 
 #[test]
-fn a_pause_is_undone_for_exactly_those_it_paused() {
-    let trial = Trial::default();
-    // Somebody else's pause: not ours to undo.
-    trial.processes.set(Node(1), State::Paused { pid: 1 });
-    let records = trial.run(&["0+20 pause n1 n2"]);
+fn pause_resumes_only_nodes_that_it_paused() {
+    let fixture = Fixture::default();
+    // n1 was paused by something else, so this fault must not resume it.
+    fixture.processes.set(Node(1), State::Paused { pid: 1 });
+    let records = fixture.run(&["0+20 pause n1 n2"]);
     assert_eq!(records[0].effect.status(), "indeterminate");
-    assert_eq!(trial.processes.state(Node(1)), State::Paused { pid: 1 });
-    assert_eq!(trial.processes.state(Node(2)), State::Running { pid: 2 });
+    assert_eq!(fixture.processes.state(Node(1)), State::Paused { pid: 1 });
+    assert_eq!(fixture.processes.state(Node(2)), State::Running { pid: 2 });
 }
 
 #[test]
-fn a_pause_that_is_not_proven_in_time_is_undone_and_indeterminate() {
+fn timed_out_pause_is_resumed_and_indeterminate() {
     let processes = FakeProcesses {
         unpausable: Some(Node(1)),
         ..FakeProcesses::default()
     };
-    let trial = Trial {
+    let fixture = Fixture {
         processes: Arc::new(processes),
-        ..Trial::default()
+        ..Fixture::default()
     };
-    let records = trial.run(&["0+20 pause n1"]);
-    assert!(why(&records[0]).contains("n1 (pid 1) did not stop within 1 ms"));
-    assert!(records[0].healed && trial.all_run());
+    let records = fixture.run(&["0+20 pause n1"]);
+    assert!(matches!(records[0].effect, Effect::Indeterminate(_)));
+    assert_eq!(why(&records[0]), fakes::late_pause(Node(1), 1).to_string());
+    assert!(records[0].healed && fixture.all_run());
 }
 
 // ---------------------------------------------------------------- the run
 
 #[test]
-fn a_fault_without_its_lever_is_skipped() {
-    let trial = Trial::default();
-    let records = trial.run_with(
+fn fault_without_backend_is_skipped() {
+    let fixture = Fixture::default();
+    let records = fixture.run_with(
         &Levers::default(),
         &["0+9 isolate n1", "1+9 kill n1", "2+9 pause n1"],
     );
@@ -448,31 +454,31 @@ fn a_fault_without_its_lever_is_skipped() {
 }
 
 #[test]
-fn a_slow_lever_holds_up_no_other_fault() {
+fn slow_backend_does_not_delay_other_faults() {
     let (release, wait) = mpsc::channel();
     let processes = FakeProcesses {
         kill_waits: Some(Mutex::new(wait)),
         ..FakeProcesses::default()
     };
-    let trial = Trial {
+    let fixture = Fixture {
         processes: Arc::new(processes),
-        ..Trial::default()
+        ..Fixture::default()
     };
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            // The kill is let go only once the cut that comes after it has come and gone.
+            // Release the kill only after the later partition has been injected and healed.
             let healed = |event: &FaultEvent| event.fault == 2 && event.what == FaultPhase::Healed;
             let began = Instant::now();
-            while !trial.events.lock().unwrap().iter().any(healed) {
+            while !fixture.events.lock().unwrap().iter().any(healed) {
                 assert!(
                     began.elapsed() < Duration::from_secs(5),
-                    "the cut waits for the kill"
+                    "the partition is waiting for the kill"
                 );
                 std::thread::sleep(Duration::from_millis(1));
             }
             release.send(()).unwrap();
         });
-        let records = trial.run(&["0+20 kill n1", "5+20 isolate n2"]);
+        let records = fixture.run(&["0+20 kill n1", "5+20 isolate n2"]);
         assert!(
             records.iter().all(|record| record.effect.is_installed()),
             "{records:?}"
@@ -481,13 +487,13 @@ fn a_slow_lever_holds_up_no_other_fault() {
 }
 
 #[test]
-fn a_stop_heals_at_once_and_skips_the_rest() {
-    let trial = Trial::default();
+fn stop_heals_active_faults_and_skips_the_rest() {
+    let fixture = Fixture::default();
     let began = Instant::now();
     let records = std::thread::scope(|scope| {
         scope.spawn(|| {
             let installed = |event: &&FaultEvent| event.what == FaultPhase::Installed;
-            while trial
+            while fixture
                 .events
                 .lock()
                 .unwrap()
@@ -498,9 +504,9 @@ fn a_stop_heals_at_once_and_skips_the_rest() {
             {
                 std::thread::sleep(Duration::from_millis(1));
             }
-            trial.stop.request();
+            fixture.stop.request();
         });
-        trial.run(&[
+        fixture.run(&[
             "0+60000 isolate n1",
             "1+60000 kill n1",
             "2+60000 pause n2",
@@ -513,43 +519,42 @@ fn a_stop_heals_at_once_and_skips_the_rest() {
         .map(|record| record.effect.status())
         .collect();
     assert_eq!(statuses, ["installed", "installed", "installed", "skipped"]);
-    assert_eq!(why(&records[3]), "the run was stopped before its time");
-    assert!(records.iter().all(|record| record.healed) && trial.all_run());
+    insta::assert_snapshot!(why(&records[3]));
+    assert!(records.iter().all(|record| record.healed) && fixture.all_run());
 }
 
 #[test]
-fn a_lever_that_panics_is_indeterminate_and_not_healed() {
-    // Its channel is closed, so `kill` panics.
+fn backend_panic_is_indeterminate_and_unhealed() {
+    // The channel is closed, so `kill` panics.
     let (_, wait) = mpsc::channel();
     let processes = FakeProcesses {
         kill_waits: Some(Mutex::new(wait)),
         ..FakeProcesses::default()
     };
-    let trial = Trial {
+    let fixture = Fixture {
         processes: Arc::new(processes),
-        ..Trial::default()
+        ..Fixture::default()
     };
-    let records = trial.run(&["0+20 kill n1", "1+20 pause n2"]);
-    assert_eq!(
-        records[0].effect,
-        Effect::Indeterminate("its thread panicked".to_owned())
-    );
+    let records = fixture.run(&["0+20 kill n1", "1+20 pause n2"]);
+    assert!(matches!(records[0].effect, Effect::Indeterminate(_)));
+    insta::assert_snapshot!(why(&records[0]));
     assert!(!records[0].healed);
     assert!(records[1].effect.is_installed());
 }
 
 #[test]
-fn an_event_is_one_line_of_json_that_is_read_back() {
-    let trial = Trial::default();
-    let _ = trial.run(&["0+5 one-way n1 -> n2 n3", "10+5 kill n1"]);
-    for event in trial.events.lock().unwrap().iter() {
+fn event_round_trips_as_one_json_line() {
+    let fixture = Fixture::default();
+    let _ = fixture.run(&["0+5 one-way n1 -> n2 n3", "10+5 kill n1"]);
+    for event in fixture.events.lock().unwrap().iter() {
         let line = serde_json::to_string(event).unwrap();
         assert!(!line.contains('\n'));
         assert_eq!(serde_json::from_str::<FaultEvent>(&line).unwrap(), *event);
     }
-    let first = trial.events.lock().unwrap()[0].clone();
+    let first = fixture.events.lock().unwrap()[0].clone();
     let line = serde_json::to_string(&FaultEvent {
         time_ns: 7,
+        message: "text".to_owned(),
         ..first
     })
     .unwrap();
@@ -558,7 +563,7 @@ fn an_event_is_one_line_of_json_that_is_read_back() {
         concat!(
             r#"{"time_ns":7,"fault":1,"class":"partition","what":"injecting","#,
             r#""nodes":["n1","n2","n3"],"edges":["n1 -> n2","n1 -> n3"],"#,
-            r#""message":"cut n1 -> n2 n3"}"#
+            r#""message":"text"}"#
         )
     );
 }

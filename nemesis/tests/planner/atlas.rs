@@ -1,9 +1,9 @@
-//! Whose disks a schedule may destroy, and when.
+//! Tests that generated schedules respect the limits on destroying disks.
 
 use super::*;
 
 #[test]
-fn at_most_a_minority_of_the_disks_is_ever_destroyed() {
+fn at_most_a_minority_of_disks_is_destroyed() {
     let mut damages = 0;
     for_many_specs(|spec, schedule| {
         if spec.nemesis == Nemesis::LyingFsync {
@@ -18,7 +18,7 @@ fn at_most_a_minority_of_the_disks_is_ever_destroyed() {
         damages += destroyed.len();
     });
     assert!(damages > 0);
-    // Over many seeds every node has its turn, and every kind of damage.
+    // Over several seeds, every node and every kind of damage occurs.
     let (mut nodes, mut kinds) = (BTreeSet::new(), BTreeSet::new());
     for seed in 0..10 {
         let schedule = plan(&PlanSpec::new(Nemesis::Damage, 5, 60_000, seed)).unwrap();
@@ -33,24 +33,25 @@ fn at_most_a_minority_of_the_disks_is_ever_destroyed() {
 }
 
 #[test]
-fn fsyncs_that_fail_before_the_power_goes_are_those_of_a_minority() {
-    let mut taken = 0;
+fn fsync_errors_before_power_loss_hit_a_minority() {
+    let mut destroyed = 0;
     for seed in 0..200 {
         let schedule = plan(&PlanSpec::new(Nemesis::Mixed, 5, 60_000, seed)).unwrap();
-        let is_ill = |planned: &&PlannedFault| planned.fault.to_string().ends_with("fsync-error");
-        let ill = schedule.faults.iter().filter(is_ill);
-        let ill: BTreeSet<Node> = ill
+        let is_fsync_error =
+            |planned: &&PlannedFault| planned.fault.to_string().ends_with("fsync-error");
+        let failing = schedule.faults.iter().filter(is_fsync_error);
+        let failing: BTreeSet<Node> = failing
             .flat_map(|planned| planned.fault.targets().unwrap().possible(5))
             .collect();
-        assert!(ill.len() <= 2, "{schedule}");
-        taken += atlas::destroyed(&schedule, 5).len();
+        assert!(failing.len() <= 2, "{schedule}");
+        destroyed += atlas::destroyed(&schedule, 5).len();
     }
-    // Who trusts its page cache is to be found out.
-    assert!(taken > 20, "{taken}");
+    // The combination must occur often enough to expose systems that trust their page cache.
+    assert!(destroyed > 20, "{destroyed}");
 }
 
 #[test]
-fn nobody_forgets_what_another_may_never_have_had() {
+fn damage_is_never_near_a_disruptive_fault() {
     let mut damages = 0;
     for_many_specs(|spec, schedule| {
         if spec.nemesis == Nemesis::LyingFsync {
@@ -63,5 +64,5 @@ fn nobody_forgets_what_another_may_never_have_had() {
             damages += schedule.faults.iter().filter(is_damage).count();
         }
     });
-    assert!(damages > 10, "swarms have their share of it: {damages}");
+    assert!(damages > 10, "too few swarm runs have damage: {damages}");
 }

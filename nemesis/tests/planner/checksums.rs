@@ -1,13 +1,14 @@
-//! A seed stands for the same plan in every version: a checksum over 200 seeds for each nemesis.
+//! Checks that a seed gives the same plan in every version, using a checksum over 200 seeds for
+//! each nemesis.
 //!
-//! `INSTA_UPDATE=always` writes `checksums.txt` anew, as it does the conversations.
+//! `INSTA_UPDATE=always` regenerates `checksums.txt`.
 
 use std::{fs, path::Path};
 
 use ordeal_nemesis::planner::{Nemesis, PlanSpec, plan, with_orders};
 
 #[test]
-fn two_hundred_seeds_give_the_plans_that_they_always_gave() {
+fn plans_match_recorded_checksums() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/planner/checksums.txt");
     let actual: String = Nemesis::ALL.into_iter().map(line).collect();
     if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
@@ -16,10 +17,11 @@ fn two_hundred_seeds_give_the_plans_that_they_always_gave() {
     let expected = fs::read_to_string(&path).unwrap();
     let differ: Vec<_> = actual.lines().zip(expected.lines()).collect();
     let differ: Vec<_> = differ.iter().filter(|(new, old)| new != old).collect();
-    assert!(actual == expected, "now, and before: {differ:#?}");
+    assert!(actual == expected, "(actual, expected): {differ:#?}");
 }
 
-/// The plans of clusters of one to seven nodes, each with an administrator's orders besides.
+/// Returns the checksum line of `nemesis`, over plans for one to seven nodes, with and without
+/// admin commands.
 fn line(nemesis: Nemesis) -> String {
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
     for seed in 0..200 {
@@ -29,7 +31,7 @@ fn line(nemesis: Nemesis) -> String {
             Ok(schedule) => format!("{schedule}{}", with_orders(schedule.clone(), &spec)),
             Err(error) => error.to_string(),
         };
-        // FNV-1a: the same on every machine.
+        // FNV-1a gives the same hash on every platform.
         for byte in text.bytes() {
             hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
         }

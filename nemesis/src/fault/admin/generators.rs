@@ -1,4 +1,4 @@
-//! How changes of the members, and what an administrator orders besides, are drawn.
+//! Random generators for membership changes and other admin commands.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use crate::{
 
 pub(crate) const GROW: Generator = Generator {
     nodes_max: NODES_MAX - 1,
-    ..members(BlastRadius::Nobody, |draw| {
+    ..members(BlastRadius::NoNodes, |draw| {
         let spares = spares(draw);
         let new = spares.len().min(draw.rng.random_range(1..=SPARES));
         let new = spares.into_iter().take(new).collect();
@@ -27,15 +27,16 @@ pub(crate) const SHRINK: Generator = members(BlastRadius::Some, |draw| {
 })
 .at_least(2);
 
-pub(crate) const SHRINK_LEADER: Generator = members(BlastRadius::Anybody, |_| {
+pub(crate) const SHRINK_LEADER: Generator = members(BlastRadius::AnyNode, |_| {
     change(MemberChange::Shrink(Targets::Leader), Addressee::Leader)
 })
 .at_least(2);
 
-/// The leader is asked when nobody hears it.
-pub(crate) const SHRINK_ISOLATED: Generator = members(BlastRadius::Nobody, |draw| {
-    // All others at most: a majority of what is left could be the leader alone. Two at least:
-    // whoever leads is asked, and stays.
+/// Sends a member removal to a leader that is partitioned from the other nodes.
+pub(crate) const SHRINK_ISOLATED: Generator = members(BlastRadius::NoNodes, |draw| {
+    // Remove at most all nodes but one, so that the leader alone could be a majority of the new
+    // configuration. Remove at least two, because the leader receives the command and always stays
+    // a member.
     let leaving = match usize::from(draw.view.count) {
         2 => Targets::Followers,
         all => {
@@ -57,33 +58,33 @@ pub(crate) const REPLACE: Generator = Generator {
 
 pub(crate) const REPLACE_LEADER: Generator = Generator {
     nodes_max: NODES_MAX - 1,
-    ..members(BlastRadius::Anybody, |draw| replace(draw, Targets::Leader))
+    ..members(BlastRadius::AnyNode, |draw| replace(draw, Targets::Leader))
 };
 
-pub(crate) const TRANSFER: Generator = order(|_| transfer(Addressee::Leader)).at_least(2);
+pub(crate) const TRANSFER: Generator = command(|_| transfer(Addressee::Leader)).at_least(2);
 pub(crate) const TRANSFER_ISOLATED: Generator =
-    order(|_| transfer(Addressee::Isolated)).at_least(2);
+    command(|_| transfer(Addressee::Isolated)).at_least(2);
 pub(crate) const CAMPAIGN: Generator =
-    order(|_| Fault::Admin(AdminFault::Campaign(Follower::Any))).at_least(2);
-pub(crate) const STEP_DOWN: Generator = order(|_| Fault::Admin(AdminFault::StepDown));
+    command(|_| Fault::Admin(AdminFault::Campaign(Follower::Any))).at_least(2);
+pub(crate) const STEP_DOWN: Generator = command(|_| Fault::Admin(AdminFault::StepDown));
 pub(crate) const SNAPSHOT: Generator = Generator {
-    suits_damage: true,
-    ..order(|draw| Fault::Admin(AdminFault::Snapshot(running(draw))))
+    is_damage_safe: true,
+    ..command(|draw| Fault::Admin(AdminFault::Snapshot(pick_running(draw))))
 };
 pub(crate) const COMPACT: Generator = Generator {
-    suits_damage: true,
-    ..order(|draw| Fault::Admin(AdminFault::Compact(running(draw))))
+    is_damage_safe: true,
+    ..command(|draw| Fault::Admin(AdminFault::Compact(pick_running(draw))))
 };
 
-/// How many nodes run besides the cluster's, where it may grow.
+/// The maximum number of spare nodes that a generated fault adds.
 const SPARES: usize = 2;
 
 const fn members(blast_radius: BlastRadius, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
     Generator::new(FaultClass::Membership, blast_radius, draw)
 }
 
-const fn order(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Admin, BlastRadius::Nobody, draw)
+const fn command(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
+    Generator::new(FaultClass::Admin, BlastRadius::NoNodes, draw)
 }
 
 fn spares(draw: &Draw<'_>) -> BTreeSet<Node> {
@@ -95,7 +96,7 @@ fn change(change: MemberChange, asked: Addressee) -> Fault {
     Fault::Member(MemberFault { change, asked })
 }
 
-/// The first spare takes their place.
+/// Returns a fault that replaces the `old` members with the first spare node.
 fn replace(draw: &Draw<'_>, old: Targets) -> Fault {
     let new = spares(draw).into_iter().take(1).collect();
     change(MemberChange::Replace { old, new }, Addressee::Leader)
@@ -106,8 +107,9 @@ fn transfer(asked: Addressee) -> Fault {
     Fault::Admin(AdminFault::Transfer { to, asked })
 }
 
-/// Some of those that run: who is down takes no order.
-fn running(draw: &mut Draw<'_>) -> Targets {
+/// Picks a random nonempty subset of the available nodes, or the leader if none is available. A
+/// node that is down cannot receive a command.
+fn pick_running(draw: &mut Draw<'_>) -> Targets {
     let mut nodes = draw.view.nodes.clone();
     let size = draw.rng.random_range(1..=nodes.len().max(1));
     nodes.shuffle(draw.rng);

@@ -1,7 +1,8 @@
-//! Orders without anything to undo: proven by who leads afterwards, and by what logs keep.
+//! Injection of admin commands that need no healing. A leadership command is confirmed by a leader
+//! in a higher term, and a snapshot or compaction by a change in the node's log indexes.
 //!
-//! The window of such a fault is as long as it was planned: what an order does to clients shows
-//! after it was taken.
+//! The fault's window still lasts for the planned duration, because clients see the effects of a
+//! command after the node has accepted it.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -18,40 +19,50 @@ use crate::{
     text::{joined, spaced},
 };
 
-/// Between two looks at who leads: each is a request to every node.
+/// The interval between polls for the leader. Each poll sends a request to every node.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Injection<'_> {
-    /// Has it done, by the leader or by these nodes.
-    pub(crate) fn order(&mut self, nodes: &BTreeSet<Node>, fault: &AdminFault) -> FaultResult {
+    /// Sends the command to the leader or, for snapshots and compactions, to `nodes`.
+    pub(crate) fn run_command(
+        &mut self,
+        nodes: &BTreeSet<Node>,
+        fault: &AdminFault,
+    ) -> FaultResult {
         match fault {
             AdminFault::Transfer { to, asked } => self.transfer(*to, *asked),
-            AdminFault::Campaign(who) => self.campaign(*who),
+            AdminFault::Campaign(follower) => self.campaign(*follower),
             AdminFault::StepDown => self.step_down(),
-            AdminFault::Snapshot(_) => self.cut_logs(nodes, &[Order::Snapshot]),
-            AdminFault::Compact(_) => self.cut_logs(nodes, &[Order::Snapshot, Order::Compact]),
+            AdminFault::Snapshot(_) => self.compact_logs(nodes, &[Order::Snapshot]),
+            AdminFault::Compact(_) => self.compact_logs(nodes, &[Order::Snapshot, Order::Compact]),
         }
     }
 
     fn transfer(&mut self, to: Follower, asked: Addressee) -> FaultResult {
         let admin = self.admin()?;
         if asked == Addressee::Isolated {
-            let (members, seed) = (self.first_members(), self.seed_of(Node(0)));
+            let (members, seed) = (self.original_members(), self.seed_of(Node(0)));
             let order = |leader| choose_other(to, leader, &members, seed).map(Order::Transfer);
             return self.order_isolated_leader(admin, order);
         }
         let (leader, standing) = self.await_leader(admin)?;
         let seed = self.seed_of(leader);
-        // Nobody hands over to a node that is down.
-        let answers = |node: &Node| admin.standing(*node).is_ok();
-        let voters = standing.voters.iter().copied().filter(answers).collect();
-        let Some(heir) = choose_other(to, leader, &voters, seed) else {
-            return Err(Abort::skipped(format!("{leader} leads already")));
+        // Only a node that responds can become the new leader.
+        let responds = |node: &Node| admin.standing(*node).is_ok();
+        let voters = standing.voters.iter().copied().filter(responds).collect();
+        let Some(new_leader) = choose_other(to, leader, &voters, seed) else {
+            return Err(Abort::skipped(format!("{leader} is already the leader")));
         };
-        let what = format!("{leader} is to hand over to {heir}");
-        self.injecting(vec![leader, heir], Vec::new(), &what);
-        let order = Order::Transfer(heir);
-        self.new_term(admin, leader, (leader, standing.term), &order, Some(heir))
+        let action = format!("transfer leadership from {leader} to {new_leader}");
+        self.injecting(vec![leader, new_leader], Vec::new(), &action);
+        let order = Order::Transfer(new_leader);
+        self.force_new_term(
+            admin,
+            leader,
+            (leader, standing.term),
+            &order,
+            Some(new_leader),
+        )
     }
 
     fn step_down(&mut self) -> FaultResult {
@@ -60,76 +71,82 @@ impl Injection<'_> {
         self.injecting(
             vec![leader],
             Vec::new(),
-            &format!("{leader} is to step down"),
+            &format!("make {leader} step down"),
         );
         let before = (leader, standing.term);
-        self.new_term(admin, leader, before, &Order::StepDown, None)
+        self.force_new_term(admin, leader, before, &Order::StepDown, None)
     }
 
-    fn campaign(&mut self, who: Follower) -> FaultResult {
+    fn campaign(&mut self, follower: Follower) -> FaultResult {
         let admin = self.admin()?;
         let (leader, standing) = self.await_leader(admin)?;
         let seed = self.seed_of(leader);
-        let Some(candidate) = choose_other(who, leader, &standing.voters, seed) else {
-            return Err(Abort::skipped(format!("{leader} leads already")));
+        let Some(candidate) = choose_other(follower, leader, &standing.voters, seed) else {
+            return Err(Abort::skipped(format!("{leader} is already the leader")));
         };
-        let what = format!("{candidate} is to begin an election");
-        self.injecting(vec![candidate], Vec::new(), &what);
+        let action = format!("start an election on {candidate}");
+        self.injecting(vec![candidate], Vec::new(), &action);
         let before = (leader, standing.term);
-        self.new_term(admin, candidate, before, &Order::Campaign, Some(candidate))
+        self.force_new_term(admin, candidate, before, &Order::Campaign, Some(candidate))
     }
 
-    /// Gives an order that is to lead to a later term, led by `heir` where that is said. Who is
-    /// ordered to begin an election may lose it: it is enough that it entered a later term at the
-    /// order, and it is ordered again until it has, as long as there is time.
-    fn new_term(
+    /// Sends `recipient` a command that should start a higher term, and waits for a leader of that
+    /// term. `before` is the current leader and term, and `new_leader` the intended leader, if any.
+    ///
+    /// A node that is made to campaign may lose the election, so it is enough that it entered a
+    /// higher term in response to the command. The command is repeated until that happens or time
+    /// runs out.
+    fn force_new_term(
         &mut self,
         admin: &dyn Admin,
-        asked: Node,
+        recipient: Node,
         mut before: (Node, u64),
         order: &Order,
-        heir: Option<Node>,
+        new_leader: Option<Node>,
     ) -> FaultResult {
-        let mut reply = admin.order(asked, order);
-        // Whoever has just been started reads back its log first.
+        let mut reply = admin.order(recipient, order);
+        // A node that has just restarted rejects commands while it replays its log.
         while reply.as_ref().is_err_and(OrderError::is_refusal) && !self.is_overdue() {
             self.wait_to_poll_after(POLL_INTERVAL);
-            // Others may have held an election meanwhile, which proves nothing.
-            if let Ok((leader, standing)) = self.leader_standing(admin) {
+            // An election that happened in the meantime must not count as confirmation.
+            if let Ok((leader, standing)) = self.leader_status(admin) {
                 before = (leader, standing.term);
             }
-            reply = admin.order(asked, order);
+            reply = admin.order(recipient, order);
         }
-        self.mark_in_force();
-        let began = |reply: &Result<(), OrderError>, term: u64| {
-            let standing = reply.is_ok().then(|| admin.standing(asked).ok()).flatten();
+        self.mark_active();
+        let entered_new_term = |reply: &Result<(), OrderError>, term: u64| {
+            let standing = reply
+                .is_ok()
+                .then(|| admin.standing(recipient).ok())
+                .flatten();
             *order == Order::Campaign && standing.is_some_and(|standing| standing.term > term)
         };
-        let mut has_begun = began(&reply, before.1);
+        let mut has_campaigned = entered_new_term(&reply, before.1);
         let mut after = match &reply {
             Err(error) if error.is_refusal() => None,
-            _ => self.await_term_after(admin, before.1, heir),
+            _ => self.await_term_after(admin, before.1, new_leader),
         };
         while let Some((node, term)) = after
             && *order == Order::Campaign
-            && node != asked
-            && !has_begun
+            && node != recipient
+            && !has_campaigned
             && !self.is_overdue()
         {
-            match admin.order(asked, order) {
-                // It leads by now, or cannot be reached any more.
+            match admin.order(recipient, order) {
+                // The node has become the leader or is unreachable.
                 Err(error) if error.is_refusal() => drop(self.wait_to_poll_after(POLL_INTERVAL)),
-                answer => reply = answer,
+                response => reply = response,
             }
-            has_begun = began(&reply, term);
-            after = self.await_term_after(admin, term, heir).or(after);
+            has_campaigned = entered_new_term(&reply, term);
+            after = self.await_term_after(admin, term, new_leader).or(after);
         }
-        let heir = heir.filter(|_| !has_begun);
-        let effect = new_term_effect(before, after, heir, reply);
+        let new_leader = new_leader.filter(|_| !has_campaigned);
+        let effect = new_term_effect(before, after, new_leader, reply);
         self.hold(effect)
     }
 
-    /// The end of an order, once its time is over.
+    /// Reports `effect` if it is confirmed, then waits for the end of the fault's duration.
     fn hold(&mut self, effect: Effect) -> FaultResult {
         if let Effect::Installed(proof) = &effect {
             self.installed(proof);
@@ -138,17 +155,17 @@ impl Injection<'_> {
         Ok((effect, true))
     }
 
-    /// Whoever leads a later term, if anybody does in time: the heir, where several say that they
-    /// do.
+    /// Waits for a leader with a term above `term` and returns it with its term, or `None` on
+    /// timeout. Prefers `new_leader` if several nodes claim leadership.
     fn await_term_after(
         &self,
         admin: &dyn Admin,
         term: u64,
-        heir: Option<Node>,
+        new_leader: Option<Node>,
     ) -> Option<(Node, u64)> {
         let others = Node::first(self.node_count());
-        let others = others.filter(|node| Some(*node) != heir);
-        let all: Vec<Node> = heir.into_iter().chain(others).collect();
+        let others = others.filter(|node| Some(*node) != new_leader);
+        let all: Vec<Node> = new_leader.into_iter().chain(others).collect();
         loop {
             let leads = all.iter().find_map(|node| {
                 let standing = admin.standing(*node).ok()?;
@@ -161,37 +178,42 @@ impl Injection<'_> {
         }
     }
 
-    /// Whoever leads, and says so itself.
+    /// Waits for a leader whose own status confirms that it is the leader.
     fn await_leader(&self, admin: &dyn Admin) -> Result<(Node, Standing), Abort> {
         if self.find_leaders().is_empty() {
             return Err(Abort::no_leader());
         }
         loop {
-            let why = match self.leader_standing(admin) {
+            let reason = match self.leader_status(admin) {
                 Ok(found) => return Ok(found),
-                Err(why) => why.unwrap_or_else(Abort::no_leader),
+                Err(reason) => reason.unwrap_or_else(Abort::no_leader),
             };
             if self.is_overdue() {
-                return Err(why);
+                return Err(reason);
             }
             self.wait_to_poll_after(POLL_INTERVAL);
         }
     }
 
-    /// Gives each node these orders, and sees what it keeps of its log then.
-    fn cut_logs(&mut self, nodes: &BTreeSet<Node>, orders: &[Order]) -> FaultResult {
+    /// Sends `commands` to each of `nodes` and compares their log indexes before and after.
+    fn compact_logs(&mut self, nodes: &BTreeSet<Node>, commands: &[Order]) -> FaultResult {
         let admin = self.admin()?;
-        let what = format!("{} on {}", joined(orders, " and "), spaced(nodes));
-        self.injecting_at(nodes, &what);
-        self.mark_in_force();
-        let (kept, errors) = each(nodes, |node| cut_log(admin, node, orders));
-        self.hold(log_effect(kept, &errors))
+        let action = format!("{} on {}", joined(commands, " and "), spaced(nodes));
+        self.injecting_at(nodes, &action);
+        self.mark_active();
+        let (logs, errors) = each(nodes, |node| compact_log(admin, node, commands));
+        self.hold(log_effect(logs, &errors))
     }
 }
 
-/// The node meant, which is not the leader.
-fn choose_other(who: Follower, leader: Node, voters: &BTreeSet<Node>, seed: u64) -> Option<Node> {
-    match who {
+/// Resolves `follower` to a node other than `leader`, or returns `None` if there is none.
+fn choose_other(
+    follower: Follower,
+    leader: Node,
+    voters: &BTreeSet<Node>,
+    seed: u64,
+) -> Option<Node> {
+    match follower {
         Follower::Node(node) => (node != leader).then_some(node),
         Follower::Any => {
             let others = voters.iter().copied().filter(|node| *node != leader);
@@ -200,36 +222,37 @@ fn choose_other(who: Follower, leader: Node, voters: &BTreeSet<Node>, seed: u64)
     }
 }
 
-/// What an order came to that was to lead to a later term. Terms pass for many reasons: it counts
-/// only where the order was answered, and the one leads who was to.
+/// Classifies the outcome of a command that should start a higher term. Terms also advance for
+/// unrelated reasons, so the fault is confirmed only if the command was acknowledged and the
+/// intended node, if any, became the leader.
 fn new_term_effect(
     before: (Node, u64),
     after: Option<(Node, u64)>,
-    heir: Option<Node>,
+    new_leader: Option<Node>,
     reply: Result<(), OrderError>,
 ) -> Effect {
     match (after, reply) {
-        (Some(after), Ok(())) if heir.is_none_or(|heir| heir == after.0) => {
+        (Some(after), Ok(())) if new_leader.is_none_or(|new_leader| new_leader == after.0) => {
             Effect::Installed(Proof::Led { before, after })
         }
-        (Some((node, term)), Ok(())) => {
-            Effect::Indeterminate(format!("{node} leads term {term} instead"))
-        }
+        (Some((node, term)), Ok(())) => Effect::Indeterminate(format!(
+            "{node} became the leader of term {term} instead of the intended node"
+        )),
         (Some((node, term)), Err(error)) => {
-            Effect::Indeterminate(format!("{error}; {node} leads term {term}"))
+            Effect::Indeterminate(format!("{error}; {node} is the leader of term {term}"))
         }
         (None, Err(error)) if error.is_refusal() => Effect::NoEffect(error.to_string()),
         (None, Err(error)) => Effect::Indeterminate(error.to_string()),
         (None, Ok(())) => {
             let (node, term) = before;
-            Effect::NoEffect(format!("no later term than {term}, of {node}, was led"))
+            Effect::NoEffect(format!("no leader was elected after {node} in term {term}"))
         }
     }
 }
 
-fn cut_log(admin: &dyn Admin, node: Node, orders: &[Order]) -> Result<LogKept, OrderError> {
+fn compact_log(admin: &dyn Admin, node: Node, commands: &[Order]) -> Result<LogKept, OrderError> {
     let before = admin.standing(node)?;
-    for order in orders {
+    for order in commands {
         admin.order(node, order)?;
     }
     let after = admin.standing(node)?;
@@ -240,16 +263,16 @@ fn cut_log(admin: &dyn Admin, node: Node, orders: &[Order]) -> Result<LogKept, O
     })
 }
 
-fn log_effect(kept: Vec<LogKept>, errors: &[OrderError]) -> Effect {
-    let why = joined(errors, "; ");
+fn log_effect(logs: Vec<LogKept>, errors: &[OrderError]) -> Effect {
+    let reason = joined(errors, "; ");
     let moved = |log: &LogKept| log.first.0 != log.first.1 || log.snapshot.0 != log.snapshot.1;
-    let has_moved = kept.iter().any(moved);
-    let proof = Proof::Logs { nodes: kept };
+    let has_moved = logs.iter().any(moved);
+    let proof = Proof::Logs { nodes: logs };
     match (has_moved, errors.is_empty()) {
         (true, true) => Effect::Installed(proof),
-        (true, false) => Effect::Indeterminate(format!("{proof}; {why}")),
-        (false, true) => Effect::NoEffect("no log keeps less than before".to_owned()),
-        (false, false) if errors.iter().all(OrderError::is_refusal) => Effect::NoEffect(why),
-        (false, false) => Effect::Indeterminate(why),
+        (true, false) => Effect::Indeterminate(format!("{proof}; {reason}")),
+        (false, true) => Effect::NoEffect("no snapshot or log index changed".to_owned()),
+        (false, false) if errors.iter().all(OrderError::is_refusal) => Effect::NoEffect(reason),
+        (false, false) => Effect::Indeterminate(reason),
     }
 }

@@ -1,12 +1,14 @@
-//! Changes of the members: proven by a configuration that a leader says is committed.
+//! Injection of membership changes. A change is confirmed when a leader reports the new
+//! configuration as committed.
 //!
 //! ```text
-//!   first members ──one order after another──▶ others ──until healed──▶ first members
-//!                       └ each looked at again: whoever leads, with what configuration?
+//!   original members ──admin commands──▶ new members ──healing──▶ original members
+//!                            └ after each command, poll the leader for its configuration
 //! ```
 //!
-//! A leader may change in mid-change, and a change may be lost with it; so nothing is remembered of
-//! what was ordered: the next order follows from what the leader says now.
+//! The leader can change during a membership change, and the change can be lost with it. The
+//! injector therefore keeps no record of earlier commands and derives each command from the current
+//! leader's status.
 
 use std::{
     collections::BTreeSet,
@@ -27,93 +29,101 @@ use crate::{
     text::spaced,
 };
 
-/// Between two looks at a change under way: each is a request to a node.
+/// The interval between polls of a pending change. Each poll sends a request to one node.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Why no leader has committed other members in time.
+/// A membership change that no leader committed in time.
 struct UncommittedChange {
-    /// Whether any order may have been taken.
+    /// Whether any command may have been accepted.
     may_have_begun: bool,
-    /// What the last attempt heard.
-    why: String,
+    /// The outcome of the last attempt.
+    reason: String,
 }
 
 impl Injection<'_> {
     pub(crate) fn reconfigure(&mut self, old: &BTreeSet<Node>, fault: &MemberFault) -> FaultResult {
         let (new, asked) = (&fault.joining(), fault.asked);
         let admin = self.admin()?;
-        let first = self.first_members();
-        let wanted = &(&first - old) | new;
-        if wanted == first {
-            return Err(Abort::skipped("it would change nothing"));
+        let original = self.original_members();
+        let wanted = &(&original - old) | new;
+        if wanted == original {
+            return Err(Abort::skipped("the membership would not change"));
         }
         if asked == Addressee::Isolated {
             return self.order_isolated_leader(admin, |leader| {
-                // Whoever is asked stays: a cluster without it could not hear of the order.
+                // The isolated leader receives the command, so it always stays a member.
                 let voters = &wanted | &BTreeSet::from([leader]);
-                (voters != first).then_some(Order::Change(voters))
+                (voters != original).then_some(Order::Change(voters))
             });
         }
-        let what = format!("members {} become {}", spaced(&first), spaced(&wanted));
-        self.injecting((old | new).iter().copied().collect(), Vec::new(), &what);
+        let action = format!(
+            "change membership from {} to {}",
+            spaced(&original),
+            spaced(&wanted)
+        );
+        self.injecting((old | new).iter().copied().collect(), Vec::new(), &action);
         let before = self.members(admin)?;
         let proof = |during, after| Proof::Members {
             before: before.clone(),
             during,
             after,
         };
-        self.mark_in_force();
+        self.mark_active();
         let change = self.change_to(admin, &wanted, &|| self.is_overdue());
         if let Ok(during) = &change {
             self.installed(&proof(during.clone(), None));
         }
         self.await_healing();
-        let back = self.bring_members_back(admin);
-        let healed = back.is_ok();
-        let effect = match (change, back) {
+        let restored = self.restore_members(admin);
+        let healed = restored.is_ok();
+        let effect = match (change, restored) {
             (Ok(during), Ok(after)) => Effect::Installed(proof(during, Some(after))),
-            (Ok(during), Err(why)) => {
-                Effect::Indeterminate(format!("{}; {why}", proof(during, None)))
+            (Ok(during), Err(reason)) => {
+                Effect::Indeterminate(format!("{}; {reason}", proof(during, None)))
             }
-            (Err(change), Ok(_)) if !change.may_have_begun => Effect::NoEffect(change.why),
-            (Err(change), Ok(_)) => Effect::Indeterminate(change.why),
-            (Err(change), Err(still)) => Effect::Indeterminate(format!("{}; {still}", change.why)),
+            (Err(change), Ok(_)) if !change.may_have_begun => Effect::NoEffect(change.reason),
+            (Err(change), Ok(_)) => Effect::Indeterminate(change.reason),
+            (Err(change), Err(restore_error)) => {
+                Effect::Indeterminate(format!("{}; {restore_error}", change.reason))
+            }
         };
         Ok((effect, healed))
     }
 
-    /// Cuts the leader off from all other nodes, gives it an order, holds, and heals the cut; after
-    /// a change of the members it brings back the first ones. Proven where the leader took the
-    /// order while packets met the cut.
+    /// Partitions the leader from all other nodes and sends it the command that `order` returns for
+    /// it. Healing removes the partition and, after a membership change, restores the original
+    /// members. The fault is confirmed if the leader accepted the command and the partition dropped
+    /// packets.
     pub(super) fn order_isolated_leader(
         &mut self,
         admin: &dyn Admin,
         order: impl FnOnce(Node) -> Option<Order>,
     ) -> FaultResult {
-        let network = self.network("that can be cut")?;
+        let network = self.network()?;
         let leader = *self.find_leaders().first().ok_or_else(Abort::no_leader)?;
         let Some(order) = order(leader) else {
-            let why = format!("{leader} leads, and of it the order would ask nothing");
-            return Err(Abort::skipped(why));
+            let reason = format!("the command would change nothing while {leader} is the leader");
+            return Err(Abort::skipped(reason));
         };
         let grudge = Grudge::isolate(leader, self.node_count());
-        let what = format!("cut {leader} off, and tell it to {order}");
-        self.injecting(nodes(grudge.edges()), grudge.edges().collect(), &what);
+        let action = format!("isolate {leader} and send it `{order}`");
+        self.injecting(nodes(grudge.edges()), grudge.edges().collect(), &action);
         let cut = network.cut(&grudge).map_err(|error| Abort {
             healed: !matches!(error, NetworkError::Half { .. }),
-            ..Abort::failed(format!("cutting failed: {error}"))
+            ..Abort::failed(format!("failed to install the partition: {error}"))
         })?;
-        self.mark_in_force();
+        self.mark_active();
         let reply = admin.order(leader, &order);
         let is_change = matches!(order, Order::Change(_));
         if is_change && reply.is_ok() {
-            // Who sees a change hang takes it back. Whether that is refused, as it should be,
-            // proves nothing about the fault, and the heal asks for the same.
-            drop(admin.order(leader, &Order::Change(self.first_members())));
+            // Act like an operator who sees a change hang, and try to revert it. A correct leader
+            // rejects this, but the response says nothing about the fault, and healing requests the
+            // same membership.
+            drop(admin.order(leader, &Order::Change(self.original_members())));
         }
         self.await_healing();
         let dropped = heal(network, cut, &grudge);
-        let after = is_change.then(|| self.bring_members_back(admin));
+        let after = is_change.then(|| self.restore_members(admin));
         let after = after.transpose();
         let (dropped, healed) = dropped.map_err(|abort| Abort {
             healed: abort.healed && after.is_ok(),
@@ -127,64 +137,67 @@ impl Injection<'_> {
                 dropped,
                 after,
             }),
-            Ok(()) => Effect::NoEffect("no packet met the cut while it was there".to_owned()),
+            Ok(()) => Effect::NoEffect("the partition dropped no packets".to_owned()),
             Err(error) if error.is_refusal() => Effect::NoEffect(error.to_string()),
             Err(error) => Effect::Indeterminate(error.to_string()),
         };
         Ok((effect, healed))
     }
 
-    /// The members with which the cluster began.
-    pub(super) fn first_members(&self) -> BTreeSet<Node> {
+    /// Returns the members that the cluster started with.
+    pub(super) fn original_members(&self) -> BTreeSet<Node> {
         Node::first(self.injector.nodes).collect()
     }
 
-    /// Whether somebody leads, with other voters than the first ones.
+    /// Returns true if there is a leader and its voters differ from the original members.
     pub(crate) fn has_other_voters(&self, admin: &dyn Admin) -> bool {
-        self.leader_standing(admin)
-            .is_ok_and(|(_, standing)| standing.voters != self.first_members())
+        self.leader_status(admin)
+            .is_ok_and(|(_, standing)| standing.voters != self.original_members())
     }
 
-    /// The first members again, whoever leads now; waits longer than a fault lasts, since others
-    /// may be in the way.
-    pub(crate) fn bring_members_back(&self, admin: &dyn Admin) -> Result<Members, String> {
+    /// Restores the original members through the current leader. The timeout is longer than a
+    /// fault's duration, because other active faults may block the change.
+    pub(crate) fn restore_members(&self, admin: &dyn Admin) -> Result<Members, String> {
         let until = Instant::now() + self.injector.patience.members;
-        self.change_to(admin, &self.first_members(), &|| Instant::now() >= until)
-            .map_err(|change| format!("the first members are not back: {}", change.why))
+        self.change_to(admin, &self.original_members(), &|| Instant::now() >= until)
+            .map_err(|change| format!("failed to restore the original members: {}", change.reason))
     }
 
-    /// Who the members are, by a leader's account.
+    /// Returns the committed membership as reported by the leader, waiting for any pending change.
     fn members(&self, admin: &dyn Admin) -> Result<Members, Abort> {
-        let mut why = Abort::no_leader();
+        let mut reason = Abort::no_leader();
         loop {
-            match self.leader_standing(admin) {
+            match self.leader_status(admin) {
                 Ok((leader, standing)) if standing.is_settled => {
                     return Ok(members_of(leader, &standing));
                 }
                 Ok((leader, _)) => {
-                    why = Abort::skipped(format!("{leader} has a change under way"));
+                    reason = Abort::skipped(format!(
+                        "a membership change is already in progress on {leader}"
+                    ));
                 }
-                Err(said) => why = said.unwrap_or(why),
+                Err(abort) => reason = abort.unwrap_or(reason),
             }
             if self.is_overdue() {
-                return Err(why);
+                return Err(reason);
             }
             std::thread::sleep(POLL_INTERVAL);
         }
     }
 
-    /// Gives whoever leads one order after another until exactly these are the committed voters.
+    /// Sends commands to the current leader until exactly `wanted` are the committed voters, or
+    /// until `has_expired` returns true.
     fn change_to(
         &self,
         admin: &dyn Admin,
         wanted: &BTreeSet<Node>,
-        is_over: &dyn Fn() -> bool,
+        has_expired: &dyn Fn() -> bool,
     ) -> Result<Members, UncommittedChange> {
         let mut strategy = ChangeStrategy::default();
         let mut may_have_begun = false;
-        let mut why = "nobody was known to lead".to_owned();
+        let mut reason = "no leader was found".to_owned();
         loop {
-            match self.leader_standing(admin) {
+            match self.leader_status(admin) {
                 Ok((leader, standing)) if standing.is_settled => {
                     let Some(order) = strategy.next(&standing, wanted, admin) else {
                         return Ok(members_of(leader, &standing));
@@ -192,30 +205,33 @@ impl Injection<'_> {
                     match admin.order(leader, &order) {
                         Ok(()) => {
                             may_have_begun = true;
-                            why = format!("{leader} took `{order}`, and did not commit it in time");
+                            reason = format!(
+                                "{leader} accepted `{order}` but did not commit it in time"
+                            );
                         }
                         Err(error) => {
                             may_have_begun |= !error.is_refusal();
                             strategy.refused(&order, &error);
-                            why = error.to_string();
+                            reason = error.to_string();
                         }
                     }
                 }
-                Ok((leader, _)) => why = format!("{leader} did not commit the change in time"),
-                Err(said) => why = said.map_or(why, |said| said.why),
+                Ok((leader, _)) => reason = format!("{leader} did not commit the change in time"),
+                Err(abort) => reason = abort.map_or(reason, |abort| abort.reason),
             }
-            if is_over() {
+            if has_expired() {
                 return Err(UncommittedChange {
                     may_have_begun,
-                    why,
+                    reason,
                 });
             }
             std::thread::sleep(POLL_INTERVAL);
         }
     }
 
-    /// Whoever leads by what is observed, if it says so itself; else what it says instead.
-    pub(super) fn leader_standing(
+    /// Returns the observed leader and its status, if that status confirms its leadership. Fails
+    /// with `None` if no leader is observed, and with the reason otherwise.
+    pub(super) fn leader_status(
         &self,
         admin: &dyn Admin,
     ) -> Result<(Node, Standing), Option<Abort>> {
@@ -223,8 +239,8 @@ impl Injection<'_> {
         match admin.standing(leader) {
             Ok(standing) if standing.leads => Ok((leader, standing)),
             Ok(_) => {
-                let why = format!("{leader} does not lead any more");
-                Err(Some(Abort::skipped(why)))
+                let reason = format!("{leader} is no longer the leader");
+                Err(Some(Abort::skipped(reason)))
             }
             Err(error) => Err(Some(Abort::failed(error.to_string()))),
         }

@@ -1,4 +1,4 @@
-//! Which order comes next in a change of the members.
+//! Chooses the next admin command in a membership change.
 
 use std::collections::BTreeSet;
 
@@ -7,15 +7,16 @@ use crate::{
     node::Node,
 };
 
-/// How to get from the members that there are to those that are wanted.
+/// A strategy for moving from the current membership to the desired one.
 #[derive(Default)]
 pub(super) struct ChangeStrategy {
-    /// Whether a change of several at once was refused: some targets change one at a time.
+    /// Whether the target rejected a change of several voters. Some targets support only
+    /// single-node changes.
     is_one_by_one: bool,
 }
 
 impl ChangeStrategy {
-    /// The next order; `None` where nothing is left to do.
+    /// Returns the next command, or `None` if the membership already matches `wanted`.
     pub(super) fn next(
         &self,
         standing: &Standing,
@@ -29,15 +30,16 @@ impl ChangeStrategy {
         if let Some(node) = joining.difference(learners).next() {
             return Some(Order::AddLearner(*node));
         }
-        let turned = joining.len() + leaving.len();
-        let has_log = |node: &Node| {
+        let change_count = joining.len() + leaving.len();
+        let is_caught_up = |node: &Node| {
             let last = admin.standing(*node).map_or(0, |learner| learner.last);
             last.saturating_mul(10) >= standing.last.saturating_mul(9)
         };
-        if turned > 1 && !self.is_one_by_one && joining.iter().all(has_log) {
+        if change_count > 1 && !self.is_one_by_one && joining.iter().all(is_caught_up) {
             return Some(Order::Change(wanted.clone()));
         }
-        // A learner that lags is refused: it is promoted as soon as it has caught up.
+        // The leader rejects the promotion of a lagging learner, so it is retried until the learner
+        // has caught up.
         let next = joining.first().map(|node| Order::Promote(*node));
         let next = next.or_else(|| leaving.first().map(|node| Order::Remove(*node)));
         next.or_else(|| {

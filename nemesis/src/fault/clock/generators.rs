@@ -1,4 +1,4 @@
-//! How wrong clocks are drawn: from less than a tick to hours, as operators have seen them.
+//! Random generators for clock faults, with skews from milliseconds to an hour.
 
 use rand::RngExt;
 
@@ -7,10 +7,10 @@ use crate::fault::{
     generator::{BlastRadius, Draw, Generator, StrengthStream},
 };
 
-/// A few milliseconds, about an election, some minutes, an hour: what a bad time server, a
-/// suspended machine and a wrong time zone do.
+/// Offsets of a few milliseconds, about one election timeout, several minutes or an hour, as caused
+/// by a bad time server, a suspended machine or a wrong time zone.
 pub(crate) const OFFSET: Generator = clock(|draw| {
-    wrong(draw, |draw, is_ahead| {
+    skewed(draw, |draw, is_ahead| {
         let offsets_ms = [11, 218, 6_300, 288_000, 3_600_000];
         let ms = draw.strength(StrengthStream(7), &offsets_ms);
         Skew::Offset {
@@ -19,24 +19,25 @@ pub(crate) const OFFSET: Generator = clock(|draw| {
     })
 });
 
-/// Beyond what a quartz does, so that a short fault shows it.
+/// Rates far beyond real oscillator drift, so that even a short fault has a visible effect.
 pub(crate) const RATE: Generator = clock(|draw| {
-    wrong(draw, |draw, is_ahead| {
-        // From nearly right to as far off as the others, on either side: a right clock is no fault.
-        let millionths = match (draw.strength.is_usual(), is_ahead) {
+    skewed(draw, |draw, is_ahead| {
+        // A swarm interpolates between rates, so its list must stay on one side of 1. A rate of
+        // exactly 1 would not be a fault.
+        let millionths = match (draw.strength.is_preset(), is_ahead) {
             (true, _) => &[500_000, 900_000, 1_010_000, 1_100_000, 2_000_000][..],
             (false, true) => &[1_010_000, 1_100_000, 2_000_000],
             (false, false) => &[990_000, 900_000, 500_000],
         };
         let millionths = draw.strength(StrengthStream(8), millionths);
         Skew::Rate {
-            millionths: u32::try_from(millionths).expect("two at most"),
+            millionths: u32::try_from(millionths).expect("the rate is at most 2"),
         }
     })
 });
 
 pub(crate) const STROBE: Generator = clock(|draw| {
-    wrong(draw, |draw, is_ahead| {
+    skewed(draw, |draw, is_ahead| {
         let ms = draw.strength(StrengthStream(9), &[4, 200, 5_000]);
         let period_ms = draw.strength(StrengthStream(9), &[1, 10, 100]);
         Skew::Strobe {
@@ -47,18 +48,18 @@ pub(crate) const STROBE: Generator = clock(|draw| {
 });
 
 const fn clock(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Clock, BlastRadius::Nobody, draw)
+    Generator::new(FaultClass::Clock, BlastRadius::NoNodes, draw)
 }
 
-/// Clocks of anybody that are wrong, ahead or behind.
-fn wrong(draw: &mut Draw<'_>, skew: impl FnOnce(&mut Draw<'_>, bool) -> Skew) -> Fault {
-    let targets = draw.anybody();
+/// Generates a clock fault with random targets and a random direction (ahead or behind).
+fn skewed(draw: &mut Draw<'_>, skew: impl FnOnce(&mut Draw<'_>, bool) -> Skew) -> Fault {
+    let targets = draw.any_nodes();
     let is_ahead = draw.rng.random_bool(0.5);
     let skew = skew(draw, is_ahead);
     Fault::Clock(ClockFault { targets, skew })
 }
 
 fn signed_ns(is_ahead: bool, ms: u64) -> i64 {
-    let ns = i64::try_from(ms).expect("an hour at most") * 1_000_000;
+    let ns = i64::try_from(ms).expect("the offset is at most an hour") * 1_000_000;
     if is_ahead { ns } else { -ns }
 }

@@ -1,5 +1,5 @@
-//! Wrong clocks: proven by what stands in the process that asks for the time and, where the node
-//! tells the time, by the wrong time that it has told.
+//! Injection of clock faults. A skew is confirmed by reading it back from the node's process. If
+//! the node reports its time, it must also report a skewed one.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,23 +16,22 @@ use crate::{
     text::spaced,
 };
 
-/// Between two looks at what the nodes say.
+/// The interval between polls of the nodes' reported times.
 const REPORT_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Of each node when its clock was set, on the harness's clock, and what it has said since.
+/// For each node, the interval in which its clock was set (nanoseconds on the harness's clock) and
+/// the times that it has reported since.
 type ReportsByNode = BTreeMap<Node, ((u64, u64), TimeReports)>;
 
 impl Injection<'_> {
     pub(crate) fn skew(&mut self, nodes: &BTreeSet<Node>, fault: &ClockFault) -> FaultResult {
         let skew = fault.skew;
         let Some(clocks) = self.injector.levers.clocks.as_deref() else {
-            return Err(Abort::skipped(
-                "the clocks of these processes cannot be changed",
-            ));
+            return Err(Abort::skipped("no clock backend is available"));
         };
-        let what = format!("clock {skew} of {}", spaced(nodes));
-        self.injecting_at(nodes, &what);
-        let (mut seen, mut failures, mut reports) =
+        let action = format!("skew the clock of {}: {skew}", spaced(nodes));
+        self.injecting_at(nodes, &action);
+        let (mut readings, mut failures, mut reports) =
             (Vec::new(), Failures::default(), ReportsByNode::new());
         for node in nodes {
             let before_ns = (self.injector.clock)();
@@ -40,50 +39,52 @@ impl Injection<'_> {
             let set_ns = (before_ns, (self.injector.clock)());
             reports.insert(*node, (set_ns, TimeReports::default()));
             match set {
-                Ok(Some(reading)) => seen.push(SkewedClock {
+                Ok(Some(reading)) => readings.push(SkewedClock {
                     node: *node,
                     pid: reading.pid,
                     ahead_ns: reading.ahead_ns,
                     told_ns: None,
                     end_ns: None,
                 }),
-                // Its next process starts with that clock.
+                // The node has no process. Its next process starts with the skewed clock.
                 Ok(None) => {}
                 Err(error) => failures.push(error),
             }
         }
-        self.mark_in_force();
-        self.watch_reports(skew, &mut reports, &seen);
-        self.read_again(clocks, &reports, &mut seen);
+        self.mark_active();
+        self.watch_reports(skew, &mut reports, &readings);
+        self.read_again(clocks, &reports, &mut readings);
         self.healing();
-        set_right(clocks, nodes, &mut failures);
-        // A clock that is wrong and right in turn may have been right when it was looked at.
-        let strobes = matches!(skew, Skew::Strobe { .. }) && !seen.is_empty();
-        let all_right = !strobes && seen.iter().all(is_right);
-        let doubt = contradiction(&seen, &reports).or_else(|| unconfirmed(&seen, &reports));
-        let proof = Proof::Clocks { nodes: seen };
-        Ok(match doubt {
-            Some(why) if failures.is_empty() && !all_right => {
-                failures.conclude(Effect::Indeterminate(why))
+        reset_clocks(clocks, nodes, &mut failures);
+        // A strobing clock may have been in its correct phase when it was read.
+        let strobes = matches!(skew, Skew::Strobe { .. }) && !readings.is_empty();
+        let all_unskewed = !strobes && readings.iter().all(is_unskewed);
+        let uncertainty =
+            contradiction(&readings, &reports).or_else(|| unconfirmed(&readings, &reports));
+        let proof = Proof::Clocks { nodes: readings };
+        Ok(match uncertainty {
+            Some(reason) if failures.is_empty() && !all_unskewed => {
+                failures.conclude(Effect::Indeterminate(reason))
             }
-            _ => failures.proven_if(!all_right, proof, "no process had a wrong clock"),
+            _ => failures.confirm_if(!all_unskewed, proof, "no process had a skewed clock"),
         })
     }
 
-    /// Hears what the nodes say until it is time to heal. It is in force once everybody who tells
-    /// the time has told a wrong one; where nobody does, at once.
-    fn watch_reports(&mut self, skew: Skew, reports: &mut ReportsByNode, seen: &[SkewedClock]) {
+    /// Collects the nodes' reported times until it is time to heal. Reports the fault as confirmed
+    /// once every node that reports its time has reported a skewed one, or immediately if no node
+    /// reports its time.
+    fn watch_reports(&mut self, skew: Skew, reports: &mut ReportsByNode, readings: &[SkewedClock]) {
         loop {
-            let mut waits = false;
-            for (node, (set_ns, of_node)) in reports.iter_mut() {
-                // Who is silent now may have nothing to say before it is over.
+            let mut is_waiting = false;
+            for (node, (set_ns, node_reports)) in reports.iter_mut() {
+                // Do not wait for a node without a report, because it may never send one.
                 if let Some(report) = self.injector.observer.clock_told(*node) {
-                    of_node.record(&report, skew, *set_ns);
-                    waits |= of_node.skewed_ns.is_none();
+                    node_reports.record(&report, skew, *set_ns);
+                    is_waiting |= node_reports.skewed_ns.is_none();
                 }
             }
-            if !waits && !seen.is_empty() {
-                let nodes = seen.iter().map(|one| with_report(one, reports));
+            if !is_waiting && !readings.is_empty() {
+                let nodes = readings.iter().map(|clock| with_report(clock, reports));
                 self.installed(&Proof::Clocks {
                     nodes: nodes.collect(),
                 });
@@ -94,21 +95,22 @@ impl Injection<'_> {
         }
     }
 
-    /// How wrong the clocks are at the end: read again, and by the words of the nodes.
+    /// Reads each clock again before healing, and adds the final and the reported skews to
+    /// `readings`.
     fn read_again(
         &self,
         clocks: &dyn Clocks,
         reports: &ReportsByNode,
-        seen: &mut Vec<SkewedClock>,
+        readings: &mut Vec<SkewedClock>,
     ) {
         for node in reports.keys() {
             let Ok(Some(reading)) = clocks.read(*node) else {
                 continue;
             };
-            match seen.iter_mut().find(|one| one.node == *node) {
-                Some(one) => one.end_ns = Some(reading.ahead_ns),
-                // It had no process when the fault began.
-                None => seen.push(SkewedClock {
+            match readings.iter_mut().find(|clock| clock.node == *node) {
+                Some(clock) => clock.end_ns = Some(reading.ahead_ns),
+                // The node had no process when the fault was injected.
+                None => readings.push(SkewedClock {
                     node: *node,
                     pid: reading.pid,
                     ahead_ns: reading.ahead_ns,
@@ -117,14 +119,14 @@ impl Injection<'_> {
                 }),
             }
         }
-        for one in seen {
-            *one = with_report(one, reports);
+        for clock in readings {
+            *clock = with_report(clock, reports);
         }
     }
 }
 
-/// Makes every clock right, and looks that it is.
-fn set_right(clocks: &dyn Clocks, nodes: &BTreeSet<Node>, failures: &mut Failures) {
+/// Resets the clocks of `nodes` and verifies that they are correct.
+fn reset_clocks(clocks: &dyn Clocks, nodes: &BTreeSet<Node>, failures: &mut Failures) {
     for node in nodes {
         match clocks.set(*node, None).and_then(|_| clocks.read(*node)) {
             Ok(reading) => failures.note_healed(reading.is_none_or(|it| it.ahead_ns == 0)),
@@ -133,36 +135,41 @@ fn set_right(clocks: &dyn Clocks, nodes: &BTreeSet<Node>, failures: &mut Failure
     }
 }
 
-fn is_right(seen: &SkewedClock) -> bool {
-    seen.ahead_ns == 0 && seen.end_ns.unwrap_or(0) == 0
+fn is_unskewed(readings: &SkewedClock) -> bool {
+    readings.ahead_ns == 0 && readings.end_ns.unwrap_or(0) == 0
 }
 
-fn with_report(seen: &SkewedClock, reports: &ReportsByNode) -> SkewedClock {
-    let of_node = reports.get(&seen.node).map(|(_, of_node)| of_node);
-    let told_ns = of_node.and_then(|of_node| of_node.contradictory_ns.or(of_node.skewed_ns));
+fn with_report(readings: &SkewedClock, reports: &ReportsByNode) -> SkewedClock {
+    let node_reports = reports
+        .get(&readings.node)
+        .map(|(_, node_reports)| node_reports);
+    let told_ns = node_reports
+        .and_then(|node_reports| node_reports.contradictory_ns.or(node_reports.skewed_ns));
     SkewedClock {
         told_ns,
-        ..seen.clone()
+        ..readings.clone()
     }
 }
 
-/// Whose node has told another time than its process is told: it does not ask through the vdso, or
-/// is another program than the one that was started.
-fn contradiction(seen: &[SkewedClock], reports: &ReportsByNode) -> Option<String> {
-    let differs = |one: &&SkewedClock| reports[&one.node].1.contradictory_ns.is_some();
-    let one = seen.iter().find(differs)?;
-    Some(format!("{one}: it asks for the time in another way"))
+/// Returns an explanation if a node reported a time that contradicts the injected skew. Such a node
+/// does not read the time through the vDSO, or is not the program that was started.
+fn contradiction(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<String> {
+    let differs = |clock: &&SkewedClock| reports[&clock.node].1.contradictory_ns.is_some();
+    let clock = readings.iter().find(differs)?;
+    Some(format!(
+        "{clock}: the node reads the time through an interface that the skew does not affect"
+    ))
 }
 
-/// Where nodes tell the time, and none has told a wrong one.
-fn unconfirmed(seen: &[SkewedClock], reports: &ReportsByNode) -> Option<String> {
-    let mut of_node = seen.iter().map(|one| &reports[&one.node].1);
-    let tells = of_node.clone().any(|of_node| of_node.tells);
-    if !tells || of_node.any(|of_node| of_node.skewed_ns.is_some()) {
+/// Returns an explanation if some nodes report their time but none reported a skewed one.
+fn unconfirmed(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<String> {
+    let mut node_reports = readings.iter().map(|clock| &reports[&clock.node].1);
+    let has_reports = node_reports.clone().any(|node_reports| node_reports.tells);
+    if !has_reports || node_reports.any(|node_reports| node_reports.skewed_ns.is_some()) {
         return None;
     }
     let proof = Proof::Clocks {
-        nodes: seen.to_vec(),
+        nodes: readings.to_vec(),
     };
-    Some(format!("{proof}; nobody told a wrong time meanwhile"))
+    Some(format!("{proof}; no node reported a skewed time"))
 }

@@ -1,4 +1,4 @@
-//! The probe of clocks: a program that nobody prepared tells a wrong time, and then a right one.
+//! The clock probe: checks that an unmodified program prints a skewed time, then the correct one.
 
 use std::{collections::BTreeMap, fs::File, io::Read, os::fd::AsRawFd, sync::Arc};
 
@@ -12,19 +12,20 @@ use crate::{
 };
 
 pub(crate) const CLOCK: Probe = Probe {
-    mechanism: "code in the vdso of each process, put there before it runs (x86_64)",
-    description: "let `date` start with a clock that is an hour ahead, read what it prints",
-    attempt: an_hour_ahead,
+    mechanism: "vDSO patched in each process before it starts (x86_64)",
+    description: "run `date` with its clock an hour ahead and check its output",
+    attempt: check_skew,
 };
 
 const HOUR_S: i64 = 3600;
 
-/// What `date` prints with a clock that is an hour ahead, and with one that is right again.
-fn an_hour_ahead(rig: &ProbeRig<'_>) -> ProbeResult {
-    // In memory, and under no name that anybody else has.
+/// Runs `date` with its clock an hour ahead, then with the clock reset, and checks both outputs.
+fn check_skew(rig: &ProbeRig<'_>) -> ProbeResult {
+    // An anonymous in-memory file cannot collide with any other file.
     let log = memfd_create(c"date", MFdFlags::MFD_CLOEXEC);
-    let log =
-        log.map_err(|errno| ProbeError::Failed(format!("no memory for its words: {errno}")))?;
+    let log = log.map_err(|errno| {
+        ProbeError::Failed(format!("failed to create an in-memory log file: {errno}"))
+    })?;
     let mut log = File::from(log);
     let clocks = Arc::new(VdsoClocks::new([N1]));
     let mut command = command("date", &["+%s"]);
@@ -43,20 +44,21 @@ fn an_hour_ahead(rig: &ProbeRig<'_>) -> ProbeResult {
         set.map_err(|error| ProbeError::Failed(error.to_string()))?;
         let before_s = now_s();
         processes.start(N1)?;
-        // It ends by itself, which of a node would be a finding.
-        let has_ended = || matches!(processes.state(N1), State::Died(_));
-        rig.budget.until("`date` did not end", has_ended)?;
-        let mut said = String::new();
-        log.read_to_string(&mut said)?;
-        let told = said.trim().parse::<i64>();
-        let told = told.map_err(|_| ProbeError::Failed(format!("`date +%s` printed `{said}`")))?;
-        if !(before_s..=now_s()).contains(&(told - ahead_s)) {
-            let was = told - now_s();
-            let why = format!("`date` was {was} s ahead, and was to be {ahead_s} s");
-            return Err(ProbeError::Failed(why));
+        // `date` exits on its own, which the supervisor records as an unplanned exit.
+        let has_exited = || matches!(processes.state(N1), State::Died(_));
+        rig.budget.until("`date` did not exit", has_exited)?;
+        let mut output = String::new();
+        log.read_to_string(&mut output)?;
+        let printed_s = output.trim().parse::<i64>();
+        let printed_s =
+            printed_s.map_err(|_| ProbeError::Failed(format!("`date +%s` printed `{output}`")))?;
+        if !(before_s..=now_s()).contains(&(printed_s - ahead_s)) {
+            let actual_s = printed_s - now_s();
+            let reason = format!("`date` was {actual_s} s ahead, expected {ahead_s} s");
+            return Err(ProbeError::Failed(reason));
         }
     }
-    Ok("an hour ahead, and right after the heal".to_owned())
+    Ok("one hour ahead during the fault, correct after healing".to_owned())
 }
 
 fn now_s() -> i64 {

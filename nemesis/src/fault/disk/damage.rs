@@ -1,4 +1,4 @@
-//! Damaged disks: proven by bytes that differ.
+//! Injection of disk damage. The fault is confirmed if at least one stored byte changed.
 
 use std::{
     collections::BTreeSet,
@@ -16,65 +16,67 @@ use crate::{
     text::spaced,
 };
 
-/// How old a look at who leads may be.
-const OLD_LOOK: Duration = Duration::from_millis(300);
+/// The maximum age of the observer's information about the leader.
+const OBSERVATION_AGE_MAX: Duration = Duration::from_millis(300);
 
-/// How long a leader is given to send everybody what they lack.
-const LEVEL_AFTER: Duration = Duration::from_millis(500);
+/// The time that a leader gets to bring the undamaged nodes up to date.
+const CATCH_UP_TIME: Duration = Duration::from_millis(500);
 
 impl Injection<'_> {
     pub(crate) fn damage(&mut self, nodes: &BTreeSet<Node>, fault: &DamageFault) -> FaultResult {
         let damage = fault.damage;
-        let processes = self.processes("that can be killed")?;
+        let processes = self.processes()?;
         let disks = self.disks()?;
-        let what = format!("{damage} on the disk of {}", spaced(nodes));
-        self.injecting_at(nodes, &what);
+        let action = format!("damage the disk of {}: {damage}", spaced(nodes));
+        self.injecting_at(nodes, &action);
         let had_leader = self.injector.observer.leader().is_some();
         let (killed, mut failures) = at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
-        let mut done = self.damage_each(disks, killed, damage, &mut failures);
-        self.mark_in_force();
+        let mut results = self.damage_each(disks, killed, damage, &mut failures);
+        self.mark_active();
         if had_leader {
             self.await_catch_up(nodes);
         }
-        for one in &done {
-            match processes.start(one.killed.node) {
-                Ok(pid) if one.damaged.bytes > 0 => self.has_met(one.killed.node, pid),
+        for result in &results {
+            match processes.start(result.killed.node) {
+                Ok(pid) if result.damaged.bytes > 0 => self.record_hit(result.killed.node, pid),
                 Ok(_) => {}
                 Err(error) => failures.push(error),
             }
         }
-        let met = done.iter().any(|one| one.damaged.bytes > 0);
-        if met {
+        let has_effect = results.iter().any(|result| result.damaged.bytes > 0);
+        if has_effect {
             self.installed(&Proof::Damaged {
-                nodes: done.clone(),
+                nodes: results.clone(),
             });
         }
         self.await_healing();
-        for one in &mut done {
-            if let Err(why) = self.bring_back(processes, disks, one) {
-                let state = processes.state(one.killed.node);
+        for result in &mut results {
+            if let Err(reason) = self.recover(processes, disks, result) {
+                let state = processes.state(result.killed.node);
                 failures.note_healed(matches!(state, State::Running { .. }));
-                failures.push(why);
+                failures.push(reason);
             }
         }
-        let otherwise = "not a byte is other than it was";
-        Ok(failures.proven_if(met, Proof::Damaged { nodes: done }, otherwise))
+        let otherwise = "no stored byte changed";
+        Ok(failures.confirm_if(has_effect, Proof::Damaged { nodes: results }, otherwise))
     }
 
-    /// Who has forgotten what it had comes back when the others have a leader, and had the time to
-    /// get from it what they lacked: see [`crate::planner::atlas`]. Not later than the fault heals.
+    /// Keeps the damaged `nodes` down until the other nodes have a leader and have had time to
+    /// catch up, or until it is time to heal. [`crate::planner::atlas`] explains why.
     fn await_catch_up(&self, nodes: &BTreeSet<Node>) {
-        let gone = Instant::now();
-        let leads = || {
+        let killed_at = Instant::now();
+        let has_leader = || {
             let leader = self.injector.observer.leader();
             leader.is_some_and(|node| !nodes.contains(&node))
         };
         let mut since = None;
         while !self.is_over() {
-            match (leads(), since) {
-                // What was seen before they were gone may be an old look.
-                (true, None) if gone.elapsed() >= OLD_LOOK => since = Some(Instant::now()),
-                (true, Some(since)) if since.elapsed() >= LEVEL_AFTER => return,
+            match (has_leader(), since) {
+                // Ignore observations that may predate the kill.
+                (true, None) if killed_at.elapsed() >= OBSERVATION_AGE_MAX => {
+                    since = Some(Instant::now());
+                }
+                (true, Some(since)) if since.elapsed() >= CATCH_UP_TIME => return,
                 (true, _) => {}
                 (false, _) => since = None,
             }
@@ -89,46 +91,46 @@ impl Injection<'_> {
         damage: Damage,
         failures: &mut Failures,
     ) -> Vec<DamagedNode> {
-        let mut done = Vec::new();
+        let mut results = Vec::new();
         for killed in killed {
             let damaged = disks.damage(killed.node, damage, self.seed_of(killed.node));
             let damaged = damaged.unwrap_or_else(|error| {
                 failures.push(error);
                 Damaged::default()
             });
-            done.push(DamagedNode {
+            results.push(DamagedNode {
                 killed,
                 damaged,
                 refused: false,
             });
         }
-        done
+        results
     }
 
-    /// Waits until the node serves on its damaged disk, and goes on to; one that does not gets the
-    /// damage undone.
-    fn bring_back(
+    /// Waits until the node serves on its damaged disk and keeps running. If it does not, undoes
+    /// the damage and restarts it.
+    fn recover(
         &self,
         processes: &dyn Lifecycle,
         disks: &dyn Disks,
-        one: &mut DamagedNode,
+        result: &mut DamagedNode,
     ) -> Result<(), String> {
-        let node = one.killed.node;
+        let node = result.killed.node;
         if let State::Running { pid } = processes.state(node) {
-            let looked = Instant::now();
-            if let Ok(successor) = self.await_back(processes, node, pid, looked)
-                && !self.ends_within(processes, node, self.injector.patience.refusal)
+            let since = Instant::now();
+            if let Ok(successor) = self.await_serving(processes, node, pid, since)
+                && !self.exits_within(processes, node, self.injector.patience.refusal)
             {
-                one.killed.successor = Some(successor);
+                result.killed.successor = Some(successor);
                 return Ok(());
             }
         }
-        one.refused = true;
+        result.refused = true;
         if matches!(processes.state(node), State::Running { .. }) {
             processes.kill(node).map_err(|error| error.to_string())?;
         }
         disks.repair(node).map_err(|error| error.to_string())?;
-        one.killed.successor = Some(self.start_one(processes, node)?);
+        result.killed.successor = Some(self.start_one(processes, node)?);
         Ok(())
     }
 }

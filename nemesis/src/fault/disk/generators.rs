@@ -1,4 +1,4 @@
-//! How power losses, failing disks and damage are drawn.
+//! Random generators for power losses, disk faults and disk damage.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ pub(crate) const POWER_LOSS: Generator =
 pub(crate) const POWER_LOSS_LEADER: Generator = blackout(|draw| power_loss(draw, Targets::Leader));
 pub(crate) const POWER_LOSS_ALL: Generator = blackout(|draw| power_loss(draw, Targets::All));
 
-/// All machines, and nothing of the unsynced survives.
+/// A power loss on all nodes in which no unsynced write survives.
 pub(crate) const BLACKOUT: Generator = blackout(|_| {
     let (targets, keep) = (Targets::All, Keep::Nothing);
     Fault::PowerLoss(PowerLoss { targets, keep })
@@ -35,26 +35,26 @@ pub(crate) const FSYNC_ERROR: Generator = failing(BlastRadius::Unsyncable, |draw
 });
 pub(crate) const FULL: Generator =
     failing(BlastRadius::Some, |draw| disk(draw.some(), Ailment::Full));
-pub(crate) const SLOW_FSYNC: Generator = failing(BlastRadius::Nobody, |draw| {
-    let late = draw.strength(StrengthStream(5), &[5, 20, 100]);
+pub(crate) const SLOW_FSYNC: Generator = failing(BlastRadius::NoNodes, |draw| {
+    let delay_ms = draw.strength(StrengthStream(5), &[5, 20, 100]);
     disk(
-        draw.anybody(),
-        Ailment::SlowFsync(Duration::from_millis(late)),
+        draw.any_nodes(),
+        Ailment::SlowFsync(Duration::from_millis(delay_ms)),
     )
 });
 
-/// On every disk: what a power loss then takes was acknowledged.
+/// Disables fsync on every node for the whole run, so that a power loss drops acknowledged writes.
 pub(crate) const LYING_FSYNC: Generator = Generator {
     duration: DurationRule::Throughout,
-    suits_damage: true,
-    ..failing(BlastRadius::Nobody, |_| {
+    is_damage_safe: true,
+    ..failing(BlastRadius::NoNodes, |_| {
         disk(Targets::All, Ailment::LyingFsync)
     })
 };
 
 pub(crate) const BIT_FLIP: Generator = damaged(|draw| {
     let bits = draw.strength(StrengthStream(6), &[1, 8, 64]);
-    let bits = u8::try_from(bits).expect("64 at most");
+    let bits = u8::try_from(bits).expect("at most 64 bits are flipped");
     damage(draw, Damage::BitFlip(bits.into()))
 });
 pub(crate) const TRUNCATE: Generator = damaged(|draw| damage(draw, Damage::Truncate));
@@ -62,19 +62,20 @@ pub(crate) const RESTORE: Generator = damaged(|draw| damage(draw, Damage::Restor
 pub(crate) const WIPE: Generator = damaged(|draw| damage(draw, Damage::Wipe));
 
 const fn blackout(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::PowerLoss, BlastRadius::Anybody, draw)
+    Generator::new(FaultClass::PowerLoss, BlastRadius::AnyNode, draw)
 }
 
 const fn failing(blast_radius: BlastRadius, draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
     Generator::new(FaultClass::Disk, blast_radius, draw)
 }
 
-/// In a cluster of less than three there is no minority whose disks may go.
+/// Builds a damage generator. It needs three nodes, because a smaller cluster has no minority whose
+/// disks can be lost.
 const fn damaged(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
     Generator::new(FaultClass::Damage, BlastRadius::Expendable, draw).at_least(3)
 }
 
-/// These machines, and what of the unsynced they keep.
+/// Returns a power loss on `targets` with a random choice of which unsynced writes survive.
 fn power_loss(draw: &mut Draw<'_>, targets: Targets) -> Fault {
     let keep = [Keep::Nothing, Keep::Some, Keep::Torn][draw.rng.random_range(0..3)];
     Fault::PowerLoss(PowerLoss { targets, keep })
@@ -84,7 +85,7 @@ fn disk(targets: Targets, ailment: Ailment) -> Fault {
     Fault::Disk(DiskFault { targets, ailment })
 }
 
-/// One node of those whose disk may go.
+/// Returns a fault that damages one available node out of those whose disks may be destroyed.
 fn damage(draw: &mut Draw<'_>, damage: Damage) -> Fault {
     let node = draw.one_of(&draw.view.among(&draw.view.expendable));
     let targets = Targets::one(node);

@@ -1,7 +1,6 @@
-//! Failing disks: proven by requests that met the fault.
+//! Injection of disk faults. A fault is confirmed if at least one disk request hit it.
 //!
-//! A node that ends itself because of its disk does what it should: it is started again when the
-//! disk is well.
+//! Exiting on a disk error is correct behavior, so a node that does so is restarted after healing.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +9,7 @@ use crate::{
     disk::{AilmentId, Disks},
     fault::{
         Ailment,
-        injection::{Abort, Failures, FaultResult, Injection, each},
+        injection::{Abort, Failures, FaultResult, Injection, Stimulus, each},
     },
     lever::Order,
     node::Node,
@@ -25,95 +24,97 @@ impl Injection<'_> {
         nodes: &BTreeSet<Node>,
         fault: &DiskFault,
     ) -> FaultResult {
-        let ailment = fault.ailment;
+        let kind = fault.ailment;
         let disks = self.disks()?;
-        let what = format!("{ailment} on the disk of {}", spaced(nodes));
-        self.injecting_at(nodes, &what);
+        let action = format!("inject {kind} on the disk of {}", spaced(nodes));
+        self.injecting_at(nodes, &action);
         let (mut installed, errors) = each(nodes, |node| {
-            let unmet = DiskMet {
+            let no_hits = DiskMet {
                 node,
                 requests: 0,
                 successor: None,
             };
-            disks.install(node, ailment).map(|id| (id, unmet))
+            disks.install(node, kind).map(|id| (id, no_hits))
         });
         let mut failures = Failures::of(&errors);
         if installed.is_empty() {
-            return Err(Abort::failed(format!("installing failed: {failures}")));
+            return Err(Abort::failed(format!(
+                "failed to install the disk fault: {failures}"
+            )));
         }
-        self.mark_in_force();
-        let restarted = self.watch_requests(disks, &mut installed, ailment);
+        self.mark_active();
+        let restarted = self.watch_requests(disks, &mut installed, kind);
         self.healing();
         let mut met = Vec::new();
-        for (id, mut one) in installed {
+        for (id, mut disk) in installed {
             match disks.heal(id) {
                 Ok(requests) => {
-                    self.count(&mut one, requests);
-                    met.push(one);
+                    self.update_hits(&mut disk, requests);
+                    met.push(disk);
                 }
-                Err(error) => failures.push(format!("healing failed: {error}")),
+                Err(error) => failures.push(format!("failed to heal: {error}")),
             }
             failures.note_healed(!disks.ailments().contains(&id));
         }
-        if ailment.is_noticed() {
-            self.start_what_ended(&mut met, &restarted, &mut failures);
+        if kind.is_noticed() {
+            self.restart_exited(&mut met, &restarted, &mut failures);
         }
-        let is_met = met.iter().any(|one| one.requests > 0);
+        let was_hit = met.iter().any(|disk| disk.requests > 0);
         let proof = Proof::DiskMet { nodes: met };
-        if is_met {
+        if was_hit {
             self.installed(&proof);
         }
-        Ok(failures.proven_if(is_met, proof, "no request met it while it was there"))
+        Ok(failures.confirm_if(was_hit, proof, "no disk request hit the fault"))
     }
 
-    /// Looks on until it is time to heal: announces the proof as soon as there is one, and takes
-    /// down which processes met it. Returns the nodes that a trigger has restarted.
+    /// Polls the request counts until it is time to heal. Reports the fault as confirmed at the
+    /// first hit and records which processes hit it. Returns the nodes that a stimulus restarted.
     fn watch_requests(
         &mut self,
         disks: &dyn Disks,
         installed: &mut [(AilmentId, DiskMet)],
-        ailment: Ailment,
+        kind: Ailment,
     ) -> BTreeSet<Node> {
         let mut restarted = BTreeSet::new();
-        let nodes: BTreeSet<Node> = installed.iter().map(|(_, one)| one.node).collect();
+        let nodes: BTreeSet<Node> = installed.iter().map(|(_, disk)| disk.node).collect();
         while !(if self.is_installed {
             self.is_over()
         } else {
-            self.is_over_unmet(&nodes)
+            self.is_due_unhit(&nodes)
         }) {
-            for (id, one) in installed.iter_mut() {
-                self.count(one, disks.met(*id).unwrap_or(0));
+            for (id, disk) in installed.iter_mut() {
+                self.update_hits(disk, disks.met(*id).unwrap_or(0));
             }
-            if installed.iter().any(|(_, one)| one.requests > 0) {
-                let nodes = installed.iter().map(|(_, one)| one.clone()).collect();
+            if installed.iter().any(|(_, disk)| disk.requests > 0) {
+                let nodes = installed.iter().map(|(_, disk)| disk.clone()).collect();
                 self.installed(&Proof::DiskMet { nodes });
             }
             if !self.is_installed
-                && let Some(round) = self.next_trigger()
+                && let Some(round) = self.next_stimulus()
             {
-                restarted.extend(self.trigger_disk_use(&nodes, ailment, round));
+                restarted.extend(self.force_disk_use(&nodes, kind, round));
             }
             self.wait_to_poll();
         }
         restarted
     }
 
-    /// Takes down how many requests have met it by now. Where they are more than before, the
-    /// process that runs, or did last, has met it.
-    fn count(&mut self, one: &mut DiskMet, requests: u64) {
-        let before = std::mem::replace(&mut one.requests, requests);
+    /// Updates the number of requests that hit the fault. If it grew, attributes the hit to the
+    /// node's current or most recent process.
+    fn update_hits(&mut self, disk: &mut DiskMet, requests: u64) {
+        let before = std::mem::replace(&mut disk.requests, requests);
         if let Some(processes) = self.injector.levers.processes.as_deref()
             && requests > before
             && let State::Running { pid } | State::Paused { pid } | State::Died(Death { pid, .. }) =
-                processes.state(one.node)
+                processes.state(disk.node)
         {
-            self.has_met(one.node, pid);
+            self.record_hit(disk.node, pid);
         }
     }
 
-    /// Starts those that ended themselves because of it, now that their disks are well, and sees
-    /// that those serve that were restarted for it.
-    fn start_what_ended(
+    /// Restarts the nodes that exited because of the healed fault, and waits for the nodes that a
+    /// stimulus `restarted` to serve.
+    fn restart_exited(
         &self,
         met: &mut [DiskMet],
         restarted: &BTreeSet<Node>,
@@ -122,41 +123,41 @@ impl Injection<'_> {
         let Some(processes) = self.injector.levers.processes.as_deref() else {
             return;
         };
-        for one in met {
-            let restarted = restarted.contains(&one.node);
-            if one.requests == 0 && !restarted {
+        for disk in met {
+            let restarted = restarted.contains(&disk.node);
+            if disk.requests == 0 && !restarted {
                 continue;
             }
-            match self.settle(processes, one.node, restarted) {
-                Ok(successor) => one.successor = successor,
-                Err(why) => {
-                    let state = processes.state(one.node);
+            match self.settle(processes, disk.node, restarted) {
+                Ok(successor) => disk.successor = successor,
+                Err(reason) => {
+                    let state = processes.state(disk.node);
                     failures.note_healed(matches!(state, State::Running { .. }));
-                    failures.push(why);
+                    failures.push(reason);
                 }
             }
         }
     }
 
-    /// Has nodes use their failing disks, which they have not done so far. Returns those that were
-    /// started again.
-    fn trigger_disk_use(
+    /// Makes `nodes` use their faulty disks, by a snapshot or a restart depending on the fault and
+    /// the `round`. Returns the nodes that were restarted.
+    fn force_disk_use(
         &mut self,
         nodes: &BTreeSet<Node>,
-        ailment: Ailment,
+        kind: Ailment,
         round: usize,
     ) -> BTreeSet<Node> {
-        let reads = matches!(ailment, Ailment::ReadError | Ailment::ReadFlip);
+        let reads = matches!(kind, Ailment::ReadError | Ailment::ReadFlip);
         match self.injector.levers.admin.as_deref() {
             Some(admin) if !reads && round < 2 => {
-                self.record_trigger(&format!("{} told to take a snapshot", spaced(nodes)));
+                self.record_stimulus(Stimulus::Snapshot(nodes.clone()));
                 for node in nodes {
-                    // Whoever cannot write it may end instead of answering.
+                    // A node that cannot write the snapshot may exit instead of responding.
                     let _ = admin.order(*node, &Order::Snapshot);
                 }
                 BTreeSet::new()
             }
-            _ if ailment.is_noticed() && round < 3 => self.trigger_restart(nodes),
+            _ if kind.is_noticed() && round < 3 => self.force_restart(nodes),
             _ => BTreeSet::new(),
         }
     }

@@ -1,13 +1,14 @@
-//! Power loss: proven by the reaped process, by what its disk has lost, and by its successor.
+//! Injection of power losses. The evidence is the reaped process, the data that its disk lost, and
+//! the replacement process.
 //!
 //! ```text
-//!  cut both ways ─▶ SIGKILL ─▶ drop what was not fsynced ─▶ fresh network namespace
-//!    … the power is off … ─▶ heal the cut ─▶ start ─▶ it serves
+//!  isolate ─▶ SIGKILL ─▶ drop unsynced writes ─▶ fresh network namespace
+//!    … power is off … ─▶ remove the partition ─▶ start ─▶ wait until it serves
 //! ```
 //!
-//! The cut comes first, so that nobody hears of what the machine does after its last moment; and
-//! the namespace is a fresh one, so that its peers' connections end as they do when a machine goes:
-//! without a word.
+//! The node is isolated first, so that no packet leaves it after the moment of the power loss.
+//! Replacing the namespace discards its sockets without a FIN or RST, as peers would see it after a
+//! real power loss.
 
 use std::collections::BTreeSet;
 
@@ -29,14 +30,14 @@ use crate::{
 impl Injection<'_> {
     pub(crate) fn power_loss(&mut self, nodes: &BTreeSet<Node>, fault: &PowerLoss) -> FaultResult {
         let keep = fault.keep;
-        let processes = self.processes("that can be killed")?;
-        let network = self.network("that can be cut")?;
+        let processes = self.processes()?;
+        let network = self.network()?;
         let disks = self.disks()?;
-        let what = format!("take the power from {}", spaced(nodes));
-        self.injecting_at(nodes, &what);
-        let cut = self.install_cut(network, &isolation(nodes, self.node_count()))?;
-        // From here on: it takes a second and more until nothing of the machine is left where its
-        // namespace cannot be a fresh one.
+        let action = format!("cut power to {}", spaced(nodes));
+        self.injecting_at(nodes, &action);
+        let cut = self.install_partition(network, &isolation(nodes, self.node_count()))?;
+        // The fault's window starts here, because tearing down the node can take more than a second
+        // if the backend cannot replace its namespace.
         let cut_ns = (self.injector.clock)();
         let killed = at_least_one_ended(each(nodes, |node| processes.kill(node)));
         let (killed, mut failures) = killed.map_err(|mut abort| {
@@ -47,8 +48,9 @@ impl Injection<'_> {
             abort
         })?;
         let mut lost = self.lose_power(disks, network, killed, keep, &mut failures);
-        self.mark_in_force_since(cut_ns);
-        // Whoever was not killed, kept what it was to lose or could still be heard lost no power.
+        self.mark_active_since(cut_ns);
+        // It was not a power loss if the node survived, kept its unsynced writes or stayed
+        // reachable.
         if failures.is_empty() {
             self.installed(&Proof::PowerLost {
                 nodes: lost.clone(),
@@ -56,15 +58,15 @@ impl Injection<'_> {
         }
         self.await_healing();
         if let Err(error) = network.heal(cut) {
-            let Abort { why, healed, .. } = failed_heal(&error);
-            failures.push(format!("the cut: {why}"));
+            let Abort { reason, healed, .. } = failed_heal(&error);
+            failures.push(format!("failed to reconnect the node: {reason}"));
             failures.note_healed(healed);
         }
-        self.bring_up(processes, &mut lost, &mut failures);
-        Ok(failures.proven(Proof::PowerLost { nodes: lost }))
+        self.restart_all(processes, &mut lost, &mut failures);
+        Ok(failures.confirm(Proof::PowerLost { nodes: lost }))
     }
 
-    /// What each machine loses, besides its process.
+    /// Drops the unsynced writes and the network state of each killed node.
     fn lose_power(
         &self,
         disks: &dyn Disks,
@@ -76,11 +78,11 @@ impl Injection<'_> {
         let mut lost = Vec::new();
         for killed in killed {
             let node = killed.node;
-            let of_disk = disks.lose_power(node, keep, self.seed_of(node));
-            let of_disk = of_disk.inspect_err(|error| failures.push(error));
+            let disk_loss = disks.lose_power(node, keep, self.seed_of(node));
+            let disk_loss = disk_loss.inspect_err(|error| failures.push(error));
             lost.push(PowerLost {
                 killed,
-                lost: of_disk.unwrap_or_default(),
+                lost: disk_loss.unwrap_or_default(),
             });
             if let Err(error) = network.renew(node) {
                 failures.push(error);
@@ -90,7 +92,7 @@ impl Injection<'_> {
     }
 }
 
-/// These nodes hear nobody, and nobody hears them: no node, and no client.
+/// Returns a grudge that blocks all traffic between `nodes` and every other node or client.
 fn isolation(nodes: &BTreeSet<Node>, count: u16) -> Grudge {
     let isolated = nodes.iter().map(|node| Grudge::isolate(*node, count));
     isolated.fold(Grudge::clients(nodes), Grudge::union)

@@ -1,4 +1,4 @@
-//! The probes of disks: a file is written, and what becomes of it is read back.
+//! The disk probes: each writes a file, injects a fault and checks the result.
 
 use std::{
     collections::BTreeMap,
@@ -16,37 +16,38 @@ use crate::{
 };
 
 pub(crate) const POWER_LOSS: Probe = Probe {
-    mechanism: "a disk of ours, served through FUSE, which hears of fsync(2) and not of sync(2); a \
-                fresh network namespace",
-    description: "write, fsync, write, lose power, read what is left",
+    mechanism: "simulated disk (FUSE), sees fsync(2) but not sync(2); fresh network namespace",
+    description: "write, fsync, write again, cut power, read back",
     attempt: power_loss,
 };
 pub(crate) const DISK: Probe = Probe {
     mechanism: FUSE,
-    description: "write, see fsync fail with EIO, heal, fsync; fill it",
-    attempt: fail,
+    description: "check that fsync fails with EIO until healed, then fill the disk",
+    attempt: disk_errors,
 };
 pub(crate) const DAMAGE: Probe = Probe {
     mechanism: FUSE,
-    description: "flip a bit, read it, undo it",
+    description: "flip a bit, read it back, repair it",
     attempt: damage,
 };
 
-const FUSE: &str = "a disk of ours, served through FUSE";
+const FUSE: &str = "simulated disk (FUSE)";
 
-/// Some directory that every system has, to mount something over it: nobody but this sandbox sees
-/// that there.
+/// Returns an existing standard directory to mount over. The mount is visible only inside the
+/// sandbox.
 pub(crate) fn mount_point() -> Result<&'static Path, ProbeError> {
     let mount_points = ["/mnt", "/media", "/srv", "/tmp"].map(Path::new);
     let mount_point = mount_points.into_iter().find(|path| path.is_dir());
-    mount_point.ok_or_else(|| ProbeError::Failed("there is no /mnt and no /tmp".to_owned()))
+    mount_point.ok_or_else(|| {
+        ProbeError::Failed("no mount point: none of /mnt, /media, /srv and /tmp exists".to_owned())
+    })
 }
 
-/// A disk of ours, and a path on it.
-fn disk(inside: &Sandbox) -> Result<(FuseDisks, PathBuf), ProbeError> {
+/// Mounts a simulated disk and returns it with the path of a test file on it.
+fn disk(sandbox: &Sandbox) -> Result<(FuseDisks, PathBuf), ProbeError> {
     let mount_point = mount_point()?;
     let paths = BTreeMap::from([(N1, mount_point.to_owned())]);
-    let disks = FuseDisks::mount(inside, paths, Directories::Journalled)?;
+    let disks = FuseDisks::mount(sandbox, paths, Directories::Journalled)?;
     Ok((disks, mount_point.join("probe")))
 }
 
@@ -61,11 +62,13 @@ fn power_loss(rig: &ProbeRig<'_>) -> ProbeResult {
     rig.switch.renew(N1)?;
     match fs::read_to_string(&path)?.as_str() {
         "synced" => Ok(format!("lost {lost}")),
-        other => cannot(format!("the file held `{other}` afterwards")),
+        other => cannot(format!(
+            "expected only the synced data after the power loss, found `{other}`"
+        )),
     }
 }
 
-fn fail(rig: &ProbeRig<'_>) -> ProbeResult {
+fn disk_errors(rig: &ProbeRig<'_>) -> ProbeResult {
     let (disks, path) = disk(rig.sandbox)?;
     let mut file = File::create(&path)?;
     file.write_all(b"bytes")?;
@@ -80,13 +83,13 @@ fn fail(rig: &ProbeRig<'_>) -> ProbeResult {
     disks.heal(id)?;
     fits?;
     if !beyond.is_err_and(|error| error.raw_os_error() == Some(libc::ENOSPC)) {
-        return cannot("more than 1024 bytes had room in 1024");
+        return cannot("a write beyond the 1024-byte limit did not fail with ENOSPC");
     }
     match during {
         Err(error) if error.raw_os_error() == Some(libc::EIO) => {
-            Ok("failed with EIO, and not after the heal; then ENOSPC after 1024 bytes".to_owned())
+            Ok("EIO until healed, then ENOSPC after 1024 bytes".to_owned())
         }
-        other => cannot(format!("an fsync was to fail: {other:?}")),
+        other => cannot(format!("expected fsync to fail with EIO, got {other:?}")),
     }
 }
 
@@ -98,7 +101,9 @@ fn damage(rig: &ProbeRig<'_>) -> ProbeResult {
     disks.repair(N1)?;
     let left: u32 = fs::read(&path)?.iter().map(|byte| byte.count_ones()).sum();
     match (flipped, left) {
-        (1, 0) => Ok("one bit, and none once it was undone".to_owned()),
-        _ => cannot(format!("{flipped} bits flipped, {left} stayed so")),
+        (1, 0) => Ok("one bit flipped and repaired".to_owned()),
+        _ => cannot(format!(
+            "expected 1 flipped bit and 0 after the repair, found {flipped} and {left}"
+        )),
     }
 }

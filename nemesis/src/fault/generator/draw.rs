@@ -1,4 +1,4 @@
-//! What a generator draws with: the cluster as it is then, and the random generator.
+//! The inputs of a fault generator: the planned cluster state and a random number generator.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use rand::{RngExt, rngs::ChaCha8Rng, seq::SliceRandom};
 use super::strength::{Strength, StrengthPoint, StrengthStream};
 use crate::{fault::Targets, node::Node};
 
-/// One draw.
+/// The context for generating one fault.
 pub(crate) struct Draw<'a> {
     pub(crate) view: &'a ClusterView,
     pub(crate) strength: Strength,
@@ -15,27 +15,28 @@ pub(crate) struct Draw<'a> {
 }
 
 impl Draw<'_> {
-    /// One node or more of those that are free, within the budget.
+    /// Picks one or more available nodes, at most as many as the budget allows.
     pub(crate) fn some(&mut self) -> Targets {
         self.some_of(self.view.nodes.clone())
     }
 
-    /// The same of these, which are free.
+    /// Picks one or more of `nodes`, at most as many as the budget allows. All of `nodes` must be
+    /// available.
     pub(crate) fn some_of(&mut self, mut nodes: Vec<Node>) -> Targets {
         nodes.shuffle(self.rng);
-        let most = self.view.budget.min(nodes.len());
-        nodes.truncate(self.rng.random_range(1..=most));
+        let max = self.view.budget.min(nodes.len());
+        nodes.truncate(self.rng.random_range(1..=max));
         Targets::Nodes(nodes.into_iter().collect())
     }
 
-    /// One node, a minority, a majority, the leader, its followers or all, where any may be meant:
-    /// somebody among them runs, whoever is down.
-    pub(crate) fn anybody(&mut self) -> Targets {
+    /// Picks one node, a minority, a majority, the leader, the followers or all nodes. An explicit
+    /// list always includes at least one available node.
+    pub(crate) fn any_nodes(&mut self) -> Targets {
         let count = self.view.count;
         let minority = usize::from((count.saturating_sub(1) / 2).max(1));
-        let who = self.rng.random_range(0..6);
+        let choice = self.rng.random_range(0..6);
         let mut some = |size: usize| Targets::Nodes(self.split(size).0);
-        let targets = match who {
+        let targets = match choice {
             0 => some(1),
             1 => some(minority),
             2 => some(usize::from(count).min(minority + 1)),
@@ -44,7 +45,7 @@ impl Draw<'_> {
             _ => Targets::All,
         };
         match &targets {
-            Targets::Nodes(nodes) if !self.view.is_there(nodes) => {
+            Targets::Nodes(nodes) if !self.view.has_available(nodes) => {
                 if self.view.nodes.is_empty() {
                     Targets::Leader
                 } else {
@@ -55,7 +56,7 @@ impl Draw<'_> {
         }
     }
 
-    /// One node; of those that are free, where any is.
+    /// Picks one available node, or any node if none is available.
     pub(crate) fn one(&mut self) -> Node {
         let view = self.view;
         if view.nodes.is_empty() {
@@ -65,12 +66,12 @@ impl Draw<'_> {
         }
     }
 
-    /// One of these.
+    /// Picks one of `nodes`.
     pub(crate) fn one_of(&mut self, nodes: &[Node]) -> Node {
         nodes[self.rng.random_range(0..nodes.len())]
     }
 
-    /// Two random sides, the first of `size` nodes.
+    /// Splits the cluster randomly into two sides, the first with `size` nodes.
     pub(crate) fn split(&mut self, size: usize) -> (BTreeSet<Node>, BTreeSet<Node>) {
         let nodes = Node::shuffled(self.view.count, self.rng);
         let (left, right) = nodes.split_at(size);
@@ -80,50 +81,53 @@ impl Draw<'_> {
         )
     }
 
-    /// How hard it hits: one of these strengths, or what lies between them.
+    /// Picks a fault intensity: one of `strengths` or, in a swarm, a value between two of them.
     pub(crate) fn strength(&mut self, stream: StrengthStream, strengths: &[u64]) -> u64 {
         self.point(stream, strengths.len()).of(strengths)
     }
 
-    /// The place of that among so many strengths, for what has several numbers.
+    /// Picks a position on a scale with `strengths` levels, for faults that derive several
+    /// parameters from one intensity.
     pub(crate) fn point(&mut self, stream: StrengthStream, strengths: usize) -> StrengthPoint {
         self.strength.point(stream, strengths, self.rng)
     }
 }
 
-/// The processes that may be hit at one time.
+/// The state of the cluster at one point in the schedule being planned.
 pub(crate) struct ClusterView {
-    /// The size of the cluster.
+    /// The number of nodes in the cluster.
     pub(crate) count: u16,
-    /// In no process fault now.
+    /// The available nodes: those not affected by a process fault.
     pub(crate) nodes: Vec<Node>,
-    /// How many more may be hit.
+    /// How many more nodes a process fault may affect.
     pub(crate) budget: usize,
-    /// Whether no process fault is in force at all.
-    pub(crate) nobody_is_hit: bool,
-    /// Whose disks may be damaged: see [`crate::planner::atlas`].
+    /// Whether no node is affected by a process fault.
+    pub(crate) all_available: bool,
+    /// The nodes whose disks may be damaged. See [`crate::planner::atlas`].
     pub(crate) expendable: BTreeSet<Node>,
-    /// Whose fsyncs may fail: a power loss may take later what those were to write.
+    /// The nodes whose fsyncs may fail. This is restricted because a later power loss can drop the
+    /// data of a failed fsync.
     pub(crate) unsyncable: BTreeSet<Node>,
-    /// Whether the members are the first ones, and have been for a while.
-    pub(crate) members_are_first: bool,
-    /// Whether no fault has a clock.
-    pub(crate) clocks_are_right: bool,
-    /// Whether every node can have had what the others have for a while.
+    /// Whether the cluster has had its original members for long enough to settle.
+    pub(crate) has_original_members: bool,
+    /// Whether no clock fault is active.
+    pub(crate) clocks_are_correct: bool,
+    /// Whether every node has had time to catch up since the last disruptive fault.
     pub(crate) all_caught_up: bool,
-    /// Whether some node has forgotten what it had, and must not be left with others who never did.
-    pub(crate) is_forgetting: bool,
+    /// Whether a damaged node has not caught up yet. Until it has, it must not be able to form a
+    /// majority with nodes that never had the lost data.
+    pub(crate) has_damaged_node: bool,
 }
 
 impl ClusterView {
-    /// Whether one of these is free: it runs, and nothing is about to end it.
-    pub(crate) fn is_there(&self, some: &BTreeSet<Node>) -> bool {
-        self.nodes.iter().any(|node| some.contains(node))
+    /// Returns true if at least one of `candidates` is available.
+    pub(crate) fn has_available(&self, candidates: &BTreeSet<Node>) -> bool {
+        self.nodes.iter().any(|node| candidates.contains(node))
     }
 
-    /// Those of these that are free.
-    pub(crate) fn among(&self, some: &BTreeSet<Node>) -> Vec<Node> {
+    /// Returns the `candidates` that are available.
+    pub(crate) fn among(&self, candidates: &BTreeSet<Node>) -> Vec<Node> {
         let nodes = self.nodes.iter().copied();
-        nodes.filter(|node| some.contains(node)).collect()
+        nodes.filter(|node| candidates.contains(node)).collect()
     }
 }

@@ -1,41 +1,42 @@
-//! How hard a fault hits: one of a few strengths, or anything in a range that a swarm has drawn.
+//! Fault intensity, such as the loss rate or the length of a delay.
 //!
-//! Each kind of fault has its strengths from mild to hard. Usually a fault has one of these. A run
-//! of `swarm` first draws for each kind which part of that way its faults come from, so that one
-//! run loses few packets and has its disks stall for long, and the next the other way round; and
-//! each fault lies anywhere in that part. Whole numbers only: the same seed gives the same bytes
-//! wherever it is asked.
+//! Each kind of fault has a few preset strengths, from mild to severe. By default a fault uses one
+//! of the presets. A `swarm` run first picks a subrange of the scale for each kind, and each fault
+//! then takes any value in that subrange. One run may thus have little packet loss and long disk
+//! stalls, and the next the opposite. Only integer arithmetic is used, so a seed gives the same
+//! plan on every platform.
 
 use std::ops::RangeInclusive;
 
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 
-/// The random stream from which a swarm draws how hard one kind of fault hits. Kinds with the same
-/// number are mild or hard together. 0 to 99 are taken, from 10 on by effects on packets.
+/// The random stream from which a swarm picks the intensity range of one kind of fault. Kinds that
+/// share a stream are mild or severe together. Streams 0 to 99 are in use, those from 10 by packet
+/// effects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct StrengthStream(pub(crate) u64);
 
-/// How strengths are drawn in one run.
+/// How a run chooses fault intensities.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Strength {
-    /// One of the few.
-    Usual,
-    /// Anything in the parts that follow from this seed.
+    /// One of the preset strengths.
+    Preset,
+    /// Any value in the per-kind ranges derived from this seed.
     Swarm(u64),
 }
 
-/// One step of the way from one strength to the next.
+/// The distance between two adjacent presets on the intensity scale.
 const STEP: u64 = 1000;
 
-/// Streams of the seed that belong to somebody else.
-const STREAMS_TAKEN: u64 = 16;
+/// The number of the seed's streams that are reserved for other parts of the planner.
+const RESERVED_STREAMS: u64 = 16;
 
-/// How far from the first of several strengths, in thousandths of the way to the next.
+/// A position on the intensity scale. The presets are at 0, 1000, 2000 and so on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct StrengthPoint(u64);
 
 impl Strength {
-    /// Draws a place among so many strengths.
+    /// Picks a random position on a scale with `strengths` presets.
     pub(super) fn point(
         self,
         stream: StrengthStream,
@@ -43,37 +44,39 @@ impl Strength {
         rng: &mut ChaCha8Rng,
     ) -> StrengthPoint {
         match self {
-            Self::Usual => StrengthPoint(rng.random_range(0..strengths) as u64 * STEP),
-            Self::Swarm(seed) => StrengthPoint(rng.random_range(part(seed, stream, strengths))),
+            Self::Preset => StrengthPoint(rng.random_range(0..strengths) as u64 * STEP),
+            Self::Swarm(seed) => {
+                StrengthPoint(rng.random_range(swarm_range(seed, stream, strengths)))
+            }
         }
     }
 
-    pub(crate) fn is_usual(self) -> bool {
-        self == Self::Usual
+    pub(crate) fn is_preset(self) -> bool {
+        self == Self::Preset
     }
 }
 
-/// The range from which a run draws the strengths of one kind of fault. It has a random stream of
-/// its own, so that it does not depend on what else is drawn.
-fn part(seed: u64, stream: StrengthStream, strengths: usize) -> RangeInclusive<u64> {
+/// Returns the range of positions that a swarm run uses for one kind of fault. The range comes from
+/// its own random stream, so it does not depend on other random choices.
+fn swarm_range(seed: u64, stream: StrengthStream, strengths: usize) -> RangeInclusive<u64> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
-    rng.set_stream(STREAMS_TAKEN + stream.0);
+    rng.set_stream(RESERVED_STREAMS + stream.0);
     let last = (strengths as u64 - 1) * STEP;
     let ends = [0; 2].map(|_: u8| rng.random_range(0..=last));
     ends[0].min(ends[1])..=ends[0].max(ends[1])
 }
 
 impl StrengthPoint {
-    /// The strength there: on the line between the two next to it.
+    /// Returns the value at this position, interpolated linearly between the adjacent presets.
     pub(crate) fn of(self, strengths: &[u64]) -> u64 {
         let last = strengths.len() - 1;
-        let (step, part) = (self.0 / STEP, self.0 % STEP);
+        let (step, fraction) = (self.0 / STEP, self.0 % STEP);
         let step = usize::try_from(step).map_or(last, |step| step.min(last));
         let (here, next) = (strengths[step], strengths[(step + 1).min(last)]);
         if next >= here {
-            here + (next - here) * part / STEP
+            here + (next - here) * fraction / STEP
         } else {
-            here - (here - next) * part / STEP
+            here - (here - next) * fraction / STEP
         }
     }
 }
@@ -83,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_lies_on_the_line_between_two_strengths() {
+    fn point_interpolates_between_presets() {
         let strengths = [5, 20, 50];
         let at = |point| StrengthPoint(point).of(&strengths);
         assert_eq!([0, 1000, 2000].map(at), strengths);
@@ -93,22 +96,22 @@ mod tests {
     }
 
     #[test]
-    fn usual_strengths_are_the_few_and_a_swarm_keeps_to_its_part() {
+    fn default_uses_presets_and_swarm_stays_in_range() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let mut draw = |strength: Strength| {
             let points = (0..50).map(|_| strength.point(StrengthStream(0), 3, &mut rng).0);
             points.collect::<Vec<u64>>()
         };
-        assert!(draw(Strength::Usual).iter().all(|point| point % STEP == 0));
+        assert!(draw(Strength::Preset).iter().all(|point| point % STEP == 0));
         let mut parts = Vec::new();
         for seed in 0..20 {
-            let part = part(seed, StrengthStream(0), 3);
+            let range = swarm_range(seed, StrengthStream(0), 3);
             assert!(
                 draw(Strength::Swarm(seed))
                     .iter()
-                    .all(|point| part.contains(point))
+                    .all(|point| range.contains(point))
             );
-            parts.push(part);
+            parts.push(range);
         }
         let (mild, hard) = (0..=700, 1300..=2000);
         let all_in = |range: &RangeInclusive<u64>| {

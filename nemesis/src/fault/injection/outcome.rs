@@ -1,4 +1,4 @@
-//! What came of a fault, and of doing one thing to several nodes.
+//! The outcome of a fault, and the results of applying one action to several nodes.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -9,63 +9,64 @@ use crate::{
     sync::in_parallel,
 };
 
-/// What a fault came to, and whether nothing of it is left.
+/// A fault's effect and whether it was fully healed, or the reason it was aborted.
 pub(crate) type FaultResult = Result<(Effect, bool), Abort>;
 
-/// Why a fault ends without a proof: it was not tried, or a lever failed.
+/// The reason that a fault ended without evidence: it was skipped, or a backend failed.
 pub(crate) struct Abort {
-    pub(crate) why: String,
-    /// It was not tried; otherwise that cannot be said.
+    pub(crate) reason: String,
+    /// True if the fault was never attempted, false if its outcome is indeterminate.
     pub(crate) is_skipped: bool,
-    /// Whether nothing of it is left.
+    /// Whether the fault is known to be inactive.
     pub(crate) healed: bool,
 }
 
 impl Abort {
-    pub(crate) fn skipped(why: impl Into<String>) -> Self {
+    pub(crate) fn skipped(reason: impl Into<String>) -> Self {
         Self {
             is_skipped: true,
-            ..Self::failed(why.into())
+            ..Self::failed(reason.into())
         }
     }
 
-    /// A failure of which nothing is left.
-    pub(crate) fn failed(why: String) -> Self {
+    /// Returns a failure that left nothing active.
+    pub(crate) fn failed(reason: String) -> Self {
         Self {
-            why,
+            reason,
             is_skipped: false,
             healed: true,
         }
     }
 
-    /// A failure of which something may be left.
-    pub(crate) fn unhealed(why: String) -> Self {
+    /// Returns a failure that may have left the fault active.
+    pub(crate) fn unhealed(reason: String) -> Self {
         Self {
             healed: false,
-            ..Self::failed(why)
+            ..Self::failed(reason)
         }
     }
 
     pub(crate) fn no_leader() -> Self {
-        Self::skipped("nobody was known to lead")
+        Self::skipped("no leader was found")
     }
 
-    /// The end of a fault that hit nobody.
+    /// Returns the abort for a fault that affected no node. The fault counts as skipped if every
+    /// node was in the wrong state for it, and as failed otherwise.
     pub(crate) fn nothing_done(errors: &[ProcessError]) -> Self {
         let is_refusal = |error| matches!(error, &ProcessError::State { .. });
-        let why = Failures::of(errors).to_string();
-        match (why.is_empty(), errors.iter().all(is_refusal)) {
-            (true, _) => Self::skipped("it has no target"),
-            (false, true) => Self::skipped(why),
-            (false, false) => Self::failed(why),
+        let reason = Failures::of(errors).to_string();
+        match (reason.is_empty(), errors.iter().all(is_refusal)) {
+            (true, _) => Self::skipped("the fault has no target nodes"),
+            (false, true) => Self::skipped(reason),
+            (false, false) => Self::failed(reason),
         }
     }
 }
 
-/// What was done to some nodes, and what went wrong at the others.
+/// The results from the nodes on which an action succeeded, and the errors from the others.
 type NodeResults<T, E = ProcessError> = (Vec<T>, Vec<E>);
 
-/// Ends the fault unless it hit somebody.
+/// Aborts the fault unless the action succeeded on at least one node.
 pub(crate) fn at_least_one<T>((done, errors): NodeResults<T>) -> Result<(Vec<T>, Failures), Abort> {
     if done.is_empty() {
         Err(Abort::nothing_done(&errors))
@@ -74,52 +75,53 @@ pub(crate) fn at_least_one<T>((done, errors): NodeResults<T>) -> Result<(Vec<T>,
     }
 }
 
-/// The same where processes were to end: see [`is_late`].
+/// Aborts the fault unless at least one process was terminated. A termination that timed out leaves
+/// the fault unhealed (see [`is_timeout`]).
 pub(crate) fn at_least_one_ended<T>(results: NodeResults<T>) -> Result<(Vec<T>, Failures), Abort> {
-    let healed = !results.1.iter().any(is_late);
+    let healed = !results.1.iter().any(is_timeout);
     let (ended, mut failures) = at_least_one(results).map_err(|abort| Abort { healed, ..abort })?;
     failures.note_healed(healed);
     Ok((ended, failures))
 }
 
-/// A process that did not go in time may go yet, and nobody would start it again: the fault is not
-/// healed.
-fn is_late(error: &ProcessError) -> bool {
+/// Returns true if a process did not exit in time. It may still exit later and would then not be
+/// restarted, so the fault does not count as healed.
+fn is_timeout(error: &ProcessError) -> bool {
     matches!(error, ProcessError::Deadline { .. })
 }
 
-/// Does one thing to each node; what came of it, and what went wrong.
+/// Applies `action` to each node in turn, and separates results from errors.
 pub(crate) fn each<T, E>(
     nodes: &BTreeSet<Node>,
-    pull: impl FnMut(Node) -> Result<T, E>,
+    action: impl FnMut(Node) -> Result<T, E>,
 ) -> NodeResults<T, E> {
-    split(nodes.iter().copied().map(pull))
+    split(nodes.iter().copied().map(action))
 }
 
-/// The same, to all at the same time.
+/// Applies `action` to all nodes concurrently, and separates results from errors.
 pub(crate) fn each_in_parallel<T: Send>(
     nodes: &BTreeSet<Node>,
-    pull: impl Fn(Node) -> Result<T, ProcessError> + Sync,
+    action: impl Fn(Node) -> Result<T, ProcessError> + Sync,
 ) -> NodeResults<T> {
-    split(in_parallel(nodes, pull).into_values())
+    split(in_parallel(nodes, action).into_values())
 }
 
 fn split<T, E>(results: impl Iterator<Item = Result<T, E>>) -> NodeResults<T, E> {
     let (mut done, mut errors) = (Vec::new(), Vec::new());
     for result in results {
         match result {
-            Ok(one) => done.push(one),
+            Ok(value) => done.push(value),
             Err(error) => errors.push(error),
         }
     }
     (done, errors)
 }
 
-/// What went wrong while a fault was injected or healed.
+/// The errors that occurred while a fault was injected or healed.
 #[derive(Default)]
 pub(crate) struct Failures {
     messages: Vec<String>,
-    /// Whether something of the fault may be left.
+    /// Whether part of the fault may still be active.
     is_unhealed: bool,
 }
 
@@ -131,23 +133,24 @@ impl Failures {
         }
     }
 
-    pub(crate) fn push(&mut self, why: impl fmt::Display) {
-        self.messages.push(why.to_string());
+    pub(crate) fn push(&mut self, reason: impl fmt::Display) {
+        self.messages.push(reason.to_string());
     }
 
-    /// One because of which the fault is not healed.
-    pub(crate) fn push_unhealed(&mut self, why: impl fmt::Display) {
-        self.push(why);
+    /// Records an error that leaves the fault unhealed.
+    pub(crate) fn push_unhealed(&mut self, reason: impl fmt::Display) {
+        self.push(reason);
         self.is_unhealed = true;
     }
 
-    /// One of a process that was to end: see [`is_late`].
-    pub(crate) fn push_of_kill(&mut self, error: &ProcessError) {
+    /// Records an error from killing a process. A timeout leaves the fault unhealed (see
+    /// [`is_timeout`]).
+    pub(crate) fn push_kill_error(&mut self, error: &ProcessError) {
         self.push(error);
-        self.note_healed(!is_late(error));
+        self.note_healed(!is_timeout(error));
     }
 
-    /// Takes down whether one part of the fault is healed.
+    /// Records whether one part of the fault was healed.
     pub(crate) fn note_healed(&mut self, is_healed: bool) {
         self.is_unhealed |= !is_healed;
     }
@@ -156,13 +159,13 @@ impl Failures {
         self.messages.is_empty()
     }
 
-    /// This effect, and whether nothing of the fault is left.
+    /// Returns `effect` together with whether the fault was fully healed.
     pub(crate) fn conclude(&self, effect: Effect) -> (Effect, bool) {
         (effect, !self.is_unhealed)
     }
 
-    /// The proof, unless something went wrong: then it cannot be said what happened.
-    pub(crate) fn proven(&self, proof: Proof) -> (Effect, bool) {
+    /// Returns a confirmed effect with `proof`, or an indeterminate one if any error occurred.
+    pub(crate) fn confirm(&self, proof: Proof) -> (Effect, bool) {
         self.conclude(if self.is_empty() {
             Effect::Installed(proof)
         } else {
@@ -170,10 +173,16 @@ impl Failures {
         })
     }
 
-    /// The same of a fault that somebody has to meet; it has no effect `otherwise`.
-    pub(crate) fn proven_if(&self, is_met: bool, proof: Proof, otherwise: &str) -> (Effect, bool) {
-        if is_met || !self.is_empty() {
-            self.proven(proof)
+    /// Concludes a fault that counts only if it was hit. If it was not hit and no error occurred,
+    /// returns no effect with the reason `otherwise`.
+    pub(crate) fn confirm_if(
+        &self,
+        was_hit: bool,
+        proof: Proof,
+        otherwise: &str,
+    ) -> (Effect, bool) {
+        if was_hit || !self.is_empty() {
+            self.confirm(proof)
         } else {
             self.conclude(Effect::NoEffect(otherwise.to_owned()))
         }

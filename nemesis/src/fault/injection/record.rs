@@ -1,4 +1,4 @@
-//! What is told of a fault: each step of it as an event, and at last what became of it.
+//! The events that a fault emits, and its final record.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,28 +11,28 @@ use crate::{
 /// One line of `faults.jsonl`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultEvent {
-    /// When, in nanoseconds on the harness's clock.
+    /// The time of the event, in nanoseconds on the harness's clock.
     pub time_ns: u64,
-    /// The planned fault's id.
+    /// The id of the planned fault.
     pub fault: u32,
-    /// Its class.
+    /// The class of the fault.
     pub class: FaultClass,
-    /// What happened to it.
+    /// The phase that the fault entered.
     pub what: FaultPhase,
-    /// The nodes concerned, once they are known.
+    /// The affected nodes, once they are known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<Node>,
-    /// The edges concerned.
+    /// The affected network edges.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub edges: Vec<Edge>,
-    /// The evidence, where there is some.
+    /// The evidence that the fault took effect, if there is any yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<Proof>,
-    /// The same for a person.
+    /// A human-readable description of the event.
     pub message: String,
 }
 
-/// The steps in a fault's life.
+/// The phases of a fault's lifecycle.
 ///
 /// ```text
 ///  injecting ──▶ installed ──▶ healing ──▶ healed
@@ -42,36 +42,38 @@ pub struct FaultEvent {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FaultPhase {
-    /// The target is known and the lever about to be pulled.
+    /// The targets are resolved and the fault is about to be injected.
     Injecting,
-    /// It is proven to be in force.
+    /// The fault is confirmed to be active.
     Installed,
-    /// The lever is about to be put back.
+    /// The fault is about to be healed.
     Healing,
-    /// It is gone, and that was verified.
+    /// The fault was healed, and the healing was verified.
     Healed,
-    /// It was not tried.
+    /// The fault was not attempted.
     Skipped,
-    /// It was in place and changed nothing.
+    /// The fault was active but affected nothing.
     NoEffect,
-    /// It may or may not have happened, or may not be fully undone.
+    /// The fault may or may not have taken effect, or may not be fully healed.
     Indeterminate,
 }
 
-/// What became of one planned fault.
+/// The outcome of one planned fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultRecord {
-    /// What was planned.
+    /// The fault as it was planned.
     pub planned: PlannedFault,
-    /// The nodes it was done to, or that its cut names.
+    /// The affected nodes. For a network fault, the nodes at the ends of its edges, or the holders
+    /// of the role that a partition names.
     pub nodes: Vec<Node>,
-    /// From the lever pulled to the lever put back, in nanoseconds on the harness's clock.
+    /// The start and end of the fault's active window, in nanoseconds on the harness's clock, or
+    /// `None` if it was never active.
     pub window_ns: Option<(u64, u64)>,
-    /// What it did.
+    /// Whether the fault took effect, with the evidence or the reason.
     pub effect: Effect,
-    /// Whether nothing of it is left. `false` only when healing failed.
+    /// Whether the fault is known to be inactive. False only if healing failed.
     pub healed: bool,
-    /// The processes that met it, of a fault that may end a process.
+    /// The node and pid of each process that hit the fault, if the fault can make a process exit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub met_by: Vec<(Node, u32)>,
 }

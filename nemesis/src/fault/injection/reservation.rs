@@ -1,9 +1,9 @@
-//! Reservations: a fault has its nodes to itself from before its lever is pulled until they serve
-//! again.
+//! Node reservations. A process fault has exclusive use of its nodes from just before injection
+//! until they serve again.
 //!
-//! A schedule keeps faults of one node's process apart, by the times that are planned. A node may
-//! take longer to come back, and who leads is known only then: so whoever comes next asks here, and
-//! keeps the distance from when they were back.
+//! The planner keeps process faults on the same node apart, but only by their planned times. A node
+//! may recover more slowly than planned, and the leader is not known until run time. The next fault
+//! therefore waits for the reservation to be released, and counts its planned gap from that moment.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,48 +13,49 @@ use std::{
 
 use crate::{fault::PlannedFault, node::Node, sync::lock};
 
-/// As long at most is a node that is back left alone, where that was planned.
+/// The upper bound on the planned gap that is enforced after a node recovers.
 const REST_MS: u64 = 2000;
 
-/// Which fault has each node, or had it last.
+/// The current or most recent reservation of each node.
 #[derive(Debug, Default)]
 pub(crate) struct NodeReservations(Mutex<BTreeMap<Node, Reservation>>);
 
 #[derive(Debug, Clone, Copy)]
 struct Reservation {
     fault: u32,
-    /// When it was to heal.
+    /// The fault's planned healing time, in milliseconds from the start of the schedule.
     heal_ms: u64,
-    /// Since when it serves again.
+    /// The time at which the fault released the node, or `None` while it holds it.
     released: Option<Instant>,
 }
 
-/// A node that another fault has, or had until just now.
+/// A node that another fault holds or has only just released.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ReservedNode {
     pub(crate) node: Node,
-    /// That fault.
+    /// The id of the fault that reserved the node.
     pub(crate) fault: u32,
 }
 
-/// One fault's reservations, until this is dropped.
+/// A guard that releases one fault's reservations when dropped.
 pub(crate) struct ReservationGuard<'a> {
     reservations: &'a NodeReservations,
     fault: u32,
 }
 
 impl Reservation {
-    /// Whether a fault that is due then has to leave the node alone.
+    /// Returns true if this reservation blocks a fault that is planned for `at_ms`.
     fn blocks(&self, at_ms: u64) -> bool {
-        let distance = at_ms.saturating_sub(self.heal_ms).min(REST_MS);
-        let distance = Duration::from_millis(distance);
+        let gap = at_ms.saturating_sub(self.heal_ms).min(REST_MS);
+        let gap = Duration::from_millis(gap);
         self.released
-            .is_none_or(|released| released.elapsed() < distance)
+            .is_none_or(|released| released.elapsed() < gap)
     }
 }
 
 impl NodeReservations {
-    /// Reserves all of these nodes for a fault, unless another one has any.
+    /// Reserves all of `nodes` for `planned`. If any of them is blocked, reserves none and returns
+    /// that node.
     pub(crate) fn reserve(
         &self,
         nodes: &BTreeSet<Node>,
@@ -78,30 +79,30 @@ impl NodeReservations {
         })
     }
 
-    /// Any node that another fault has.
+    /// Returns a node whose reservation blocks `planned`, if there is one.
     pub(crate) fn any_reserved(&self, planned: &PlannedFault) -> Option<ReservedNode> {
         first_reserved(&lock(&self.0), planned, |_| true)
     }
 
-    /// Whether faults other than this one have every one of these.
-    pub(crate) fn all_reserved(&self, nodes: &BTreeSet<Node>, but: u32) -> bool {
+    /// Returns true if `nodes` is nonempty and faults other than `except` hold all of them.
+    pub(crate) fn all_reserved(&self, nodes: &BTreeSet<Node>, except: u32) -> bool {
         let reservations = lock(&self.0);
-        let is_away = |node| {
+        let is_held = |node| {
             let reservation: Option<&Reservation> = reservations.get(node);
             reservation.is_some_and(|reservation| {
-                reservation.released.is_none() && reservation.fault != but
+                reservation.released.is_none() && reservation.fault != except
             })
         };
-        !nodes.is_empty() && nodes.iter().all(is_away)
+        !nodes.is_empty() && nodes.iter().all(is_held)
     }
 }
 
 fn first_reserved(
     reservations: &BTreeMap<Node, Reservation>,
     planned: &PlannedFault,
-    is_meant: impl Fn(Node) -> bool,
+    is_candidate: impl Fn(Node) -> bool,
 ) -> Option<ReservedNode> {
-    let mut reservations = reservations.iter().filter(|(node, _)| is_meant(**node));
+    let mut reservations = reservations.iter().filter(|(node, _)| is_candidate(**node));
     let reserved = reservations.find(|(_, reservation)| reservation.blocks(planned.at_ms));
     reserved.map(|(node, reservation)| ReservedNode {
         node: *node,
@@ -112,10 +113,10 @@ fn first_reserved(
 impl Drop for ReservationGuard<'_> {
     fn drop(&mut self) {
         let mut reservations = lock(&self.reservations.0);
-        let ours = reservations
+        let owned = reservations
             .values_mut()
             .filter(|reservation| reservation.fault == self.fault);
-        ours.for_each(|reservation| reservation.released = Some(Instant::now()));
+        owned.for_each(|reservation| reservation.released = Some(Instant::now()));
     }
 }
 
@@ -137,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_in_the_hands_of_one_fault_at_a_time() {
+    fn node_has_one_reservation_at_a_time() {
         let (reservations, next) = (NodeReservations::default(), planned(3, 500));
         let first = reservations
             .reserve(&nodes(&[1, 2]), &planned(1, 0))
@@ -152,7 +153,7 @@ mod tests {
         assert_eq!(
             reservations.reserve(&nodes(&[2, 3]), &next).err(),
             reserved(2, 1),
-            "all or none"
+            "a reservation is all or nothing"
         );
         let second = reservations
             .reserve(&nodes(&[3]), &planned(2, 500))
@@ -172,13 +173,13 @@ mod tests {
     }
 
     #[test]
-    fn the_distance_that_was_planned_counts_from_when_a_node_is_back() {
+    fn planned_gap_starts_when_node_is_released() {
         let reservations = NodeReservations::default();
         drop(reservations.reserve(&nodes(&[1]), &planned(1, 0)).ok());
         assert_eq!(
             reservations.any_reserved(&planned(2, 1000)),
             None,
-            "none was planned"
+            "no gap was planned"
         );
         assert!(reservations.any_reserved(&planned(2, 999_000)).is_some());
     }

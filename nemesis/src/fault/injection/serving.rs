@@ -1,4 +1,4 @@
-//! Nodes that come back: started again, and seen to serve.
+//! Restarts nodes after a fault and waits until they serve requests.
 
 use std::time::{Duration, Instant};
 
@@ -6,19 +6,19 @@ use super::{Failures, Injection};
 use crate::{
     node::Node,
     process::{Lifecycle, State},
-    proof::{EndedProcess, Successor},
+    proof::{StoppedProcess, Successor},
     sync::millis,
 };
 
-/// How long after the heal a process may still end by what it met before.
+/// How long after healing a process may still exit because of the fault.
 pub(crate) const LATE_EXIT: Duration = Duration::from_millis(500);
 
-/// How often a node is started that does not do as it should.
+/// The maximum number of times that one fault retries starting a node.
 pub(crate) const STARTS_MAX: u32 = 5;
 
 impl Injection<'_> {
-    /// Starts these again, all at once, then waits until each serves.
-    pub(crate) fn bring_up<'a, T: EndedProcess + 'a>(
+    /// Restarts all `ended` nodes, then waits until each serves and records its new process.
+    pub(crate) fn restart_all<'a, T: StoppedProcess + 'a>(
         &self,
         processes: &dyn Lifecycle,
         ended: impl IntoIterator<Item = &'a mut T>,
@@ -26,21 +26,21 @@ impl Injection<'_> {
     ) {
         let started = Instant::now();
         let mut waiting = Vec::new();
-        for one in ended {
-            let pid = match processes.state(one.node()) {
-                // A kill that failed may have left it running: then it is up already.
+        for process in ended {
+            let pid = match processes.state(process.node()) {
+                // A failed kill may have left the process running.
                 State::Running { pid } => Ok(pid),
-                _ => processes.start(one.node()),
+                _ => processes.start(process.node()),
             };
             match pid {
-                Ok(pid) => waiting.push((one, pid)),
+                Ok(pid) => waiting.push((process, pid)),
                 Err(error) => failures.push_unhealed(error),
             }
         }
-        for (one, pid) in waiting {
-            match self.await_back(processes, one.node(), pid, started) {
-                Ok(successor) => one.replace(successor),
-                Err(why) => failures.push(why),
+        for (process, pid) in waiting {
+            match self.await_serving(processes, process.node(), pid, started) {
+                Ok(successor) => process.replace(successor),
+                Err(reason) => failures.push(reason),
             }
         }
     }
@@ -52,20 +52,20 @@ impl Injection<'_> {
     ) -> Result<Successor, String> {
         let started = Instant::now();
         let pid = processes.start(node).map_err(|error| error.to_string())?;
-        self.await_back(processes, node, pid, started)
+        self.await_serving(processes, node, pid, started)
     }
 
-    /// Waits until the node serves that was started as `pid`, seen by a look since `started`. Where
-    /// another fault ends it before that, its next process does as well: whoever ended it starts it
-    /// again.
-    pub(crate) fn await_back(
+    /// Waits until a status poll that began after `started` shows `node` serving. `pid` is the
+    /// process that was started. If another fault kills and restarts the node first, the newer
+    /// process also counts.
+    pub(crate) fn await_serving(
         &self,
         processes: &dyn Lifecycle,
         node: Node,
         mut pid: u32,
         started: Instant,
     ) -> Result<Successor, String> {
-        let patience = self.injector.patience.serving;
+        let timeout = self.injector.patience.serving;
         loop {
             let state = processes.state(node);
             if let State::Running { pid: now } | State::Paused { pid: now } = state {
@@ -79,12 +79,12 @@ impl Injection<'_> {
                 });
             }
             if let State::Died(death) = state {
-                let last = death.last_words().map(|words| format!(": {words}"));
+                let last = death.last_words().map(|line| format!(": {line}"));
                 let last = last.unwrap_or_default();
-                return Err(format!("{node} (pid {pid}) died after its restart{last}"));
+                return Err(format!("{node} (pid {pid}) exited after its restart{last}"));
             }
-            if started.elapsed() > patience {
-                let waited = patience.as_millis();
+            if started.elapsed() > timeout {
+                let waited = timeout.as_millis();
                 return Err(format!(
                     "{node} (pid {pid}) did not serve within {waited} ms"
                 ));
@@ -93,9 +93,9 @@ impl Injection<'_> {
         }
     }
 
-    /// Whether a node that runs ends itself after all: what its disk lacks it may hear from the
-    /// others only.
-    pub(crate) fn ends_within(
+    /// Returns true if `node` exits on its own within `time`. A node may discover that its disk has
+    /// lost data only after it contacts its peers.
+    pub(crate) fn exits_within(
         &self,
         processes: &dyn Lifecycle,
         node: Node,
@@ -105,7 +105,7 @@ impl Injection<'_> {
         while Instant::now() < until {
             match processes.state(node) {
                 State::Died(_) => return true,
-                // Somebody else ended it, and starts it again.
+                // Another fault stopped the node and will restart it.
                 State::Ended { .. } | State::Absent => return false,
                 State::Running { .. } | State::Paused { .. } => self.sleep_to_poll(),
             }
@@ -113,9 +113,9 @@ impl Injection<'_> {
         false
     }
 
-    /// Has a node serve that met the fault, now that this is healed: one that ended by it is
-    /// started again, also where it does so only now. Returns its successor, if it got one. Whoever
-    /// was `restarted` for the fault is waited for.
+    /// Ensures that a node that hit the fault serves after healing. Restarts it if it exited
+    /// because of the fault, even if it does so only now. If a stimulus `restarted` it, waits for
+    /// it to serve. Returns the replacement process, if this function started one.
     pub(crate) fn settle(
         &self,
         processes: &dyn Lifecycle,
@@ -132,15 +132,15 @@ impl Injection<'_> {
                     successor = Some(self.start_one(processes, node)?);
                 }
                 State::Running { pid } if restarted && successor.is_none() => {
-                    // One that ends instead is started by the next turn.
-                    let _ = self.await_back(processes, node, pid, Instant::now());
+                    // If the process exits instead, the next iteration restarts it.
+                    let _ = self.await_serving(processes, node, pid, Instant::now());
                 }
                 State::Running { .. } => {}
-                // It was not this fault that ended it.
+                // This fault did not stop the node.
                 _ => break,
             }
-            let soon = LATE_EXIT.min(self.injector.patience.refusal);
-            if !self.ends_within(processes, node, soon) {
+            let grace = LATE_EXIT.min(self.injector.patience.refusal);
+            if !self.exits_within(processes, node, grace) {
                 break;
             }
         }

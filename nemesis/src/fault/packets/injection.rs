@@ -1,4 +1,4 @@
-//! Packet faults: proven when each effect planned has met a packet.
+//! Injection of packet faults. A fault is confirmed once each of its effects has hit a packet.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -6,17 +6,17 @@ use super::Packets;
 use crate::{
     fault::{
         PacketEffect,
-        injection::{Abort, FaultResult, Injection},
+        injection::{Abort, FaultResult, Injection, Stimulus},
         partition::injection::{failed_heal, nodes, senders},
     },
     network::{Network, PacketSeed, ShapingId},
     node::{Edge, Node},
     proof::{Effect, Proof, Shaped},
-    text::joined,
+    text::{counted, joined},
 };
 
-/// How long connections are reset: each end has something to say within it, or to acknowledge.
-const RESETTING: Duration = Duration::from_millis(100);
+/// How long the reset stimulus lasts: long enough for each connection to carry data or an ACK.
+const RESET_DURATION: Duration = Duration::from_millis(100);
 
 impl Injection<'_> {
     pub(crate) fn shape(&mut self, _: &BTreeSet<Node>, fault: &Packets) -> FaultResult {
@@ -24,65 +24,66 @@ impl Injection<'_> {
         let leader = self.leaders.first().copied();
         let edges = &scope.edges(self.node_count(), leader, self.seed_of(Node(0)));
         if edges.is_empty() {
-            return Err(Abort::skipped("there is no such edge in this cluster"));
+            return Err(Abort::skipped("the fault matches no edge in this cluster"));
         }
-        let network = self.network("whose packets can be shaped")?;
-        let what = format!("{shaping} on {} edges", edges.len());
+        let network = self.network()?;
+        let action = format!("apply {shaping} to {}", counted(edges.len(), "edge"));
         self.injecting(
             nodes(edges.iter().copied()),
             edges.iter().copied().collect(),
-            &what,
+            &action,
         );
 
         let heal = |id| network.unshape(ShapingId(id)).map(drop);
         let id = network.shape(edges, shaping, self.packet_seed());
-        let id = id.map_err(|error| self.failed_install("shaping", &error, heal))?;
-        self.mark_in_force();
+        let id = id.map_err(|error| self.failed_install("packet fault", &error, heal))?;
+        self.mark_active();
         self.await_effects(network, id, edges);
         self.await_healing();
         let shaped = network.unshape(id).map_err(|error| failed_heal(&error))?;
         let healed = !network.shapings().contains(&id);
-        if let Some(why) = unproven(&shaped) {
-            return Ok((Effect::NoEffect(why), healed));
+        if let Some(reason) = missing_effects(&shaped) {
+            return Ok((Effect::NoEffect(reason), healed));
         }
         let proof = Proof::Shaped(shaped);
         self.installed(&proof);
         Ok((Effect::Installed(proof), healed))
     }
 
-    /// Announces the proof as soon as there is one.
+    /// Polls the packet counts and reports the fault as confirmed once every effect has hit a
+    /// packet.
     fn await_effects(&mut self, network: &dyn Network, id: ShapingId, edges: &BTreeSet<Edge>) {
         let senders = senders(edges);
-        while !self.is_over_unmet(&senders) {
+        while !self.is_due_unhit(&senders) {
             let shaped = network.shaped(id);
             if let Ok(shaped) = &shaped
-                && unproven(shaped).is_none()
+                && missing_effects(shaped).is_none()
             {
                 self.installed(&Proof::Shaped(shaped.clone()));
                 return;
             }
-            // A backend that cannot count now may do so at the end; that count decides.
+            // A failed read of the counters is not fatal, because the final count decides.
             self.wait_to_poll_after(network.look_interval());
-            let (Ok(shaped), Some(round)) = (shaped, self.next_trigger()) else {
+            let (Ok(shaped), Some(round)) = (shaped, self.next_stimulus()) else {
                 continue;
             };
             if shaped.missing().contains(&PacketEffect::Refuse) {
-                self.trigger_connections(network, edges);
+                self.force_reconnects(network, edges);
             } else if shaped.total().packets == 0 {
-                self.trigger_traffic(edges, round);
+                self.force_traffic(edges, round);
             }
         }
     }
 
-    /// Resets the connections over these edges, so that they are opened anew.
-    fn trigger_connections(&mut self, network: &dyn Network, edges: &BTreeSet<Edge>) {
-        let all = "reset 100%".parse().expect("a shaping");
-        let Ok(id) = network.shape(edges, &all, self.packet_seed()) else {
+    /// Resets the open connections on `edges`, which forces the nodes to reconnect.
+    fn force_reconnects(&mut self, network: &dyn Network, edges: &BTreeSet<Edge>) {
+        let reset = "reset 100%".parse().expect("the notation is valid");
+        let Ok(id) = network.shape(edges, &reset, self.packet_seed()) else {
             return;
         };
-        self.record_trigger("open connections reset");
-        self.wait_to_poll_after(RESETTING);
-        // What is left of it is healed, and told, with all others at the end.
+        self.record_stimulus(Stimulus::ConnectionReset);
+        self.wait_to_poll_after(RESET_DURATION);
+        // If this fails, the injector retries and reports it at the end of the run.
         let _ = network.unshape(id);
     }
 
@@ -92,9 +93,9 @@ impl Injection<'_> {
     }
 }
 
-/// Why these counts prove nothing, if so: a fault that was to do two things has to do both.
-fn unproven(shaped: &Shaped) -> Option<String> {
-    let missing = joined(shaped.missing(), ", nor with ");
-    (!missing.is_empty())
-        .then(|| format!("no packet met with {missing} while it was there ({shaped})"))
+/// Returns an explanation if some effect hit no packet. A fault with several effects is confirmed
+/// only if all of them hit.
+fn missing_effects(shaped: &Shaped) -> Option<String> {
+    let missing = joined(shaped.missing(), " or ");
+    (!missing.is_empty()).then(|| format!("no packet was hit by {missing} ({shaped})"))
 }

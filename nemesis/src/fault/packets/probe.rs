@@ -1,7 +1,7 @@
-//! Each effect on packets, tried on any network: what is sent under it, and what arrives.
+//! Probes that test each packet effect on any network backend.
 //!
-//! No timer decides what is lost: a datagram that is sent after the heal arrives behind all that
-//! ever will.
+//! Loss is detected without a timeout. A marker datagram sent after healing arrives after every
+//! earlier datagram that will ever arrive.
 
 use std::{
     collections::BTreeSet,
@@ -17,7 +17,8 @@ use crate::{
     text::joined,
 };
 
-/// Its description is that of the effects that are tried: [`probes`].
+/// The packet probe. Its displayed description depends on the effects tested and comes from
+/// [`probes`].
 pub(crate) const PACKETS: Probe = Probe {
     mechanism: SWITCH,
     description: "each effect",
@@ -26,66 +27,64 @@ pub(crate) const PACKETS: Probe = Probe {
 
 type Attempt = fn(&ProbeSockets<'_>) -> ProbeResult;
 
-/// How each is tried, in a few words, and the attempt.
+/// Returns the description and the test function for `effect`.
 fn probe(effect: PacketEffect) -> (&'static str, Attempt) {
     match effect {
         PacketEffect::Delay => ("delay a datagram by 20 ms", delay),
-        PacketEffect::Loss => ("lose every datagram", loss),
-        PacketEffect::Duplicate => ("double a datagram", duplicate),
-        PacketEffect::Reorder => ("hold half of 20 datagrams back, see one overtaken", reorder),
+        PacketEffect::Loss => ("drop every datagram", loss),
+        PacketEffect::Duplicate => ("duplicate a datagram", duplicate),
+        PacketEffect::Reorder => ("reorder half of 20 datagrams", reorder),
         PacketEffect::Corrupt => (
-            "break datagrams, see that their receiver drops them",
+            "corrupt datagrams and check that the receiver drops them",
             corrupt,
         ),
-        PacketEffect::CorruptDeliver => ("alter a datagram, see one bit differ", corrupt_deliver),
+        PacketEffect::CorruptDeliver => ("flip one payload bit", corrupt_deliver),
         PacketEffect::Reset => ("reset a connection", reset),
         PacketEffect::Refuse => ("refuse a connection", refuse),
-        PacketEffect::Rate => (
-            "send 25 datagrams over a slow line, see how long they take",
-            rate,
-        ),
+        PacketEffect::Rate => ("time 25 datagrams on a rate-limited link", rate),
     }
 }
 
-/// How these are tried.
+/// Returns a description of the tests for `effects`.
 pub(crate) fn probes<'a>(effects: impl IntoIterator<Item = &'a PacketEffect>) -> String {
     let probes = effects.into_iter().map(|effect| probe(*effect).0);
     format!("{}; heal", joined(probes, "; "))
 }
 
-/// Tries these one after the other; each is healed, and what is sent then passes as before.
+/// Tests each of `effects` in turn, and checks that traffic is normal again after each is healed.
 pub(crate) fn attempt(
     network: &dyn Network,
     effects: impl IntoIterator<Item = PacketEffect>,
     budget: &ProbeBudget,
 ) -> ProbeResult {
-    let mut seen = Vec::new();
+    let mut results = Vec::new();
     for effect in effects {
         let sockets = ProbeSockets::open(network, budget)?;
         sockets.expect(b"before", 1)?;
         let (_, attempt) = probe(effect);
-        let tried = attempt(&sockets);
-        seen.push(tried.map_err(|why| why.of(&effect.to_string()))?);
+        let result = attempt(&sockets);
+        results.push(result.map_err(|reason| reason.of(&effect.to_string()))?);
         sockets
             .expect(b"after", 1)
-            .map_err(|why| why.of(&format!("{effect}, after the heal")))?;
+            .map_err(|reason| reason.of(&format!("{effect}, after healing")))?;
     }
-    Ok(seen.join("; "))
+    Ok(results.join("; "))
 }
 
-/// Installs a shaping, tries something under it, and removes it whatever came of that.
-fn under<T>(
+/// Runs `work` with `shaping` installed, and removes it regardless of the result. Fails if an
+/// effect hit no packet.
+fn with_shaping<T>(
     sockets: &ProbeSockets,
     shaping: &str,
     work: impl FnOnce() -> Result<T, ProbeError>,
 ) -> Result<T, ProbeError> {
     let edges = BTreeSet::from([sockets.edge()]);
-    let shaping = shaping.parse().expect("well formed");
+    let shaping = shaping.parse().expect("the notation is valid");
     let seed = PacketSeed { seed: 0, fault: 0 };
     let id = sockets.network.shape(&edges, &shaping, seed)?;
-    let worked = work();
+    let result = work();
     let shaped = sockets.network.unshape(id)?;
-    let done = worked?;
+    let done = result?;
     match shaped.missing().first() {
         None => Ok(done),
         Some(effect) => cannot(format!("no packet was counted for {effect}")),
@@ -93,27 +92,32 @@ fn under<T>(
 }
 
 fn delay(sockets: &ProbeSockets) -> ProbeResult {
-    let took = under(sockets, "delay 20ms", || {
+    let took = with_shaping(sockets, "delay 20ms", || {
         let began = Instant::now();
         sockets.expect(b"delayed", 1)?;
         Ok(began.elapsed())
     })?;
     if took < Duration::from_millis(20) {
-        return cannot(format!("a datagram was to be 20 ms late, and was {took:?}"));
+        return cannot(format!("expected a delay of 20 ms, measured {took:?}"));
     }
-    Ok(format!("{:.1} ms late", took.as_secs_f64() * 1000.0))
+    Ok(format!("delayed by {:.1} ms", took.as_secs_f64() * 1000.0))
 }
 
 fn loss(sockets: &ProbeSockets) -> ProbeResult {
-    under(sockets, "loss 100%", || {
+    with_shaping(sockets, "loss 100%", || {
         sockets.send(b"lost")?;
-        met(sockets, PacketEffect::Loss, 1)
+        await_hits(sockets, PacketEffect::Loss, 1)
     })?;
-    Ok("lost".to_owned())
+    Ok("dropped".to_owned())
 }
 
-/// Waits until so many packets have met with the only shaping: they may be on their way yet.
-fn met(sockets: &ProbeSockets, effect: PacketEffect, packets: u64) -> Result<(), ProbeError> {
+/// Waits until `effect` has hit at least `packets` packets. They may still be in flight when this
+/// is called.
+fn await_hits(
+    sockets: &ProbeSockets,
+    effect: PacketEffect,
+    packets: u64,
+) -> Result<(), ProbeError> {
     let network = sockets.network;
     let counted = || {
         let shaped = network.shapings().into_iter().map(|id| network.shaped(id));
@@ -122,54 +126,57 @@ fn met(sockets: &ProbeSockets, effect: PacketEffect, packets: u64) -> Result<(),
             .map(|shaped| shaped.total().effects.get(&effect).copied());
         counts.flatten().sum::<u64>()
     };
-    let unless = format!("not all of {packets} packets met with it");
-    sockets.budget.until(&unless, || counted() >= packets)
+    let failure = format!("fewer than {packets} packets were hit");
+    sockets.budget.until(&failure, || counted() >= packets)
 }
 
 fn duplicate(sockets: &ProbeSockets) -> ProbeResult {
-    under(sockets, "duplicate 100%", || sockets.expect(b"double", 2))?;
-    Ok("two of one".to_owned())
+    with_shaping(sockets, "duplicate 100%", || sockets.expect(b"double", 2))?;
+    Ok("duplicated".to_owned())
 }
 
 fn reorder(sockets: &ProbeSockets) -> ProbeResult {
     let numbers = 0..20_u8;
-    let order = under(sockets, "reorder 50%", || {
+    let order = with_shaping(sockets, "reorder 50%", || {
         numbers
             .clone()
             .try_for_each(|number| sockets.send(&[number]))?;
         let received = numbers.map(|_| sockets.receive());
         received.collect::<Result<Vec<_>, ProbeError>>()
     })?;
-    // In order with all of them, or the last ones, held back: once in 50,000 times.
+    // The datagrams stay in order by chance about once in 50,000 runs: if all of them, or only the
+    // last ones, are held back.
     if order.is_sorted() {
-        cannot("none of 20 datagrams was overtaken".to_owned())
+        cannot("none of 20 datagrams was reordered".to_owned())
     } else {
-        Ok("overtaken".to_owned())
+        Ok("reordered".to_owned())
     }
 }
 
 fn corrupt(sockets: &ProbeSockets) -> ProbeResult {
     const SENT: usize = 8;
-    under(sockets, "corrupt 100%", || {
+    with_shaping(sockets, "corrupt 100%", || {
         (0..SENT).try_for_each(|_| sockets.send(b"broken"))?;
-        met(sockets, PacketEffect::Corrupt, SENT as u64)
+        await_hits(sockets, PacketEffect::Corrupt, SENT as u64)
     })?;
     sockets.send(b"fence")?;
     let mut arrived = 0;
     while sockets.receive()? != b"fence" {
         arrived += 1;
     }
-    // A bit that flips in the sender's hardware address is noticed by nobody.
+    // A bit flip in the source MAC address is not covered by any checksum.
     if arrived < SENT / 2 {
-        Ok(format!("{arrived} of {SENT} taken for whole"))
+        Ok(format!("{arrived} of {SENT} corrupted datagrams accepted"))
     } else {
-        cannot(format!("{arrived} of {SENT} broken datagrams arrived"))
+        cannot(format!(
+            "the receiver accepted {arrived} of {SENT} corrupted datagrams"
+        ))
     }
 }
 
 fn corrupt_deliver(sockets: &ProbeSockets) -> ProbeResult {
     let sent = b"altered";
-    let got = under(sockets, "corrupt-deliver 100%", || {
+    let got = with_shaping(sockets, "corrupt-deliver 100%", || {
         sockets.send(sent)?;
         sockets.receive()
     })?;
@@ -179,12 +186,12 @@ fn corrupt_deliver(sockets: &ProbeSockets) -> ProbeResult {
         .map(|(a, b)| (a ^ b).count_ones())
         .sum();
     match (got.len() == sent.len(), flipped) {
-        (true, 1) => Ok("one bit differs".to_owned()),
-        _ => cannot(format!("one bit was to differ, and {flipped} do")),
+        (true, 1) => Ok("one bit flipped".to_owned()),
+        _ => cannot(format!("expected 1 flipped bit, found {flipped}")),
     }
 }
 
-/// n1 listens for the clients.
+/// Opens a TCP listener on n1 and returns it with its address.
 fn listen(network: &dyn Network) -> Result<(TcpListener, SocketAddr), ProbeError> {
     let bind = || {
         let listener = TcpListener::bind((address(N1), 0))?;
@@ -192,7 +199,7 @@ fn listen(network: &dyn Network) -> Result<(TcpListener, SocketAddr), ProbeError
         Ok((listener, at))
     };
     let bound = network.namespace(N1).run(bind).flatten();
-    bound.map_err(|error: io::Error| ProbeError::Failed(format!("no listener at n1: {error}")))
+    bound.map_err(|error: io::Error| ProbeError::Failed(format!("failed to listen on n1: {error}")))
 }
 
 fn dial(to: SocketAddr, budget: &ProbeBudget) -> io::Result<TcpStream> {
@@ -201,18 +208,18 @@ fn dial(to: SocketAddr, budget: &ProbeBudget) -> io::Result<TcpStream> {
 
 fn reset(sockets: &ProbeSockets) -> ProbeResult {
     let (_listener, to) = listen(sockets.network)?;
-    let from = format!("no connection from {CLIENT_ADDRESS} came about");
+    let from = format!("failed to connect from {CLIENT_ADDRESS}");
     let stream = dial(to, sockets.budget);
     let mut stream = stream.map_err(|error| sockets.budget.over(&from, &error))?;
     let set = stream.set_read_timeout(Some(sockets.budget.wait));
-    set.map_err(|error| ProbeError::Failed(format!("no deadline: {error}")))?;
-    let unless = "a connection was to be reset, and was not";
-    under(sockets, "reset 100%", || {
+    set.map_err(|error| ProbeError::Failed(format!("failed to set a read timeout: {error}")))?;
+    let failure = "the connection was not reset";
+    with_shaping(sockets, "reset 100%", || {
         let _ = stream.write_all(b"reset");
         match stream.read(&mut [0]) {
             Err(error) if error.kind() == ErrorKind::ConnectionReset => Ok(()),
-            Err(error) => Err(sockets.budget.over(unless, &error)),
-            Ok(_) => cannot(unless.to_owned()),
+            Err(error) => Err(sockets.budget.over(failure, &error)),
+            Ok(_) => cannot(failure.to_owned()),
         }
     })?;
     Ok("reset".to_owned())
@@ -220,27 +227,27 @@ fn reset(sockets: &ProbeSockets) -> ProbeResult {
 
 fn refuse(sockets: &ProbeSockets) -> ProbeResult {
     let (_listener, to) = listen(sockets.network)?;
-    let unless = "a connection was to be refused, and was not";
-    under(sockets, "refuse 100%", || match dial(to, sockets.budget) {
+    let failure = "the connection was not refused";
+    with_shaping(sockets, "refuse 100%", || match dial(to, sockets.budget) {
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(()),
-        Err(error) => Err(sockets.budget.over(unless, &error)),
-        Ok(_) => cannot(unless.to_owned()),
+        Err(error) => Err(sockets.budget.over(failure, &error)),
+        Ok(_) => cannot(failure.to_owned()),
     })?;
-    let after = format!("no connection from {CLIENT_ADDRESS} came about after it");
+    let after = format!("failed to connect from {CLIENT_ADDRESS} after healing");
     let dialed = dial(to, sockets.budget);
     drop(dialed.map_err(|error| sockets.budget.over(&after, &error))?);
     Ok("refused".to_owned())
 }
 
-/// How many datagrams are sent over a slow line, each 8 ms long.
+/// The number of datagrams in the rate test. Each takes 8 ms at 1 Mbit/s, 200 ms in total.
 const PACED: u32 = 25;
-/// What a bucket lets pass ahead of its rate is three of them at most: 200 ms less that, and what
-/// the first one needs not wait for.
-const PACED_LEAST: Duration = Duration::from_millis(168);
-/// Half the rate would take 400 ms.
-const PACED_MOST: Duration = Duration::from_millis(300);
+/// The shortest acceptable transfer time. The first datagram does not wait, and the token bucket
+/// lets at most three more through early.
+const PACED_MIN: Duration = Duration::from_millis(168);
+/// The longest acceptable transfer time. Half the configured rate would take 400 ms.
+const PACED_MAX: Duration = Duration::from_millis(300);
 fn rate(sockets: &ProbeSockets) -> ProbeResult {
-    // 1000 bytes with their headers of 28.
+    // 1000 bytes including the 28 bytes of IP and UDP headers.
     let datagram = [0; 972];
     let pace = || {
         let began = Instant::now();
@@ -249,22 +256,23 @@ fn rate(sockets: &ProbeSockets) -> ProbeResult {
         Ok(began.elapsed())
     };
     let mut shortest = Duration::MAX;
-    // A busy machine makes it longer, never shorter: the shortest is what the line does.
+    // Load on the machine can only lengthen the transfer, so the shortest time is the most
+    // accurate.
     for _ in 0..sockets.budget.times {
-        shortest = shortest.min(under(sockets, "rate 1mbit", pace)?);
-        if shortest <= PACED_MOST {
+        shortest = shortest.min(with_shaping(sockets, "rate 1mbit", pace)?);
+        if shortest <= PACED_MAX {
             break;
         }
     }
-    let why = format!("{PACED} datagrams were to take 200 ms, and took {shortest:?}");
-    if shortest < PACED_LEAST {
-        return cannot(why);
+    let reason = format!("expected {PACED} datagrams to take 200 ms, measured {shortest:?}");
+    if shortest < PACED_MIN {
+        return cannot(reason);
     }
-    if shortest > PACED_MOST {
-        return Err(ProbeError::TimedOut(why));
+    if shortest > PACED_MAX {
+        return Err(ProbeError::TimedOut(reason));
     }
     Ok(format!(
-        "200 ms of packets in {:.0} ms",
+        "200 ms of traffic took {:.0} ms",
         shortest.as_secs_f64() * 1000.0
     ))
 }

@@ -1,4 +1,4 @@
-//! How partitions are drawn.
+//! Random generators for partitions.
 
 use std::collections::BTreeSet;
 
@@ -13,46 +13,48 @@ use crate::{
 };
 
 pub(crate) const HALVES: Generator =
-    cut(|draw| halves(draw, usize::from(draw.view.count / 2))).at_least(2);
+    partition(|draw| halves(draw, usize::from(draw.view.count / 2))).at_least(2);
 
-/// Halves of which one is at most a third.
-pub(crate) const MINORITY_THIRD: Generator = cut(|draw| {
+/// Splits the cluster so that the smaller side has at most a third of the nodes.
+pub(crate) const MINORITY_THIRD: Generator = partition(|draw| {
     let third = draw.rng.random_range(1..=usize::from(draw.view.count / 3));
     halves(draw, third)
 })
 .at_least(3);
 
 pub(crate) const ISOLATE: Generator =
-    cut(|draw| Fault::Partition(Shape::Isolate(draw.one()))).at_least(2);
+    partition(|draw| Fault::Partition(Shape::Isolate(draw.one()))).at_least(2);
 
 pub(crate) const ISOLATE_LEADER: Generator = Generator {
-    duration: DurationRule::UntilSucceeded,
-    ..cut(|_| Fault::Partition(Shape::IsolateLeader)).at_least(2)
+    duration: DurationRule::UntilNewLeader,
+    ..partition(|_| Fault::Partition(Shape::IsolateLeader)).at_least(2)
 };
 
 pub(crate) const ISOLATE_LEADERS: Generator =
-    cut(|_| Fault::Partition(Shape::IsolateLeaders)).at_least(2);
+    partition(|_| Fault::Partition(Shape::IsolateLeaders)).at_least(2);
 
-pub(crate) const RING: Generator = cut(|draw| {
+pub(crate) const RING: Generator = partition(|draw| {
     let order = Node::shuffled(draw.view.count, draw.rng);
     Fault::Partition(Shape::MajoritiesRing(order))
 })
 .at_least(4);
 
-pub(crate) const ONE_WAY: Generator = cut(|draw| {
-    // Everybody is on one side or the other: so the leader is, and there is traffic.
+pub(crate) const ONE_WAY: Generator = partition(|draw| {
+    // Every node, including the leader, is on one of the sides, so traffic crosses the partition.
     let senders = draw.rng.random_range(1..usize::from(draw.view.count));
     let (from, to) = draw.split(senders);
-    // Who is not there sends nothing.
-    Fault::Partition(if draw.view.is_there(&from) || !draw.view.is_there(&to) {
-        Shape::OneWay { from, to }
-    } else {
-        Shape::OneWay { from: to, to: from }
-    })
+    // A node that is down sends nothing, so swap the sides if no sender is available.
+    Fault::Partition(
+        if draw.view.has_available(&from) || !draw.view.has_available(&to) {
+            Shape::OneWay { from, to }
+        } else {
+            Shape::OneWay { from: to, to: from }
+        },
+    )
 })
 .at_least(2);
 
-pub(crate) const BRIDGE: Generator = cut(|draw| {
+pub(crate) const BRIDGE: Generator = partition(|draw| {
     let (left, rest) = draw.split(usize::from((draw.view.count - 1) / 2));
     let middle = rest
         .iter()
@@ -69,20 +71,20 @@ pub(crate) const BRIDGE: Generator = cut(|draw| {
 .at_least(3);
 
 pub(crate) const CLIENTS: Generator = Generator {
-    suits_damage: true,
-    ..cut(|draw| {
-        // Some nodes stay reachable, where there are several.
-        let most = usize::from(draw.view.count.saturating_sub(1).max(1));
-        let size = draw.rng.random_range(1..=most);
+    is_damage_safe: true,
+    ..partition(|draw| {
+        // Leave at least one node reachable, unless the cluster has only one.
+        let max = usize::from(draw.view.count.saturating_sub(1).max(1));
+        let size = draw.rng.random_range(1..=max);
         Fault::Partition(Shape::ClientCut(draw.split(size).0))
     })
 };
 
-const fn cut(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
-    Generator::new(FaultClass::Partition, BlastRadius::Nobody, draw)
+const fn partition(draw: fn(&mut Draw<'_>) -> Fault) -> Generator {
+    Generator::new(FaultClass::Partition, BlastRadius::NoNodes, draw)
 }
 
-/// Two random sides, the first of `size` nodes.
+/// Splits the cluster randomly into two sides, the first with `size` nodes.
 fn halves(draw: &mut Draw<'_>, size: usize) -> Fault {
     let (left, right) = draw.split(size);
     Fault::Partition(Shape::Halves { left, right })

@@ -1,10 +1,10 @@
-//! Partitions: proven by packets that met the cut.
+//! Injection of partitions. A partition is confirmed once it has dropped a packet.
 
 use std::{collections::BTreeSet, time::Instant};
 
 use super::Shape;
 use crate::{
-    fault::injection::{Abort, FaultResult, Injection},
+    fault::injection::{Abort, FaultResult, Injection, Stimulus},
     grudge::Grudge,
     lever::Order,
     network::{CutId, Network, NetworkError, last_attempt},
@@ -13,11 +13,11 @@ use crate::{
     sync::millis,
 };
 
-/// Heals a cut: what it dropped, and whether nothing of it is left.
+/// Removes a partition. Returns its drop counts and whether it is verified to be gone.
 ///
-/// How long TCP's own back-off outlasts it is told besides, where nothing bounds it and a
-/// connection waits: who did not count that would blame the target for it. It is read, not waited
-/// for: the cut is over.
+/// If the backend does not bound TCP's retransmission backoff, the result also includes how long
+/// the waiting connections will stay silent, so that the target is not blamed for that delay. This
+/// function reads the backoff from the kernel and does not wait for it.
 pub(crate) fn heal(
     network: &dyn Network,
     cut: CutId,
@@ -29,103 +29,111 @@ pub(crate) fn heal(
     if dropped.total() > 0 && !network.bounds_tcp_backoff() {
         let last = last_attempt(network, grudge.edges()).map_err(|error| Abort {
             healed,
-            ..Abort::failed(format!("how long TCP's back-off lasts is unknown: {error}"))
+            ..Abort::failed(format!(
+                "failed to read the TCP retransmission timers: {error}"
+            ))
         })?;
         dropped.resumed_after_ms = last.map(|last| millis(last.saturating_duration_since(healing)));
     }
     Ok((dropped, healed))
 }
 
-/// A heal that has no counts to tell. Where somebody else removed the rules, nothing is left.
+/// Converts a healing error into an abort. If another program removed the rules, the counts are
+/// lost but the fault is no longer active.
 pub(crate) fn failed_heal(error: &NetworkError) -> Abort {
     match error {
         NetworkError::Disturbed { .. } => Abort::failed(error.to_string()),
-        _ => Abort::unhealed(format!("healing failed: {error}")),
+        _ => Abort::unhealed(format!("failed to heal: {error}")),
     }
 }
 
 impl Injection<'_> {
-    pub(crate) fn cut(&mut self, _: &BTreeSet<Node>, shape: &Shape) -> FaultResult {
+    pub(crate) fn partition(&mut self, _: &BTreeSet<Node>, shape: &Shape) -> FaultResult {
         let grudge = shape.grudge(self.node_count(), &self.leaders);
         let grudge = &grudge.unwrap_or_default();
         if grudge.is_empty() {
-            return Err(Abort::skipped("it would cut nothing"));
+            return Err(Abort::skipped("the partition would block no edge"));
         }
-        let network = self.network("that can be cut")?;
-        let whom = if self.role_holders.is_empty() {
+        let network = self.network()?;
+        let affected = if self.role_holders.is_empty() {
             nodes(grudge.edges())
         } else {
             self.role_holders.clone()
         };
-        self.injecting(whom, grudge.edges().collect(), &format!("cut {grudge}"));
-        let cut = self.install_cut(network, grudge)?;
-        self.mark_in_force();
+        self.injecting(
+            affected,
+            grudge.edges().collect(),
+            &format!("partition {grudge}"),
+        );
+        let cut = self.install_partition(network, grudge)?;
+        self.mark_active();
         self.await_first_drop(network, cut, grudge);
         self.await_healing();
         let (dropped, healed) = heal(network, cut, grudge)?;
         if dropped.total() == 0 {
-            let why = "no packet met the cut while it was there".to_owned();
-            return Ok((Effect::NoEffect(why), healed));
+            let reason = "the partition dropped no packets".to_owned();
+            return Ok((Effect::NoEffect(reason), healed));
         }
         let proof = Proof::Cut(dropped);
         self.installed(&proof);
         Ok((Effect::Installed(proof), healed))
     }
 
-    pub(crate) fn install_cut(
+    pub(crate) fn install_partition(
         &mut self,
         network: &dyn Network,
         grudge: &Grudge,
     ) -> Result<CutId, Abort> {
         let heal = |id| network.heal(CutId(id)).map(drop);
         let cut = network.cut(grudge);
-        cut.map_err(|error| self.failed_install("cutting", &error, heal))
+        cut.map_err(|error| self.failed_install("partition", &error, heal))
     }
 
-    /// The end of a fault that a network refused: where a part of it is in force nevertheless, that
-    /// is healed when its time is over, as all of it would have been.
+    /// Handles a failed installation of a network fault, which `kind` names in the message. If part
+    /// of the fault is active anyway, keeps that part for the planned duration and then removes it
+    /// with `heal`.
     pub(crate) fn failed_install(
         &mut self,
-        what: &str,
+        kind: &str,
         error: &NetworkError,
         heal: impl FnOnce(u64) -> Result<(), NetworkError>,
     ) -> Abort {
-        let why = format!("{what} failed: {error}");
+        let reason = format!("failed to install the {kind}: {error}");
         let NetworkError::Half { id, .. } = error else {
-            return Abort::failed(why);
+            return Abort::failed(reason);
         };
-        self.mark_in_force();
+        self.mark_active();
         self.await_healing();
         let later = match heal(*id) {
-            Ok(()) => Abort::failed("it was healed later".to_owned()),
+            Ok(()) => Abort::failed("the installed part was healed later".to_owned()),
             Err(error) => failed_heal(&error),
         };
-        let why = format!("{why}; {}", later.why);
-        Abort { why, ..later }
+        let reason = format!("{reason}; {}", later.reason);
+        Abort { reason, ..later }
     }
 
-    /// Announces the proof as soon as there is one.
+    /// Polls the drop counts and reports the partition as confirmed at the first dropped packet.
     fn await_first_drop(&mut self, network: &dyn Network, cut: CutId, grudge: &Grudge) {
         let edges: BTreeSet<Edge> = grudge.edges().collect();
         let senders = senders(&edges);
-        while !self.is_over_unmet(&senders) {
+        while !self.is_due_unhit(&senders) {
             match network.dropped(cut) {
                 Ok(dropped) if dropped.total() > 0 => {
                     self.installed(&Proof::Cut(dropped));
                     return;
                 }
-                // A backend that cannot count now may do so at the end; that count decides.
+                // A failed read of the counters is not fatal, because the final count decides.
                 Ok(_) | Err(_) => self.wait_to_poll_after(network.look_interval()),
             };
-            if let Some(round) = self.next_trigger() {
-                self.trigger_traffic(&edges, round);
+            if let Some(round) = self.next_stimulus() {
+                self.force_traffic(&edges, round);
             }
         }
     }
 
-    /// Has somebody talk across these edges, over which nobody has sent anything: who is told to
-    /// begin an election asks everybody for their votes.
-    pub(crate) fn trigger_traffic(&mut self, edges: &BTreeSet<Edge>, round: usize) {
+    /// Generates traffic on idle `edges` by making a follower start an election, which sends vote
+    /// requests to all nodes.
+    pub(crate) fn force_traffic(&mut self, edges: &BTreeSet<Edge>, round: usize) {
         let Some(admin) = self.injector.levers.admin.as_deref() else {
             return;
         };
@@ -138,20 +146,21 @@ impl Injection<'_> {
             return;
         }
         let candidate = followers[round % followers.len()];
-        self.record_trigger(&format!("{candidate} told to begin an election"));
-        // Whoever refuses is followed by the next one.
+        self.record_stimulus(Stimulus::Election(candidate));
+        // If this node rejects the command, the next round tries the next follower.
         let _ = admin.order(candidate, &Order::Campaign);
     }
 }
 
-/// Who has to run for a packet to go over one of these edges; nobody, where clients send too.
+/// Returns the nodes that send on `edges`. Returns an empty set if the clients are among the
+/// senders, because traffic then does not depend on any node running.
 pub(crate) fn senders(edges: &BTreeSet<Edge>) -> BTreeSet<Node> {
     let senders = edges.iter().map(|edge| edge.from.node());
     let senders: Option<BTreeSet<Node>> = senders.collect();
     senders.unwrap_or_default()
 }
 
-/// The nodes that are at an end of these edges.
+/// Returns the nodes at either end of `edges`, sorted and without duplicates.
 pub(crate) fn nodes(edges: impl Iterator<Item = Edge>) -> Vec<Node> {
     let named = edges.flat_map(|edge| [edge.from, edge.to]);
     let named: BTreeSet<Node> = named.filter_map(Endpoint::node).collect();

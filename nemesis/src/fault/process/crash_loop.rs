@@ -1,4 +1,5 @@
-//! `crash-loop`: proven by the processes reaped, and by the one that serves in the end.
+//! The `crash-loop` fault. It is confirmed if at least two processes of a node were killed and a
+//! final one serves.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,12 +19,12 @@ use crate::{
     text::spaced,
 };
 
-/// A node that is killed as often as it comes up.
+/// A fault that kills a node each time it starts serving.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CrashLoop {
-    /// Who.
+    /// The nodes to kill.
     pub targets: Targets,
-    /// How often at most.
+    /// The maximum number of kills per node.
     pub kills: u16,
 }
 
@@ -33,7 +34,7 @@ notation! {
 }
 
 pub(crate) const SOME: Generator = Generator {
-    duration: DurationRule::UntilUpAgain,
+    duration: DurationRule::UntilServing,
     ..some(FaultClass::CrashLoop, |draw| {
         Fault::CrashLoop(CrashLoop {
             targets: some_or_leader(draw),
@@ -44,12 +45,15 @@ pub(crate) const SOME: Generator = Generator {
 
 impl Injection<'_> {
     pub(crate) fn crash_loop(&mut self, nodes: &BTreeSet<Node>, fault: &CrashLoop) -> FaultResult {
-        let processes = self.processes("that can be ended")?;
-        let what = format!("kill {} as often as it comes up", spaced(nodes));
-        self.injecting_at(nodes, &what);
+        let processes = self.processes()?;
+        let action = format!("kill {} after each restart", spaced(nodes));
+        self.injecting_at(nodes, &action);
         let (killed, mut failures) = at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
-        self.mark_in_force();
-        let first: BTreeMap<Node, u32> = killed.iter().map(|one| (one.node, one.pid)).collect();
+        self.mark_active();
+        let first: BTreeMap<Node, u32> = killed
+            .iter()
+            .map(|process| (process.node, process.pid))
+            .collect();
         let loops = in_parallel(&first.keys().copied().collect(), |node| {
             let mut pids = vec![first[&node]];
             let error = self
@@ -60,7 +64,7 @@ impl Injection<'_> {
         let mut looped: Vec<CrashLooped> = Vec::new();
         for (node, (pids, error)) in loops {
             if let Some(error) = error {
-                failures.push_of_kill(&error);
+                failures.push_kill_error(&error);
             }
             looped.push(CrashLooped {
                 node,
@@ -68,20 +72,20 @@ impl Injection<'_> {
                 successor: None,
             });
         }
-        let is_loop = looped.iter().any(|one| one.pids.len() > 1);
+        let is_loop = looped.iter().any(|process| process.pids.len() > 1);
         if is_loop {
             self.installed(&Proof::CrashLooped {
                 nodes: looped.clone(),
             });
         }
         self.healing();
-        self.bring_up(processes, &mut looped, &mut failures);
-        let otherwise = "it did not come up a second time while there was time to kill it";
-        Ok(failures.proven_if(is_loop, Proof::CrashLooped { nodes: looped }, otherwise))
+        self.restart_all(processes, &mut looped, &mut failures);
+        let otherwise = "no node restarted in time to be killed a second time";
+        Ok(failures.confirm_if(is_loop, Proof::CrashLooped { nodes: looped }, otherwise))
     }
 
-    /// Starts a node and kills it once it serves, until `pids` holds so many killed processes or it
-    /// is time to heal.
+    /// Repeatedly starts `node` and kills it once it serves, until `pids` holds `kills` killed
+    /// processes or it is time to heal.
     fn kill_again(
         &self,
         processes: &dyn Lifecycle,
@@ -106,8 +110,8 @@ impl Injection<'_> {
 }
 
 pub(crate) const PROBE: Probe = Probe {
-    mechanism: "SIGKILL, held by pidfd",
-    description: "kill a process three times, starting it in between",
+    mechanism: "SIGKILL through a pidfd",
+    description: "kill and restart a process three times",
     attempt: |rig| {
         let processes = rig.sleeper()?;
         let mut pids = vec![processes.kill(N1)?.pid];
@@ -117,8 +121,8 @@ pub(crate) const PROBE: Probe = Probe {
         }
         pids.dedup();
         match pids.len() {
-            3 => Ok("three processes in turn, each reaped".to_owned()),
-            _ => cannot(format!("one process was reaped twice: {pids:?}")),
+            3 => Ok("three successive processes reaped".to_owned()),
+            _ => cannot(format!("expected three distinct pids, got {pids:?}")),
         }
     },
 };

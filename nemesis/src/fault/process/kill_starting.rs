@@ -1,4 +1,4 @@
-//! `kill-starting`: proven by a reaped process that was not up yet.
+//! The `kill-starting` fault. It is confirmed if a process was killed before it listened or served.
 
 use std::{
     collections::BTreeSet,
@@ -21,15 +21,15 @@ use crate::{
     text::spaced,
 };
 
-/// How often a start is tried to be met before it is over, each time in half the time.
+/// The maximum number of attempts to kill a node during startup. Each attempt halves the delay.
 const START_KILLS_MAX: u32 = 6;
 
-/// A node that is killed while it starts.
+/// A fault that kills a node during its startup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartKill {
-    /// Who.
+    /// The nodes to kill.
     pub targets: Targets,
-    /// The longest time from its start to the kill; the time itself is drawn.
+    /// The upper bound on the random delay between the start and the kill.
     pub within: Duration,
 }
 
@@ -52,34 +52,36 @@ impl Injection<'_> {
         nodes: &BTreeSet<Node>,
         fault: &StartKill,
     ) -> FaultResult {
-        let processes = self.processes("that can be ended")?;
-        let what = format!("kill {}, and once more while it starts", spaced(nodes));
-        self.injecting_at(nodes, &what);
+        let processes = self.processes()?;
+        let action = format!("kill {}, then again during startup", spaced(nodes));
+        self.injecting_at(nodes, &action);
         let (mut killed, mut failures) =
             at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
-        self.mark_in_force();
-        let hit: BTreeSet<Node> = killed.iter().map(|one| one.node).collect();
-        let (mut done, more) =
+        self.mark_active();
+        let hit: BTreeSet<Node> = killed.iter().map(|process| process.node).collect();
+        let (mut done, errors) =
             each_in_parallel(&hit, |node| self.kill_one_starting(processes, node, fault));
-        more.iter().for_each(|error| failures.push_of_kill(error));
-        let met = done.iter().any(|one| !one.was_up);
-        if met {
+        errors
+            .iter()
+            .for_each(|error| failures.push_kill_error(error));
+        let was_hit = done.iter().any(|process| !process.was_up);
+        if was_hit {
             self.installed(&Proof::StartKilled {
                 processes: done.clone(),
             });
         }
         self.await_healing();
-        self.bring_up(processes, &mut killed, &mut failures);
-        for one in &mut done {
-            let first = killed.iter().find(|first| first.node == one.node);
-            one.successor = first.and_then(|first| first.successor.clone());
+        self.restart_all(processes, &mut killed, &mut failures);
+        for process in &mut done {
+            let first = killed.iter().find(|first| first.node == process.node);
+            process.successor = first.and_then(|first| first.successor.clone());
         }
-        let otherwise = "it was up before it was killed, however soon";
-        Ok(failures.proven_if(met, Proof::StartKilled { processes: done }, otherwise))
+        let otherwise = "startup finished before every attempt to kill the node";
+        Ok(failures.confirm_if(was_hit, Proof::StartKilled { processes: done }, otherwise))
     }
 
-    /// Starts a node and kills it after a drawn time. One that is up by then is started once more,
-    /// and killed in half the time.
+    /// Starts `node` and kills it after a random delay. If it had already finished starting,
+    /// retries with half the delay.
     fn kill_one_starting(
         &self,
         processes: &dyn Lifecycle,
@@ -114,18 +116,18 @@ impl Injection<'_> {
 }
 
 pub(crate) const PROBE: Probe = Probe {
-    mechanism: "SIGSTOP, a look at its sockets, SIGKILL",
-    description: "start a process, kill it before it listens",
+    mechanism: "SIGSTOP, a check for listening sockets, SIGKILL",
+    description: "start a process and kill it before it listens",
     attempt: |rig| {
         let processes = rig.sleeper()?;
         let _ = processes.pause(N1)?;
         let listens = processes.listens(N1)?;
         let killed = processes.kill(N1)?;
         if listens {
-            return cannot("a `sleep` was seen to listen");
+            return cannot("`sleep` was wrongly reported to have a listening socket");
         }
         Ok(format!(
-            "gone after {} µs, not listening yet",
+            "reaped after {} µs, before listening",
             killed.gone_after_us
         ))
     },

@@ -1,4 +1,4 @@
-//! `memory`: proven by a process that met its limit.
+//! The `memory` fault. It is confirmed if a process reached its memory limit.
 
 use std::collections::BTreeSet;
 
@@ -14,15 +14,16 @@ use crate::{
     text::spaced,
 };
 
-/// How much room at most a node is taken to need when it starts, beyond what it has when it runs.
-const NARROW: u64 = 64 << 20;
+/// The most additional memory, in bytes, that a node is assumed to need during startup. A restart
+/// is used as a stimulus only if the headroom is at most this.
+const STARTUP_HEADROOM_MAX: u64 = 64 << 20;
 
-/// A node that gets little more memory than it has.
+/// A fault that limits a node's memory to slightly more than its current usage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemoryLimit {
-    /// Who.
+    /// The nodes to limit.
     pub targets: Targets,
-    /// How much more than it has when the fault begins, in MiB.
+    /// The headroom above the usage at injection time, in MiB.
     pub room_mb: u32,
 }
 
@@ -44,107 +45,117 @@ impl Injection<'_> {
         nodes: &BTreeSet<Node>,
         fault: &MemoryLimit,
     ) -> FaultResult {
-        let room = u64::from(fault.room_mb) << 20;
-        let processes = self.processes("whose memory can be limited")?;
-        let what = format!("no more than {} MiB more for {}", room >> 20, spaced(nodes));
-        self.injecting_at(nodes, &what);
+        let headroom = u64::from(fault.room_mb) << 20;
+        let processes = self.processes()?;
+        let action = format!(
+            "limit {} to {} MiB of additional memory",
+            spaced(nodes),
+            headroom >> 20
+        );
+        self.injecting_at(nodes, &action);
         let (mut limited, mut failures) =
-            at_least_one(each(nodes, |node| processes.limit_memory(node, room)))?;
-        self.mark_in_force();
-        for one in &limited {
-            self.has_met(one.node, one.pid);
+            at_least_one(each(nodes, |node| processes.limit_memory(node, headroom)))?;
+        self.mark_active();
+        for process in &limited {
+            self.record_hit(process.node, process.pid);
         }
         while !self.is_over() {
-            for one in &mut limited {
-                self.sample(processes, one);
+            for process in &mut limited {
+                self.sample(processes, process);
             }
             if !self.is_installed && limited.iter().any(Starved::met) {
                 self.installed(&Proof::Starved {
                     processes: limited.clone(),
                 });
             }
-            if !self.is_installed && self.next_trigger().is_some_and(|round| round < 2) {
+            if !self.is_installed && self.next_stimulus().is_some_and(|round| round < 2) {
                 self.restart_within(processes, &mut limited);
             }
             self.wait_to_poll();
         }
         self.healing();
-        for one in &mut limited {
-            if let Some(error) = self.allow(processes, one) {
+        for process in &mut limited {
+            if let Some(error) = self.lift_limit(processes, process) {
                 failures.push_unhealed(error);
             }
         }
-        let down = limited.iter_mut().filter(|one| one.ended.is_some());
-        self.bring_up(processes, down, &mut failures);
-        let met = limited.iter().any(Starved::met);
+        let down = limited.iter_mut().filter(|process| process.ended.is_some());
+        self.restart_all(processes, down, &mut failures);
+        let was_hit = limited.iter().any(Starved::met);
         let proof = Proof::Starved { processes: limited };
-        if met {
+        if was_hit {
             self.installed(&proof);
         } else if !failures.is_empty() {
             return Ok(failures.conclude(Effect::Indeterminate(failures.to_string())));
         }
-        let otherwise = "it asked for no more memory than it was allowed";
-        Ok(failures.proven_if(met, proof, otherwise))
+        let otherwise = "no process reached its memory limit";
+        Ok(failures.confirm_if(was_hit, proof, otherwise))
     }
 
-    /// Lifts the limit, after a last look at it; tells what is wrong where it stays.
-    fn allow(&self, processes: &dyn Lifecycle, one: &mut Starved) -> Option<String> {
-        self.sample(processes, one);
-        let lifted = processes.allow_memory(one.node);
-        // One that ended has taken its limit along.
-        let is_up = matches!(processes.state(one.node), State::Running { .. });
-        // What it did not get may end it only now.
-        if one.most > one.had {
-            self.ends_within(processes, one.node, LATE_EXIT);
+    /// Takes a last sample and lifts the memory limit. Returns the error if a running process is
+    /// still limited.
+    fn lift_limit(&self, processes: &dyn Lifecycle, process: &mut Starved) -> Option<String> {
+        self.sample(processes, process);
+        let lifted = processes.allow_memory(process.node);
+        // A process that has exited has no limit left to lift.
+        let is_up = matches!(processes.state(process.node), State::Running { .. });
+        // An allocation that failed earlier may make the process exit only now.
+        if process.most > process.had {
+            self.exits_within(processes, process.node, LATE_EXIT);
         }
-        // What it has now is no matter of its limit any more.
-        self.sample_exit(processes, one);
+        // Check only for an exit: usage after the limit was lifted is not evidence.
+        self.sample_exit(processes, process);
         lifted
             .err()
             .filter(|_| is_up)
             .map(|error| error.to_string())
     }
 
-    /// Takes down how much it has now, or how it or one of its processes ended for want of more.
-    fn sample(&self, processes: &dyn Lifecycle, one: &mut Starved) {
-        self.sample_exit(processes, one);
-        // Whoever runs now may be a successor, of which nothing was limited.
-        if processes.state(one.node) == (State::Running { pid: one.pid }) {
-            if let Ok(bytes) = processes.memory(one.node) {
-                one.most = one.most.max(bytes);
+    /// Records the node's memory usage, and any exit of its processes for lack of memory.
+    fn sample(&self, processes: &dyn Lifecycle, process: &mut Starved) {
+        self.sample_exit(processes, process);
+        // A process with a different pid is a replacement, which has no limit.
+        if processes.state(process.node) == (State::Running { pid: process.pid }) {
+            if let Ok(bytes) = processes.memory(process.node) {
+                process.most = process.most.max(bytes);
             }
-            if one.ended.is_none() {
-                one.ended = processes.refused_memory(one.node);
+            if process.ended.is_none() {
+                process.ended = processes.refused_memory(process.node);
             }
         }
     }
 
-    fn sample_exit(&self, processes: &dyn Lifecycle, one: &mut Starved) {
-        if let State::Died(death) = processes.state(one.node)
+    fn sample_exit(&self, processes: &dyn Lifecycle, process: &mut Starved) {
+        if let State::Died(death) = processes.state(process.node)
             && self.explains(&death)
         {
-            one.ended = Some(death.status);
+            process.ended = Some(death.status);
         }
     }
 
-    /// Kills those that live within a narrow limit to their memory, and starts them again within
-    /// the same: who starts may need more than who runs.
+    /// Restarts the nodes that have little headroom and applies the same limit again, because
+    /// startup may need more memory than steady operation.
     fn restart_within(&mut self, processes: &dyn Lifecycle, limited: &mut [Starved]) {
-        let narrow = |one: &&mut Starved| one.limit.saturating_sub(one.had) <= NARROW;
-        for one in limited.iter_mut().filter(narrow) {
-            // Whoever has got more by the time that the limit comes starts once more.
+        let is_tight = |process: &&mut Starved| {
+            process.limit.saturating_sub(process.had) <= STARTUP_HEADROOM_MAX
+        };
+        for process in limited.iter_mut().filter(is_tight) {
+            // Retry if the new process outgrew the old limit before it could be applied.
             for _ in 0..STARTS_MAX {
-                if self.trigger_restart(&BTreeSet::from([one.node])).is_empty() {
+                if self
+                    .force_restart(&BTreeSet::from([process.node]))
+                    .is_empty()
+                {
                     break;
                 }
-                let had = processes.memory(one.node).unwrap_or(0);
-                let room = one.limit.saturating_sub(had);
-                let Ok(again) = processes.limit_memory(one.node, room) else {
+                let had = processes.memory(process.node).unwrap_or(0);
+                let headroom = process.limit.saturating_sub(had);
+                let Ok(again) = processes.limit_memory(process.node, headroom) else {
                     break;
                 };
-                self.has_met(one.node, again.pid);
-                if again.limit <= one.limit {
-                    *one = again;
+                self.record_hit(process.node, again.pid);
+                if again.limit <= process.limit {
+                    *process = again;
                     break;
                 }
             }
@@ -152,29 +163,27 @@ impl Injection<'_> {
     }
 }
 
-/// A mebibyte more every few milliseconds: not much by the time that it is limited, however late
-/// that is.
-const GROWS: &str = "a=x; for i in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20; do a=$a$a; \
-                     done; b=; while :; do b=$b$a; sleep 0.01; done";
+/// A shell script that allocates 1 MiB about every 10 ms. It grows slowly enough to be small when
+/// the limit is applied, even on a busy machine.
+const GROWING_SCRIPT: &str = "a=x; for i in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20; \
+                              do a=$a$a; done; b=; while :; do b=$b$a; sleep 0.01; done";
 
 pub(crate) const PROBE: Probe = Probe {
-    mechanism: "RLIMIT_DATA, set from outside",
-    description: "limit a process that takes more and more, see it refused",
+    mechanism: "RLIMIT_DATA, set with prlimit",
+    description: "limit a growing process and check that an allocation fails",
     attempt: |rig| {
-        let processes = rig.start("sh", &["-c", GROWS])?;
+        let processes = rig.start("sh", &["-c", GROWING_SCRIPT])?;
         let _ = processes.pause(N1)?;
         let limited = processes.limit_memory(N1, 8 << 20)?;
         processes.resume(N1)?;
-        let most = || processes.memory(N1).unwrap_or_default();
-        let died = || matches!(processes.state(N1), State::Died(_)) || most() > limited.limit;
+        let usage = || processes.memory(N1).unwrap_or_default();
+        let died = || matches!(processes.state(N1), State::Died(_)) || usage() > limited.limit;
         rig.budget
-            .until("it did not ask for more memory than it was allowed", died)?;
+            .until("the process did not reach its memory limit", died)?;
         let kib = limited.limit >> 10;
         match processes.state(N1) {
-            State::Died(_) => Ok(format!("refused above {kib} KiB of data, and ended by it")),
-            _ => cannot(format!(
-                "it got more than the {kib} KiB of data that it was allowed"
-            )),
+            State::Died(_) => Ok(format!("exited at the {kib} KiB data limit")),
+            _ => cannot(format!("the process exceeded its {kib} KiB data limit")),
         }
     },
 };

@@ -1,4 +1,5 @@
-//! `slow-cpu`: proven by the stops that were seen.
+//! The `slow-cpu` fault. It is confirmed once the throttled process was observed in the stopped
+//! state.
 
 use std::collections::BTreeSet;
 
@@ -14,12 +15,12 @@ use crate::{
     text::spaced,
 };
 
-/// A node that gets a share of the processor.
+/// A fault that lets a node run for only a fraction of the time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SlowCpu {
-    /// Who.
+    /// The nodes to throttle.
     pub targets: Targets,
-    /// How much of the time it runs, in percent: 1 to 99.
+    /// The percentage of time for which the node runs, from 1 to 99.
     pub percent: u8,
 }
 
@@ -38,17 +39,17 @@ pub(crate) const SOME: Generator = some(FaultClass::SlowCpu, |draw| {
 impl Injection<'_> {
     pub(crate) fn slow_cpu(&mut self, nodes: &BTreeSet<Node>, fault: &SlowCpu) -> FaultResult {
         let percent = fault.percent;
-        let processes = self.processes("that can be slowed down")?;
-        let what = format!("let {} run {percent} % of the time", spaced(nodes));
-        self.injecting_at(nodes, &what);
+        let processes = self.processes()?;
+        let action = format!("throttle {} to {percent}% CPU", spaced(nodes));
+        self.injecting_at(nodes, &action);
         let (slowed, mut failures) = at_least_one(each(nodes, |node| {
             processes.slow(node, percent).map(|_| node)
         }))?;
-        self.mark_in_force();
+        self.mark_active();
         while !self.is_over() && !self.is_installed {
             let so_far = slowed.iter().filter_map(|node| processes.slowed(*node));
             let so_far: Vec<Slowed> = so_far.collect();
-            if so_far.iter().any(|one| one.stops > 0) {
+            if so_far.iter().any(|process| process.stops > 0) {
                 self.installed(&Proof::Slowed { processes: so_far });
             } else {
                 self.wait_to_poll();
@@ -60,30 +61,36 @@ impl Injection<'_> {
         for error in stuck {
             failures.push_unhealed(error);
         }
-        let met = processes.iter().any(|one| one.stops > 0);
+        let was_hit = processes.iter().any(|process| process.stops > 0);
         let proof = Proof::Slowed { processes };
-        if met {
+        if was_hit {
             self.installed(&proof);
         }
-        Ok(failures.proven_if(met, proof, "it was never seen to stand still"))
+        Ok(failures.confirm_if(
+            was_hit,
+            proof,
+            "no process was observed in the stopped state",
+        ))
     }
 }
 
 pub(crate) const PROBE: Probe = Probe {
-    mechanism: "SIGSTOP and SIGCONT, in turn",
-    description: "let a process that is never idle run 20 % of the time",
+    mechanism: "alternating SIGSTOP and SIGCONT",
+    description: "throttle a busy process to 20% CPU",
     attempt: |rig| {
         let processes = rig.start("sh", &["-c", "while :; do :; done"])?;
         processes.slow(N1, 20)?;
         let seen = || processes.slowed(N1).is_some_and(|so_far| so_far.stops >= 4);
-        let seen = rig.budget.until("it was not seen to stop and go", seen);
+        let seen = rig
+            .budget
+            .until("the process was not observed to stop and resume", seen);
         let slowed = processes.hasten(N1)?;
         let _ = processes.kill(N1)?;
         seen?;
         let ms = |us: u64| us / 1000;
-        let (had, of) = (ms(slowed.cpu_us), ms(slowed.lasted_us));
+        let (cpu_ms, total_ms) = (ms(slowed.cpu_us), ms(slowed.lasted_us));
         Ok(format!(
-            "{} stops, {had} of {of} ms of processor time",
+            "{} stops, {cpu_ms} ms of CPU time in {total_ms} ms",
             slowed.stops
         ))
     },

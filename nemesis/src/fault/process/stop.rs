@@ -1,8 +1,9 @@
-//! `stop` and `restart`: proven by an orderly end and the service of the successor.
+//! The `stop` and `restart` faults. They are confirmed if the process exited gracefully and its
+//! replacement serves.
 
 use std::{collections::BTreeSet, time::Duration};
 
-use super::{anybody, some, some_or_leader};
+use super::{any_nodes, some, some_or_leader};
 use crate::{
     fault::generator::Generator,
     fault::injection::{FaultResult, Injection, at_least_one_ended, each_in_parallel},
@@ -14,8 +15,8 @@ use crate::{
     text::spaced,
 };
 
-/// How long a node that was told to end may take for it.
-const ORDER_WITHIN: Duration = Duration::from_secs(5);
+/// The time that a node has to exit after SIGTERM.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) const SOME: Generator = some(FaultClass::Stop, |draw| Fault::Stop(some_or_leader(draw)));
 
@@ -24,51 +25,50 @@ pub(crate) const RESTART: Generator = some(FaultClass::Stop, |draw| {
 });
 
 pub(crate) const RESTART_ALL: Generator =
-    anybody(FaultClass::Stop, |_| Fault::Restart(Targets::All));
+    any_nodes(FaultClass::Stop, |_| Fault::Restart(Targets::All));
 
 impl Injection<'_> {
-    /// SIGTERM; started again when healed, or at once.
+    /// Sends SIGTERM to `nodes`. A `restart` starts them again immediately, and a `stop` when it is
+    /// healed.
     pub(crate) fn stop(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {
-        let at_once = matches!(self.planned.fault, Fault::Restart(_));
-        let processes = self.processes("that can be ended")?;
-        let what = format!("stop {}", spaced(nodes));
-        self.injecting_at(nodes, &what);
+        let is_restart = matches!(self.planned.fault, Fault::Restart(_));
+        let processes = self.processes()?;
+        let action = format!("stop {}", spaced(nodes));
+        self.injecting_at(nodes, &action);
         let (mut stopped, mut failures) = at_least_one_ended(each_in_parallel(nodes, |node| {
-            processes.terminate(node, ORDER_WITHIN)
+            processes.terminate(node, SHUTDOWN_TIMEOUT)
         }))?;
-        self.mark_in_force();
-        let in_order = stopped.iter().all(|one| one.in_order);
-        if in_order {
+        self.mark_active();
+        let is_graceful = stopped.iter().all(|process| process.in_order);
+        if is_graceful {
             self.installed(&Proof::Stopped {
                 processes: stopped.clone(),
             });
         }
-        if !at_once {
+        if !is_restart {
             self.await_healing();
         }
-        self.bring_up(processes, &mut stopped, &mut failures);
-        if at_once {
-            // Who is back may have led: what that does to clients shows now.
+        self.restart_all(processes, &mut stopped, &mut failures);
+        if is_restart {
+            // Keep the window open: if the node was the leader, clients see the effect only now.
             self.await_healing();
         }
         let proof = Proof::Stopped { processes: stopped };
-        if !in_order && failures.is_empty() {
+        if !is_graceful && failures.is_empty() {
             return Ok(failures.conclude(Effect::Indeterminate(proof.to_string())));
         }
-        Ok(failures.proven(proof))
+        Ok(failures.confirm(proof))
     }
 }
 
 pub(crate) const PROBE: Probe = Probe {
-    mechanism: "SIGTERM, held by pidfd",
-    description: "tell a process to end, see how it ended",
+    mechanism: "SIGTERM through a pidfd",
+    description: "terminate a process and check its exit status",
     attempt: |rig| {
         let processes = rig.sleeper()?;
         let stopped = processes.terminate(N1, rig.budget.wait)?;
         if !stopped.in_order {
-            return Err(rig
-                .budget
-                .timed_out("`sleep` did not end when it was told to"));
+            return Err(rig.budget.timed_out("`sleep` did not exit after SIGTERM"));
         }
         Ok(format!(
             "{} after {} µs",

@@ -1,4 +1,4 @@
-//! How far one step has got, and when it is done.
+//! Tracks the progress of one scenario step.
 
 use crate::node::Node;
 use crate::scenario::{
@@ -7,29 +7,30 @@ use crate::scenario::{
     template::Unbound,
 };
 
-/// How long a step waits for somebody to lead, where it names the leader.
-pub(super) const LEADER_WITHIN_MS: u64 = 5_000;
+/// How long a step that refers to the leader waits for one to exist.
+pub(super) const LEADER_TIMEOUT_MS: u64 = 5_000;
 
-/// How long a step waits for a fault to be proven; a cut is in force before a packet meets it.
-const PROOF_WITHIN_MS: u64 = 1_000;
+/// How long an `inject` step waits for confirmation before it continues anyway. A partition can be
+/// active before any packet hits it.
+const CONFIRMATION_TIMEOUT_MS: u64 = 1_000;
 
-/// How long a heal may take, with all that the injector waits for.
-const HEAL_WITHIN_MS: u64 = 30_000;
+/// How long a step waits for an injection, a command or a heal, including the injector's own waits.
+const ACTION_TIMEOUT_MS: u64 = 30_000;
 
 #[derive(Debug, Default)]
 pub(super) struct StepRun {
     pub(super) baseline: Observation,
-    /// Whom its condition is about.
+    /// The nodes that the step's condition refers to.
     pub(super) nodes: Vec<Node>,
-    /// The faults it has injected or heals.
+    /// The ids of the faults that the step injected or is healing.
     pub(super) faults: Vec<u32>,
-    /// Whether its act is done.
+    /// Whether the step has issued its action.
     pub(super) acted: bool,
-    /// Since when its expectation has held.
+    /// The time since which the expected condition has held.
     pub(super) holds_since_ms: Option<u64>,
 }
 
-/// What a step has come to at one look.
+/// The state of a step after one observation, with a message if it has finished.
 pub(super) enum StepProgress {
     Pending,
     Met(String),
@@ -38,14 +39,15 @@ pub(super) enum StepProgress {
 }
 
 impl StepProgress {
-    /// What fails while a fault goes on that could not be healed says nothing of the target.
-    pub(super) fn blaming(self, observed: &Observation) -> Self {
+    /// Turns a failed expectation into a missed step if a fault could not be healed, because the
+    /// target cannot be blamed in that case.
+    pub(super) fn unless_unhealed(self, observed: &Observation) -> Self {
         let mut faults = observed.faults.iter();
-        let left =
+        let unhealed =
             faults.find(|(_, state)| matches!(state, FaultState::Over { healed: false, .. }));
-        match (self, left) {
-            (StepProgress::Failed(seen), Some((id, _))) => {
-                StepProgress::Missed(format!("{seen}; but fault {id} could not be healed"))
+        match (self, unhealed) {
+            (StepProgress::Failed(state), Some((id, _))) => {
+                StepProgress::Missed(format!("{state}, but fault {id} could not be healed"))
             }
             (progress, _) => progress,
         }
@@ -59,13 +61,13 @@ impl StepRun {
         within_ms: u64,
         observed: &Observation,
     ) -> StepProgress {
-        let (holds, seen) = until.holds(observed, &self.baseline, &self.nodes);
+        let (holds, state) = until.holds(observed, &self.baseline, &self.nodes);
         let waited = self.waited(observed);
         if holds {
-            return StepProgress::Met(format!("after {waited} ms: {seen}"));
+            return StepProgress::Met(format!("after {waited} ms: {state}"));
         }
         if waited >= within_ms {
-            return StepProgress::Missed(format!("not within {within_ms} ms: {seen}"));
+            return StepProgress::Missed(format!("timed out after {within_ms} ms: {state}"));
         }
         StepProgress::Pending
     }
@@ -77,15 +79,19 @@ impl StepRun {
         for_ms: u64,
         observed: &Observation,
     ) -> StepProgress {
-        let (holds, seen) = that.holds(observed, &self.baseline, &self.nodes);
+        let (holds, state) = that.holds(observed, &self.baseline, &self.nodes);
         let waited = self.waited(observed);
-        if that.adds_up() {
-            // What adds up over a time is looked at when the time is over.
+        if that.is_cumulative() {
+            // A cumulative condition can fail only when the step's time is up.
             let limit = within_ms.max(for_ms);
             return match (holds, waited >= limit) {
-                (true, _) if for_ms == 0 => StepProgress::Met(format!("after {waited} ms: {seen}")),
-                (true, true) => StepProgress::Met(seen),
-                (false, true) => StepProgress::Failed(format!("not within {limit} ms: {seen}")),
+                (true, _) if for_ms == 0 => {
+                    StepProgress::Met(format!("after {waited} ms: {state}"))
+                }
+                (true, true) => StepProgress::Met(state),
+                (false, true) => {
+                    StepProgress::Failed(format!("timed out after {limit} ms: {state}"))
+                }
                 (_, false) => StepProgress::Pending,
             };
         }
@@ -93,20 +99,20 @@ impl StepRun {
             (true, None) => self.holds_since_ms = Some(observed.now_ms),
             (false, Some(since)) => {
                 let held = observed.now_ms.saturating_sub(since);
-                return StepProgress::Failed(format!("held for {held} ms only: {seen}"));
+                return StepProgress::Failed(format!("held for only {held} ms: {state}"));
             }
             (false, None) if waited >= within_ms => {
-                let words = match within_ms {
-                    0 => seen,
-                    _ => format!("not within {within_ms} ms: {seen}"),
+                let message = match within_ms {
+                    0 => state,
+                    _ => format!("timed out after {within_ms} ms: {state}"),
                 };
-                return StepProgress::Failed(words);
+                return StepProgress::Failed(message);
             }
             _ => {}
         }
         match self.holds_since_ms {
             Some(since) if observed.now_ms.saturating_sub(since) >= for_ms => {
-                StepProgress::Met(seen)
+                StepProgress::Met(state)
             }
             _ => StepProgress::Pending,
         }
@@ -117,68 +123,76 @@ impl StepRun {
     }
 }
 
-/// A name that means nobody now: a leader may yet be found, the rest may not.
-pub(super) fn unknown(unbound: Unbound, run: &StepRun, observed: &Observation) -> StepProgress {
+/// Returns the progress of a step whose `$name` matches no node. A missing leader is waited for,
+/// and any other case is missed immediately.
+pub(super) fn unbound_progress(
+    unbound: Unbound,
+    run: &StepRun,
+    observed: &Observation,
+) -> StepProgress {
     match unbound {
-        Unbound::NoLeader if run.waited(observed) < LEADER_WITHIN_MS => StepProgress::Pending,
-        Unbound::NoLeader => StepProgress::Missed(format!("nobody led for {LEADER_WITHIN_MS} ms")),
-        Unbound::Nobody(why) => StepProgress::Missed(why),
+        Unbound::NoLeader if run.waited(observed) < LEADER_TIMEOUT_MS => StepProgress::Pending,
+        Unbound::NoLeader => {
+            StepProgress::Missed(format!("no leader was found within {LEADER_TIMEOUT_MS} ms"))
+        }
+        Unbound::NoNodes(why) => StepProgress::Missed(why),
     }
 }
 
-pub(super) fn in_force(run: &StepRun, observed: &Observation) -> StepProgress {
+pub(super) fn injection_progress(run: &StepRun, observed: &Observation) -> StepProgress {
     let id = run.faults[0];
     match observed.faults.get(&id) {
-        Some(FaultState::Installed) => StepProgress::Met(format!("fault {id} is in force")),
-        Some(FaultState::Over { proven, words, .. }) => over(*proven, words),
-        Some(FaultState::Begun) if run.waited(observed) >= PROOF_WITHIN_MS => {
-            StepProgress::Met(format!("fault {id} is not proven yet"))
+        Some(FaultState::Installed) => StepProgress::Met(format!("fault {id} is active")),
+        Some(FaultState::Over { proven, words, .. }) => finished(*proven, words),
+        Some(FaultState::Begun) if run.waited(observed) >= CONFIRMATION_TIMEOUT_MS => {
+            StepProgress::Met(format!("fault {id} is not confirmed yet"))
         }
-        _ if run.waited(observed) >= HEAL_WITHIN_MS => {
+        _ if run.waited(observed) >= ACTION_TIMEOUT_MS => {
             StepProgress::Missed(format!("fault {id} was not injected"))
         }
         _ => StepProgress::Pending,
     }
 }
 
-/// An order is done when it is over: there is nothing to heal.
-pub(super) fn done(run: &StepRun, observed: &Observation) -> StepProgress {
+/// Returns the progress of an `admin` step, which is done once the command is confirmed or has
+/// finished.
+pub(super) fn command_progress(run: &StepRun, observed: &Observation) -> StepProgress {
     let id = run.faults[0];
     match observed.faults.get(&id) {
-        Some(FaultState::Installed) => StepProgress::Met(format!("order {id} is taken")),
-        Some(FaultState::Over { proven, words, .. }) => over(*proven, words),
-        _ if run.waited(observed) >= HEAL_WITHIN_MS => {
-            StepProgress::Missed(format!("order {id} was not taken"))
+        Some(FaultState::Installed) => StepProgress::Met(format!("command {id} is confirmed")),
+        Some(FaultState::Over { proven, words, .. }) => finished(*proven, words),
+        _ if run.waited(observed) >= ACTION_TIMEOUT_MS => {
+            StepProgress::Missed(format!("command {id} was not confirmed in time"))
         }
         _ => StepProgress::Pending,
     }
 }
 
-/// A step whose fault is over already was met if that was proven.
-fn over(proven: bool, words: &str) -> StepProgress {
-    if proven {
-        StepProgress::Met(words.to_owned())
+/// Returns the result of a step whose fault has finished: met if the fault was confirmed, and
+/// missed otherwise.
+fn finished(is_confirmed: bool, message: &str) -> StepProgress {
+    if is_confirmed {
+        StepProgress::Met(message.to_owned())
     } else {
-        StepProgress::Missed(words.to_owned())
+        StepProgress::Missed(message.to_owned())
     }
 }
 
-pub(super) fn healed(run: &StepRun, observed: &Observation) -> StepProgress {
-    let mut words = Vec::new();
+pub(super) fn heal_progress(run: &StepRun, observed: &Observation) -> StepProgress {
+    let mut healed = Vec::new();
     for id in &run.faults {
         match observed.faults.get(id) {
-            Some(FaultState::Over { healed: true, .. }) => words.push(format!("fault {id}")),
+            Some(FaultState::Over { healed: true, .. }) => healed.push(format!("fault {id}")),
             Some(FaultState::Over { words, .. }) => return StepProgress::Missed(words.clone()),
-            _ if run.waited(observed) >= HEAL_WITHIN_MS => {
-                return StepProgress::Missed(format!("fault {id} is not healed"));
+            _ if run.waited(observed) >= ACTION_TIMEOUT_MS => {
+                return StepProgress::Missed(format!("fault {id} was not healed in time"));
             }
             _ => return StepProgress::Pending,
         }
     }
-    let words = if words.is_empty() {
-        "there was nothing".to_owned()
+    StepProgress::Met(if healed.is_empty() {
+        "no active faults".to_owned()
     } else {
-        words.join(", ")
-    };
-    StepProgress::Met(words)
+        healed.join(", ")
+    })
 }

@@ -1,5 +1,5 @@
-//! Every lever breaks once, at every call of every fault: what it did is not known then, which is
-//! told with the reason; nothing else is held up, and the run ends.
+//! Fails each backend call of each fault in turn. The fault must end as indeterminate with the
+//! backend's error, without delaying other faults or hanging the run.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,29 +18,43 @@ use ordeal_nemesis::{
 };
 
 use super::*;
-use crate::admin::{FakeAdmin, Mood};
+use crate::admin::{Behavior, FakeAdmin};
 
-/// A call that breaks nothing: a machine without power is waited for.
+/// A pseudo-call that makes the namespace renewal of a power loss slow instead of failing.
 const SLOW_RENEWAL: &str = "a slow renewal";
 
-/// The kill of n1 runs into its deadline: the process may go yet.
+/// A pseudo-call that makes the kill of n1 time out, so the process may still exit later.
 const LATE_KILL: &str = "a late kill";
 
-/// No request meets a failing disk, and it cannot be healed.
-const IDLE_DISK: &str = "an idle disk that stays ill";
+/// A pseudo-call for a disk fault that no request hits and that cannot be healed.
+const IDLE_DISK: &str = "an idle disk that cannot be healed";
 
-/// Does what the one inside does, but for one kind of call on n1.
-struct FailingLever<L> {
+/// The text of the errors that a failing backend returns.
+const BROKEN: &str = "injected backend failure";
+
+/// Returns the error of a kill of n1 that timed out.
+fn late_kill() -> ProcessError {
+    ProcessError::Deadline {
+        verb: "exit",
+        node: Node(1),
+        pid: 1,
+        deadline: Duration::from_millis(1),
+    }
+}
+
+/// A backend that delegates to `inner`, except that the named `call` fails. Process calls fail only
+/// for n1.
+struct FailingBackend<L> {
     inner: Arc<L>,
     call: &'static str,
 }
 
-impl<L> FailingLever<L> {
+impl<L> FailingBackend<L> {
     fn process(&self, call: &'static str, node: Node) -> Result<(), ProcessError> {
         if self.call != call || node != Node(1) {
             return Ok(());
         }
-        let source = io::Error::other("the lever broke");
+        let source = io::Error::other(BROKEN);
         Err(ProcessError::Call { node, call, source })
     }
 
@@ -48,7 +62,7 @@ impl<L> FailingLever<L> {
         if self.call != call {
             return Ok(());
         }
-        let (of, source) = ("n1".to_owned(), io::Error::other("the lever broke"));
+        let (of, source) = ("n1".to_owned(), io::Error::other(BROKEN));
         Err(NetworkError::Call { of, call, source })
     }
 
@@ -60,7 +74,7 @@ impl<L> FailingLever<L> {
             node,
             pid: 1,
             verb: "changed",
-            source: io::Error::other("the lever broke"),
+            source: io::Error::other(BROKEN),
         })
     }
 
@@ -68,7 +82,7 @@ impl<L> FailingLever<L> {
         if self.call != call {
             return Ok(());
         }
-        let (order, why) = (order.to_owned(), "the lever broke".to_owned());
+        let (order, why) = (order.to_owned(), BROKEN.to_owned());
         Err(OrderError::Unclear { node, order, why })
     }
 
@@ -76,12 +90,12 @@ impl<L> FailingLever<L> {
         if self.call != call {
             return Ok(());
         }
-        let (what, why) = (call.to_owned(), "the lever broke");
+        let (what, why) = (call.to_owned(), BROKEN);
         Err(DiskError::Unsupported { what, why })
     }
 }
 
-impl Lifecycle for FailingLever<FakeProcesses> {
+impl Lifecycle for FailingBackend<FakeProcesses> {
     fn start(&self, node: Node) -> Result<u32, ProcessError> {
         self.process("start", node)?;
         self.inner.start(node)
@@ -90,12 +104,7 @@ impl Lifecycle for FailingLever<FakeProcesses> {
     fn kill(&self, node: Node) -> Result<Killed, ProcessError> {
         self.process("kill", node)?;
         if self.call == LATE_KILL && node == Node(1) {
-            return Err(ProcessError::Deadline {
-                verb: "end",
-                node,
-                pid: 1,
-                deadline: Duration::from_millis(1),
-            });
+            return Err(late_kill());
         }
         self.inner.kill(node)
     }
@@ -152,7 +161,7 @@ impl Lifecycle for FailingLever<FakeProcesses> {
     }
 }
 
-impl Network for FailingLever<FakeNetwork> {
+impl Network for FailingBackend<FakeNetwork> {
     fn nodes(&self) -> u16 {
         NODES
     }
@@ -218,14 +227,14 @@ impl Network for FailingLever<FakeNetwork> {
     }
 }
 
-/// Disks that lose a byte whenever they are to.
+/// Fake disks on which every damage changes one byte.
 #[derive(Default)]
 struct FakeDisks {
-    ill: Mutex<BTreeMap<AilmentId, Node>>,
+    faults: Mutex<BTreeMap<AilmentId, Node>>,
     next: AtomicU64,
 }
 
-impl Disks for FailingLever<FakeDisks> {
+impl Disks for FailingBackend<FakeDisks> {
     fn remember(&self) {}
 
     fn lose_power(&self, _: Node, _: Keep, _: u64) -> Result<Lost, DiskError> {
@@ -236,7 +245,7 @@ impl Disks for FailingLever<FakeDisks> {
     fn install(&self, node: Node, _: Ailment) -> Result<AilmentId, DiskError> {
         self.disk("install")?;
         let id = AilmentId(self.inner.next.fetch_add(1, Relaxed));
-        self.inner.ill.lock().unwrap().insert(id, node);
+        self.inner.faults.lock().unwrap().insert(id, node);
         Ok(id)
     }
 
@@ -245,14 +254,14 @@ impl Disks for FailingLever<FakeDisks> {
     }
 
     fn heal(&self, id: AilmentId) -> Result<u64, DiskError> {
-        self.disk("well")?;
+        self.disk("heal disk")?;
         self.disk(IDLE_DISK)?;
-        self.inner.ill.lock().unwrap().remove(&id).unwrap();
+        self.inner.faults.lock().unwrap().remove(&id).unwrap();
         Ok(1)
     }
 
     fn ailments(&self) -> Vec<AilmentId> {
-        self.inner.ill.lock().unwrap().keys().copied().collect()
+        self.inner.faults.lock().unwrap().keys().copied().collect()
     }
 
     fn damage(&self, _: Node, _: Damage, _: u64) -> Result<Damaged, DiskError> {
@@ -268,13 +277,13 @@ impl Disks for FailingLever<FakeDisks> {
     }
 }
 
-/// Clocks that are an hour ahead or right.
+/// Fake clocks that are either an hour ahead or correct.
 #[derive(Default)]
 struct FakeClocks(Mutex<BTreeSet<Node>>);
 
-impl Clocks for FailingLever<FakeClocks> {
+impl Clocks for FailingBackend<FakeClocks> {
     fn set(&self, node: Node, skew: Option<Skew>) -> Result<Option<Reading>, ClockError> {
-        self.clock(if skew.is_some() { "set" } else { "right" }, node)?;
+        self.clock(if skew.is_some() { "set" } else { "reset" }, node)?;
         let mut wrong = self.inner.0.lock().unwrap();
         match skew {
             Some(_) => drop(wrong.insert(node)),
@@ -294,18 +303,18 @@ impl Clocks for FailingLever<FakeClocks> {
     }
 }
 
-impl FailingLever<FakeClocks> {
-    #[allow(clippy::unnecessary_wraps, reason = "as the trait has it")]
+impl FailingBackend<FakeClocks> {
+    #[allow(clippy::unnecessary_wraps, reason = "matches the trait's return type")]
     fn reading(&self, node: Node) -> Result<Option<Reading>, ClockError> {
         let ahead_ns = i64::from(self.wrong().contains(&node)) * 3_600_000_000_000;
         Ok(Some(Reading { pid: 1, ahead_ns }))
     }
 }
 
-impl Admin for FailingLever<FakeAdmin> {
+impl Admin for FailingBackend<FakeAdmin> {
     fn order(&self, at: Node, order: &Order) -> Result<(), OrderError> {
         self.admin("order", at, &order.to_string())?;
-        // What leads back to the first members.
+        // These commands restore the original members.
         if matches!(order, Order::Remove(Node(4)) | Order::AddLearner(Node(1))) {
             self.admin("order back", at, &order.to_string())?;
         }
@@ -313,12 +322,12 @@ impl Admin for FailingLever<FakeAdmin> {
     }
 
     fn standing(&self, node: Node) -> Result<Standing, OrderError> {
-        self.admin("standing", node, "say where it stands")?;
+        self.admin("standing", node, "status")?;
         self.inner.standing(node)
     }
 }
 
-/// The calls without which nothing happens, and those without which it may not be undone.
+/// For each fault, the backend calls needed to inject it and those needed to heal it.
 const CALLS: [(&str, &[&str], &[&str]); 20] = [
     ("kill n1", &["kill"], &["start"]),
     ("pause n1", &["pause"], &["resume"]),
@@ -335,9 +344,9 @@ const CALLS: [(&str, &[&str], &[&str]); 20] = [
         &["cut", "kill", "lose_power", "renew"],
         &["heal", "start"],
     ),
-    ("disk n1: read-error", &["install"], &["well"]),
+    ("disk n1: read-error", &["install"], &["heal disk"]),
     ("damage n1: wipe", &["kill", "damage"], &["start"]),
-    ("clock n1: +3600s", &["set"], &["right", "read"]),
+    ("clock n1: +3600s", &["set"], &["reset", "read"]),
     ("grow n4", &["order", "standing"], &["order back"]),
     (
         "shrink n1 n3: isolated",
@@ -350,7 +359,8 @@ const CALLS: [(&str, &[&str], &[&str]); 20] = [
     ("compact n1", &["order", "standing"], &[]),
 ];
 
-/// A change of members takes several orders, and a look after each.
+/// Returns the duration for `fault`. A membership change needs longer, because it takes several
+/// commands with a poll after each.
 fn lasts_ms(fault: &str) -> u32 {
     if fault.starts_with("grow") || fault.starts_with("shrink") {
         120
@@ -359,71 +369,68 @@ fn lasts_ms(fault: &str) -> u32 {
     }
 }
 
-fn run(trial: &Trial, call: &'static str, fault: &str) -> Vec<FaultRecord> {
+fn run(fixture: &Fixture, call: &'static str, fault: &str) -> Vec<FaultRecord> {
     let levers = Levers {
-        processes: Some(Arc::new(FailingLever {
-            inner: trial.processes.clone(),
+        processes: Some(Arc::new(FailingBackend {
+            inner: fixture.processes.clone(),
             call,
         })),
-        network: Some(Arc::new(FailingLever {
-            inner: trial.network.clone(),
+        network: Some(Arc::new(FailingBackend {
+            inner: fixture.network.clone(),
             call,
         })),
-        disks: Some(Arc::new(FailingLever {
+        disks: Some(Arc::new(FailingBackend {
             inner: Arc::new(FakeDisks::default()),
             call,
         })),
-        admin: Some(Arc::new(FailingLever {
-            inner: FakeAdmin::new(Mood::Obeys),
+        admin: Some(Arc::new(FailingBackend {
+            inner: FakeAdmin::new(Behavior::Accepts),
             call,
         })),
-        clocks: Some(Arc::new(FailingLever {
+        clocks: Some(Arc::new(FailingBackend {
             inner: Arc::new(FakeClocks::default()),
             call,
         })),
     };
     let first = format!("0+{} {fault}", lasts_ms(fault));
-    trial.run_with(&levers, &[&first, "5+20 pause n2"])
+    fixture.run_with(&levers, &[&first, "5+20 pause n2"])
 }
 
-fn steps_of(trial: &Trial, fault: u32) -> Vec<FaultPhase> {
-    let events = trial.events.lock().unwrap();
+fn steps_of(fixture: &Fixture, fault: u32) -> Vec<FaultPhase> {
+    let events = fixture.events.lock().unwrap();
     let of_fault = events.iter().filter(|event| event.fault == fault);
     of_fault.map(|event| event.what).collect()
 }
 
 #[test]
-fn whichever_lever_breaks_the_fault_is_indeterminate_and_the_run_goes_on() {
-    for (fault, doing, undoing) in CALLS {
-        let sound = run(&Trial::default(), "none", fault);
-        // Everybody is up at once here, so that none can be killed before.
+fn backend_failure_is_indeterminate_and_run_continues() {
+    for (fault, inject_calls, heal_calls) in CALLS {
+        let baseline = run(&Fixture::default(), "none", fault);
+        // Fake nodes start instantly, so they cannot be killed during startup.
         if !fault.starts_with("kill-starting") {
-            assert!(sound[0].effect.is_installed(), "{fault}: {sound:?}");
+            assert!(baseline[0].effect.is_installed(), "{fault}: {baseline:?}");
         }
-        for call in doing.iter().chain(undoing) {
-            let trial = Trial::default();
-            let records = run(&trial, call, fault);
+        for call in inject_calls.iter().chain(heal_calls) {
+            let fixture = Fixture::default();
+            let records = run(&fixture, call, fault);
             let first = &records[0];
             assert_eq!(
                 first.effect.status(),
                 "indeterminate",
                 "{fault}, {call}: {first:?}"
             );
-            assert!(
-                why(first).contains("the lever broke"),
-                "{fault}, {call}: {first:?}"
-            );
+            assert!(why(first).contains(BROKEN), "{fault}, {call}: {first:?}");
             assert_eq!(
                 first.healed,
-                doing.contains(call),
+                inject_calls.contains(call),
                 "{fault}, {call}: {first:?}"
             );
-            let last = steps_of(&trial, 1).last().copied();
+            let last = steps_of(&fixture, 1).last().copied();
             assert_eq!(last, Some(FaultPhase::Indeterminate), "{fault}, {call}");
-            // What failed to be done is at no time told as done.
-            let was_told = steps_of(&trial, 1).contains(&FaultPhase::Installed);
+            // A fault whose injection failed is never reported as confirmed.
+            let was_confirmed = steps_of(&fixture, 1).contains(&FaultPhase::Installed);
             assert!(
-                !(was_told && doing.contains(call)),
+                !(was_confirmed && inject_calls.contains(call)),
                 "{fault}, {call}: {first:?}"
             );
             assert!(
@@ -436,66 +443,65 @@ fn whichever_lever_breaks_the_fault_is_indeterminate_and_the_run_goes_on() {
 }
 
 #[test]
-fn a_disk_that_cannot_be_repaired_is_indeterminate() {
-    let trial = Trial::default();
-    trial.observer.serving.store(false, Relaxed);
-    let records = run(&trial, "repair", "damage n1: wipe");
+fn failed_repair_is_indeterminate() {
+    let fixture = Fixture::default();
+    fixture.observer.serving.store(false, Relaxed);
+    let records = run(&fixture, "repair", "damage n1: wipe");
     assert_eq!(records[0].effect.status(), "indeterminate", "{records:?}");
-    assert!(why(&records[0]).contains("the lever broke"), "{records:?}");
+    assert!(why(&records[0]).contains(BROKEN), "{records:?}");
 }
 
 #[test]
-fn a_machine_is_without_power_from_the_moment_it_is_cut_off() {
-    let records = run(&Trial::default(), SLOW_RENEWAL, "power-loss n1");
+fn power_loss_window_starts_at_isolation() {
+    let records = run(&Fixture::default(), SLOW_RENEWAL, "power-loss n1");
     assert!(records[0].effect.is_installed(), "{records:?}");
     let (from_ns, to_ns) = records[0].window_ns.unwrap();
     assert!(to_ns - from_ns >= 60_000_000, "{records:?}");
 }
 
 #[test]
-fn every_class_of_faults_has_its_levers_broken() {
+fn failure_table_covers_every_fault_class() {
     let class = |(fault, ..): (&str, _, _)| fault.parse::<Fault>().unwrap().class();
     assert_eq!(BTreeSet::from(CALLS.map(class)), FaultClass::ALL.into());
 }
 
 #[test]
-fn what_no_node_met_is_not_announced_as_installed_when_its_heal_fails() {
+fn unhit_fault_with_failed_heal_is_unconfirmed() {
     for (fault, call) in [
         ("slow-cpu n1: 20%", "hasten"),
         ("disk n1: slow-fsync 5ms", IDLE_DISK),
     ] {
-        let trial = Trial {
+        let fixture = Fixture {
             processes: Arc::new(FakeProcesses {
                 stops_and_goes: false,
                 ..FakeProcesses::default()
             }),
-            ..Trial::default()
+            ..Fixture::default()
         };
-        let records = run(&trial, call, fault);
-        assert!(why(&records[0]).contains("the lever broke"), "{records:?}");
+        let records = run(&fixture, call, fault);
+        assert!(why(&records[0]).contains(BROKEN), "{records:?}");
         let steps = [
             FaultPhase::Injecting,
             FaultPhase::Healing,
             FaultPhase::Indeterminate,
         ];
-        assert_eq!(steps_of(&trial, 1), steps, "{fault}");
+        assert_eq!(steps_of(&fixture, 1), steps, "{fault}");
     }
 }
 
 #[test]
-fn damage_whose_kill_came_late_is_not_healed() {
-    let records = run(&Trial::default(), LATE_KILL, "damage n1 n3: wipe");
-    let said = why(&records[0]);
-    assert!(
-        said.contains("n1 (pid 1) did not end within 1 ms"),
-        "{said}"
-    );
-    assert!(said.contains("n3 pid 3 gone"), "{said}");
+fn damage_with_timed_out_kill_is_unhealed() {
+    let records = run(&Fixture::default(), LATE_KILL, "damage n1 n3: wipe");
+    // The message has both the error for n1 and the evidence for n3.
+    let message = why(&records[0]);
+    assert!(message.contains(&late_kill().to_string()), "{message}");
+    assert!(message.contains("n3"), "{message}");
     assert!(!records[0].healed, "{records:?}");
 }
 
 #[test]
-fn a_fault_whose_only_kill_came_late_is_not_healed_and_says_so() {
+fn timed_out_kill_is_reported_as_unhealed() {
+    let mut lines = Vec::new();
     for fault in [
         "kill n1",
         "crash-loop n1: 3",
@@ -503,12 +509,15 @@ fn a_fault_whose_only_kill_came_late_is_not_healed_and_says_so() {
         "power-loss n1",
         "damage n1: wipe",
     ] {
-        let trial = Trial::default();
-        let records = run(&trial, LATE_KILL, fault);
+        let fixture = Fixture::default();
+        let records = run(&fixture, LATE_KILL, fault);
         assert!(!records[0].healed, "{records:?}");
-        let events = trial.events.lock().unwrap();
+        let events = fixture.events.lock().unwrap();
         let last = events.iter().rfind(|event| event.fault == 1).unwrap();
-        let said = "n1 (pid 1) did not end within 1 ms; it may not be undone";
-        assert!(last.message.contains(said), "{last:?}");
+        let message = last
+            .message
+            .replace(&late_kill().to_string(), "[kill timed out]");
+        lines.push(format!("{fault} => {message}"));
     }
+    insta::assert_snapshot!(lines.join("\n"));
 }

@@ -1,47 +1,48 @@
-//! The compositions: what is under way, and what hits it meanwhile.
+//! The table of compound faults.
 
-/// Faults at times of their own.
-pub(super) struct Composition {
-    /// The smallest cluster that goes on meanwhile.
+/// A compound fault: several faults with fixed relative timing.
+pub(super) struct CompoundFault {
+    /// The smallest cluster that can tolerate the combination.
     pub(super) nodes_min: u16,
-    /// Until everybody is back, and the next one may begin.
+    /// The time until all nodes have recovered and the next compound fault may start.
     pub(super) takes_ms: u64,
     pub(super) steps: &'static [TimedFault],
-    /// What takes their place every other time that it is their turn, in a cluster of five or more.
+    /// Alternative steps, used in every other cycle of seeds if the cluster has at least five
+    /// nodes. Empty if there is no alternative.
     pub(super) variant: &'static [TimedFault],
 }
 
-/// When it begins, how long it lasts, and the fault: `$a` to `$e` are different nodes, `$ill`
-/// is one whose disk may forget something, and `$spare` is no member.
+/// A step's start offset and duration in milliseconds, and its notation. `$a` to `$e` are distinct
+/// nodes, `$faulty` is a node whose disk may lose data, and `$spare` is a spare node.
 type TimedFault = (u64, u64, &'static str);
 
-pub(super) const COMPOSITIONS: &[Composition] = &[
-    // What an fsync could not write is in the page cache, and there only.
-    Composition {
+pub(super) const COMPOUND_FAULTS: &[CompoundFault] = &[
+    // A power loss drops data that a failed fsync left only in the page cache.
+    CompoundFault {
         nodes_min: 3,
         takes_ms: 3000,
         steps: &[
-            (0, 300, "disk $ill: fsync-error"),
-            (600, 500, "power-loss $ill"),
+            (0, 300, "disk $faulty: fsync-error"),
+            (600, 500, "power-loss $faulty"),
         ],
         variant: &[],
     },
-    // The first leader wakes while its successor is cut off.
-    Composition {
+    // A paused leader resumes while its successor is partitioned.
+    CompoundFault {
         nodes_min: 5,
         takes_ms: 3000,
         steps: &[(0, 1500, "pause leader"), (1200, 1200, "isolate leader")],
         variant: &[],
     },
-    // Votes of its first election arrive in its second one.
-    Composition {
+    // Votes from a candidate's first election arrive during its second.
+    CompoundFault {
         nodes_min: 3,
         takes_ms: 1500,
         steps: &[(0, 1000, "campaign $a"), (12, 1000, "campaign $a")],
         variant: &[],
     },
-    // Two want to lead, and the members change.
-    Composition {
+    // Two nodes campaign during a membership change.
+    CompoundFault {
         nodes_min: 4,
         takes_ms: 2700,
         steps: &[
@@ -51,19 +52,20 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         ],
         variant: &[],
     },
-    // As with every new version.
-    Composition {
+    // The leader restarts gracefully, as in a rolling upgrade.
+    CompoundFault {
         nodes_min: 3,
         takes_ms: 2000,
         steps: &[(0, 1500, "restart leader")],
         variant: &[],
     },
-    // The second leader hardly begins, and the first comes back with what only it has.
-    Composition {
+    // A new leader is isolated just after its election, and the old one returns with entries that
+    // no other node has.
+    CompoundFault {
         nodes_min: 5,
         takes_ms: 3000,
         steps: &[(0, 720, "isolate leader"), (670, 900, "isolate leader")],
-        // Or the leader is cut off, and then the only follower that has all of its log.
+        // Variant: the leader is isolated, and then the only follower that has its whole log.
         variant: &[
             (0, 300, "transfer $a"),
             (400, 1500, "cut $a | $c $d $e"),
@@ -71,20 +73,20 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
             (1000, 1200, "isolate $b"),
         ],
     },
-    // A machine that moves: it stands still, and its addresses follow later.
-    Composition {
+    // A machine migration: the leader is paused, and stays unreachable for a while after resuming.
+    CompoundFault {
         nodes_min: 3,
         takes_ms: 3000,
         steps: &[(0, 1200, "pause leader"), (100, 1900, "isolate leader")],
-        // Or whoever is elected next is killed at once, before it can commit anything.
+        // Variant: the next leader is killed before it can commit anything.
         variant: &[
             (0, 2000, "packets all: delay 80ms"),
             (100, 100, "step-down"),
             (200, 1000, "kill leader"),
         ],
     },
-    // Who hands over to a country far away is cut off while its heir is being elected.
-    Composition {
+    // A leader transfers leadership over a slow link and is isolated during the election.
+    CompoundFault {
         nodes_min: 3,
         takes_ms: 3000,
         steps: &[
@@ -92,7 +94,7 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
             (300, 1000, "transfer any"),
             (430, 900, "isolate leader"),
         ],
-        // Or only the way back to it is cut.
+        // Variant: only the traffic toward the old leader is blocked.
         variant: &[
             (0, 300, "transfer $a"),
             (300, 1500, "packets all: delay 50ms"),
@@ -100,8 +102,8 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
             (630, 1200, "one-way $b $c $d $e -> $a"),
         ],
     },
-    // A change that nobody else hears of has to outlast a crash, and then to be forgotten.
-    Composition {
+    // An unreplicated membership change must survive a crash and then be discarded.
+    CompoundFault {
         nodes_min: 5,
         takes_ms: 3400,
         steps: &[
@@ -111,8 +113,8 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         ],
         variant: &[],
     },
-    // A slow line runs between the old members and most of the new ones, and the leader leaves.
-    Composition {
+    // The leader removes itself while a slow link separates most of the new members from the rest.
+    CompoundFault {
         nodes_min: 5,
         takes_ms: 4500,
         steps: &[
@@ -122,15 +124,15 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
             (650, 400, "snapshot $c"),
             (780, 100, "snapshot $d $e"),
         ],
-        // Or that line is cut while the change is under way.
+        // Variant: that link is partitioned during the membership change.
         variant: &[
             (0, 400, "transfer $a"),
             (500, 900, "halves $a $b $c | $d $e"),
             (600, 1800, "shrink $b $c"),
         ],
     },
-    // A majority loses power while it writes snapshots over older ones.
-    Composition {
+    // A majority loses power while replacing older snapshots.
+    CompoundFault {
         nodes_min: 5,
         takes_ms: 3200,
         steps: &[
@@ -144,8 +146,8 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         ],
         variant: &[],
     },
-    // Two lose power in the middle of large writes, again when they are back, and then two others.
-    Composition {
+    // Two nodes lose power during large writes, again after restarting, and then two others do.
+    CompoundFault {
         nodes_min: 5,
         takes_ms: 4400,
         steps: &[
@@ -161,16 +163,16 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         ],
         variant: &[],
     },
-    // A node crashes while its disk is far behind what it knows.
-    Composition {
+    // A node crashes while its disk is far behind its in-memory state.
+    CompoundFault {
         nodes_min: 3,
         takes_ms: 1800,
         steps: &[(0, 700, "disk $a: slow-fsync 200ms"), (500, 200, "kill $a")],
         variant: &[],
     },
-    // A node misses the removal of the leader and the log that has it, crashes twice while it
-    // catches up on a slow disk, and is to lead with what it has then.
-    Composition {
+    // A node misses the leader's removal and the compacted log entries that record it. It crashes
+    // twice while catching up on a slow disk, and then receives the leadership.
+    CompoundFault {
         nodes_min: 5,
         takes_ms: 4500,
         steps: &[
@@ -185,7 +187,8 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
             (2500, 200, "kill $e"),
             (3900, 600, "transfer $a"),
         ],
-        // Or a leader misses two elections, and wakes while the newest leader is paused.
+        // Variant: a paused leader misses two elections and resumes while the latest leader is
+        // paused.
         variant: &[
             (0, 300, "transfer $a"),
             (400, 2200, "pause $a"),
@@ -193,8 +196,8 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
             (2400, 1200, "pause $b"),
         ],
     },
-    // Nothing is left but the disks, right after an election and with short logs.
-    Composition {
+    // All nodes lose power just after a compaction and an election.
+    CompoundFault {
         nodes_min: 3,
         takes_ms: 2500,
         steps: &[
@@ -204,8 +207,8 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         ],
         variant: &[],
     },
-    // A vote cannot be stored, and then a snapshot finds no room.
-    Composition {
+    // One node cannot persist its vote, and then another has no space for a snapshot.
+    CompoundFault {
         nodes_min: 5,
         takes_ms: 2000,
         steps: &[
@@ -215,16 +218,16 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         ],
         variant: &[],
     },
-    // The heir never hears that it is one.
-    Composition {
+    // The target of a leadership transfer never receives the message.
+    CompoundFault {
         nodes_min: 3,
         takes_ms: 1800,
         steps: &[(0, 1000, "transfer any: isolated")],
         variant: &[],
     },
-    // The leader is lost in the middle of a change of the members, which slow disks draw out. Those
-    // who leave are far away, and one of them has just started again, as the next one is elected.
-    Composition {
+    // The leader is isolated during a membership change that slow disks prolong. The departing
+    // nodes have high latency, and one of them has just restarted when the next election begins.
+    CompoundFault {
         nodes_min: 5,
         takes_ms: 3500,
         steps: &[
@@ -238,8 +241,9 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         ],
         variant: &[],
     },
-    // A node comes back over a bad line when the log is gone, and loses the leader that feeds it.
-    Composition {
+    // A node rejoins over a bad link after compaction, and loses the leader that is sending it a
+    // snapshot.
+    CompoundFault {
         nodes_min: 5,
         takes_ms: 2800,
         steps: &[
@@ -250,16 +254,16 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         ],
         variant: &[],
     },
-    // Connections break again and again, each with what is under way in it.
-    Composition {
+    // Connections are reset repeatedly, losing the messages in flight.
+    CompoundFault {
         nodes_min: 3,
         takes_ms: 1600,
         steps: &[(0, 1200, "packets all: delay 10ms, reset 2%")],
         variant: &[],
     },
-    // Two campaign who do not hear the leader. One who does starts again meanwhile, and the leader
-    // is to hand over to where it cannot be heard.
-    Composition {
+    // Two nodes that cannot reach the leader campaign. A node that can reach it restarts, and the
+    // leader tries to transfer leadership to an unreachable node.
+    CompoundFault {
         nodes_min: 5,
         takes_ms: 2800,
         steps: &[
@@ -270,8 +274,8 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         ],
         variant: &[],
     },
-    // A node that has never had a log is to take the place of a member, and the leader is lost.
-    Composition {
+    // A node with an empty log replaces a member, and the leader is isolated during the change.
+    CompoundFault {
         nodes_min: 5,
         takes_ms: 3400,
         steps: &[
@@ -282,10 +286,10 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         ],
         variant: &[],
     },
-    // The clients stay with a leader that is cut off, and whose clock is set back. Its successor
-    // hardly begins, and it campaigns with the longest log, whose end only it has, among nodes that
-    // have dropped theirs.
-    Composition {
+    // Clients can reach only an isolated leader whose clock is set back. Its successor is isolated
+    // just after the election. The old leader then campaigns with the longest log, whose tail no
+    // other node has, against nodes that have compacted theirs.
+    CompoundFault {
         nodes_min: 5,
         takes_ms: 3000,
         steps: &[
@@ -300,8 +304,9 @@ pub(super) const COMPOSITIONS: &[Composition] = &[
         ],
         variant: &[],
     },
-    // Followers have what the leader's own disk has not. It is back before anybody misses it.
-    Composition {
+    // The leader loses power while followers have entries that its own disk lacks, and restarts
+    // before the election timeout.
+    CompoundFault {
         nodes_min: 3,
         takes_ms: 2200,
         steps: &[

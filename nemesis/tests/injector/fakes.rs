@@ -1,4 +1,4 @@
-//! Levers that do exactly what a test wants: as told, or not at all.
+//! Fake backends whose behavior each test configures.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,20 +22,20 @@ use ordeal_nemesis::{
 
 pub(crate) const NODES: u16 = 3;
 
-/// Drops one packet on every edge at once, unless told otherwise.
+/// A fake network. By default, a partition immediately drops one packet on each edge.
 #[derive(Default)]
 pub(crate) struct FakeNetwork {
     pub(crate) installed: Mutex<BTreeMap<CutId, Grudge>>,
     pub(crate) next: AtomicU64,
-    /// Nobody sends anything.
+    /// If true, no packets are sent, so partitions drop nothing.
     pub(crate) quiet: AtomicBool,
-    pub(crate) cutting_fails: bool,
+    pub(crate) install_fails: bool,
     pub(crate) healing_fails: bool,
     pub(crate) shapings: Mutex<BTreeMap<ShapingId, (BTreeSet<Edge>, Shaping)>>,
-    /// The seeds that shapings were given.
+    /// The seeds passed to `shape`.
     pub(crate) seeds: Mutex<Vec<PacketSeed>>,
-    /// An effect that meets no packet until connections are reset.
-    pub(crate) unmet: Mutex<Option<PacketEffect>>,
+    /// An effect that hits no packet until the connections are reset.
+    pub(crate) unhit: Mutex<Option<PacketEffect>>,
 }
 
 impl FakeNetwork {
@@ -51,25 +51,35 @@ impl FakeNetwork {
 }
 
 impl FakeNetwork {
-    fn fates(&self, (edges, shaping): &(BTreeSet<Edge>, Shaping)) -> Shaped {
-        let unmet = *self.unmet.lock().unwrap();
-        let met = |effect| (effect, u64::from(Some(effect) != unmet));
-        let fates = PacketCounts {
+    fn counts(&self, (edges, shaping): &(BTreeSet<Edge>, Shaping)) -> Shaped {
+        let unhit = *self.unhit.lock().unwrap();
+        let met = |effect| (effect, u64::from(Some(effect) != unhit));
+        let counts = PacketCounts {
             packets: 2,
             effects: shaping.effects().map(met).collect(),
         };
         Shaped {
-            edges: edges.iter().map(|edge| (*edge, fates.clone())).collect(),
+            edges: edges.iter().map(|edge| (*edge, counts.clone())).collect(),
         }
     }
 }
 
-fn broken() -> NetworkError {
+pub(crate) fn broken() -> NetworkError {
     let source = io::Error::other("broken");
     NetworkError::Call {
         of: "n1".to_owned(),
         call: "cut",
         source,
+    }
+}
+
+/// Returns the error of a pause that timed out.
+pub(crate) fn late_pause(node: Node, pid: u32) -> ProcessError {
+    ProcessError::Deadline {
+        verb: "stop",
+        node,
+        pid,
+        deadline: Duration::from_millis(1),
     }
 }
 
@@ -83,7 +93,7 @@ impl Network for FakeNetwork {
     }
 
     fn mechanism(&self) -> String {
-        "a test's own".to_owned()
+        "fake network".to_owned()
     }
 
     fn bounds_tcp_backoff(&self) -> bool {
@@ -91,7 +101,7 @@ impl Network for FakeNetwork {
     }
 
     fn cut(&self, grudge: &Grudge) -> Result<CutId, NetworkError> {
-        if self.cutting_fails {
+        if self.install_fails {
             return Err(broken());
         }
         let id = CutId(self.next.fetch_add(1, Relaxed));
@@ -121,13 +131,13 @@ impl Network for FakeNetwork {
         shaping: &Shaping,
         seed: PacketSeed,
     ) -> Result<ShapingId, NetworkError> {
-        if self.cutting_fails {
+        if self.install_fails {
             return Err(broken());
         }
         self.seeds.lock().unwrap().push(seed);
         let id = ShapingId(self.next.fetch_add(1, Relaxed));
         if shaping.to_string() == "reset 100%" {
-            *self.unmet.lock().unwrap() = None;
+            *self.unhit.lock().unwrap() = None;
         }
         let installed = (edges.clone(), shaping.clone());
         self.shapings.lock().unwrap().insert(id, installed);
@@ -139,11 +149,11 @@ impl Network for FakeNetwork {
             return Err(broken());
         }
         let healed = self.shapings.lock().unwrap().remove(&shaping).unwrap();
-        Ok(self.fates(&healed))
+        Ok(self.counts(&healed))
     }
 
     fn shaped(&self, shaping: ShapingId) -> Result<Shaped, NetworkError> {
-        Ok(self.fates(&self.shapings.lock().unwrap()[&shaping]))
+        Ok(self.counts(&self.shapings.lock().unwrap()[&shaping]))
     }
 
     fn shapings(&self) -> Vec<ShapingId> {
@@ -151,26 +161,27 @@ impl Network for FakeNetwork {
     }
 }
 
-/// Three processes that do as told, unless told otherwise.
+/// A fake process backend for three nodes. By default, every call succeeds.
 pub(crate) struct FakeProcesses {
     pub(crate) states: Mutex<BTreeMap<Node, State>>,
     pub(crate) next_pid: AtomicU64,
-    /// A node that cannot be paused in time, and is stopped all the same.
+    /// A node whose pause times out, although the process does stop.
     pub(crate) unpausable: Option<Node>,
-    /// Where `kill` waits until somebody sends.
+    /// If set, `kill` blocks until it receives a message on this channel.
     pub(crate) kill_waits: Option<Mutex<mpsc::Receiver<()>>>,
-    /// Restarted processes die with this as their last words.
+    /// If set, restarted processes exit with this as their last line of output.
     pub(crate) dies_after_start: Option<&'static str>,
-    /// Nobody ends in order.
-    pub(crate) deaf: bool,
-    /// Every process listens as soon as it is started.
-    pub(crate) listens_at_once: bool,
-    /// Whether a process that is slowed down is ever seen to stand still.
+    /// If true, no process exits gracefully on SIGTERM.
+    pub(crate) ignores_sigterm: bool,
+    /// If true, every process listens as soon as it starts.
+    pub(crate) listens_immediately: bool,
+    /// Whether a throttled process is ever observed to stop.
     pub(crate) stops_and_goes: bool,
-    /// Limits to memory cannot be lifted.
+    /// If true, lifting a memory limit fails.
     pub(crate) stays_limited: bool,
-    /// Whoever gets a limit to its memory ends at once: how, and with which last words.
-    pub(crate) ends_limited: Option<(&'static str, &'static str)>,
+    /// If set, a process exits when its memory is limited, with this status and last line of
+    /// output.
+    pub(crate) exits_when_limited: Option<(&'static str, &'static str)>,
 }
 
 impl Default for FakeProcesses {
@@ -182,11 +193,11 @@ impl Default for FakeProcesses {
             unpausable: None,
             kill_waits: None,
             dies_after_start: None,
-            deaf: false,
-            listens_at_once: false,
+            ignores_sigterm: false,
+            listens_immediately: false,
             stops_and_goes: true,
             stays_limited: false,
-            ends_limited: None,
+            exits_when_limited: None,
         }
     }
 }
@@ -203,13 +214,13 @@ impl FakeProcesses {
         }
     }
 
-    fn die(&self, node: Node, pid: u32, status: &str, words: &str) {
+    fn die(&self, node: Node, pid: u32, status: &str, last_line: &str) {
         let death = Death {
             node,
             pid,
             status: status.to_owned(),
             panic: None,
-            log_tail: vec![words.to_owned()],
+            log_tail: vec![last_line.to_owned()],
         };
         self.set(node, State::Died(death));
     }
@@ -226,8 +237,8 @@ impl Lifecycle for FakeProcesses {
             panic!("{node} was not killed")
         };
         self.set(node, State::Running { pid });
-        if let Some(words) = self.dies_after_start {
-            self.die(node, pid, "exit status: 101", words);
+        if let Some(last_line) = self.dies_after_start {
+            self.die(node, pid, "exit status: 101", last_line);
         }
         Ok(pid)
     }
@@ -253,13 +264,7 @@ impl Lifecycle for FakeProcesses {
         let pid = self.expect_running("pause", node)?;
         self.set(node, State::Paused { pid });
         if self.unpausable == Some(node) {
-            let deadline = Duration::from_millis(1);
-            return Err(ProcessError::Deadline {
-                verb: "stop",
-                node,
-                pid,
-                deadline,
-            });
+            return Err(late_pause(node, pid));
         }
         Ok(Paused {
             node,
@@ -285,14 +290,14 @@ impl Lifecycle for FakeProcesses {
             node,
             pid,
             status: "signal: 9 (SIGKILL)".to_owned(),
-            in_order: !self.deaf,
+            in_order: !self.ignores_sigterm,
             gone_after_us: 1,
             successor: None,
         })
     }
 
     fn listens(&self, _: Node) -> Result<bool, ProcessError> {
-        Ok(self.listens_at_once)
+        Ok(self.listens_immediately)
     }
 
     fn slow(&self, node: Node, _: u8) -> Result<u32, ProcessError> {
@@ -316,8 +321,8 @@ impl Lifecycle for FakeProcesses {
 
     fn limit_memory(&self, node: Node, room: u64) -> Result<Starved, ProcessError> {
         let pid = self.expect_running("limit the memory of", node)?;
-        if let Some((status, words)) = self.ends_limited {
-            self.die(node, pid, status, words);
+        if let Some((status, last_line)) = self.exits_when_limited {
+            self.die(node, pid, status, last_line);
         }
         Ok(Starved {
             node,
@@ -371,7 +376,7 @@ impl Observer for FakeObserver {
     }
 
     fn serving(&self, _: Node, pid: u32) -> bool {
-        assert!(pid >= 100, "asked about a process that was killed");
+        assert!(pid >= 100, "queried a process that was killed");
         self.serving.load(Relaxed)
     }
 }

@@ -1,4 +1,4 @@
-//! What meets on purpose, and what happens every day.
+//! Tests of compound faults and background faults.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ fn schedule(spec: &PlanSpec) -> Schedule {
 }
 
 #[test]
-fn whatever_is_composed_is_a_schedule_that_a_cluster_survives() {
+fn compound_schedules_are_valid_and_survivable() {
     let mut texts = BTreeSet::new();
     for seed in 0..300 {
         for (nodes, time_ms) in [
@@ -28,7 +28,7 @@ fn whatever_is_composed_is_a_schedule_that_a_cluster_survives() {
             let schedule = schedule(&spec);
             schedule.validate(nodes, time_ms - 500).unwrap();
             assert!(atlas::destroyed_most(&schedule, nodes) <= atlas::expendable_most(nodes));
-            assert_eq!(schedule, self::schedule(&spec), "the same bytes again");
+            assert_eq!(schedule, self::schedule(&spec), "planning is deterministic");
             let faults = schedule.faults.iter();
             texts.extend(faults.map(|planned| planned.fault.to_string()));
         }
@@ -49,7 +49,7 @@ fn whatever_is_composed_is_a_schedule_that_a_cluster_survives() {
 }
 
 #[test]
-fn what_a_machine_or_a_target_lacks_is_not_composed() {
+fn excluded_classes_are_not_added() {
     let without = [
         FaultClass::Packet,
         FaultClass::Admin,
@@ -67,7 +67,7 @@ fn what_a_machine_or_a_target_lacks_is_not_composed() {
 }
 
 #[test]
-fn short_runs_and_other_nemeses_are_as_they_were_drawn() {
+fn only_long_mixed_runs_get_compound_faults() {
     for (nemesis, time_ms) in [(Nemesis::Mixed, 19_999), (Nemesis::Swarm, 30_000)] {
         let spec = PlanSpec::new(nemesis, 5, time_ms, 7);
         assert_eq!(plan_with_compositions(&spec), plan(&spec));
@@ -75,7 +75,7 @@ fn short_runs_and_other_nemeses_are_as_they_were_drawn() {
 }
 
 #[test]
-fn only_a_short_way_between_all_is_a_distance() {
+fn only_small_uniform_delay_is_background_latency() {
     let is_distance = |text: &str| text.parse::<Fault>().unwrap().is_distance();
     assert!(is_distance("packets all: delay 8ms ±2ms"));
     for other in [
@@ -89,7 +89,7 @@ fn only_a_short_way_between_all_is_a_distance() {
 }
 
 #[test]
-fn three_seeds_in_a_row_have_each_composition_and_bit_rot_once() {
+fn three_seeds_cover_compounds_and_bit_rot() {
     for first in 1..50 {
         let mut texts = String::new();
         for seed in first..first + 3 {
@@ -108,7 +108,10 @@ fn three_seeds_in_a_row_have_each_composition_and_bit_rot_once() {
             "snapshot all",
             "slow-fsync 200ms",
         ] {
-            assert!(texts.contains(text), "{text}, from seed {first} on");
+            assert!(
+                texts.contains(text),
+                "{text} is missing from the three seeds starting at {first}"
+            );
         }
     }
 }

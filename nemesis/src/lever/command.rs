@@ -1,4 +1,4 @@
-//! Orders: what an administrator can tell one node, as text.
+//! Admin commands and their text form.
 
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
@@ -9,52 +9,52 @@ use crate::{
     text::{named_enum, stored_as_text},
 };
 
-/// Something that an administrator can tell a node to do; its text is read back from what it
-/// prints: `add-learner n6`, `change n1 n2 n6`, `transfer n3`, `compact`.
+/// An admin command for one node. It prints as, and parses from, text such as `add-learner n6`,
+/// `change n1 n2 n6`, `transfer n3` or `compact`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub enum Order {
-    /// Give a node the log, and no vote.
+    /// Adds a node as a learner, which receives the log but does not vote.
     AddLearner(Node),
-    /// Give a learner a vote.
+    /// Promotes a learner to a voter.
     Promote(Node),
-    /// Take a member out.
+    /// Removes a member.
     Remove(Node),
-    /// Make exactly these the voters.
+    /// Makes exactly these nodes the voters.
     Change(BTreeSet<Node>),
-    /// Hand the leadership over to this node.
+    /// Transfers leadership to this node.
     Transfer(Node),
-    /// Begin an election, without asking first whether it could be won.
+    /// Starts an election without a pre-vote.
     Campaign,
-    /// Stop to lead.
+    /// Makes the leader step down.
     StepDown,
-    /// Take a snapshot now.
+    /// Takes a snapshot immediately.
     Snapshot,
-    /// Drop all log entries that the newest snapshot stands for.
+    /// Discards all log entries that the latest snapshot covers.
     Compact,
 }
 
 named_enum! {
-    /// The kinds of orders: what a target says that it takes.
+    /// A category of admin commands that a target can declare support for.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum OrderKind {
-        /// Who is a member.
+        /// Commands that add, promote or remove members.
         Membership = "membership",
-        /// [`Order::Transfer`].
+        /// Leadership transfers ([`Order::Transfer`]).
         Transfer = "transfer",
-        /// [`Order::Campaign`].
+        /// Forced elections ([`Order::Campaign`]).
         Campaign = "campaign",
-        /// [`Order::StepDown`].
+        /// Requests for the leader to step down ([`Order::StepDown`]).
         StepDown = "step-down",
-        /// [`Order::Snapshot`].
+        /// Snapshot requests ([`Order::Snapshot`]).
         Snapshot = "snapshot",
-        /// [`Order::Compact`].
+        /// Log compactions ([`Order::Compact`]).
         Compact = "compact",
     }
 }
 
 impl Order {
-    /// Its kind.
+    /// Returns the category of this command.
     pub fn kind(&self) -> OrderKind {
         match self {
             Self::AddLearner(_) | Self::Promote(_) | Self::Remove(_) | Self::Change(_) => {
@@ -88,11 +88,11 @@ impl fmt::Display for Order {
     }
 }
 
-/// A text that is no order.
+/// An error from parsing an admin command.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is no order: use `add-learner n6`, `promote n6`, `remove n2`, `change n1 n2 n6`, \
-     `transfer n3`, `campaign`, `step-down`, `snapshot` or `compact`"
+    "invalid admin command `{0}`; expected a form like `add-learner n6`, `promote n6`, `remove \
+     n2`, `change n1 n2 n6`, `transfer n3`, `campaign`, `step-down`, `snapshot` or `compact`"
 )]
 pub struct OrderTextError(String);
 
@@ -100,11 +100,11 @@ impl FromStr for Order {
     type Err = OrderTextError;
 
     fn from_str(text: &str) -> Result<Self, OrderTextError> {
-        let wrong = || OrderTextError(text.to_owned());
+        let error = || OrderTextError(text.to_owned());
         let mut words = text.split_whitespace();
-        let verb = words.next().ok_or_else(wrong)?;
+        let verb = words.next().ok_or_else(error)?;
         let nodes = words.map(str::parse).collect::<Result<Vec<Node>, _>>();
-        let nodes = nodes.map_err(|_| wrong())?;
+        let nodes = nodes.map_err(|_| error())?;
         Ok(match (verb, nodes.as_slice()) {
             ("add-learner", [node]) => Self::AddLearner(*node),
             ("promote", [node]) => Self::Promote(*node),
@@ -115,7 +115,7 @@ impl FromStr for Order {
             ("step-down", []) => Self::StepDown,
             ("snapshot", []) => Self::Snapshot,
             ("compact", []) => Self::Compact,
-            _ => return Err(wrong()),
+            _ => return Err(error()),
         })
     }
 }
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_order_is_read_back_from_the_text_it_prints() {
+    fn command_text_round_trips() {
         for text in [
             "add-learner n6",
             "promote n6",

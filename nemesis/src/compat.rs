@@ -1,0 +1,138 @@
+//! Deprecated items, re-exported at their released paths. Current code does not use this module.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    fault::{Ailment, Fault},
+    injector::FaultRecord,
+    node::Node,
+};
+
+/// The former name of [`Addressee`](crate::fault::Addressee).
+#[deprecated(note = "renamed to `Addressee`")]
+pub type Asked = crate::fault::Addressee;
+
+/// The former name of [`Follower`](crate::fault::Follower).
+#[deprecated(note = "renamed to `Follower`")]
+pub type Whom = crate::fault::Follower;
+
+/// The former name of [`FaultPhase`](crate::injector::FaultPhase).
+#[deprecated(note = "renamed to `FaultPhase`")]
+pub type Step = crate::injector::FaultPhase;
+
+/// The former name of [`Timeouts`](crate::injector::Timeouts).
+#[deprecated(note = "renamed to `Timeouts`")]
+pub type Patience = crate::injector::Timeouts;
+
+/// The former name of [`ClockReport`](crate::clock::ClockReport).
+#[deprecated(note = "renamed to `ClockReport`")]
+pub type ClockTold = crate::clock::ClockReport;
+
+/// The former name of [`PacketSeed`](crate::network::PacketSeed).
+#[deprecated(note = "renamed to `PacketSeed`")]
+pub type FateSeed = crate::network::PacketSeed;
+
+/// The former name of [`SpawnOptions`](crate::process::SpawnOptions).
+#[deprecated(note = "renamed to `SpawnOptions`")]
+pub type Fittings = crate::process::SpawnOptions;
+
+/// The former name of [`PacketCounts`](crate::proof::PacketCounts).
+#[deprecated(note = "renamed to `PacketCounts`")]
+pub type Fates = crate::proof::PacketCounts;
+
+/// The former name of [`SkewedClock`](crate::proof::SkewedClock).
+#[deprecated(note = "renamed to `SkewedClock`")]
+pub type ClockSeen = crate::proof::SkewedClock;
+
+/// The former name of [`NodeObservation`](crate::scenario::NodeObservation).
+#[deprecated(note = "renamed to `NodeObservation`")]
+pub type Seen = crate::scenario::NodeObservation;
+
+/// The former name of [`Observation`](crate::scenario::Observation).
+#[deprecated(note = "renamed to `Observation`")]
+pub type Sight = crate::scenario::Observation;
+
+/// The former name of [`StepStatus`](crate::scenario::StepStatus).
+#[deprecated(note = "renamed to `StepStatus`")]
+pub type StepWhat = crate::scenario::StepStatus;
+
+/// Returns a message that lists the nodes that lost power after a failed fsync, or `None` if there
+/// are none.
+///
+/// After a failed fsync the data remains in the page cache, marked clean, but is not on disk (see
+/// [`crate::planner::atlas`]). This is a possible cause of lost acknowledged writes.
+#[deprecated(note = "inspect the fields of `FaultRecord` instead")]
+pub fn trusted_caches(records: &[FaultRecord]) -> Option<String> {
+    let is_fsync_error =
+        |record: &&FaultRecord| record.planned.fault.ailment() == Some(Ailment::FsyncError);
+    let is_power_loss = |record: &&FaultRecord| matches!(record.planned.fault, Fault::PowerLoss(_));
+    let start_ns = |record: &FaultRecord| record.window_ns.map(|(from, _)| from);
+    let mut losses: Vec<String> = Vec::new();
+    for failure in records.iter().filter(is_fsync_error) {
+        let nodes: BTreeSet<Node> = failure.met_by.iter().map(|(node, _)| *node).collect();
+        for node in nodes {
+            let mut later = records
+                .iter()
+                .filter(is_power_loss)
+                .filter(|loss| start_ns(loss) > start_ns(failure));
+            if let Some(loss) = later.find(|loss| loss.nodes.contains(&node)) {
+                let (first, second) = (failure.planned.id, loss.planned.id);
+                losses.push(format!(
+                    "{node} lost power (fault {second}) after a failed fsync (fault {first})"
+                ));
+            }
+        }
+    }
+    (!losses.is_empty()).then(|| {
+        format!(
+            "{}: the data was only in the page cache, so a node that trusts the cache after a \
+             failed fsync acknowledges writes that are not on disk",
+            losses.join(", ")
+        )
+    })
+}
+
+#[cfg(test)]
+#[allow(deprecated, reason = "tests the deprecated items")]
+mod tests {
+    use super::*;
+    use crate::{fault::PlannedFault, proof::Effect};
+
+    fn record(fault: &str, met_by: &[(Node, u32)]) -> FaultRecord {
+        FaultRecord {
+            planned: PlannedFault {
+                id: 1,
+                at_ms: 0,
+                for_ms: 1,
+                fault: fault.parse().unwrap(),
+            },
+            nodes: vec![Node(1)],
+            window_ns: Some((0, 1)),
+            effect: Effect::NoEffect("irrelevant".into()),
+            healed: true,
+            met_by: met_by.to_vec(),
+        }
+    }
+
+    #[test]
+    fn reports_power_loss_after_failed_fsync() {
+        let mut failure = record("disk n1 n2: fsync-error", &[(Node(2), 7)]);
+        let mut loss = record("power-loss leader", &[]);
+        (loss.planned.id, loss.nodes, loss.window_ns) = (2, vec![Node(2)], Some((5, 6)));
+        let losses = trusted_caches(&[failure.clone(), loss.clone()]).unwrap();
+        insta::assert_snapshot!(losses);
+        assert_eq!(trusted_caches(&[failure.clone()]), None);
+        loss.nodes = vec![Node(1)];
+        assert_eq!(
+            trusted_caches(&[failure.clone(), loss.clone()]),
+            None,
+            "n1 did not hit the fsync error"
+        );
+        (loss.nodes, failure.window_ns) = (vec![Node(2)], Some((7, 8)));
+        assert_eq!(
+            trusted_caches(&[failure, loss]),
+            None,
+            "the power loss came first"
+        );
+    }
+}

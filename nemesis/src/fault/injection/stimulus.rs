@@ -1,0 +1,102 @@
+//! Stimuli: actions that force a node to exercise an injected fault.
+//!
+//! An idle node may never read its disk, need more space, open a connection or send to the nodes
+//! that it is partitioned from. The fault would then have no effect and would not count. If nothing
+//! has hit a fault after a fifth of its duration (at most 700 ms), the injector applies a stimulus:
+//!
+//! | fault | stimulus |
+//! |---|---|
+//! | `read-error`, `read-flip` | kill and restart the node, because startup reads the disk |
+//! | other disk faults | request a snapshot if the target supports it, or restart the node |
+//! | partition or packet fault on idle edges | make one of the senders start an election |
+//! | `refuse` | reset the open connections |
+//! | `memory` | restart the node under the same limit |
+//!
+//! This module has the timing and the restart. The other stimuli are with their faults, in
+//! `fault/*/`.
+
+use std::{
+    collections::BTreeSet,
+    fmt,
+    time::{Duration, Instant},
+};
+
+use super::Injection;
+use crate::{node::Node, process::State, text::spaced};
+
+/// The minimum number of stimulus intervals in a fault's duration.
+const INTERVALS_MIN: u32 = 5;
+
+/// The longest interval between stimuli. It is below the one second for which a scenario step waits
+/// for confirmation.
+const INTERVAL_MAX: Duration = Duration::from_millis(700);
+
+/// An action that was taken to make a node hit a fault.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Stimulus {
+    Restart(BTreeSet<Node>),
+    Snapshot(BTreeSet<Node>),
+    Election(Node),
+    ConnectionReset,
+}
+
+impl fmt::Display for Stimulus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Restart(nodes) => write!(f, "{} restarted", spaced(nodes)),
+            Self::Snapshot(nodes) => write!(f, "snapshot requested on {}", spaced(nodes)),
+            Self::Election(node) => write!(f, "election requested on {node}"),
+            Self::ConnectionReset => f.write_str("open connections reset"),
+        }
+    }
+}
+
+/// The time of the next stimulus, and the number of stimuli so far.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct StimulusSchedule {
+    interval: Duration,
+    next: Option<Instant>,
+    count: usize,
+}
+
+impl StimulusSchedule {
+    pub(super) fn of(duration: Duration) -> Self {
+        Self {
+            interval: (duration / INTERVALS_MIN).min(INTERVAL_MAX),
+            next: None,
+            count: 0,
+        }
+    }
+}
+
+impl Injection<'_> {
+    /// Returns the zero-based round number if a stimulus is due, and schedules the next one.
+    pub(crate) fn next_stimulus(&mut self) -> Option<usize> {
+        let (now, schedule) = (Instant::now(), &mut self.stimulus_schedule);
+        let next = *schedule.next.get_or_insert(now + schedule.interval);
+        if now < next || self.injector.stop.is_requested() {
+            return None;
+        }
+        schedule.next = Some(now + schedule.interval);
+        schedule.count += 1;
+        Some(schedule.count - 1)
+    }
+
+    /// Kills and restarts those of `nodes` that are running, and returns them.
+    pub(crate) fn force_restart(&mut self, nodes: &BTreeSet<Node>) -> BTreeSet<Node> {
+        let Some(processes) = self.injector.levers.processes.as_deref() else {
+            return BTreeSet::new();
+        };
+        let runs = |node: &Node| matches!(processes.state(*node), State::Running { .. });
+        let running: BTreeSet<Node> = nodes.iter().copied().filter(runs).collect();
+        if !running.is_empty() {
+            self.record_stimulus(Stimulus::Restart(running.clone()));
+        }
+        let restart = |node: &Node| processes.kill(*node).and_then(|_| processes.start(*node));
+        for node in &running {
+            // A node that fails to start here is started when the fault heals.
+            let _ = restart(node);
+        }
+        running
+    }
+}

@@ -1,0 +1,163 @@
+//! Stimuli that force an idle node to hit a fault.
+
+use ordeal_nemesis::{
+    Ailment, Damage, Keep,
+    disk::{AilmentId, DiskError, Disks},
+    fault::PacketEffect,
+    lever::{Admin, Order, OrderError, Standing},
+    proof::{Damaged, Lost},
+};
+
+use super::*;
+
+/// A disk that a node uses only when it starts or takes a snapshot.
+struct IdleDisk {
+    processes: Arc<FakeProcesses>,
+    commands: Arc<RecordingAdmin>,
+    /// The active disk fault, and the state of n1's process when it was installed.
+    active_fault: Mutex<Option<(Ailment, State)>>,
+}
+
+impl Disks for IdleDisk {
+    fn remember(&self) {}
+
+    fn lose_power(&self, _: Node, _: Keep, _: u64) -> Result<Lost, DiskError> {
+        unreachable!("these tests inject no power loss")
+    }
+
+    fn install(&self, node: Node, ailment: Ailment) -> Result<AilmentId, DiskError> {
+        *self.active_fault.lock().unwrap() = Some((ailment, self.processes.state(node)));
+        Ok(AilmentId(1))
+    }
+
+    fn met(&self, _: AilmentId) -> Result<u64, DiskError> {
+        let (ailment, before) = self.active_fault.lock().unwrap().clone().unwrap();
+        let met = match ailment {
+            Ailment::Full | Ailment::FsyncError => !self.commands.0.lock().unwrap().is_empty(),
+            _ => self.processes.state(Node(1)) != before,
+        };
+        Ok(met.into())
+    }
+
+    fn heal(&self, id: AilmentId) -> Result<u64, DiskError> {
+        let met = self.met(id);
+        *self.active_fault.lock().unwrap() = None;
+        met
+    }
+
+    fn ailments(&self) -> Vec<AilmentId> {
+        let active_fault = self.active_fault.lock().unwrap().is_some();
+        active_fault.then_some(AilmentId(1)).into_iter().collect()
+    }
+
+    fn damage(&self, _: Node, _: Damage, _: u64) -> Result<Damaged, DiskError> {
+        unreachable!("these tests inject no damage")
+    }
+
+    fn repair(&self, _: Node) -> Result<(), DiskError> {
+        unreachable!("these tests inject no damage")
+    }
+}
+
+/// Accepts and records every command. A campaign generates network traffic.
+#[derive(Default)]
+struct RecordingAdmin(Mutex<Vec<String>>, Arc<FakeNetwork>);
+
+impl Admin for RecordingAdmin {
+    fn order(&self, at: Node, order: &Order) -> Result<(), OrderError> {
+        self.0.lock().unwrap().push(format!("{at}: {order}"));
+        if *order == Order::Campaign {
+            self.1.quiet.store(false, Relaxed);
+        }
+        Ok(())
+    }
+
+    fn standing(&self, _: Node) -> Result<Standing, OrderError> {
+        unreachable!("these tests do not query the status")
+    }
+}
+
+fn run(fixture: &Fixture, has_admin: bool, fault: &str) -> (FaultRecord, Vec<String>) {
+    let commands = Arc::new(RecordingAdmin(Mutex::default(), fixture.network.clone()));
+    let disks = IdleDisk {
+        processes: fixture.processes.clone(),
+        commands: commands.clone(),
+        active_fault: Mutex::default(),
+    };
+    let levers = Levers {
+        disks: Some(Arc::new(disks)),
+        admin: has_admin.then(|| commands.clone() as Arc<dyn Admin>),
+        ..fixture.levers()
+    };
+    let mut records = fixture.run_with(&levers, &[&format!("0+200 {fault}")]);
+    assert!(records[0].healed && fixture.all_run(), "{records:?}");
+    let sent = commands.0.lock().unwrap().clone();
+    (records.remove(0), sent)
+}
+
+#[test]
+fn read_error_restarts_an_idle_node() {
+    let fixture = Fixture::default();
+    let (record, _) = run(&fixture, false, "disk n1: read-error");
+    assert!(record.effect.is_installed(), "{record:?}");
+    insta::assert_snapshot!(without_measurements(&fixture.last_message()));
+    let restarted = record
+        .met_by
+        .iter()
+        .any(|(node, pid)| (*node, *pid) == (Node(1), 100));
+    assert!(restarted, "{record:?}");
+    let (record, _) = run(&Fixture::default(), false, "disk n1: slow-fsync 5ms");
+    assert!(
+        !record.effect.is_installed(),
+        "a slow fsync causes no restart"
+    );
+}
+
+#[test]
+fn write_fault_requests_a_snapshot() {
+    for active_fault in ["disk n1: full", "disk n1: fsync-error"] {
+        let fixture = Fixture::default();
+        let (record, commands) = run(&fixture, true, active_fault);
+        assert!(record.effect.is_installed(), "{record:?}");
+        assert_eq!(commands, ["n1: snapshot"]);
+        assert_eq!(fixture.processes.state(Node(1)), State::Running { pid: 1 });
+    }
+}
+
+#[test]
+fn idle_partition_requests_an_election() {
+    let fixture = Fixture::default();
+    fixture.network.quiet.store(true, Relaxed);
+    let (record, commands) = run(&fixture, true, "bridge n1 | n2 | n3");
+    assert!(record.effect.is_installed(), "{record:?}");
+    assert_eq!(commands, ["n1: campaign"]);
+    insta::assert_snapshot!(without_measurements(&fixture.last_message()));
+}
+
+#[test]
+fn refuse_resets_open_connections() {
+    let fixture = Fixture {
+        network: Arc::new(FakeNetwork {
+            unhit: Mutex::new(Some(PacketEffect::Refuse)),
+            ..FakeNetwork::default()
+        }),
+        ..Fixture::default()
+    };
+    let (record, _) = run(&fixture, false, "packets n1: refuse 100%");
+    assert!(record.effect.is_installed(), "{record:?}");
+    assert!(fixture.network.shapings().is_empty());
+}
+
+#[test]
+fn leader_partition_events_name_the_leader() {
+    let fixture = Fixture::default();
+    let (record, _) = run(&fixture, false, "isolate leader");
+    assert_eq!(record.nodes, [Node(2)]);
+    let events = fixture.events.lock().unwrap();
+    for event in events
+        .iter()
+        .filter(|event| event.what != FaultPhase::Healing)
+    {
+        assert!(event.message.contains("n2"), "{}", event.message);
+    }
+}
