@@ -1,26 +1,26 @@
-//! A length of time as people write it: `30s`, `1m 30s`, `250ms`.
+//! Durations written with units: `30s`, `1m 30s`, `250ms`.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// A length of time, written with its units.
+/// A duration that is parsed, displayed and serialized with units.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Span(pub Duration);
 
 impl Span {
-    /// So many milliseconds.
+    /// Creates a duration of `ms` milliseconds.
     pub(crate) const fn from_millis(ms: u64) -> Self {
         Span(Duration::from_millis(ms))
     }
 
-    /// So many seconds.
+    /// Creates a duration of `s` seconds.
     pub(crate) const fn from_secs(s: u64) -> Self {
         Span(Duration::from_secs(s))
     }
 
-    /// Whole milliseconds, saturating.
+    /// Returns the duration in milliseconds, rounded down and saturating at `u64::MAX`.
     pub(crate) fn as_millis(self) -> u64 {
         u64::try_from(self.0.as_millis()).unwrap_or(u64::MAX)
     }
@@ -32,9 +32,9 @@ impl fmt::Display for Span {
     }
 }
 
-/// Not a length of time.
+/// The error for an invalid duration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a length of time: write a number with a unit, like 30s, 500ms or 2m")]
+#[error("invalid duration {0:?}: expected a number with a unit, such as 30s, 500ms or 2m")]
 pub(crate) struct NotASpan(String);
 
 impl FromStr for Span {
@@ -66,16 +66,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_span_reads_what_it_writes() {
+    fn span_round_trips() {
         for text in ["30s", "1m 30s", "250ms"] {
             assert_eq!(text.parse::<Span>().unwrap().to_string(), text);
         }
     }
 
     #[test]
-    fn a_negative_or_bare_number_is_no_span() {
+    fn invalid_durations_are_rejected() {
         for text in ["-5s", "30", "", "9999999999999999999h", "soon"] {
-            assert!(text.parse::<Span>().is_err(), "{text:?} was taken");
+            assert!(text.parse::<Span>().is_err(), "{text:?} was accepted");
         }
     }
 }

@@ -1,30 +1,35 @@
-//! The flags of `ordeal check`, and what a budget is.
+//! Command-line options of `ordeal check`.
 
 use super::{NameParser, workload};
 use crate::span::Span;
 use clap::Args;
+use ordeal_checker::check::{CheckOptions, Initial, Level, ModelName};
 use ordeal_checker::format::Format;
-use ordeal_checker::judge::{Initial, Level, ModelName, Question};
 use ordeal_workloads::WorkloadName;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-/// Flags of `ordeal check`. What is not said is guessed where it is unambiguous, and told.
+/// Options of `ordeal check`. Omitted options are inferred if unambiguous, and the output names
+/// them.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-Exit codes: 0 all valid · 1 one is invalid · 2 one is undecided, none invalid · 64 bad usage, or a \
-file that is no history, and no other invalid; of a run's folder those of `ordeal run`")]
+Exit codes (for a run directory, the same as `ordeal run`):
+   0  every history is valid
+   1  a history has a violation
+   2  no violation, but a history is undecided
+  64  no violation, but the arguments or a file are invalid")]
 pub(crate) struct CheckArgs {
-    /// The folder of a run; or histories, as they are or packed by gzip or zstd; of Jepsen's folder
-    /// the history in it; - reads standard input
+    /// Run directories, Jepsen store directories or history files (plain, gzip or zstd); `-` reads
+    /// standard input
     #[arg(value_name = "FILE", required = true)]
     pub(crate) files: Vec<PathBuf>,
-    /// What the history is of: see `ordeal list` [default: told from its operations]
+    /// Data type to check the history against; see `ordeal list` [default: inferred from the
+    /// operations]
     #[arg(long, value_parser = NameParser("model", ModelName::ALL), conflicts_with = "workload")]
     pub(crate) model: Option<ModelName>,
-    /// What every object holds at first, as 0, nil, "text" or [1 2]; or by key, as {x 0, y 1}. For
-    /// a lock who holds it [default: nil, 0 or nothing, as the model begins; of registers in
-    /// transactions what is read first]
+    /// Initial value of every object (0, nil, "text", [1 2]), or a value per key ({x 0, y 1}). For
+    /// a lock, the initial holder [default: the model's nil, 0 or empty value; for registers in
+    /// transactions, the first value read]
     #[arg(
         long,
         value_name = "VALUE",
@@ -32,85 +37,89 @@ pub(crate) struct CheckArgs {
         conflicts_with = "workload"
     )]
     pub(crate) initial: Option<Initial>,
-    /// Judge as the history of a run with this workload [default: told from the history]
+    /// Check the file as the history of an ordeal run with this workload [default: inferred from
+    /// the history]
     #[arg(long, value_name = "NAME", value_parser = workload, conflicts_with = "format")]
     pub(crate) workload: Option<WorkloadName>,
-    /// What must hold: of transactions an isolation level, of objects linearizable or sequential
-    /// [default: the strictest that there is]
+    /// Consistency model: an isolation level for transactions, otherwise linearizable or sequential
+    /// [default: the strictest level]
     #[arg(long, value_parser = NameParser("level", Level::ALL), conflicts_with = "workload")]
     pub(crate) level: Option<Level>,
-    /// How the file is written: see `ordeal list` [default: told from its beginning]
+    /// File format; see `ordeal list` [default: detected from the start of the file]
     #[arg(long, value_parser = NameParser("format", &Format::ALL))]
     pub(crate) format: Option<Format>,
-    /// Configurations to visit before it stays undecided (100000) or a time (30s), each for every
-    /// key; or memory for them (512MiB), beside the history's; repeatable
+    /// Search limit, beyond which the result is undecided: states per key (100000), time per key
+    /// (30s), or memory in addition to the history (512MiB); repeatable
     #[arg(long = "budget", value_name = "LIMIT")]
     pub(crate) limits: Vec<Limit>,
-    /// Print the verdicts as JSON
+    /// Print the results as JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// Draw the operations that contradict each other
+    /// Print a diagram of the conflicting operations
     #[arg(long, conflicts_with = "json")]
     pub(crate) explain: bool,
 }
 
-/// One limit of a budget.
+/// One `--budget` limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Limit {
-    /// Configurations.
+    /// The maximum number of search states per key.
     States(u64),
-    /// Bytes of memory for them.
+    /// The maximum memory for search states, in bytes.
     Bytes(u64),
-    /// Wall clock.
+    /// The maximum wall-clock time per key.
     Time(Span),
 }
 
-/// Not a limit.
+/// The error for an invalid `--budget` value.
 #[derive(Debug, thiserror::Error)]
-#[error("{0:?} is not a limit: write configurations (100000), a time (30s) or memory (512MiB)")]
-pub(crate) struct NotALimit(String);
+#[error(
+    "invalid limit {0:?}: expected a number of states (100000), a duration (30s) or a memory \
+     size (512MiB)"
+)]
+pub(crate) struct ParseLimitError(String);
 
 impl FromStr for Limit {
-    type Err = NotALimit;
+    type Err = ParseLimitError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let fails = || NotALimit(text.to_owned());
+        let invalid = || ParseLimitError(text.to_owned());
         let unit = |name: &str| text.strip_suffix(name);
         for (name, shift) in [("KiB", 10), ("MiB", 20), ("GiB", 30)] {
             if let Some(number) = unit(name) {
-                let number: u64 = number.trim().parse().map_err(|_| fails())?;
-                let bytes = number.checked_mul(1 << shift).ok_or_else(fails)?;
+                let number: u64 = number.trim().parse().map_err(|_| invalid())?;
+                let bytes = number.checked_mul(1 << shift).ok_or_else(invalid)?;
                 return Ok(Limit::Bytes(bytes));
             }
         }
         match text.parse() {
             Ok(states) => Ok(Limit::States(states)),
-            Err(_) => text.parse().map(Limit::Time).map_err(|_| fails()),
+            Err(_) => text.parse().map(Limit::Time).map_err(|_| invalid()),
         }
     }
 }
 
 impl CheckArgs {
-    /// Whether a flag asks about a model, and not about what a run's workload promises.
-    pub(crate) fn asks_for_model(&self) -> bool {
+    /// Returns true if an option selects a model check instead of the checks of a run's workload.
+    pub(crate) fn selects_model(&self) -> bool {
         self.model.is_some() || self.initial.is_some() || self.level.is_some()
     }
 
-    /// The flags as a question to the checker.
-    pub(crate) fn question(&self) -> Question {
-        let mut question = Question::default();
-        question.format = self.format;
-        question.model = self.model;
-        question.level = self.level;
-        question.initial = self.initial.clone().unwrap_or_default();
+    /// Returns the options for the file checker.
+    pub(crate) fn options(&self) -> CheckOptions {
+        let mut options = CheckOptions::default();
+        options.format = self.format;
+        options.model = self.model;
+        options.level = self.level;
+        options.initial = self.initial.clone().unwrap_or_default();
         for limit in &self.limits {
             match *limit {
-                Limit::States(states) => question.budget.states_max = states,
-                Limit::Bytes(bytes) => question.budget.bytes_max = bytes,
-                Limit::Time(span) => question.budget.wall_max = Some(span.0),
+                Limit::States(states) => options.budget.states_max = states,
+                Limit::Bytes(bytes) => options.budget.bytes_max = bytes,
+                Limit::Time(span) => options.budget.wall_max = Some(span.0),
             }
         }
-        question
+        options
     }
 }
 
@@ -119,13 +128,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_limit_is_a_number_of_configurations_a_time_or_memory() {
+    fn limit_parses_states_time_and_memory() {
         assert_eq!("5000".parse::<Limit>().unwrap(), Limit::States(5000));
         assert_eq!("2MiB".parse::<Limit>().unwrap(), Limit::Bytes(2 << 20));
         let time = Limit::Time(Span::from_millis(1500));
         assert_eq!("1500ms".parse::<Limit>().unwrap(), time);
-        for wrong in ["", "-1", "lots", "99999999999GiB", "2MB", "1.5GiB"] {
-            assert!(wrong.parse::<Limit>().is_err(), "{wrong}");
+        for text in ["", "-1", "lots", "99999999999GiB", "2MB", "1.5GiB"] {
+            assert!(text.parse::<Limit>().is_err(), "{text}");
         }
     }
 }

@@ -1,19 +1,19 @@
-//! The command line of `ordeal serve`.
+//! Command-line options of `ordeal serve`.
 
 use super::RESULTS;
 use clap::Args;
 use std::path::PathBuf;
 
-/// Flags of `ordeal serve`.
+/// Options of `ordeal serve`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-It answers on 127.0.0.1 alone, reads what runs have left, and changes nothing.
-Exit codes: 64 the folder is not there, or the port is taken")]
+The server listens on 127.0.0.1 only and never modifies the results.
+Exit code 64: the directory does not exist, or the port is in use")]
 pub(crate) struct ServeArgs {
-    /// Where the runs are
+    /// Results directory to serve
     #[arg(long, value_name = "DIR", default_value = RESULTS)]
     pub(crate) results: PathBuf,
-    /// On which port; 0 for any that is free
+    /// Port to listen on; 0 selects a free port
     #[arg(long, value_name = "PORT", default_value_t = 8734)]
     pub(crate) port: u16,
 }

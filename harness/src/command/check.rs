@@ -1,7 +1,7 @@
-//! `ordeal check`: judges runs again, and history files, a run's own or other tools'.
+//! `ordeal check`: checks stored runs and history files, including histories from other tools.
 //!
-//! The folder of a run gets the verdict of its run, on all axes. A run's history alone goes through
-//! the checks of its workload; every other file through the checker, as the object that it is of.
+//! A run directory gets a full verdict. The history file of a run gets only the checks of its
+//! workload. Any other file is checked against a model by the file checker.
 
 mod run;
 mod text;
@@ -11,62 +11,70 @@ use crate::args::{CheckArgs, Limit};
 use crate::console::{end, print};
 use crate::failure::Failure;
 use crate::plan::Plan;
+use crate::run::attach_operations;
 use crate::verdict::{Exit, Verdict};
-use ordeal_checker::budget::Budget as Effort;
+use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::format::{Format, Reading};
 use ordeal_checker::history::Event;
-use ordeal_checker::judge::{JudgeError, NotJudged, judge_file};
+use ordeal_checker::check::{CheckError, FileError, check_file};
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::allocator::release_free_memory;
-use ordeal_workloads::WorkloadName;
+use ordeal_workloads::{Axis, WorkloadName};
 use ordeal_workloads::check::{
-    CheckResult as Judgement, DEFAULT_BUDGET, HistoryCheck, checks_per_pass,
+    CheckResult, DEFAULT_BUDGET, HistoryCheck, checks_per_pass,
 };
-use ordeal_workloads::workload::Workload as Load;
+use ordeal_workloads::workload::Workload;
 use serde::Serialize;
 use std::fs::{File, Metadata};
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
-/// What became of one file that could be judged.
+/// The result of checking one file or run directory, as `--json` prints it.
 #[derive(Serialize)]
 struct CheckedFile {
     path: PathBuf,
     validity: Validity,
     format: String,
-    /// What it was judged as: a model or a workload.
-    judged_as: String,
-    /// What of that nobody said.
+    /// The model or workload that the history was checked against.
+    #[serde(rename = "judged_as")]
+    checked_as: String,
+    /// The options that were inferred because the user omitted them.
     guessed: Vec<&'static str>,
     events: usize,
-    /// The last line, where it is cut off and left out.
+    /// The number of the last line, if it was truncated and therefore ignored.
     #[serde(skip_serializing_if = "Option::is_none")]
     torn_line: Option<usize>,
-    /// What else is to be said before anybody relies on it.
+    /// A caveat about the run that the history belongs to.
     #[serde(skip_serializing_if = "Option::is_none")]
     note: Option<&'static str>,
-    /// What else is to be known of the file: what ordered its events, and the like.
+    /// Remarks on how the file was read, such as what determined the order of its events.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
     findings: Vec<Finding>,
     #[serde(skip_serializing_if = "Option::is_none")]
     explanation: Option<String>,
-    /// Of a run's folder: all axes.
+    /// The full verdict, if the argument was a run directory.
     #[serde(skip_serializing_if = "Option::is_none")]
     verdict: Option<Verdict>,
-    /// As the run told it.
+    /// The terminal rendering of `verdict`.
     #[serde(skip)]
-    words: Option<String>,
+    verdict_text: Option<String>,
+    /// The workload, if this is the history of a run.
+    #[serde(skip)]
+    workload: Option<String>,
+    /// The axis of each of `findings`. A finding without an entry is a consistency finding.
+    #[serde(skip)]
+    axes: Vec<Axis>,
 }
 
-/// One file's line in the JSON and in the summary.
+/// The outcome for one command-line argument.
 #[derive(Serialize)]
 #[serde(untagged)]
 enum FileOutcome {
-    Judged(Box<CheckedFile>),
-    /// It could not be judged.
-    Refused {
+    Checked(Box<CheckedFile>),
+    /// The file could not be checked.
+    Rejected {
         path: PathBuf,
         error: String,
         #[serde(skip)]
@@ -74,24 +82,24 @@ enum FileOutcome {
     },
 }
 
-impl From<NotJudged> for Failure {
-    fn from(error: NotJudged) -> Self {
+impl From<CheckError> for Failure {
+    fn from(error: CheckError) -> Self {
         match &error {
-            NotJudged::File(JudgeError::UnknownFormat(path)) => unknown_format(path),
-            NotJudged::File(JudgeError::Empty(..)) => Failure::new(Exit::Undecided, error),
+            CheckError::File(FileError::UnknownFormat(path)) => unknown_format(path),
+            CheckError::File(FileError::Empty(..)) => Failure::new(Exit::Undecided, error),
             _ => Failure::usage(error),
         }
     }
 }
 
 impl CheckedFile {
-    /// A run's history, with what the checks of its workload found.
+    /// Creates the result for the history of a run from the `findings` of its workload.
     fn of_run(path: PathBuf, workload: &str, events: usize, findings: Vec<Finding>) -> Self {
         CheckedFile {
             path,
             validity: Validity::worst(findings.iter().map(|finding| finding.validity)),
             format: Format::Jsonl.to_string(),
-            judged_as: format!("a run's {workload} workload"),
+            checked_as: format!("a run's {workload} workload"),
             guessed: Vec::new(),
             events,
             torn_line: None,
@@ -100,25 +108,28 @@ impl CheckedFile {
             findings,
             explanation: None,
             verdict: None,
-            words: None,
+            verdict_text: None,
+            workload: Some(workload.to_owned()),
+            axes: Vec::new(),
         }
     }
 }
 
-/// Judges every file and tells; the worst of them is the exit code.
+/// Checks every file, prints the results, and returns the most severe exit status.
 pub(crate) fn check(args: &CheckArgs) -> Exit {
     let mut outcomes = Vec::new();
     let mut printed = Ok(());
     for path in &args.files {
-        let outcome = match judge_one(path, args) {
-            Ok(judged) => FileOutcome::Judged(Box::new(judged)),
+        Ok(checked) => FileOutcome::Checked(Box::new(checked)),
+            Err(failure) => FileOutcome::Rejected {
             Err(failure) => FileOutcome::Refused {
                 path: path.clone(),
                 error: failure.to_string(),
                 exit: failure.report(),
             },
-        };
         if !args.json {
+        let text = outcome.to_text(args.explain, args.files.len() == 1);
+        printed = printed.and_then(|()| print(&text));
             printed = printed.and_then(|()| print(&outcome.to_text(args.explain)));
         }
         outcomes.push(outcome);
@@ -133,81 +144,86 @@ pub(crate) fn check(args: &CheckArgs) -> Exit {
     end(printed, worst.unwrap_or(Exit::Usage))
 }
 
-/// How many workers there were does not matter to what must hold.
+/// The worker count assumed for a history without a plan. It does not affect the checks.
 const WORKERS: u32 = 10;
 
-/// What became of a last line that is cut off.
+/// Returns the warning that the truncated last line, number `line`, was ignored.
 pub(super) fn torn(line: usize) -> String {
-    format!("line {line}, the last, is cut off, as by a kill of its writer: it is left out")
+    format!("ignored line {line}: the last line is truncated (its writer may have been killed)")
 }
 
-fn judge_one(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
+fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
     if let Some(run) = run::finished_run(path, args) {
-        return run::judge(&run, args);
+        return run::check(&run, args);
     }
     let path = history_in(path)?;
     if let Some(workload) = RunWorkload::of(&path, args)? {
-        return judge_run(&path, &workload, args);
+        return check_run_history(&path, &workload, args);
     }
-    let answer = judge_file(&path, &args.question())?;
+    let result = check_file(&path, &args.options())?;
     let guesses = [
         (args.format.is_none(), "format"),
         (args.model.is_none(), "model"),
     ];
     Ok(CheckedFile {
         note: without_verdict(&path),
-        notes: answer.notes,
+        notes: result.notes.iter().map(ToString::to_string).collect(),
         path,
-        validity: answer.finding.validity,
-        format: answer.format.to_string(),
-        judged_as: answer.model.to_string(),
+        validity: result.finding.validity,
+        format: result.format.to_string(),
+        checked_as: result.model.to_string(),
         guessed: guesses.iter().filter(|(is, _)| *is).map(|g| g.1).collect(),
-        events: answer.events,
-        torn_line: answer.torn,
-        findings: vec![answer.finding.into()],
-        explanation: answer.explanation,
+        events: result.events,
+        torn_line: result.torn,
+        findings: vec![result.finding],
+        explanation: result.explanation,
         verdict: None,
-        words: None,
+        verdict_text: None,
+        workload: None,
+        axes: Vec::new(),
     })
 }
 
-/// A run records in which phase an operation was done, from the very first one.
-fn is_of_a_run(path: &Path, args: &CheckArgs) -> Result<bool, Failure> {
-    // What comes through a pipe can be read once only, and a run leaves a file.
+/// Returns true if `path` is the history of a run, whose first event always has a `phase`.
+fn is_run_history(path: &Path, args: &CheckArgs) -> Result<bool, Failure> {
+    // A pipe can be read only once, and a run always writes a regular file.
     let is_file = std::fs::metadata(path).is_ok_and(|file| file.is_file());
     if !is_file || !matches!(args.format, None | Some(Format::Jsonl)) {
         return Ok(false);
     }
-    // Whatever is wrong with the line is for the checker to say.
-    let first = reading(path)?.next();
+    // The checker reports a malformed first line later.
+    let first = open_history(path)?.next();
     Ok(first.is_some_and(|line| line.is_ok_and(|(_, event)| event.phase.is_some())))
 }
 
-/// The events of a run's own history, one by one, with their lines.
-fn reading(path: &Path) -> Result<Reading, Failure> {
+/// Opens a run's history as a stream of events with their line numbers.
+fn open_history(path: &Path) -> Result<Reading, Failure> {
     let io = |source| Failure::in_file(path, source);
     let file = BufReader::new(File::open(path).map_err(io)?);
-    let reading = Reading::open(file, Some(Format::Jsonl)).map_err(io)?;
-    Ok(reading.expect("its format is known"))
+    let open_history = Reading::open(file, Some(Format::Jsonl)).map_err(io)?;
+    Ok(open_history.expect("the format was specified"))
 }
 
-/// So many events of a run have every kind of operation among them.
-const FIRST: usize = 1_000;
+/// The length of a history prefix, in events, that contains every operation type of its workload.
+const INFERENCE_EVENTS: usize = 1_000;
 
-/// What the clients of a run did, and so what its history must keep.
+/// The workload of a run, which determines the checks for its history.
 struct RunWorkload {
     name: WorkloadName,
-    load: Box<dyn Load>,
+    load: Box<dyn Workload>,
     is_guessed: bool,
-    /// Why the plan beside the history did not say it, where there is one.
+    /// A note that explains why the `plan.toml` next to the history could not be used.
     unreadable_plan: Option<String>,
 }
 
 impl RunWorkload {
-    /// That of a history, where it is a run's and no other question is asked: the workload of the
-    /// plan beside it, or of the flag; where there is neither, one that has these operations.
+    /// Returns the workload of `history`, or `None` if it is not from a run or `args` select a
+    /// model.
+    ///
+    /// The workload comes from `--workload` or from the `plan.toml` next to the history. Without
+    /// either, it is inferred from the operations.
     fn of(history: &Path, args: &CheckArgs) -> Result<Option<Self>, Failure> {
-        if args.asks_for_model() || args.workload.is_none() && !is_of_a_run(history, args)? {
+        if args.selects_model() || args.workload.is_none() && !is_run_history(history, args)? {
             return Ok(None);
         }
         let path = history.with_file_name("plan.toml");
@@ -226,11 +242,11 @@ impl RunWorkload {
         let unreadable_plan = error.map(|error| {
             let error = error.to_string();
             let cause = error.lines().next().unwrap_or_default();
-            format!("judged without the plan beside it: {cause}")
+            format!("ignored the plan next to the history: {cause}")
         });
         let name = match args.workload {
             Some(name) => Some(name),
-            None => guessed_by_operations(history)?,
+            None => infer_workload(history)?,
         };
         Ok(name.map(|name| RunWorkload {
             name,
@@ -241,57 +257,58 @@ impl RunWorkload {
     }
 }
 
-/// The workload whose operations these are: all that is known of a history without its plan.
-fn guessed_by_operations(history: &Path) -> Result<Option<WorkloadName>, Failure> {
-    let mut events = reading(history)?;
+/// Infers the workload from the first operations of `history`.
+fn infer_workload(history: &Path) -> Result<Option<WorkloadName>, Failure> {
+    let mut events = open_history(history)?;
     let Some(first) = events.next() else {
         return Ok(None);
     };
     let (_, first) = first.map_err(|source| Failure::in_file(history, source))?;
-    // What is wrong further on is told by whoever judges it.
-    let others = events.flatten().take(FIRST).map(|(_, event)| event);
+    // The checks report malformed lines later.
+    let others = events.flatten().take(INFERENCE_EVENTS).map(|(_, event)| event);
     let first: Vec<Event> = [first].into_iter().chain(others).collect();
     let writes = || first.iter().any(|event| event.f == "write");
     Ok(WorkloadName::that_asks(&first).or_else(|| writes().then_some(WorkloadName::MIXED)))
 }
 
-/// How hard to look.
-fn effort(args: &CheckArgs) -> Effort {
-    let mut effort = DEFAULT_BUDGET;
+/// Returns the search budget that `--budget` specifies.
+fn budget(args: &CheckArgs) -> Budget {
+    let mut budget = DEFAULT_BUDGET;
     for limit in &args.limits {
         match limit {
-            Limit::States(states) => effort.states_max = *states,
-            Limit::Bytes(bytes) => effort.bytes_max = *bytes,
-            Limit::Time(time) => effort.wall_max = Some(time.0),
+            Limit::States(states) => budget.states_max = *states,
+            Limit::Bytes(bytes) => budget.bytes_max = *bytes,
+            Limit::Time(time) => budget.wall_max = Some(time.0),
         }
     }
-    effort
+    budget
 }
 
-/// An event of a run takes no fewer bytes in its file, but for the shortest.
+/// The size of an event in a run's history file, in bytes. Only the shortest events are smaller.
 const EVENT_BYTES: u64 = 150;
 
-/// How many events a file has, more or less; none, where it can be read only once.
-fn events_about(path: &Path) -> u64 {
+/// Estimates the number of events in `path`. Returns 0 for a pipe, which can be read only once.
+fn estimate_events(path: &Path) -> u64 {
     let file = path.metadata().ok().filter(Metadata::is_file);
     file.map_or(0, |file| file.len() / EVENT_BYTES)
 }
 
-/// What these checks say, of how many events, and the last line where that is cut off.
-fn judge_together(
+/// Runs `checks` in one pass over the file. Returns their results, the number of events, and the
+/// number of the last line if it is truncated.
+fn check_in_one_pass(
     path: &Path,
     workload: WorkloadName,
     checks: &[HistoryCheck],
-    effort: &Effort,
-) -> Result<(Vec<Judgement>, usize, Option<usize>), Failure> {
-    let mut judges: Vec<_> = checks.iter().map(HistoryCheck::start).collect();
+    budget: &Budget,
+) -> Result<(Vec<CheckResult>, usize, Option<usize>), Failure> {
+    let mut checkers: Vec<_> = checks.iter().map(HistoryCheck::start).collect();
     let mut count = 0;
-    let mut lines = reading(path)?;
+    let mut lines = open_history(path)?;
     for event in lines.by_ref() {
         let (line, event) = event.map_err(|source| Failure::in_file(path, source))?;
-        for judge in &mut judges {
-            let seen = judge.observe(line, &event);
-            let seen = seen.map_err(|why| format!("as a history of {workload}: {why}"));
+        for checker in &mut checkers {
+            let seen = checker.observe(line, &event);
+            let seen = seen.map_err(|why| format!("not a valid history of the {workload} workload: {why}"));
             seen.map_err(|why| Failure::in_file(path, why))?;
         }
         count += 1;
@@ -300,43 +317,50 @@ fn judge_together(
     if count == 0 {
         return Err(match lines.into_torn() {
             Some(torn) => Failure::in_file(path, torn),
-            None => NotJudged::from(JudgeError::Empty(path.to_owned(), Format::Jsonl)).into(),
+            None => CheckError::from(FileError::Empty(path.to_owned(), Format::Jsonl)).into(),
         });
     }
-    let judgements = judges.into_iter().map(|judge| judge.finish(effort));
-    Ok((judgements.collect(), count, torn_line))
+    let results = checkers.into_iter().map(|checker| checker.finish(budget));
+    Ok((results.collect(), count, torn_line))
 }
 
-fn judge_run(
+/// Runs the checks of `workload` on the history file of a run.
+fn check_run_history(
     path: &Path,
     workload: &RunWorkload,
     args: &CheckArgs,
 ) -> Result<CheckedFile, Failure> {
-    let (effort, checks) = (effort(args), workload.load.checks());
-    let (mut judgements, mut events, mut torn_line) = (Vec::new(), 0, None);
-    for together in checks.chunks(checks_per_pass(checks.len(), events_about(path))) {
-        // Of a long history, what the checks before took note of.
+    let (budget, checks) = (budget(args), workload.load.checks());
+    let (mut results, mut events, mut torn_line) = (Vec::new(), 0, None);
+    for group in checks.chunks(checks_per_pass(checks.len(), estimate_events(path))) {
+        // Return the memory of the previous checks to the OS, which matters for long histories.
         release_free_memory();
-        let judged;
-        (judged, events, torn_line) = judge_together(path, workload.name, together, &effort)?;
-        judgements.extend(judged);
+        let batch;
+        (batch, events, torn_line) = check_in_one_pass(path, workload.name, group, &budget)?;
+        results.extend(batch);
     }
-    let explanations = judgements
+    let explanations = results
         .iter()
-        .filter_map(|told| told.explanation.clone());
+        .filter_map(|result| result.explanation.clone());
     let explanation = explanations.reduce(|all, next| format!("{all}\n{next}"));
-    let findings: Vec<Finding> = judgements.into_iter().map(|told| told.finding).collect();
+    let findings = results.into_iter().map(|result| result.finding);
+    let mut findings: Vec<Finding> = findings.collect();
+    if path.is_file() {
+    let reopen = || open_history(path).map(|lines| lines.flatten().map(|(_, event)| Ok(event)));
+    attach_operations(&mut findings, reopen)?;
+    }
     Ok(CheckedFile {
         note: without_verdict(path),
         notes: Vec::from_iter(workload.unreadable_plan.clone()),
         guessed: Vec::from_iter(workload.is_guessed.then_some("workload")),
         torn_line,
         explanation,
+        axes: checks.iter().map(HistoryCheck::axis).collect(),
         ..CheckedFile::of_run(path.to_owned(), workload.name.as_str(), events, findings)
     })
 }
 
-/// `1 event`, `2 events`.
+/// Formats a count with its noun: `1 event`, `2 events`.
 pub(super) fn counted(count: usize, noun: &str) -> String {
     let plural = if count == 1 { "" } else { "s" };
     format!("{count} {noun}{plural}")
@@ -350,7 +374,7 @@ mod tests {
     use clap::Parser;
     use std::fs;
 
-    /// A few operations of the main phase, and the last ones of all.
+    /// Returns the first 20 and the last 6 lines of `history`.
     fn excerpt(history: &str) -> String {
         let lines: Vec<&str> = history.lines().collect();
         let end = lines.len() - 6;
@@ -358,22 +382,22 @@ mod tests {
     }
 
     #[test]
-    fn histories_of_runs_fuzzed() {
+    fn fuzzed_run_histories_never_panic() {
         let histories = kept("history.jsonl");
         let samples: Vec<String> = histories.iter().map(|text| excerpt(text)).collect();
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("history.jsonl");
-        let words = ["ordeal", "check", "--budget=10000", path.to_str().unwrap()];
-        let Command::Check(args) = Cli::try_parse_from(words).unwrap().command else {
-            unreachable!("it is what was written");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("history.jsonl");
+        let argv = ["ordeal", "check", "--budget=10000", path.to_str().unwrap()];
+        let Command::Check(args) = Cli::try_parse_from(argv).unwrap().command else {
+            unreachable!("the arguments select `check`");
         };
         fuzz("histories of runs", samples, move |text| {
-            fs::write(folder.path().join("history.jsonl"), text).unwrap();
-            match judge_one(folder.path(), &args) {
-                Ok(judged) => {
-                    let told = FileOutcome::Judged(Box::new(judged)).to_text(true);
-                    assert!(told.contains("judged as"), "{told}");
-                    true
+            fs::write(dir.path().join("history.jsonl"), text).unwrap();
+            match check_path(dir.path(), &args) {
+                Ok(checked) => {
+                let text = FileOutcome::Checked(Box::new(checked)).to_text(true, true);
+                assert!(text.contains("history.jsonl"), "{text}");
+                true
                 }
                 Err(failure) => {
                     assert!(failure.to_string().contains("history.jsonl"), "{failure}");

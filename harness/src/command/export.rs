@@ -1,6 +1,6 @@
-//! `ordeal export`: a history as Jepsen's EDN, for the tools that read that.
+//! `ordeal export`: converts a history to Jepsen's EDN format.
 //!
-//! Event by event after the first few, so that a file of any size goes through a pipe.
+//! After a short lookahead the conversion streams, so it handles files of any size.
 
 use super::source::{history_in, unknown_format, without_verdict};
 use crate::args::ExportArgs;
@@ -13,10 +13,10 @@ use ordeal_checker::history::Event;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Write};
 
-/// So many events are read before the first is written: they tell what the history is of.
-const AHEAD: usize = 10_000;
+/// The number of events read before any is written. They determine the model of the history.
+const LOOKAHEAD: usize = 10_000;
 
-/// Writes it to stdout; what has to be said goes to stderr.
+/// Writes the history to stdout as EDN, and warnings to stderr.
 pub(crate) fn export(args: &ExportArgs) -> Result<Exit, Failure> {
     let path = &history_in(&args.file)?;
     let io = |error| Failure::in_file(path, error);
@@ -27,7 +27,7 @@ pub(crate) fn export(args: &ExportArgs) -> Result<Exit, Failure> {
         line.map(|(_, event)| event)
             .map_err(|error| Failure::in_file(path, error))
     };
-    let ahead = reading.by_ref().take(AHEAD).map(event);
+    let ahead = reading.by_ref().take(LOOKAHEAD).map(event);
     let ahead: Vec<Event> = ahead.collect::<Result<_, _>>()?;
     let (is_empty, mut lines) = (ahead.is_empty(), EdnLines::ahead_of(&ahead));
     let mut ahead = ahead.into_iter().map(Ok);
@@ -35,26 +35,26 @@ pub(crate) fn export(args: &ExportArgs) -> Result<Exit, Failure> {
     while let Some(event) = ahead.next().or_else(|| reading.next().map(event)) {
         let event = event?;
         let line = lines.line_by(&event, reading.client(event.process));
-        // What a terminal would obey stands within strings, where EDN has another spelling for it.
+        // Control characters occur only inside strings, where the escapes are valid EDN.
         if let Err(error) = writeln!(output, "{}", printable::block(&line)) {
-            return unwritten(&error);
+            return handle_write_error(&error);
         }
     }
     let torn = reading.torn().map(super::check::torn);
     let note = without_verdict(path).map(str::to_owned);
-    for words in torn.into_iter().chain(note) {
-        say(format_args!("ordeal: {}: {words}", printable::path(path)));
+    for warning in torn.into_iter().chain(note) {
+        say(format_args!("ordeal: {}: {warning}", printable::path(path)));
     }
     if is_empty {
-        let why = "there is no operation of a client in it: nothing to export";
+        let why = "nothing to export: the history has no client operations";
         return Err(Failure::in_file(path, why));
     }
     let flushed = output.flush().map(|()| Exit::Valid);
-    flushed.or_else(|error| unwritten(&error))
+    flushed.or_else(|error| handle_write_error(&error))
 }
 
-/// A reader that has seen enough, like `head`, is no failure.
-fn unwritten(error: &io::Error) -> Result<Exit, Failure> {
+/// Converts a write error to an exit status. A closed pipe, as with `head`, is not a failure.
+fn handle_write_error(error: &io::Error) -> Result<Exit, Failure> {
     match error.kind() {
         io::ErrorKind::BrokenPipe => Ok(Exit::Valid),
         _ => Err(Failure::harness(format!(

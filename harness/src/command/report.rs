@@ -1,6 +1,6 @@
-//! `ordeal report`: what a run found, told again from what it left.
+//! `ordeal report`: regenerates the reports of stored runs.
 
-use super::run_report::{store, with_view};
+use super::run_report::{store, with_report};
 use crate::args::ReportArgs;
 use crate::console::{end, print};
 use crate::failure::Failure;
@@ -9,7 +9,7 @@ use crate::run::open_judged;
 use crate::verdict::Exit;
 use std::path::Path;
 
-/// Writes the reports of each run into its folder again, and tells it on the terminal.
+/// Rewrites the report files in each run directory and prints each verdict.
 pub(crate) fn report(args: &ReportArgs) -> Exit {
     let mut worst = Exit::Valid;
     for path in &args.runs {
@@ -22,12 +22,13 @@ pub(crate) fn report(args: &ReportArgs) -> Exit {
     worst
 }
 
-/// The run in words; its verdict stands as it was given, if it was.
+/// Rewrites the report files of the run at `path` and returns its terminal verdict. A stored
+/// verdict is used as it is; the run is checked only if it has none.
 pub(super) fn rendered(path: &Path) -> Result<String, Failure> {
     let (opened, verdict) = open_judged(path)?;
-    let (folder, evidence) = (&opened.folder, &opened.evidence);
-    let told = with_view(folder, evidence, &verdict, |view| {
-        store(folder, view).map(|()| report::text(view))
+    let (dir, evidence) = (&opened.folder, &opened.evidence);
+    let text = with_report(dir, evidence, &verdict, |report| {
+        store(dir, report).map(|()| report::text(report))
     });
-    told?.map_err(Failure::harness)
+    text?.map_err(Failure::harness)
 }

@@ -1,58 +1,58 @@
-//! Tells what a run found: the files for people and machines, and the last words on the terminal.
+//! Publishes the result of a run: the report files and the terminal verdict.
 
 use crate::args::{RESULTS, RunArgs};
 use crate::console::{print, say};
 use crate::evidence::{Evidence, Rerun, RunRecord};
 use crate::failure::Failure;
 use crate::printable;
-use crate::report::{self, FaultView, HistoryView, NodeView, RunView};
+use crate::report::{self, FaultView, HistoryView, NodeView, Report, RunView};
 use crate::store::{HistoryError, RunFolder, StoreError, last_lines};
 use crate::verdict::{Exit, Verdict};
 use ordeal_nemesis::process::Death;
 use ordeal_nemesis::{Effect, Node};
 use std::path::Path;
 
-/// How many lines of a node's log a report shows.
+/// The number of trailing lines of each node's log that the report includes.
 const LOG_LINES: usize = 40;
 
-/// Writes verdict and reports into the run's folder, and the summary to the terminal; removes what
-/// is of no use any more, unless it is to be kept.
+/// Writes the verdict and the reports to the run directory and prints the verdict. Removes the
+/// nodes' data directories after a valid run, unless `keep_data` is set.
 ///
 /// # Errors
-/// If a file cannot be written, or the history not be read.
+/// If a file cannot be written or the history cannot be read.
 pub(crate) fn publish(
     folder: &RunFolder,
     evidence: &Evidence,
     verdict: &Verdict,
     keep_data: bool,
 ) -> Result<(), Failure> {
-    with_view(folder, evidence, verdict, |view| {
-        // Before anything is written: it may make the room for that.
+    with_report(folder, evidence, verdict, |view| {
+        // Compress first, because that may free the disk space that the reports need.
         folder.pack_node_data();
         let stored = store(folder, view);
         if stored.is_ok() && verdict.exit() == Exit::Valid && !keep_data {
             folder.drop_node_data()?;
         }
-        // Told whatever became of the files.
+        // Print the verdict even if the files could not be written.
         if let Err(error) = print(&report::text(view)) {
             say(format_args!(
-                "ordeal: cannot write to stdout: {error}; {} has all of it",
-                view.folder
+                "ordeal: cannot write to stdout: {error}; the results are in {}",
+                view.run.directory
             ));
         }
         Ok(stored?)
     })?
 }
 
-/// Shows a run as every form of the report has it.
+/// Builds the report of a run and passes it to `render`.
 ///
 /// # Errors
 /// If the history cannot be read.
-pub(super) fn with_view<T>(
+pub(super) fn with_report<T>(
     folder: &RunFolder,
     evidence: &Evidence,
     verdict: &Verdict,
-    show: impl FnOnce(&RunView<'_>) -> T,
+    render: impl FnOnce(&Report<'_>) -> T,
 ) -> Result<T, HistoryError> {
     let record = &evidence.record;
     let faults = record.faults.iter();
@@ -61,18 +61,18 @@ pub(super) fn with_view<T>(
     let nodes: Vec<NodeView> = Node::first(evidence.plan.processes())
         .map(|node| node_view(node, folder, record))
         .collect();
-    let path = for_a_person(folder.path());
+    let path = display_path(folder.path());
     let program = quoted(match record.rerun.program.as_str() {
         "" => "ordeal",
         program => program,
     });
-    // The very plan, faults included.
+    // The stored plan includes the fault schedule.
     let plan = quoted(&format!("{path}/plan.toml"));
     let flags = record.rerun.flags.iter();
     let flags: String = flags.map(|flag| format!(" {}", quoted(flag))).collect();
     let until = report::last_instant(&faults, &evidence.cluster);
     let clients = HistoryView::of(verdict, until, || evidence.history.events())?;
-    Ok(show(&RunView {
+    Ok(render(&Report::new(RunView {
         verdict,
         clients: &clients,
         faults: &faults,
@@ -81,17 +81,17 @@ pub(super) fn with_view<T>(
         nodes: &nodes,
         plan: &evidence.plan.to_toml(),
         facts: &record.facts,
-        folder: &path,
+        directory: &path,
         program: &program,
         reproduce: &format!("{program} run {plan}{flags}"),
         steps: &evidence.steps,
-    }))
+    })))
 }
 
-/// Writes all that can be written: where the disk is full, a small file may find room that a large
-/// one does not.
-pub(super) fn store(folder: &RunFolder, view: &RunView<'_>) -> Result<(), StoreError> {
-    let json = serde_json::to_vec_pretty(view.verdict).expect("a verdict is plain data");
+/// Writes the verdict and the reports, and returns the first error. Every file is attempted,
+/// because a small one may still fit on a full disk.
+pub(super) fn store(folder: &RunFolder, view: &Report<'_>) -> Result<(), StoreError> {
+    let json = serde_json::to_vec_pretty(view.run.verdict).expect("a verdict is serializable");
     let files = [
         folder.write("verdict.json", &json),
         folder.write("junit.xml", report::junit(view).as_bytes()),
@@ -101,7 +101,7 @@ pub(super) fn store(folder: &RunFolder, view: &RunView<'_>) -> Result<(), StoreE
     files.into_iter().collect()
 }
 
-/// How to call for another run like the one of this command.
+/// Returns the program name and the flags needed to repeat this run.
 pub(super) fn rerun(args: &RunArgs) -> Rerun {
     let mut flags = Vec::new();
     if args.results != Path::new(RESULTS) {
@@ -116,27 +116,27 @@ pub(super) fn rerun(args: &RunArgs) -> Rerun {
     }
 }
 
-/// A word as a shell takes it for one, and a terminal for text.
+/// Quotes `word` as a single shell argument that is safe to print on a terminal.
 pub(super) fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);
     if !word.is_empty() && word.chars().all(plain) {
         return word.to_owned();
     }
     if word.contains('\n') || !printable::is_fit(word) {
-        let signs = word.chars().map(|sign| match sign {
-            '\'' | '\\' => format!("\\{sign}"),
-            sign if sign.is_control() || !printable::is_fit(sign.encode_utf8(&mut [0; 4])) => {
-                format!("\\u{:04x}", u32::from(sign))
+        let chars = word.chars().map(|c| match c {
+            '\'' | '\\' => format!("\\{c}"),
+            c if c.is_control() || !printable::is_fit(c.encode_utf8(&mut [0; 4])) => {
+                format!("\\u{:04x}", u32::from(c))
             }
-            sign => sign.to_string(),
+            c => c.to_string(),
         });
-        return format!("$'{}'", signs.collect::<String>());
+        return format!("$'{}'", chars.collect::<String>());
     }
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
-/// Relative to where the person is, if it is below.
-fn for_a_person(path: &Path) -> String {
+/// Returns `path` relative to the current directory if it is inside it, and otherwise unchanged.
+fn display_path(path: &Path) -> String {
     let here = std::env::current_dir().ok();
     let below = here.and_then(|here| path.strip_prefix(here).ok().map(Path::to_owned));
     below.as_deref().unwrap_or(path).display().to_string()
@@ -148,22 +148,22 @@ fn node_view(node: Node, folder: &RunFolder, record: &RunRecord) -> NodeView {
         restarts: restarts(node, record),
         unplanned_deaths: deaths
             .filter(|ended| ended.death.node == node)
-            .map(|ended| (ended.time, how(&ended.death)))
+            .map(|ended| (ended.time, describe_exit(&ended.death)))
             .collect(),
         log_tail: last_lines(&folder.node_log(node), LOG_LINES),
         name: node.to_string(),
     }
 }
 
-/// How a node ended unasked: its status, and what it panicked with.
-fn how(death: &Death) -> String {
+/// Describes an unplanned exit by its status and panic message.
+fn describe_exit(death: &Death) -> String {
     match &death.panic {
-        Some(words) => format!("{}: {words}", death.status),
+        Some(message) => format!("{}: {message}", death.status),
         None => death.status.clone(),
     }
 }
 
-/// How often a fault ended the node and another process took its place.
+/// Counts how often `node` was restarted after a fault terminated it.
 fn restarts(node: Node, record: &RunRecord) -> u64 {
     let restarted = record.faults.iter().flat_map(|fault| match &fault.effect {
         Effect::Installed(proof) => proof.restarted(),
@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_word_survives_a_shell() {
+    fn quoting_escapes_shell_and_control_characters() {
         assert_eq!(
             quoted("results/runs/x-1/plan.toml"),
             "results/runs/x-1/plan.toml"

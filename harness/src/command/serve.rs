@@ -1,10 +1,10 @@
-//! `ordeal serve`: all runs in a browser, on this machine alone.
+//! `ordeal serve`: a read-only web interface to the results directory, on loopback only.
 //!
 //! ```text
-//!   /                     every run, with what it came to; ?verdict=violated&target=raft … filters
+//!   /                     the list of runs; ?verdict=violated&target=raft filters it
 //!   /compare?run=A&run=B  two runs side by side
-//!   /archive/RUN          a run as .tar.gz, without the nodes' own data
-//!   /results/PATH         a file that a run or a campaign has left, like its report
+//!   /archive/RUN          a run as .tar.gz, without the nodes' data directories
+//!   /results/PATH         a file of a run or a campaign, such as its report
 //! ```
 
 mod archive;
@@ -23,7 +23,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
-use results::ResultsFolder;
+use results::ResultsDir;
 use std::io;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -31,34 +31,34 @@ use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::task::spawn_blocking;
 
-/// Pages have their scripts and styles in them, and need nothing from anywhere.
+/// The content security policy. Pages embed their scripts and styles, and load nothing else.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; \
                       img-src data:; frame-src 'self'; form-action 'self'; base-uri 'none'";
 
-/// What cannot be shown, and why.
+/// An HTTP error status and its message.
 type HttpError = (StatusCode, String);
 
-/// Answers until it is ended.
+/// Serves the results directory until the process is terminated.
 pub(crate) fn serve(args: &ServeArgs) -> Result<Exit, Failure> {
     let (path, port) = (printable::path(&args.results), args.port);
-    let unread = |error| Failure::usage(format!("cannot read {path}: {error}; see --results"));
-    let results = args.results.canonicalize().map_err(unread)?;
+    let unreadable = |error| Failure::usage(format!("cannot read {path}: {error}; see --results"));
+    let results = args.results.canonicalize().map_err(unreadable)?;
     let runtime = tokio::runtime::Runtime::new();
-    let served = runtime.and_then(|runtime| runtime.block_on(answer(results, port)));
+    let served = runtime.and_then(|runtime| runtime.block_on(listen(results, port)));
     served.map(|()| Exit::Valid).map_err(|error| {
         Failure::usage(format!(
-            "cannot listen on 127.0.0.1:{port}: {error}; --port 0 takes a free one"
+            "cannot listen on 127.0.0.1:{port}: {error}; use --port 0 to select a free port"
         ))
     })
 }
 
-async fn answer(results: PathBuf, port: u16) -> io::Result<()> {
+async fn listen(results: PathBuf, port: u16) -> io::Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
     let port = listener.local_addr()?.port();
     let path = printable::path(&results);
     print(&format!("http://127.0.0.1:{port}/\n"))?;
     say(format_args!(
-        "shows the runs in {path} until it is ended, by Ctrl-C"
+        "serving the runs in {path}; press Ctrl-C to stop"
     ));
     axum::serve(listener, routes(results, port)).await
 }
@@ -68,18 +68,23 @@ fn routes(results: PathBuf, port: u16) -> Router {
     Router::new()
         .route("/", get(index))
         .route("/compare", get(compare))
-        .route("/archive/{*run}", get(archived))
+        .route("/archive/{*run}", get(download_archive))
         .route("/results/{*path}", get(file))
-        .with_state(Arc::new(ResultsFolder::new(results)))
-        .layer(from_fn_with_state(Arc::new(names), guarded))
+        .with_state(Arc::new(ResultsDir::new(results)))
+        .layer(from_fn_with_state(Arc::new(names), check_host))
 }
 
-/// A page of somebody else must not read runs by having this address under a name of its own.
-async fn guarded(State(names): State<Arc<[String; 2]>>, request: Request, next: Next) -> Response {
+/// Rejects requests whose `Host` is not a loopback name, which prevents DNS rebinding, and adds the
+/// security headers to other responses.
+async fn check_host(
+    State(names): State<Arc<[String; 2]>>,
+    request: Request,
+    next: Next,
+) -> Response {
     let host = request.headers().get(header::HOST);
     let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default();
     if !names.iter().any(|name| name == host) {
-        let why = "runs are shown on 127.0.0.1 only";
+        let why = "forbidden: the host must be 127.0.0.1 or localhost";
         return (StatusCode::FORBIDDEN, why).into_response();
     }
     let mut response = next.run(request).await;
@@ -95,19 +100,24 @@ async fn guarded(State(names): State<Arc<[String; 2]>>, request: Request, next: 
     response
 }
 
-/// Looks at files where that holds up nobody else.
-async fn looked<T: Send + 'static>(
-    look: impl FnOnce() -> Result<T, HttpError> + Send + 'static,
+/// Runs the file system work `task` on a blocking thread, so that it does not delay other requests.
+async fn run_blocking<T: Send + 'static>(
+    task: impl FnOnce() -> Result<T, HttpError> + Send + 'static,
 ) -> Result<T, HttpError> {
-    let broken = |_| (StatusCode::INTERNAL_SERVER_ERROR, "it panicked".to_owned());
-    spawn_blocking(look).await.map_err(broken)?
+    let panicked = |_| {
+        (
+            StatusCode::INTERNAL_SERVER_ERROR,
+            "handler panicked".to_owned(),
+        )
+    };
+    spawn_blocking(task).await.map_err(panicked)?
 }
 
 async fn index(
-    State(results): State<Arc<ResultsFolder>>,
+    State(results): State<Arc<ResultsDir>>,
     Query(filter): Query<Filter>,
 ) -> Result<Html<String>, HttpError> {
-    looked(move || {
+    run_blocking(move || {
         Ok(Html(run_list_page(
             &results.runs(),
             &results.campaigns(),
@@ -118,14 +128,14 @@ async fn index(
 }
 
 async fn compare(
-    State(results): State<Arc<ResultsFolder>>,
-    Query(asked): Query<Vec<(String, String)>>,
+    State(results): State<Arc<ResultsDir>>,
+    Query(query): Query<Vec<(String, String)>>,
 ) -> Result<Html<String>, HttpError> {
-    looked(move || {
-        let asked = asked.into_iter().filter(|(name, _)| name == "run");
-        let asked: Vec<String> = asked.map(|(_, run)| run).collect();
-        let [one, other] = asked.as_slice() else {
-            let why = format!("choose two runs, not {}", asked.len());
+    run_blocking(move || {
+        let query = query.into_iter().filter(|(name, _)| name == "run");
+        let query: Vec<String> = query.map(|(_, run)| run).collect();
+        let [one, other] = query.as_slice() else {
+            let why = format!("select exactly two runs to compare, got {}", query.len());
             return Err((StatusCode::BAD_REQUEST, why));
         };
         let [one, other] = [results.run(one)?, results.run(other)?];
@@ -134,25 +144,25 @@ async fn compare(
     .await
 }
 
-async fn archived(
-    State(results): State<Arc<ResultsFolder>>,
+async fn download_archive(
+    State(results): State<Arc<ResultsDir>>,
     At(run): At<String>,
 ) -> Result<Response, HttpError> {
-    let folder = looked(move || results.folder(&run)).await?;
-    let name = folder.file_name().unwrap_or_default().to_string_lossy();
+    let dir = run_blocking(move || results.run_dir(&run)).await?;
+    let name = dir.file_name().unwrap_or_default().to_string_lossy();
     let disposition = format!("attachment; filename=\"{name}.tar.gz\"");
     let kind = [
         (header::CONTENT_TYPE, "application/gzip".to_owned()),
         (header::CONTENT_DISPOSITION, disposition),
     ];
-    Ok((kind, archive::of(folder)).into_response())
+    Ok((kind, archive::of(dir)).into_response())
 }
 
 async fn file(
-    State(results): State<Arc<ResultsFolder>>,
+    State(results): State<Arc<ResultsDir>>,
     At(path): At<String>,
 ) -> Result<Response, HttpError> {
-    let (path, file) = looked(move || results.file(&path)).await?;
+    let (path, file) = run_blocking(move || results.file(&path)).await?;
     let kind = match path.extension().and_then(|end| end.to_str()) {
         Some("html") => "text/html; charset=utf-8",
         Some("json") => "application/json",

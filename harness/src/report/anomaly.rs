@@ -1,221 +1,226 @@
-//! What is wrong, explained: for every anomaly a box with its words, its operations in a drawing,
-//! and the same operations as a table.
-//!
-//! A witness alone convinces nobody: around it stands what else was done to the same object.
+//! Explains the anomalies of a run, and renders each with a diagram of its operations.
 
-use super::RunView;
-use super::cause::{cause, is_under_fault};
-use super::figure::{count, millis, thousands};
+use super::cause::{Leader, NodeFault, next_leader};
+use super::figure::{at, millis};
+use super::lead::{Claim, claim};
 use super::linearizable_prefix::LinearizablePrefix;
-use super::loss::{LostWriteGroup, losses_table};
+use super::loss::losses_table;
 use super::operation::{completion_text, invocation_text, key_text};
 use super::operation_diagram::{AnomalyRole, DrawnOperation, diagram};
-use super::sentence::{anomalies, heading};
+use super::sentence::{RankedAnomaly, anomalies};
+use super::summary::AnomalyText;
 use super::table::{TableRow, figure, table};
+use super::{Report, RunView};
 use maud::{Markup, html};
 use ordeal_checker::finding::Anomaly;
+use ordeal_checker::history::Time;
+use ordeal_checker::render::{counted, grouped};
 use ordeal_checker::verdict::Validity;
 use ordeal_workloads::pairing::{Ending, Operation};
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
 
-/// How many anomalies are told; `verdict.json` has the others.
+/// The number of anomalies that are explained. `verdict.json` has all of them.
 pub(super) const EXPLAINED_MAX: usize = 20;
-/// How many of them are open at first.
+/// The number of anomalies that the page shows expanded.
 const OPEN_MAX: usize = 3;
-/// How many operations are shown around the witnesses.
+/// The number of other operations on the same key that a diagram shows for context.
 const AROUND_MAX: usize = 6;
-/// Of how many operations it is said whom they asked, where nothing else names a node.
-const ASKED_MAX: usize = 4;
 
-/// An anomaly, and why it is one.
+/// An anomaly with its description and its operations.
 pub(super) struct ExplainedAnomaly<'a> {
-    axis: &'static str,
     validity: Validity,
-    pub(super) anomaly: &'a Anomaly,
-    /// Whom it concerns, in order of invocation.
-    witnesses: Vec<&'a Operation>,
-    /// How far an order of the operations gets, where that is what is wrong.
-    order: Option<LinearizablePrefix<'a>>,
-    /// How it came to that, in words.
-    cause: Option<String>,
-    /// Whether these name a fault on the node that answered wrongly.
-    is_under_fault: bool,
+    anomaly: &'a Anomaly,
+    pub(super) text: AnomalyText,
+    /// The operations involved, in order of invocation.
+    pub(super) witnesses: Vec<&'a Operation>,
+    claim: Option<Claim<'a>>,
+    /// The longest linearizable prefix, if it ends at the operation that `claim` names.
+    prefix: Option<LinearizablePrefix<'a>>,
+    /// True if a fault affected the node that the description names.
+    has_fault: bool,
 }
 
 impl<'a> ExplainedAnomaly<'a> {
-    fn of(
-        run: &RunView<'a>,
-        (axis, validity, anomaly): (&'static str, Validity, &'a Anomaly),
-    ) -> Self {
-        let told: &'a [Operation] = &run.clients.operations;
-        let order = LinearizablePrefix::of(anomaly, told);
-        let named = |place: usize| {
-            let index = anomaly.events.get(place)?;
-            told.iter().find(|one| one.invocation.index == *index)
-        };
-        let (wrong, missed) = match (&order, anomaly.kind.as_str()) {
-            (Some(order), _) => (order.impossible(), order.writer()),
-            // The write is named before the reads that do not have it.
-            (None, "lost_write" | "stale_read") => (named(1), named(0)),
-            _ => (None, None),
-        };
-        let both = wrong.zip(missed);
-        ExplainedAnomaly {
-            axis,
+    fn of(run: &RunView<'a>, (axis, validity, anomaly): RankedAnomaly<'a>) -> Self {
+        let history: &'a [Operation] = &run.clients.operations;
+        let prefix = LinearizablePrefix::of(anomaly, history);
+        let blocked = prefix.as_ref().and_then(LinearizablePrefix::impossible);
+        let find = |index: &u64| history.iter().find(|one| one.invocation.index == *index);
+        let mut witnesses: Vec<&Operation> = anomaly.events.iter().filter_map(find).collect();
+        witnesses.sort_by_key(|one| Some(*one) != blocked);
+        let claim = claim(anomaly, &witnesses, history);
+        witnesses.extend(claim.as_ref().and_then(|claim| claim.contradicted));
+        witnesses.sort_by_key(|one| (one.invoked(), one.invocation.index));
+        witnesses.dedup();
+        let mut explained = ExplainedAnomaly {
             validity,
             anomaly,
-            witnesses: events_of(anomaly, told),
-            order,
-            cause: both.and_then(|(wrong, missed)| cause(run, wrong, missed)),
-            is_under_fault: both.is_some_and(|(wrong, _)| is_under_fault(run, wrong)),
-        }
+            text: AnomalyText::titled(axis, anomaly),
+            witnesses,
+            prefix: prefix.filter(|_| claim.as_ref().map(|claim| claim.observer) == blocked),
+            claim,
+            has_fault: false,
+        };
+        explained.describe(run);
+        explained
     }
 
-    /// `Not linearizable: k9 (consistency)`.
-    pub(super) fn title(&self) -> String {
-        format!("{} ({})", heading(self.anomaly), self.axis)
-    }
-
-    /// How it came to that, or at least which nodes were asked; nothing where the checker's words
-    /// name them.
-    pub(super) fn background(&self) -> Option<String> {
-        let nodes = self.witnesses.iter().filter_map(|one| one.node());
-        let nodes: BTreeSet<&str> = nodes.collect();
-        let message = self.anomaly.details.to_string();
-        let mut words = message.split(|sign: char| !sign.is_alphanumeric());
-        if nodes.is_empty() || words.any(|word| nodes.contains(word)) {
-            return None;
-        }
-        let asked = self.witnesses.iter().take(ASKED_MAX).filter_map(|one| {
-            let (process, node) = (one.process(), one.node()?);
-            Some(format!("{process} asked {node} (line {})", line(one)))
-        });
-        let asked = || asked.collect::<Vec<_>>().join(", ") + ".";
-        Some(self.cause.clone().unwrap_or_else(asked))
-    }
-
-    /// The operation whose answer is wrong.
-    fn is_impossible(&self, operation: &Operation) -> bool {
-        let impossible = self.order.as_ref().and_then(LinearizablePrefix::impossible);
-        impossible.is_some_and(|one| one.invocation.index == operation.invocation.index)
-    }
-}
-
-/// The worst anomalies, so many of those that a page tells.
-pub(super) fn explained<'a>(run: &RunView<'a>, most: usize) -> Vec<ExplainedAnomaly<'a>> {
-    let all = anomalies(run.verdict)
-        .into_iter()
-        .take(most.min(EXPLAINED_MAX));
-    all.map(|told| ExplainedAnomaly::of(run, told)).collect()
-}
-
-/// What went wrong, in a few sentences: the worst of it, and of several of that kind one that a
-/// fault explains.
-pub(super) fn lead(told: &[ExplainedAnomaly<'_>], losses: &[LostWriteGroup<'_>]) -> Option<String> {
-    let first = told.first()?;
-    let mut alike = (1..)
-        .zip(told)
-        .filter(|(_, one)| one.anomaly.kind == first.anomaly.kind);
-    let plain = alike.find(|(_, one)| one.is_under_fault && one.cause.is_some());
-    match losses.first() {
-        Some(group) if first.anomaly.kind == "lost_write" => Some(group.sentence()),
-        _ => match plain {
-            Some((number @ 2.., one)) => Some(format!("Anomaly {number}: {}", one.cause.as_ref()?)),
-            _ => first.cause.clone(),
-        },
+    /// Replaces the checker's sentence by the claim, if there is one, and adds the circumstances.
+    fn describe(&mut self, run: &RunView<'a>) {
+        let (node, during, fault) = if let Some(claim) = &self.claim {
+            let message = self.anomaly.details.to_string();
+            let lost = claim.contradicted.filter(|_| claim.is_loss);
+            let suspect = lost.unwrap_or(claim.observer);
+            let paragraphs = election(run, claim, suspect).into_iter();
+            self.text.details = paragraphs
+                .chain(message.lines().map(str::to_owned))
+                .collect();
+            self.text.sentence.clone_from(&claim.sentence);
+            let Some(node) = suspect.node() else { return };
+            let during = (
+                suspect.invoked(),
+                suspect.completed().unwrap_or(suspect.invoked()),
+            );
+            let fault = match lost {
+                Some(write) => NodeFault::of(run, node, during, write.term()),
+                None => NodeFault::active(run, node, during),
+            };
+            (node, during, fault)
+        } else {
+            let time = self.anomaly.details["time"].as_u64().map(Time);
+            let Some((node, time)) = self.anomaly.nodes.first().zip(time) else {
+                return;
+            };
+            if !self.text.sentence.ends_with('.') {
+                self.text.sentence.push('.');
+            }
+            (
+                node.as_str(),
+                (time, time),
+                NodeFault::active(run, node, (time, time)),
+            )
+        };
+        self.has_fault = fault != NodeFault::None;
+        self.text.sentence += &format!(" {}", fault.sentence(run, node, during));
     }
 }
 
-/// All anomalies, worst first.
-pub(super) fn anomalies_section(
-    run: &RunView<'_>,
-    told: &[ExplainedAnomaly<'_>],
-    losses: &[LostWriteGroup<'_>],
-) -> Markup {
-    let all = anomalies(run.verdict).len();
-    if all == 0 {
-        return html! {};
+/// Reports the leader that succeeded the term of `suspect` before the anomaly was observed.
+fn election(run: &RunView<'_>, claim: &Claim<'_>, suspect: &Operation) -> Option<String> {
+    let Leader { node, term, by } = next_leader(run, suspect.term())?;
+    // A response in the new term proves the election, possibly before a status poll did.
+    let operations = claim.contradicted.into_iter().chain([claim.observer]);
+    let in_term = operations.filter(|one| one.term() == Some(term) && one.success().is_some());
+    let by = in_term.filter_map(Operation::completed).fold(by, Time::min);
+    let (old_node, old_term) = suspect.node().zip(suspect.term())?;
+    (by <= claim.observer.completed()?).then(|| {
+        let elected = format!(
+            "{node} had been elected leader of term {term} by {}",
+            at(by)
+        );
+        format!("{old_node} responded in term {old_term}; {elected}.")
+    })
+}
+
+/// Explains the first [`EXPLAINED_MAX`] anomalies of `run`.
+///
+/// Of the anomalies of the leading kind, the most informative one is moved to the front: preferably
+/// one on a node that a fault affected, and one that contradicts a single operation.
+pub(super) fn explain<'a>(run: &RunView<'a>) -> Vec<ExplainedAnomaly<'a>> {
+    let ranked = anomalies(run.verdict).into_iter().take(EXPLAINED_MAX);
+    let mut all: Vec<_> = ranked.map(|one| ExplainedAnomaly::of(run, one)).collect();
+    let kind = |one: &ExplainedAnomaly<'a>| (one.text.axis, one.validity, &one.anomaly.kind);
+    let alike = (0..all.len()).filter(|index| kind(&all[*index]) == kind(&all[0]));
+    let best = alike.min_by_key(|index| {
+        let claim = all[*index].claim.as_ref();
+        let is_specific = claim.is_some_and(|claim| claim.contradicted.is_some());
+        // Later violations in a trace are often consequences of the first.
+        Reverse((claim.is_some() && all[*index].has_fault, is_specific))
+    });
+    if let Some(best) = best {
+        all[..=best].rotate_right(1);
     }
-    let boxes = || (1..).zip(told);
+    all
+}
+
+/// Renders the explained anomalies, or nothing if there are none.
+pub(super) fn anomalies_section(report: &Report<'_>) -> Markup {
+    let total = report.summary.anomaly_count;
+    let boxes = || {
+        (1..)
+            .zip(&report.anomalies)
+            .map(|(number, one)| anomaly_box(report, number, one))
+    };
+    let (open, collapsed) = (boxes().take(OPEN_MAX), boxes().skip(OPEN_MAX));
     html! {
-        section #anomalies {
-            h2 { @if all == 1 { "The anomaly" } @else { "The anomalies" } }
-            (losses_table(losses))
-            @for (number, told) in boxes().take(OPEN_MAX) { (anomaly_box(run, number, told)) }
-            @if all > OPEN_MAX {
-                details {
-                    summary { (thousands((all - OPEN_MAX) as u64)) " more" }
-                    @for (number, told) in boxes().skip(OPEN_MAX) {
-                        (anomaly_box(run, number, told))
+        @if total > 0 {
+            section #anomalies {
+                @for one in open { (one) }
+                @if total > OPEN_MAX {
+                    details {
+                        summary { (grouped(total - OPEN_MAX)) " more" }
+                        @for one in collapsed { (one) }
                     }
                 }
-            }
-            @if all > EXPLAINED_MAX {
-                p.note {
-                    "… and " (thousands((all - EXPLAINED_MAX) as u64)) " more in "
-                    code { "verdict.json" } "."
+                @if total > EXPLAINED_MAX {
+                    p.note {
+                        "… and " (grouped(total - EXPLAINED_MAX)) " more in "
+                        code { "verdict.json" } "."
+                    }
                 }
+                (losses_table(&report.run))
             }
         }
     }
 }
 
-/// How the drawing is read.
-const LEGEND: &str = "A bar is one operation, from the moment a client asked to the moment it \
-     heard back; what came back “ok” took effect at one instant in between. A striped bar has no \
-     end: its result is unknown, and it may have taken effect at any time since, or never. Where \
-     two bars do not overlap, the left one came first. Distances are compressed; the times are \
-     exact.";
+/// The explanation of the diagram.
+const LEGEND: &str = "Each bar is one operation, from its invocation to its completion. A \
+    successful operation took effect at one instant within its bar. A striped bar is an \
+    indeterminate operation, which may have taken effect at any later time or never. If two bars \
+    do not overlap, the left one happened first. The time axis is compressed; the labels are exact.";
 
-fn anomaly_box(run: &RunView<'_>, number: usize, told: &ExplainedAnomaly<'_>) -> Markup {
+fn anomaly_box(report: &Report<'_>, number: usize, explained: &ExplainedAnomaly<'_>) -> Markup {
     let ExplainedAnomaly {
-        axis,
         validity,
-        anomaly,
+        text,
         witnesses,
         ..
-    } = told;
-    let mut drawn = around(witnesses, &run.clients.operations);
+    } = explained;
+    let observer = explained.claim.as_ref().map(|claim| claim.observer);
+    let mut drawn = context(witnesses, &report.run.clients.operations);
     drawn.extend(witnesses.iter().map(|operation| DrawnOperation {
         operation,
-        role: if told.is_impossible(operation) {
+        role: if Some(*operation) == observer {
             AnomalyRole::Impossible
         } else {
             AnomalyRole::Witness
         },
     }));
     drawn.sort_by_key(|one| (one.operation.invoked(), one.operation.invocation.index));
+    let is_lead = number == 1 && report.summary.lead().is_some();
     html! {
         article class={ "anomaly " (validity) } id={ "anomaly-" (number) } {
             h3 {
-                span.number { (number) } " " (heading(anomaly))
-                " " span class={ "badge " (validity) } { (axis) }
+                "Anomaly " (number) " of " (grouped(report.summary.anomaly_count))
+                " " span class={ "badge " (validity) } { (text.axis) }
             }
-            @if let Some(cause) = &told.cause { p.cause { (cause) } }
-            @else { p.message { (anomaly.details) } }
-            @if let Some(order) = &told.order { (order.drawn()) }
+            @if !is_lead || witnesses.is_empty() { p.cause { (text.sentence) } }
+            @if !witnesses.is_empty() { (diagram(&report.run, &drawn)) (timeline_buttons(&drawn)) }
+            @if !text.details.is_empty() { p.message { (text.details.join("\n")) } }
+            @if let Some(prefix) = &explained.prefix {
+                details { summary { "Longest linearizable prefix" } (prefix.render()) }
+            }
             @if !witnesses.is_empty() {
-                (diagram(run, &drawn))
-                (look_buttons(&drawn))
-                details { summary { "How to read the drawing" } p.note { (LEGEND) } }
                 (as_table(&drawn))
-            }
-            @if told.cause.is_some() {
-                details { summary { "In the checker’s words" } p.message { (anomaly.details) } }
+                details { summary { "How to read the diagram" } p.note { (LEGEND) } }
             }
         }
     }
 }
 
-/// The operations that an anomaly names, in order of invocation.
-pub(super) fn events_of<'a>(anomaly: &Anomaly, operations: &'a [Operation]) -> Vec<&'a Operation> {
-    let named = |operation: &&Operation| anomaly.events.contains(&operation.invocation.index);
-    operations.iter().filter(named).collect()
-}
-
-/// What was done to the same object last before the last witness: what else a reader needs to see
-/// that it cannot be right.
-fn around<'a>(witnesses: &[&Operation], operations: &'a [Operation]) -> Vec<DrawnOperation<'a>> {
+/// Returns the last other operations on the same key before the last of `witnesses` completed.
+fn context<'a>(witnesses: &[&Operation], operations: &'a [Operation]) -> Vec<DrawnOperation<'a>> {
     let Some(last) = witnesses
         .last()
         .filter(|last| last.invocation.key.is_some())
@@ -243,9 +248,8 @@ fn around<'a>(witnesses: &[&Operation], operations: &'a [Operation]) -> Vec<Draw
     .collect()
 }
 
-/// Zooms the timeline to these operations, with as much again on both sides; finds all that was
-/// done to the same object.
-fn look_buttons(operations: &[DrawnOperation<'_>]) -> Markup {
+/// Renders the buttons that zoom the timeline to `operations` and search for their key.
+fn timeline_buttons(operations: &[DrawnOperation<'_>]) -> Markup {
     let drawn = || operations.iter().map(|member| member.operation);
     let first = drawn().map(Operation::invoked).min().map_or(0.0, millis);
     let last = drawn()
@@ -266,10 +270,17 @@ fn look_buttons(operations: &[DrawnOperation<'_>]) -> Markup {
     }
 }
 
-/// The same for those who cannot see, and to copy from.
+/// Renders the operations of the diagram as a table, for screen readers and for copying.
 fn as_table(operations: &[DrawnOperation<'_>]) -> Markup {
     let heads = [
-        "line", "process", "asked", "answered", "from", "to", "node", "term",
+        "line",
+        "process",
+        "operation",
+        "result",
+        "invoked",
+        "completed",
+        "node",
+        "term",
     ];
     let rows = operations
         .iter()
@@ -292,37 +303,50 @@ fn as_table(operations: &[DrawnOperation<'_>]) -> Markup {
         });
     html! {
         details {
-            summary { (count(operations.len() as u64, "operation")) " as a table" }
+            summary { (counted(operations.len(), "operation")) " as a table" }
             (table(&heads, rows))
         }
     }
 }
 
-/// Where its invocation stands in `history.jsonl`.
+/// Returns the line number of the invocation in `history.jsonl`.
 fn line(operation: &Operation) -> u64 {
     operation.invocation.index + 1
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::report::sample::Sample;
-    use ordeal_checker::history::Time;
+    use ordeal_checker::finding::Anomaly;
 
     #[test]
-    fn a_page_begins_with_an_anomaly_that_a_fault_explains() {
+    fn anomaly_under_a_fault_is_moved_to_the_front() {
         let mut sample = Sample::violated();
-        sample.faults[1].installed = Some(Time(3_000_000_000));
-        sample.faults[1].healed = Some(Time(6_000_000_000));
-        for event in &mut sample.history {
-            event.node = Some("n3".into());
-        }
-        sample.render(|run| {
-            let mut told = explained(run, 1);
-            assert!(lead(&told, &[]).unwrap().starts_with("n3 was cut off"));
-            told[0].is_under_fault = false;
-            told.extend(explained(run, 1));
-            assert!(lead(&told, &[]).unwrap().starts_with("Anomaly 2: n3 was"));
+        let anomalies = &mut sample.verdict.consistency.findings[0].anomalies;
+        anomalies.insert(0, Anomaly::new("nonlinearizable", &"").with_events([0]));
+        sample.render(|report| {
+            let order = report
+                .anomalies
+                .iter()
+                .map(|one| (one.anomaly.events.len(), one.has_fault));
+            assert_eq!(order.collect::<Vec<_>>(), [(3, true), (1, false)]);
         });
+    }
+
+    #[test]
+    fn write_of_an_older_term_is_attributed_to_its_node() {
+        let is_loss = |write_term, read_term| {
+            let mut sample = Sample::violated();
+            for event in &mut sample.history {
+                event.term = Some(if event.process.0 == 2 {
+                    read_term
+                } else {
+                    write_term
+                });
+            }
+            sample.render(|report| report.anomalies[0].claim.as_ref().unwrap().is_loss)
+        };
+        assert!(is_loss(1, 2));
+        assert!(!is_loss(2, 1));
     }
 }

@@ -1,6 +1,6 @@
-//! What clients did, as much of it as fits on a page: of a long run no more than of a short one.
+//! Reduces a history of any length to a bounded amount of data for the HTML report.
 //!
-//! A history is read twice: once for who lived when and how much there is, once to draw it.
+//! The history is read twice: first for process lifetimes and totals, then to draw the operations.
 
 use super::anomaly::EXPLAINED_MAX;
 use super::figure::millis;
@@ -15,43 +15,45 @@ use ordeal_checker::history::{Event, EventKind, Process, Time};
 use ordeal_workloads::pairing::{Operation, Pairing};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Above this, operations that touch on the screen are drawn as one where no script runs, and only
-/// those are kept whole that an anomaly is about.
+/// The maximum number of operations that are kept in full. In a longer history only those relevant
+/// to an anomaly are kept, and adjacent operations share a box in the static timeline.
 pub(super) const OPERATIONS_KEPT_MAX: u64 = 25_000;
-/// More lanes than an eye can follow: further ones are laid over the first.
+/// The maximum number of lanes. Additional lanes are drawn on top of the first ones.
 const LANES_MAX: usize = 64;
-/// How many boxes a lane has room for.
+/// The number of boxes that fit across one lane.
 const LANE_BOXES_MAX: f64 = 1_500.0;
 
-/// What clients did.
+/// The client operations of a run, prepared for display.
 #[derive(Debug)]
 pub(crate) struct HistoryView {
-    /// How many operations there were.
+    /// The total number of operations.
     pub(super) count: u64,
-    /// The last instant that anything is known about.
+    /// The time of the last event of the run.
     pub(super) end: Time,
-    /// When each phase began, in their order.
+    /// The name and start time of each phase, in chronological order.
     pub(super) phases: Vec<(String, Time)>,
-    /// What each worker did. One goes on under a new process after an unknown outcome; in a picture
-    /// it stays itself.
+    /// One lane per worker. A worker keeps its lane when it switches to a new process after an
+    /// indeterminate operation.
     pub(super) lanes: Vec<Lane>,
     /// Counts and latencies over time.
     pub(super) series: Series,
-    /// In order of invocation: all where they are few, else what anomalies are about.
+    /// The operations in order of invocation. In a long history, only the operations of the
+    /// explained anomalies and the other operations on their keys.
     pub(super) operations: Vec<Operation>,
-    /// Acknowledged writes that are gone.
+    /// The acknowledged writes that were lost.
     pub(super) lost_writes: Vec<LostWrite>,
-    /// Which operations the page has one by one.
+    /// The sample of operations that the page embeds individually.
     pub(super) selection: Selection,
-    /// In which lane each process lived.
+    /// The lane of each process.
     lane_of: BTreeMap<Process, usize>,
 }
 
 impl HistoryView {
-    /// Of a history that can be read as often as need be, in a run that lasted at least `until`.
+    /// Builds the view of a run that lasted at least until `until`. Each call of `history` must
+    /// return all events from the start.
     ///
     /// # Errors
-    /// If it cannot be read.
+    /// If the history cannot be read.
     pub(crate) fn of<E, I: Iterator<Item = Result<Event, E>>>(
         verdict: &Verdict,
         until: Time,
@@ -72,13 +74,13 @@ impl HistoryView {
             view.add(operation, &statistics);
         }
         view.phases
-            .sort_by_key(|(name, begun)| (*begun, name.clone()));
+            .sort_by_key(|(name, start)| (*start, name.clone()));
         view.operations
             .sort_by_key(|one| (one.invoked(), one.invocation.index));
         Ok(view)
     }
 
-    /// With room for a history of these statistics, and no operation yet.
+    /// Creates an empty view that is sized for a history with these `statistics`.
     fn empty(statistics: &HistoryStatistics, until: Time) -> Self {
         let (lane_of, lanes) = statistics.lanes();
         let end = statistics.end.max(until);
@@ -95,17 +97,17 @@ impl HistoryView {
         }
     }
 
-    /// Draws one more operation.
+    /// Adds `operation` to its lane, the plots and, if needed, the kept operations.
     fn add(&mut self, operation: Operation, statistics: &HistoryStatistics) {
         let (from, phase) = (operation.invoked(), operation.phase().unwrap_or("main"));
         match self.phases.iter_mut().find(|(name, _)| name == phase) {
-            Some((_, begun)) => *begun = from.min(*begun),
+            Some((_, start)) => *start = from.min(*start),
             None => self.phases.push((phase.to_owned(), from)),
         }
         self.series.add(&operation);
         let (index, span) = (operation.invocation.index, self.span());
         let is_witness = statistics.witnesses.contains(&index);
-        // Boxes closer than this become one.
+        // Boxes that are less than `gap` milliseconds apart are merged.
         let gap = if self.are_all_kept() {
             0.0
         } else {
@@ -126,17 +128,17 @@ impl HistoryView {
         }
     }
 
-    /// How many milliseconds the timeline has: there is a little room at the end, for marks.
+    /// Returns the length of the timeline in milliseconds, including a margin for anomaly marks.
     pub(super) fn span(&self) -> f64 {
         span(self.end)
     }
 
-    /// Whether all operations are kept whole.
+    /// Returns true if every operation is kept in full.
     pub(super) fn are_all_kept(&self) -> bool {
         self.count <= OPERATIONS_KEPT_MAX
     }
 
-    /// In which lane an operation is drawn.
+    /// Returns the index of the lane in which `operation` is drawn.
     pub(super) fn lane_of(&self, operation: &Operation) -> usize {
         let lane = self.lane_of.get(&operation.process());
         lane.copied().unwrap_or(0) % LANES_MAX
@@ -147,26 +149,26 @@ fn span(end: Time) -> f64 {
     (millis(end) * 1.01).ceil().max(1.0)
 }
 
-/// What must be known of a history before it is drawn.
+/// The totals that the first pass collects, and the operations that the verdict names.
 #[derive(Default)]
 struct HistoryStatistics {
     invocations: u64,
     succeeded: u64,
     end: Time,
-    /// From its first invocation to its last completion.
-    lives: BTreeMap<Process, (Time, Time)>,
-    /// The witnesses of all anomalies.
+    /// The lifetime of each process, from its first invocation to its last completion.
+    lifetimes: BTreeMap<Process, (Time, Time)>,
+    /// The invocation indices of the operations of all anomalies.
     witnesses: BTreeSet<u64>,
-    /// Those of the anomalies that the page explains, …
+    /// The invocation indices of the operations of the anomalies that the page explains.
     explained: BTreeSet<u64>,
-    /// … and what they were done to.
+    /// The keys of the operations in `explained`.
     objects: BTreeSet<String>,
-    /// The acknowledged writes that are gone.
+    /// The invocation indices of the lost writes.
     lost_writes: BTreeSet<u64>,
 }
 
 impl HistoryStatistics {
-    /// With what the verdict names, and no event yet.
+    /// Creates empty statistics with the operations that `verdict` names.
     fn of(verdict: &Verdict) -> Self {
         let anomalies = anomalies(verdict);
         let events = |(_, _, anomaly): &(_, _, &Anomaly)| anomaly.events.clone();
@@ -179,7 +181,7 @@ impl HistoryStatistics {
         }
     }
 
-    /// Whether the page needs this operation to explain an anomaly.
+    /// Returns true if the page needs this operation to explain an anomaly.
     fn is_explained(&self, invocation: &Event) -> bool {
         self.explained.contains(&invocation.index)
             || object(invocation).is_some_and(|object| self.objects.contains(&object))
@@ -190,40 +192,41 @@ impl HistoryStatistics {
         self.succeeded += u64::from(event.kind == EventKind::Ok);
         if event.kind == EventKind::Invoke {
             self.invocations += 1;
-            // Until it is answered it has no end.
-            let life = self.lives.entry(event.process);
-            life.or_insert((event.time, event.time)).1 = Time(u64::MAX);
+            // A process with a pending operation has no end time.
+            let lifetime = self.lifetimes.entry(event.process);
+            lifetime.or_insert((event.time, event.time)).1 = Time(u64::MAX);
             if self.explained.contains(&event.index) {
                 self.objects.extend(object(event));
             }
-        } else if let Some(life) = self.lives.get_mut(&event.process) {
-            life.1 = event.time.max(life.0);
+        } else if let Some(lifetime) = self.lifetimes.get_mut(&event.process) {
+            lifetime.1 = event.time.max(lifetime.0);
         }
     }
 
-    /// A lane for every process, from 0, so that no two of a lane live at the same time.
+    /// Assigns lanes so that the lifetimes in a lane do not overlap. Returns the lane of each
+    /// process and the number of lanes.
     fn lanes(&self) -> (BTreeMap<Process, usize>, usize) {
-        let lives = self.lives.iter();
-        let mut births: Vec<(Time, Process)> = lives
-            .map(|(process, (born, _))| (*born, *process))
+        let lifetimes = self.lifetimes.iter();
+        let mut starts: Vec<(Time, Process)> = lifetimes
+            .map(|(process, (start, _))| (*start, *process))
             .collect();
-        births.sort_unstable();
+        starts.sort_unstable();
         let mut busy_until: Vec<Time> = Vec::new();
         let mut lane_of = BTreeMap::new();
-        for (born, process) in births {
-            let free = busy_until.iter().position(|until| *until <= born);
+        for (start, process) in starts {
+            let free = busy_until.iter().position(|until| *until <= start);
             let lane = free.unwrap_or(busy_until.len());
             if lane == busy_until.len() {
-                busy_until.push(born);
+                busy_until.push(start);
             }
-            busy_until[lane] = self.lives[&process].1;
+            busy_until[lane] = self.lifetimes[&process].1;
             lane_of.insert(process, lane);
         }
         (lane_of, busy_until.len())
     }
 }
 
-/// What an operation is done to, where that is one of several.
+/// Returns the key of `invocation` as a string, if it has one.
 fn object(invocation: &Event) -> Option<String> {
     invocation.key.as_ref().map(ToString::to_string)
 }
@@ -231,12 +234,11 @@ fn object(invocation: &Event) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::operation::completion_text;
     use crate::report::sample::{Sample, completion, invocation};
     use ordeal_workloads::pairing::Ending;
 
     #[test]
-    fn a_worker_stays_in_its_lane_when_its_process_retires() {
+    fn worker_keeps_its_lane_across_processes() {
         let mut sample = Sample::small();
         sample.history = vec![
             invocation(0, 1, "read", 10),
@@ -253,20 +255,20 @@ mod tests {
     }
 
     #[test]
-    fn a_stray_completion_is_left_out_and_an_open_invocation_is_unknown() {
+    fn unpaired_events_are_dropped_or_indeterminate() {
         let mut sample = Sample::small();
         sample.history = vec![
             completion(0, 1, EventKind::Ok, 5),
             invocation(1, 1, "read", 6),
         ];
-        let told = sample.clients().operations;
-        assert_eq!(told.len(), 1);
-        assert_eq!(told[0].ending(), Ending::Info);
-        assert_eq!(completion_text(&told[0]), "never answered");
+        let kept = sample.clients().operations;
+        assert_eq!(kept.len(), 1);
+        assert_eq!(kept[0].ending(), Ending::Info);
+        assert_eq!(kept[0].completion, None);
     }
 
     #[test]
-    fn of_many_operations_only_those_are_kept_that_an_anomaly_is_about() {
+    fn long_history_keeps_only_anomalous_keys() {
         let mut sample = Sample::large(30_000);
         for event in &mut sample.history {
             event.key = Some((event.index / 20).into());
@@ -274,9 +276,9 @@ mod tests {
         let mut violated = Sample::violated().verdict;
         violated.consistency.findings[0].anomalies[0].events = vec![40_004];
         sample.verdict = violated;
-        let told = sample.clients().operations;
-        let indices: Vec<u64> = told.iter().map(|it| it.invocation.index).collect();
-        assert_eq!(told.len(), 10, "{indices:?}");
+        let kept = sample.clients().operations;
+        let indices: Vec<u64> = kept.iter().map(|it| it.invocation.index).collect();
+        assert_eq!(kept.len(), 10, "{indices:?}");
         assert!(indices.contains(&40_004));
     }
 }

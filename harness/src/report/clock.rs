@@ -1,20 +1,21 @@
-//! The plot of wall clocks: how far each node's was ahead of this machine's.
+//! Plots the offset of each node's wall clock from the host's clock.
 
-use super::figure::{millis, thousands};
+use super::figure::millis;
 use super::plot::{HEIGHT, plot};
 use crate::evidence::ClockReading;
 use maud::{Markup, html};
+use ordeal_checker::render::grouped;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-/// Up to here the scale is linear, and beyond it logarithmic: 10 ms.
+/// The offset at which the scale changes from linear to logarithmic, in nanoseconds.
 const LINEAR_NS: f64 = 10_000_000.0;
-/// After so long without a reading a line is broken, in milliseconds.
+/// The longest gap between readings that a line bridges, in milliseconds.
 const GAP_MS: f64 = 1000.0;
-/// So many nodes have a colour of their own.
-const COLOURS: usize = 5;
+/// The number of distinct line colors.
+const COLORS: usize = 5;
 
-/// The plot as a row of the timeline; nothing where no clock was read.
+/// Renders the plot as a timeline row, or nothing if there are no readings.
 pub(super) fn clock_row(readings: &[ClockReading], span: f64) -> Markup {
     let mut nodes: BTreeMap<&str, Vec<&ClockReading>> = BTreeMap::new();
     for reading in readings {
@@ -36,52 +37,52 @@ pub(super) fn clock_row(readings: &[ClockReading], span: f64) -> Markup {
         .map(|ns| (height(ns), level(ns)))
         .filter(|(at, _)| (-0.1..=HEIGHT + 0.1).contains(at))
         .collect();
-    let told = readings.iter().any(|reading| reading.told_ns.is_some());
+    let has_reported = readings.iter().any(|reading| reading.told_ns.is_some());
     let legend = html! {
-        "wall clocks, ahead of this machine's: what stands in each process's memory"
-        @if told { ", and thin what its node told" }
-        @for (place, node) in nodes.keys().enumerate() {
-            " " i class={ "key clock-" (place % COLOURS) } {} " " (node)
+        "wall-clock offset from the host: injected"
+        @if told { "\u{20}(thick) and reported by the node (thin)" }
+        @for (index, node) in nodes.keys().enumerate() {
+            " " i class={ "key clock-" (index % COLORS) } {} " " (node)
         }
     };
     let shapes = html! {
-        @for (place, readings) in nodes.values().enumerate() {
-            path class={ "line set clock-" (place % COLOURS) }
+        @for (index, readings) in nodes.values().enumerate() {
+            path class={ "line set clock-" (index % COLORS) }
                 d=(line(readings, |one| one.set_ns, height)) {}
-            path class={ "line told clock-" (place % COLOURS) }
+            path class={ "line told clock-" (index % COLORS) }
                 d=(line(readings, |one| one.told_ns, height)) {}
         }
     };
     plot(span, &legend, &levels, &shapes)
 }
 
-/// So many steps of the scale have a word, on either side of 0.
+/// The number of labeled scale steps on each side of zero.
 const STEPS: u32 = 9;
 
-/// Where that step of the scale is: the inverse of [`decades`].
+/// Returns the offset in nanoseconds at `step`. This is the inverse of [`decades`].
 fn step_ns(step: u32) -> i64 {
     10_000_000 * (10_i64.pow(step) - 1)
 }
 
-/// Steps of the scale, with its sign: 1 at 90 ms, 2 at 990 ms, and so on.
-#[expect(clippy::cast_precision_loss, reason = "a drawing, not a sum")]
+/// Returns the signed position of offset `ns` on the scale: 1 at 90 ms, 2 at 990 ms, and so on.
+#[expect(clippy::cast_precision_loss, reason = "only used for plotting")]
 fn decades(ns: i64) -> f64 {
     let ns = ns as f64;
     (1.0 + ns.abs() / LINEAR_NS).log10().copysign(ns)
 }
 
-/// `+1 s`, `0`, `-100 ms`.
+/// Formats a scale label: `+1 s`, `0`, `-100 ms`.
 fn level(ns: i64) -> String {
     let ms = (ns.unsigned_abs() + 10_000_000) / 1_000_000;
     let sign = if ns < 0 { "-" } else { "+" };
     match ms {
         _ if ns == 0 => "0".to_owned(),
         0..1000 => format!("{sign}{ms} ms"),
-        _ => format!("{sign}{} s", thousands(ms / 1000)),
+        _ => format!("{sign}{} s", grouped(ms / 1000)),
     }
 }
 
-/// A line through what was read, broken where nothing was.
+/// Returns the SVG path through `readings`, with breaks at gaps longer than [`GAP_MS`].
 fn line(
     readings: &[&ClockReading],
     of: impl Fn(&ClockReading) -> Option<i64>,
@@ -117,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scale_holds_milliseconds_and_hours_of_both_signs() {
+    fn scale_covers_positive_and_negative_offsets() {
         assert!(decades(0).abs() < 1e-9);
         for (ns, steps) in [
             (90_000_000, 1.0),
@@ -126,12 +127,12 @@ mod tests {
         ] {
             assert!((decades(ns) - steps).abs() < 1e-9, "{ns}");
         }
-        let words = [0, 90_000_000, -990_000_000, 9_999_990_000_000].map(level);
-        assert_eq!(words, ["0", "+100 ms", "-1 s", "+10,000 s"]);
+        let labels = [0, 90_000_000, -990_000_000, 9_999_990_000_000].map(level);
+        assert_eq!(labels, ["0", "+100 ms", "-1 s", "+10,000 s"]);
     }
 
     #[test]
-    fn a_line_is_broken_where_nothing_was_read() {
+    fn line_breaks_at_gaps() {
         let readings = [0, 50, 100, 2000].map(|ms| reading(ms, "n1", 0));
         let readings: Vec<_> = readings.iter().collect();
         let path = line(&readings, |one| one.set_ns, |_| 1.0);
@@ -139,16 +140,16 @@ mod tests {
     }
 
     #[test]
-    fn a_page_has_the_plot_where_clocks_were_read() {
+    fn plot_appears_only_with_readings() {
         let mut sample = Sample::small();
-        assert!(!sample.render(html).contains("wall clocks"));
+        assert!(!sample.render(html).contains("class=\"line set"));
         sample.clocks = vec![
             reading(10, "n1", 3_600_000_000_000),
             reading(20, "<n2>", -5),
         ];
         let page = sample.render(html);
         assert_well_formed(&page);
-        assert!(page.contains("wall clocks") && page.contains("+10,000 s"));
+        assert!(page.contains("class=\"line set") && page.contains("+10,000 s"));
         assert!(!page.contains("NaN") && !page.contains("<n2>"));
     }
 }

@@ -1,31 +1,31 @@
-//! One fault from plan to heal, as a report tells it.
+//! The view of one fault, from its plan to its heal.
 
 use ordeal_checker::history::Time;
 use ordeal_nemesis::injector::FaultRecord;
 use ordeal_nemesis::{Edge, Effect, Endpoint, Fault, Node, Packets, Proof, Scope, Shape, Targets};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// From one time to another.
+/// A start time and an end time.
 pub(super) type TimeInterval = (Time, Time);
 
-/// Whether a fault really happened.
+/// Whether a fault took effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FaultStatus {
-    /// There is proof.
-    Proven,
-    /// The lever was pulled, and nothing changed.
+    /// The fault was confirmed to have taken effect.
+    Confirmed,
+    /// The fault was injected but had no effect.
     NoEffect,
-    /// It may or may not have happened.
+    /// The fault may or may not have taken effect.
     Indeterminate,
-    /// It was not tried.
+    /// The fault was not injected.
     Skipped,
 }
 
 impl FaultStatus {
-    /// As it stands in tables.
+    /// Returns the status as the report displays it.
     pub(super) fn word(self) -> &'static str {
         match self {
-            FaultStatus::Proven => "proven",
+            FaultStatus::Confirmed => "confirmed",
             FaultStatus::NoEffect => "no effect",
             FaultStatus::Indeterminate => "indeterminate",
             FaultStatus::Skipped => "skipped",
@@ -33,38 +33,42 @@ impl FaultStatus {
     }
 }
 
-/// One fault: what was planned, what became of it, and the evidence.
+/// A planned fault with its outcome and evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FaultView {
-    /// What it is, as the plan has it: `isolate leader`.
+    /// The fault as planned, such as `isolate leader`.
     pub(crate) what: Fault,
-    /// The nodes it hit, resolved: `n3`. Empty where it has no one place.
+    /// The affected nodes, with roles such as `leader` resolved. Empty if they are unknown or the
+    /// fault is not specific to any node.
     pub(crate) nodes: Vec<String>,
-    /// When it was to begin.
+    /// The planned start time.
     pub(crate) planned: Time,
-    /// When it began.
+    /// The time of injection, if the fault was injected.
     pub(crate) installed: Option<Time>,
-    /// When it was undone.
+    /// The time of the heal, if the fault was healed.
     pub(crate) healed: Option<Time>,
-    /// Whether it really happened.
+    /// Whether the fault took effect.
     pub(crate) status: FaultStatus,
-    /// The proof, or why there is none.
+    /// The confirmation, or the reason why there is none.
     pub(crate) evidence: String,
 }
 
 impl FaultView {
-    /// What became of a planned fault, in a run whose main phase began at `main`.
+    /// Creates the view of `record`. `main` is the start time of the run's main phase.
     pub(crate) fn of(record: &FaultRecord, main: Time) -> Self {
         let planned = &record.planned;
         let (status, evidence) = match &record.effect {
-            Effect::Installed(proof) => (FaultStatus::Proven, proof.to_string()),
+            Effect::Installed(proof) => (FaultStatus::Confirmed, proof.to_string()),
             Effect::NoEffect(why) => (FaultStatus::NoEffect, why.clone()),
             Effect::Indeterminate(why) => (FaultStatus::Indeterminate, why.clone()),
             Effect::Skipped(why) => (FaultStatus::Skipped, why.clone()),
         };
         FaultView {
             what: planned.fault.clone(),
-            nodes: hit(record).iter().map(ToString::to_string).collect(),
+            nodes: affected_nodes(record)
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
             planned: Time(
                 main.0
                     .saturating_add(planned.at_ms.saturating_mul(1_000_000)),
@@ -79,17 +83,21 @@ impl FaultView {
         }
     }
 
-    /// From its beginning to its end, which is `end` where it was never healed.
+    /// Returns the interval in which the fault was active. An unhealed fault lasts until `end`.
     pub(super) fn window(&self, end: Time) -> Option<TimeInterval> {
         let installed = self.installed?;
         Some((installed, self.healed.unwrap_or(end).max(installed)))
     }
 
-    /// What it is, and to whom where that is not said already.
+    /// Returns the fault's notation, followed by the affected nodes unless it names them all.
     pub(super) fn label(&self) -> String {
         let what = self.what.to_string();
-        let words: Vec<&str> = what.split(|sign: char| !sign.is_alphanumeric()).collect();
-        if self.nodes.iter().all(|node| words.contains(&node.as_str())) {
+        let tokens: Vec<&str> = what.split(|c: char| !c.is_alphanumeric()).collect();
+        if self
+            .nodes
+            .iter()
+            .all(|node| tokens.contains(&node.as_str()))
+        {
             what
         } else {
             format!("{what} ({})", self.nodes.join(" "))
@@ -97,15 +105,15 @@ impl FaultView {
     }
 }
 
-/// A fault as a band in the row of its class.
+/// A fault drawn as a band in the timeline row of its class.
 pub(super) struct Band<'a> {
     pub(super) fault: &'a FaultView,
     pub(super) window: TimeInterval,
-    /// How many bands down it lies, so that none lies on another.
+    /// The vertical position within the row, chosen so that bands do not overlap.
     pub(super) level: usize,
 }
 
-/// The faults that were in force at some time within `during`, by the name of their class.
+/// Lays out the faults that were active at some time in `during`, grouped by class name.
 pub(super) fn bands(faults: &[FaultView], during: TimeInterval) -> BTreeMap<String, Vec<Band<'_>>> {
     let windows = faults
         .iter()
@@ -132,33 +140,35 @@ pub(super) fn bands(faults: &[FaultView], during: TimeInterval) -> BTreeMap<Stri
     classes
 }
 
-/// How many bands lie one below the other.
+/// Returns the height of a row of `bands`, in levels.
 pub(super) fn levels(bands: &[Band<'_>]) -> usize {
     bands.iter().map(|band| band.level + 1).max().unwrap_or(0)
 }
 
-/// The nodes that a fault hit: of a cut, those on its smaller side.
+/// Returns the nodes that a fault affected. For a partition, these are the nodes on its smaller
+/// side.
 ///
-/// Who led is not in the plan; whoever was isolated is at one end of every edge that was cut.
-fn hit(record: &FaultRecord) -> Vec<Node> {
+/// The plan does not record which node was the leader, so an isolated leader is identified as the
+/// node that every dropped edge touches.
+fn affected_nodes(record: &FaultRecord) -> Vec<Node> {
     let smaller = |left: &BTreeSet<Node>, right: &BTreeSet<Node>| {
         let side = std::cmp::min_by_key(left, right, |side| side.len());
         side.iter().copied().collect()
     };
     let shape = match &record.planned.fault {
         Fault::Partition(shape) => shape,
-        Fault::Packets(packets) => return around(record, packets),
+        Fault::Packets(packets) => return packet_targets(record, packets),
         _ => return record.nodes.clone(),
     };
     match shape {
         Shape::Isolate(node) => vec![*node],
         Shape::IsolateLeader => match &record.effect {
             Effect::Installed(Proof::Cut(dropped)) => {
-                at_every_edge(record, &dropped.packets.keys().collect::<Vec<_>>())
+                common_endpoints(record, &dropped.packets.keys().collect::<Vec<_>>())
             }
             _ => Vec::new(),
         },
-        // Which of the nodes led is not to be seen when there were several.
+        // With several isolated leaders, the edges do not identify them.
         Shape::IsolateLeaders | Shape::Edges(_) => record.nodes.clone(),
         Shape::Halves { left, right } | Shape::Bridge { left, right, .. } => smaller(left, right),
         Shape::OneWay { from, to } => smaller(from, to),
@@ -167,14 +177,14 @@ fn hit(record: &FaultRecord) -> Vec<Node> {
     }
 }
 
-/// The nodes whose packets were shaped: those named, or whoever led.
-fn around(record: &FaultRecord, packets: &Packets) -> Vec<Node> {
+/// Returns the nodes that a packet fault targeted: the named nodes, or the leader.
+fn packet_targets(record: &FaultRecord, packets: &Packets) -> Vec<Node> {
     match (&packets.scope, &record.effect) {
         (Scope::Around(Targets::Leader), Effect::Installed(Proof::Shaped(shaped))) => {
-            at_every_edge(record, &shaped.edges.keys().collect::<Vec<_>>())
+            common_endpoints(record, &shaped.edges.keys().collect::<Vec<_>>())
         }
         (Scope::Around(Targets::Leader), _) => Vec::new(),
-        // Whoever is meant by a word of another kind is not to be seen from the edges.
+        // The edges do not identify other symbolic targets.
         (Scope::Around(targets), _) if !matches!(targets, Targets::Nodes(_)) => {
             record.nodes.clone()
         }
@@ -182,8 +192,8 @@ fn around(record: &FaultRecord, packets: &Packets) -> Vec<Node> {
     }
 }
 
-/// The nodes of the record at one end or the other of each of these edges.
-fn at_every_edge(record: &FaultRecord, edges: &[&Edge]) -> Vec<Node> {
+/// Returns the nodes of `record` that are an endpoint of every edge in `edges`.
+fn common_endpoints(record: &FaultRecord, edges: &[&Edge]) -> Vec<Node> {
     let is_end = |node: &Node| {
         let end = Endpoint::from(*node);
         edges.iter().all(|edge| edge.from == end || edge.to == end)
@@ -191,10 +201,10 @@ fn at_every_edge(record: &FaultRecord, edges: &[&Edge]) -> Vec<Node> {
     record.nodes.iter().copied().filter(is_end).collect()
 }
 
-/// How many of them really happened.
-pub(super) fn count_proven(faults: &[FaultView]) -> usize {
-    let is_proven = |fault: &&FaultView| fault.status == FaultStatus::Proven;
-    faults.iter().filter(is_proven).count()
+/// Counts the confirmed faults.
+pub(super) fn count_confirmed(faults: &[FaultView]) -> usize {
+    let is_confirmed = |fault: &&FaultView| fault.status == FaultStatus::Confirmed;
+    faults.iter().filter(is_confirmed).count()
 }
 
 #[cfg(test)]
@@ -210,27 +220,27 @@ mod tests {
             planned: Time(1),
             installed: Some(Time(2)),
             healed: None,
-            status: FaultStatus::Proven,
+            status: FaultStatus::Confirmed,
             evidence: String::new(),
         }
     }
 
     #[test]
-    fn a_label_names_the_nodes_once() {
+    fn label_names_each_node_once() {
         assert_eq!(fault("kill n1", &["n1"]).label(), "kill n1");
         assert_eq!(fault("kill leader", &["n3"]).label(), "kill leader (n3)");
         assert_eq!(fault("isolate leader", &[]).label(), "isolate leader");
     }
 
     #[test]
-    fn a_node_is_not_named_by_a_longer_name() {
+    fn label_distinguishes_n1_from_n10() {
         let label = |what| fault(what, &["n1", "n10"]).label();
         assert_eq!(label("grow n10"), "grow n10 (n1 n10)");
         assert_eq!(label("kill n1 n10"), "kill n1 n10");
     }
 
     #[test]
-    fn a_record_becomes_what_is_told_of_it() {
+    fn view_reflects_the_fault_record() {
         let record = FaultRecord {
             planned: PlannedFault {
                 id: 4,
@@ -240,26 +250,26 @@ mod tests {
             },
             nodes: vec![Node(1), Node(2), Node(3)],
             window_ns: Some((2_501_000_000, 5_502_000_000)),
-            effect: Effect::NoEffect("no packet met the cut".into()),
+            effect: Effect::NoEffect("no packets were dropped".into()),
             healed: true,
             met_by: Vec::new(),
         };
-        let told = FaultView::of(&record, Time(1_000_000_000));
-        assert_eq!(told.label(), "isolate leader");
+        let view = FaultView::of(&record, Time(1_000_000_000));
+        assert_eq!(view.label(), "isolate leader");
         assert_eq!(
-            (told.what.class(), told.status),
+            (view.what.class(), view.status),
             (FaultClass::Partition, FaultStatus::NoEffect)
         );
-        assert_eq!(told.planned, Time(2_500_000_000));
+        assert_eq!(view.planned, Time(2_500_000_000));
         assert_eq!(
-            told.window(Time(0)),
+            view.window(Time(0)),
             Some((Time(2_501_000_000), Time(5_502_000_000)))
         );
-        assert_eq!(told.evidence, "no packet met the cut");
+        assert_eq!(view.evidence, "no packets were dropped");
     }
 
     #[test]
-    fn an_isolated_leader_is_who_is_at_one_end_of_every_cut_edge() {
+    fn isolated_leader_is_identified_from_edges() {
         let grudge = Grudge::isolate(Node(2), 3);
         let edges = grudge.edges().map(|edge| (edge, 4));
         let record = FaultRecord {
@@ -285,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn whose_packets_were_shaped_is_named_or_at_one_end_of_every_edge() {
+    fn packet_fault_target_is_identified() {
         let record = |text: &str, edges: &[&str], nodes: &[u16]| FaultRecord {
             planned: PlannedFault {
                 id: 1,
@@ -317,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn no_band_lies_on_another_of_its_class() {
+    fn bands_of_one_class_do_not_overlap() {
         let at = |from: u64, to: u64| FaultView {
             installed: Some(Time(from)),
             healed: Some(Time(to)),
@@ -326,11 +336,11 @@ mod tests {
         let faults = [at(0, 10), at(5, 15), at(10, 20), at(30, 40)];
         let classes = bands(&faults, (Time(0), Time(25)));
         let levels: Vec<usize> = classes["kill"].iter().map(|band| band.level).collect();
-        assert_eq!(levels, [0, 1, 0], "the last one is outside");
+        assert_eq!(levels, [0, 1, 0], "the last fault is outside the interval");
     }
 
     #[test]
-    fn a_fault_that_was_never_healed_lasts_to_the_end() {
+    fn unhealed_fault_lasts_until_the_end() {
         assert_eq!(
             fault("kill n1", &["n1"]).window(Time(9)),
             Some((Time(2), Time(9)))

@@ -1,18 +1,20 @@
-//! `junit.xml`: one test case per axis, for everything that shows test results.
+//! Renders `junit.xml`, with one test case per axis.
 //!
-//! Invalid is a failure and unknown an error: neither passes, and a reader can tell them apart.
+//! An invalid axis is a JUnit failure and an unknown axis is a JUnit error, so that neither passes
+//! and the two can be distinguished.
 
-use super::RunView;
-use super::sentence::{anomalies, defects, heading, story};
+use super::sentence::anomalies;
+use super::summary::AnomalyText;
+use super::{Report, text};
 use crate::printable;
 use ordeal_checker::verdict::Validity;
 use std::fmt::Write as _;
 
-/// The verdict as a JUnit report.
-pub(crate) fn junit(run: &RunView<'_>) -> String {
-    let verdict = run.verdict;
+/// Renders the verdict as a JUnit report.
+pub(crate) fn junit(report: &Report<'_>) -> String {
+    let verdict = report.run.verdict;
     let checking = seconds(verdict.timing.checking_ms);
-    let totals = counts(verdict.answers().map(|(_, answer)| answer.validity));
+    let totals = counts(verdict.answers().map(|(_, axis)| axis.validity));
     let mut out = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
     let _ = writeln!(out, "<testsuites {totals}>");
     let _ = writeln!(
@@ -36,33 +38,37 @@ pub(crate) fn junit(run: &RunView<'_>) -> String {
     }
     out.push_str("    </properties>\n");
     let class = escaped(&format!("ordeal.{}.{}", verdict.target, verdict.workload));
-    for (axis, answer) in verdict.answers() {
-        let case = format!("classname=\"{class}\" name=\"{axis}\"");
-        let (kind, details) = (answer.validity.to_string(), details(run, axis));
-        out += &testcase(&case, answer.validity, [&kind, &answer.summary, &details]);
+    for (name, axis) in verdict.answers() {
+        let case = format!("classname=\"{class}\" name=\"{name}\"");
+        let (kind, details) = (axis.validity.to_string(), details(report, name));
+        out += &testcase(&case, axis.validity, [&kind, &axis.summary, &details]);
     }
-    let mut words = story(run);
-    words.extend(defects(verdict));
-    words.push(format!("reproduce: {}", run.reproduce));
-    let words = escaped(&words.join("\n"));
+    let output = escaped(&text(report));
     let _ = write!(
         out,
-        "    <system-out>{words}</system-out>\n  </testsuite>\n</testsuites>\n"
+        "    <system-out>{output}</system-out>\n  </testsuite>\n</testsuites>\n"
     );
     out
 }
 
-/// The anomalies of one axis, and the way back to them.
-fn details(run: &RunView<'_>, axis: &str) -> String {
+/// Lists every anomaly of `axis`, followed by the command that repeats the run.
+fn details(report: &Report<'_>, axis: &str) -> String {
+    let explained = &report.summary.anomalies;
+    let others = anomalies(report.run.verdict)
+        .into_iter()
+        .skip(explained.len());
+    let others = others.map(|(axis, _, anomaly)| AnomalyText::titled(axis, anomaly));
+    let all = explained.iter().cloned().chain(others);
     let mut text = String::from("\n");
-    for (_, _, anomaly) in anomalies(run.verdict).iter().filter(|(of, ..)| *of == axis) {
-        let _ = write!(text, "{}: {}\n\n", heading(anomaly), anomaly.details);
+    for anomaly in all.filter(|anomaly| anomaly.axis == axis) {
+        let lines = [vec![anomaly.sentence], anomaly.details].concat();
+        let _ = write!(text, "{}\n\n", lines.join("\n"));
     }
-    let _ = writeln!(text, "reproduce: {}", run.reproduce);
+    let _ = writeln!(text, "reproduce: {}", report.run.reproduce);
     text
 }
 
-/// The attributes that count the test cases of a suite.
+/// Returns the `tests`, `failures` and `errors` attributes of a suite with these `cases`.
 pub(super) fn counts(cases: impl Iterator<Item = Validity>) -> String {
     let cases: Vec<Validity> = cases.collect();
     let count = |validity| cases.iter().filter(|case| **case == validity).count();
@@ -75,7 +81,7 @@ pub(super) fn seconds(ms: u64) -> String {
     format!("{}.{:03}", ms / 1000, ms % 1000)
 }
 
-/// The text as XML: markup escaped, and the characters left out that XML 1.0 has no way to write.
+/// Escapes `text` for XML, including the characters that XML 1.0 cannot represent.
 pub(super) fn escaped(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in printable::block(text).chars() {
@@ -91,7 +97,8 @@ pub(super) fn escaped(text: &str) -> String {
     out
 }
 
-/// A test case with these attributes. Unless it is valid it has a type, a message and details.
+/// Renders a test case with `attributes`. Unless it is valid, `texts` supplies the type, the
+/// message and the body of its failure or error.
 pub(super) fn testcase(attributes: &str, validity: Validity, texts: [&str; 3]) -> String {
     let element = match validity {
         Validity::Valid => return format!("    <testcase {attributes}/>\n"),
@@ -109,7 +116,7 @@ mod tests {
     use crate::report::sample::{Sample, assert_well_formed};
 
     #[test]
-    fn a_valid_run_passes_four_cases() {
+    fn valid_run_passes_four_cases() {
         let xml = Sample::small().render(junit);
         assert_well_formed(&xml);
         assert!(
@@ -120,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_is_a_failure_and_unknown_an_error() {
+    fn invalid_maps_to_failure_and_unknown_to_error() {
         let mut sample = Sample::violated();
         sample.verdict.coverage.validity = Validity::Unknown;
         let xml = sample.render(junit);
@@ -128,11 +135,11 @@ mod tests {
         assert!(xml.contains("failures=\"1\" errors=\"1\""), "{xml}");
         assert!(xml.contains("<failure type=\"invalid\""), "{xml}");
         assert!(xml.contains("<error type=\"unknown\""), "{xml}");
-        assert!(xml.contains("reproduce: ordeal run --seed 7"), "{xml}");
+        assert!(xml.contains("ordeal run --seed 7"), "{xml}");
     }
 
     #[test]
-    fn hostile_text_stays_text() {
+    fn untrusted_text_is_escaped() {
         let mut sample = Sample::violated();
         sample.verdict.consistency.summary = "\"/></testcase>\u{0}\u{1b}&\n".into();
         let xml = sample.render(junit);

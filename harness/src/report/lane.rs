@@ -1,7 +1,7 @@
-//! Every operation of every client as a box in the lane of its worker.
+//! Draws client operations as boxes, in one timeline lane per worker.
 //!
-//! These boxes are there without scripts. Where those run, they draw the record's operations in
-//! their place, one by one wherever there is room.
+//! These SVG boxes are the fallback for browsers without scripts. The page's script replaces them
+//! with the embedded operations, which it draws individually at a sufficient zoom level.
 
 use super::clients::HistoryView;
 use super::record::RecordedOperations;
@@ -10,27 +10,28 @@ use maud::{Markup, html};
 use ordeal_workloads::pairing::Ending;
 use std::fmt::Write as _;
 
-/// One row for each lane of clients; the witnesses of an anomaly stand out.
+/// Renders one timeline row per lane, and highlights the operations of anomalies.
 pub(super) fn client_rows(clients: &HistoryView) -> Markup {
     html! {
         @for (number, lane) in clients.lanes.iter().enumerate() {
             @let name = format!("client {}", number + 1);
-            (row("client", &name, 14, &lane.drawn(number, clients.span())))
+            (row("client", &name, 14, &lane.render(number, clients.span())))
         }
     }
 }
 
-/// What one worker did.
+/// The operations of one worker.
 #[derive(Debug, Default)]
 pub(super) struct Lane {
     outcomes: [MergedIntervals; 3],
     witnesses: MergedIntervals,
-    /// The same one by one, with their words.
+    /// The operations that the page embeds individually.
     pub(super) lines: RecordedOperations,
 }
 
 impl Lane {
-    /// One more operation, from when to when in milliseconds.
+    /// Adds an operation that lasted from `from` to `to` milliseconds. Boxes that are less than
+    /// `gap` milliseconds apart are merged.
     pub(super) fn add(
         &mut self,
         (from, to): (f64, f64),
@@ -44,7 +45,7 @@ impl Lane {
         }
     }
 
-    fn drawn(&self, number: usize, span: f64) -> Markup {
+    fn render(&self, number: usize, span: f64) -> Markup {
         let outcomes = Ending::ALL.iter().map(|ending| ending.word());
         let paths = outcomes
             .zip(&self.outcomes)
@@ -61,7 +62,7 @@ impl Lane {
     }
 }
 
-/// The boxes of one lane and outcome, from when to when; those closer than a gap become one.
+/// The boxes of one lane and outcome, as intervals in milliseconds.
 #[derive(Debug, Default)]
 struct MergedIntervals(Vec<(f64, f64)>);
 
@@ -73,7 +74,7 @@ impl MergedIntervals {
         }
     }
 
-    /// As one SVG path.
+    /// Returns all boxes as one SVG path.
     fn path(&self) -> String {
         let mut path = String::new();
         for (from, to) in &self.0 {
@@ -89,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn neighbours_become_one_box_only_where_it_is_crowded() {
+    fn boxes_within_the_gap_are_merged() {
         let path = |gap: f64| {
             let mut boxes = MergedIntervals::default();
             for from in [0.0, 10.0, 100.0] {

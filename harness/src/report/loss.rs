@@ -1,40 +1,41 @@
-//! Acknowledged writes that are gone, together where one node acknowledged them in one term under
-//! one fault: a hundred lost writes most often have one cause.
+//! Groups lost writes by the node, term and fault under which they were acknowledged, because many
+//! lost writes usually share one cause.
 
 use super::RunView;
-use super::cause::{Leader, NodeFault, next_leader, then};
+use super::cause::{Leader, NodeFault, next_leader};
 use super::fault::TimeInterval;
-use super::figure::{at, count, thousands};
+use super::figure::at;
 use super::operation::invocation_text;
 use super::table::{TableRow, figure, table};
 use crate::verdict::Verdict;
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
+use ordeal_checker::render::{counted, grouped};
 use ordeal_workloads::pairing::Operation;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-/// What workloads call an acknowledged write that is gone.
-const GONE: [&str; 3] = ["lost_write", "lost_lock", "forgotten_id"];
-/// How many groups are told, the largest.
+/// The anomaly kinds that mean that an acknowledged write was lost.
+const LOST_KINDS: [&str; 3] = ["lost_write", "lost_lock", "forgotten_id"];
+/// The number of groups that are shown, largest first.
 const GROUPS_MAX: usize = 12;
-/// How many writes of a group are named.
+/// The number of writes that are listed per group.
 const NAMED_MAX: usize = 5;
 
-/// An acknowledged write that is gone: what of it tells where it went.
+/// An acknowledged write that was lost, with the node and term that acknowledged it.
 #[derive(Debug)]
 pub(super) struct LostWrite {
-    what: String,
+    operation: String,
     node: String,
     term: Option<u64>,
     during: TimeInterval,
 }
 
 impl LostWrite {
-    /// The write, unless nobody knows who had it.
+    /// Returns `None` if `write` has no node or no completion.
     pub(super) fn of(write: &Operation) -> Option<Self> {
         Some(LostWrite {
-            what: invocation_text(write),
+            operation: invocation_text(write),
             node: write.node()?.to_owned(),
             term: write.term(),
             during: (write.invoked(), write.completed()?),
@@ -42,28 +43,27 @@ impl LostWrite {
     }
 }
 
-/// The invocations of all writes that a verdict calls lost.
+/// Returns the invocation index of every write that `verdict` reports as lost.
 pub(super) fn lost_write_invocations(verdict: &Verdict) -> BTreeSet<u64> {
     let findings = verdict.answers().flat_map(|(_, answer)| &answer.findings);
     let anomalies = findings.flat_map(|finding| &finding.anomalies);
-    let lost = anomalies.filter(|anomaly| GONE.contains(&anomaly.kind.as_str()));
-    // The write is named before those that show that it is gone.
-    lost.filter_map(|anomaly| anomaly.events.first().copied())
+    let lost = anomalies.filter(|anomaly| LOST_KINDS.contains(&anomaly.kind.as_str()));
+    // The write is invoked before the operations that show its loss.
+    lost.filter_map(|anomaly| anomaly.events.iter().min().copied())
         .collect()
 }
 
-/// Writes with one cause, as far as that is seen.
-pub(super) struct LostWriteGroup<'a> {
+/// Lost writes that one node acknowledged in one term under one fault.
+struct LostWriteGroup<'a> {
     node: &'a str,
     term: Option<u64>,
     node_fault: NodeFault<'a>,
     next: Option<Leader<'a>>,
     writes: Vec<&'a LostWrite>,
-    end: Time,
 }
 
-/// All lost writes, the largest group first.
-pub(super) fn lost_write_groups<'a>(run: &RunView<'a>) -> Vec<LostWriteGroup<'a>> {
+/// Groups the lost writes of `run`, largest group first.
+fn lost_write_groups<'a>(run: &RunView<'a>) -> Vec<LostWriteGroup<'a>> {
     let mut groups: Vec<LostWriteGroup<'a>> = Vec::new();
     for lost in &run.clients.lost_writes {
         let node_fault = NodeFault::of(run, &lost.node, lost.during, lost.term);
@@ -80,7 +80,6 @@ pub(super) fn lost_write_groups<'a>(run: &RunView<'a>) -> Vec<LostWriteGroup<'a>
                 node_fault,
                 next: next_leader(run, lost.term),
                 writes: vec![lost],
-                end: run.clients.end,
             }),
         }
     }
@@ -89,7 +88,7 @@ pub(super) fn lost_write_groups<'a>(run: &RunView<'a>) -> Vec<LostWriteGroup<'a>
 }
 
 impl LostWriteGroup<'_> {
-    /// When they were acknowledged.
+    /// Formats the interval in which the writes were acknowledged.
     fn times(&self) -> String {
         let times = self.writes.iter().map(|lost| lost.during.1);
         let (first, last) = (times.clone().min(), times.max());
@@ -99,64 +98,47 @@ impl LostWriteGroup<'_> {
         }
     }
 
-    /// The whole group in a few sentences.
-    pub(super) fn sentence(&self) -> String {
-        let term = self
-            .term
-            .map_or(String::new(), |term| format!(" in term {term}"));
-        let one = self.writes.len() == 1;
-        let next = then(self.next);
-        format!(
-            "{} that {} acknowledged{term} ({}) {} gone. {}.{next} The final reads do not have {}.",
-            count(self.writes.len() as u64, "write"),
-            self.node,
-            self.times(),
-            if one { "is" } else { "are" },
-            self.node_fault.words(self.node, self.end),
-            if one { "it" } else { "them" },
-        )
-    }
-
-    fn row(&self) -> TableRow {
+    fn row(&self, run: &RunView<'_>) -> TableRow {
         let named = self.writes.iter().take(NAMED_MAX);
-        let named: Vec<&str> = named.map(|lost| lost.what.as_str()).collect();
+        let named: Vec<&str> = named.map(|lost| lost.operation.as_str()).collect();
         let more = self.writes.len().saturating_sub(NAMED_MAX);
         TableRow::from(vec![
-            html! { strong { (thousands(self.writes.len() as u64)) } },
+            html! { strong { (grouped(self.writes.len() as u64)) } },
             html! { (self.node) },
             html! { @if let Some(term) = self.term { (term) } @else { "–" } },
             figure(self.times()),
-            html! { (self.node_fault.words(self.node, self.end)) },
+            html! { (self.node_fault.describe(run, self.node)) },
             html! {
                 @if let Some(Leader { node, term, by }) = self.next {
                     (node) ", term " (term) ", by " (at(by))
-                } @else { "none was seen" }
+                } @else { "none observed" }
             },
             html! {
                 (named.join(", "))
-                @if more > 0 { " and " (thousands(more as u64)) " more" }
+                @if more > 0 { " and " (grouped(more as u64)) " more" }
             },
         ])
     }
 }
 
-/// The groups as a table; nothing where nothing is lost.
-pub(super) fn losses_table(groups: &[LostWriteGroup<'_>]) -> Markup {
+/// Renders the lost writes of `run` as a table of groups, or nothing if there are none.
+pub(super) fn losses_table(run: &RunView<'_>) -> Markup {
+    let groups = lost_write_groups(run);
     let heads = [
         "lost writes",
         "acknowledged by",
-        "in term",
-        "when",
+        "term",
+        "time",
         "fault",
         "next leader",
-        "which",
+        "operations",
     ];
     html! {
         @if !groups.is_empty() {
             h3 #losses { "Lost writes, by node, term and fault" }
-            (table(&heads, groups.iter().take(GROUPS_MAX).map(LostWriteGroup::row)))
+            (table(&heads, groups.iter().take(GROUPS_MAX).map(|group| group.row(run))))
             @if groups.len() > GROUPS_MAX {
-                p.note { "… and " (count((groups.len() - GROUPS_MAX) as u64, "smaller group")) "." }
+                p.note { "… and " (counted(groups.len() - GROUPS_MAX, "smaller group")) "." }
             }
         }
     }

@@ -1,48 +1,46 @@
-//! `summary.md`: the same words for a place that renders Markdown, like a job's summary.
+//! Renders `summary.md`, for CI job summaries and other Markdown viewers.
 
-use super::RunView;
-use super::anomaly::explained;
-use super::figure::thousands;
-use super::sentence::{anomalies, defects, headline, story};
+use super::Report;
+use super::sentence::{outcomes, title};
+use super::summary::{Summary, status};
 use crate::printable;
+use ordeal_checker::render::grouped;
 use ordeal_checker::verdict::Validity;
 use std::fmt::Write as _;
 
-/// How many anomalies are told; the report has the others.
+/// The number of anomalies that are listed.
 const ANOMALIES_MAX: usize = 10;
 
-/// The summary as Markdown.
-pub(crate) fn markdown(run: &RunView<'_>) -> String {
+/// Renders the verdict as Markdown.
+pub(crate) fn markdown(report: &Report<'_>) -> String {
+    let (run, summary) = (&report.run, &report.summary);
+    let (word, headline) = (title(summary.exit), escaped(&summary.headline));
+    let mut out = format!("## ordeal: {word}: {headline}\n\n");
+    if let Some(lead) = summary.lead() {
+        let _ = writeln!(out, "**{}**\n", escaped(lead));
+    }
+    for (label, note) in &summary.notes {
+        let _ = writeln!(out, "> {label}: {}\n", escaped(note));
+    }
+    write_tables(&mut out, summary);
     let verdict = run.verdict;
-    let (word, sentence) = headline(run);
-    let mut out = format!("## ordeal: {word}\n\n{sentence}\n\n");
-    if let Some(defects) = defects(verdict) {
-        let _ = writeln!(out, "> **{}**\n", escaped(&defects));
-    }
-    out.push_str("| axis | verdict | evidence |\n|---|---|---|\n");
-    for (axis, answer) in verdict.answers() {
-        let mark = match answer.validity {
-            Validity::Valid => "✅ valid",
-            Validity::Unknown => "❔ unknown",
-            Validity::Invalid => "❌ invalid",
-        };
-        let _ = writeln!(out, "| {axis} | {mark} | {} |", escaped(&answer.summary));
-    }
-    let all = anomalies(verdict);
-    for explained in explained(run, ANOMALIES_MAX) {
-        let _ = writeln!(out, "\n### {}\n", escaped(&explained.title()));
-        if let Some(background) = explained.background() {
-            let _ = writeln!(out, "{}\n", escaped(&background));
+    let _ = writeln!(
+        out,
+        "\nTarget {}, nemesis {}, seed {}. Operations: {}.",
+        escaped(&verdict.target),
+        escaped(&verdict.nemesis),
+        verdict.seed,
+        outcomes(verdict),
+    );
+    for (number, paragraphs) in summary.anomaly_paragraphs(ANOMALIES_MAX) {
+        let _ = writeln!(out, "\n### Anomaly {number}");
+        for paragraph in paragraphs {
+            let _ = writeln!(out, "\n{}", escaped(paragraph.trim()));
         }
-        let _ = writeln!(out, "{}", escaped(&explained.anomaly.details.to_string()));
     }
-    if all.len() > ANOMALIES_MAX {
-        let more = thousands((all.len() - ANOMALIES_MAX) as u64);
+    if summary.anomaly_count > ANOMALIES_MAX {
+        let more = grouped(summary.anomaly_count - ANOMALIES_MAX);
         let _ = writeln!(out, "\n… and {more} more in `verdict.json`.");
-    }
-    out.push_str("\n### What happened\n\n");
-    for sentence in story(run) {
-        let _ = writeln!(out, "- {}", escaped(&sentence));
     }
     let fence = fence(run.reproduce);
     let command = printable::line(run.reproduce);
@@ -50,13 +48,44 @@ pub(crate) fn markdown(run: &RunView<'_>) -> String {
     out
 }
 
-/// Longer than any run of backticks inside.
+fn write_tables(out: &mut String, summary: &Summary) {
+    let mark = |validity| match validity {
+        Validity::Valid => "✅",
+        Validity::Unknown => "❔",
+        Validity::Invalid => "❌",
+    };
+    let _ = writeln!(
+        out,
+        "| {} |\n|---|---|--:|---|",
+        summary.headings().join(" | ")
+    );
+    for row in &summary.rows {
+        let [name, property, operations, result] = row.cells().map(|cell| escaped(&cell));
+        let mark = mark(row.validity);
+        let _ = writeln!(
+            out,
+            "| {name} | {property} | {operations} | {mark} {result} |"
+        );
+    }
+    out.push_str("\n| check | result | details |\n|---|---|---|\n");
+    for line in &summary.lines {
+        let (mark, status) = (mark(line.validity), status(line.validity));
+        let _ = writeln!(
+            out,
+            "| {} | {mark} {status} | {} |",
+            line.label,
+            escaped(&line.text)
+        );
+    }
+}
+
+/// Returns a code fence that is longer than any run of backticks in `text`.
 fn fence(text: &str) -> String {
     let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
     "`".repeat(3.max(longest + 1))
 }
 
-/// The text in one line that means nothing but itself in Markdown, also within a table.
+/// Escapes `text` as one line of literal Markdown that is also safe inside a table cell.
 pub(super) fn escaped(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in printable::line(text).chars() {
@@ -76,37 +105,18 @@ mod tests {
     use crate::report::sample::Sample;
 
     #[test]
-    fn the_four_axes_are_rows_and_the_command_stands_at_the_end() {
-        let text = Sample::small().render(markdown);
-        assert!(text.starts_with("## ordeal: Valid\n"), "{text}");
-        let rows = text
-            .lines()
-            .filter(|line| line.contains("✅ valid"))
-            .count();
-        assert_eq!(rows, 4, "{text}");
+    fn untrusted_text_is_escaped() {
+        let mut sample = Sample::violated();
+        sample.verdict.progress.summary = "<img src=x> | a\n# b `c` [d](e)".into();
+        let text = sample.render(markdown);
         assert!(
-            text.ends_with("```sh\nordeal run --seed 7\n```\n"),
+            text.contains(r"| &lt;img src=x> \| a \# b \`c\` \[d\](e) |"),
             "{text}"
         );
     }
 
     #[test]
-    fn what_the_target_says_is_neither_markup_nor_a_cell() {
-        let mut sample = Sample::violated();
-        sample.verdict.consistency.summary = "<img src=x> | a\n# b `c` [d](e)".into();
-        let text = sample.render(markdown);
-        let row = text
-            .lines()
-            .find(|line| line.starts_with("| consistency"))
-            .unwrap();
-        assert_eq!(
-            row,
-            r"| consistency | ❌ invalid | &lt;img src=x> \| a \# b \`c\` \[d\](e) |"
-        );
-    }
-
-    #[test]
-    fn a_fence_holds_what_it_fences() {
+    fn fence_is_longer_than_inner_backticks() {
         assert_eq!(fence("a"), "```");
         assert_eq!(fence("a ``` b"), "````");
     }

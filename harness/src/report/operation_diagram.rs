@@ -1,8 +1,8 @@
-//! A few operations in a drawing that shows which came first.
+//! Draws the operations of an anomaly as bars that show their real-time order.
 //!
-//! The drawing keeps the order of all beginnings and ends, which is what decides, and the overlap
-//! that follows from it. Distances are compressed: a millisecond and ten seconds must fit on one
-//! line, and each operation is labelled with its exact time.
+//! The diagram preserves the order of all invocations and completions, and therefore which
+//! operations overlap. Distances are compressed so that a millisecond and ten seconds fit on one
+//! axis. Each operation is labeled with its exact time.
 
 use super::RunView;
 use super::fault::{Band, bands, levels};
@@ -13,29 +13,29 @@ use ordeal_checker::history::Time;
 use ordeal_workloads::pairing::{Ending, Operation};
 use std::collections::BTreeMap;
 
-/// How many operations are drawn.
+/// The maximum number of operations in a diagram.
 const DRAWN_MAX: usize = 16;
 
-/// An operation, and its role in the anomaly.
+/// An operation and its role in the anomaly.
 #[derive(Clone, Copy)]
 pub(super) struct DrawnOperation<'a> {
     pub(super) operation: &'a Operation,
     pub(super) role: AnomalyRole,
 }
 
-/// What an operation has to do with an anomaly.
+/// The role of an operation in an anomaly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AnomalyRole {
-    /// Its answer has no place in any order.
+    /// The operation whose result shows the anomaly.
     Impossible,
-    /// It is one of those that contradict each other.
+    /// One of the other conflicting operations.
     Witness,
-    /// It was done to the same object about then.
+    /// An unrelated operation on the same key, shown for context.
     Around,
 }
 
 impl AnomalyRole {
-    /// The word, which is also its class in the page's style.
+    /// Returns the CSS class of the role.
     pub(super) fn word(self) -> &'static str {
         match self {
             AnomalyRole::Impossible => "impossible",
@@ -45,53 +45,54 @@ impl AnomalyRole {
     }
 }
 
-/// Where each moment stands, in percent of the width; time between moments is compressed.
+/// A compressed time axis that maps times to percentages of the diagram's width.
 struct CompressedAxis {
-    places: BTreeMap<Time, f64>,
+    positions: BTreeMap<Time, f64>,
 }
 
 impl CompressedAxis {
-    /// From the moments that must be told apart.
+    /// Creates an axis on which all `times` are visibly distinct.
     fn of(times: impl IntoIterator<Item = Time>) -> Self {
-        let mut places: BTreeMap<Time, f64> = times.into_iter().map(|time| (time, 0.0)).collect();
+        let mut positions: BTreeMap<Time, f64> =
+            times.into_iter().map(|time| (time, 0.0)).collect();
         let mut last: Option<Time> = None;
-        let mut place = 0.0;
-        for (time, at) in &mut places {
+        let mut position = 0.0;
+        for (time, at) in &mut positions {
             if let Some(last) = last {
-                place += width(time.0 - last.0);
+                position += width(time.0 - last.0);
             }
-            *at = place;
+            *at = position;
             last = Some(*time);
         }
-        // A margin on both sides: faults begin before the first and end after the last.
-        let whole = if place > 0.0 { place } else { 1.0 };
-        for at in places.values_mut() {
-            *at = 4.0 + *at / whole * 88.0;
+        // Leave margins for faults that start before the first time or end after the last.
+        let total = if position > 0.0 { position } else { 1.0 };
+        for at in positions.values_mut() {
+            *at = 4.0 + *at / total * 88.0;
         }
-        CompressedAxis { places }
+        CompressedAxis { positions }
     }
 
-    /// The place of any time: in proportion between its neighbours, at the edge beyond them.
-    fn place(&self, time: Time) -> f64 {
-        let before = self.places.range(..=time).next_back();
-        let after = self.places.range(time..).next();
+    /// Returns the position of `time`, interpolated between its neighbors and clamped to the edges.
+    fn position(&self, time: Time) -> f64 {
+        let before = self.positions.range(..=time).next_back();
+        let after = self.positions.range(time..).next();
         match (before, after) {
             (None, _) => 0.0,
             (_, None) => 100.0,
             (Some((a, left)), Some((b, right))) if a < b => {
                 left + (right - left) * float(time.0 - a.0) / float(b.0 - a.0)
             }
-            (Some((_, place)), _) => *place,
+            (Some((_, position)), _) => *position,
         }
     }
 }
 
-/// A longer time is wider, but ten times longer is not ten times wider.
+/// Returns the relative width of an interval of `nanos` nanoseconds, which grows logarithmically.
 fn width(nanos: u64) -> f64 {
     1.0 + (1.0 + float(nanos) / 100_000.0).log10()
 }
 
-/// These operations, one below the other, under the faults of their time.
+/// Renders `operations` as one lane each, below the faults that were active at the time.
 pub(super) fn diagram(run: &RunView<'_>, operations: &[DrawnOperation<'_>]) -> Markup {
     let shown = &operations[..operations.len().min(DRAWN_MAX)];
     let times = shown.iter().flat_map(|DrawnOperation { operation, .. }| {
@@ -106,26 +107,26 @@ pub(super) fn diagram(run: &RunView<'_>, operations: &[DrawnOperation<'_>]) -> M
                 div.lane.moments {
                     div.name {}
                     div.track {
-                        @for (time, place) in &moments.places {
-                            i style={ "left:" (percent(*place)) } title=(at(*time)) {}
+                        @for (time, position) in &moments.positions {
+                            i style={ "left:" (percent(*position)) } title=(at(*time)) {}
                         }
                     }
                 }
             }
         }
         @if operations.len() > shown.len() {
-            p.note { "The first " (shown.len()) " of " (operations.len()) " operations are drawn." }
+            p.note { "Showing the first " (shown.len()) " of " (operations.len()) " operations." }
         }
     }
 }
 
-fn percent(place: f64) -> String {
-    format!("{place:.2}%")
+fn percent(position: f64) -> String {
+    format!("{position:.2}%")
 }
 
-/// The faults that were in force at some of these moments.
+/// Renders the faults that were active within the range of the axis.
 fn faults(run: &RunView<'_>, moments: &CompressedAxis) -> Markup {
-    let mut times = moments.places.keys();
+    let mut times = moments.positions.keys();
     let Some(first) = times.next() else {
         return html! {};
     };
@@ -136,7 +137,7 @@ fn faults(run: &RunView<'_>, moments: &CompressedAxis) -> Markup {
                 div.name { (class) }
                 div.track style={ "height:" (levels(&bands) * 22 + 2) "px" } {
                     @for Band { fault, window: (from, to), level } in bands {
-                        @let (left, right) = (moments.place(from), moments.place(to));
+                        @let (left, right) = (moments.position(from), moments.position(to));
                         div class={ "bar " (class) } title=(fault.label())
                             style={ "left:" (percent(left)) ";width:" (percent(right - left))
                                 ";top:" (level * 22 + 3) "px" } { (fault.label()) }
@@ -147,28 +148,28 @@ fn faults(run: &RunView<'_>, moments: &CompressedAxis) -> Markup {
     }
 }
 
-/// One operation: its bar, and beside it what was asked and answered, and where and when.
+/// Renders one operation as a bar, labeled with its invocation, result, time and term.
 ///
-/// An unknown result may have come about at any time after the invocation, whenever its client
-/// gave up: its bar does not end.
+/// An indeterminate operation can take effect at any time after its invocation, even after the
+/// client timed out, so its bar has no end.
 fn lane(
     moments: &CompressedAxis,
     DrawnOperation { operation, role }: &DrawnOperation<'_>,
 ) -> Markup {
     let from = operation.invoked();
-    let open = operation.ending() == Ending::Info;
+    let is_indeterminate = operation.ending() == Ending::Info;
     let to = operation
         .completed()
-        .filter(|_| !open)
+        .filter(|_| !is_indeterminate)
         .unwrap_or(Time(u64::MAX));
-    let (left, right) = (moments.place(from), moments.place(to));
-    // Words stand at the end of the bar that leaves them more room.
-    let side = if open || left <= 100.0 - right {
+    let (left, right) = (moments.position(from), moments.position(to));
+    // Anchor the label at the end of the bar that leaves it more space.
+    let side = if is_indeterminate || left <= 100.0 - right {
         "left"
     } else {
         "right"
     };
-    let place = if side == "left" { left } else { 100.0 - right };
+    let position = if side == "left" { left } else { 100.0 - right };
     html! {
         div class={ "lane " (role.word()) } {
             div.name {
@@ -177,7 +178,7 @@ fn lane(
             div.track {
                 div class={ "bar " (operation.ending().word()) }
                     style={ "left:" (percent(left)) ";width:" (percent(right - left)) } {}
-                div.words style={ (side) ":" (percent(place)) } {
+                div.words style={ (side) ":" (percent(position)) } {
                     strong { (with_result(operation)) }
                     " " span.note {
                         (timing(operation))
@@ -194,27 +195,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_keep_their_order_and_stay_on_the_page() {
+    fn axis_preserves_order_within_bounds() {
         let times = [5, 6, 1_000, 1_001, 30_000_000_000].map(Time);
         let moments = CompressedAxis::of(times);
-        let places: Vec<f64> = times.iter().map(|time| moments.place(*time)).collect();
+        let positions: Vec<f64> = times.iter().map(|time| moments.position(*time)).collect();
         assert!(
-            places.is_sorted() && places[0] >= 0.0 && places[4] <= 100.0,
-            "{places:?}"
+            positions.is_sorted() && positions[0] >= 0.0 && positions[4] <= 100.0,
+            "{positions:?}"
         );
         assert!(
-            places.windows(2).all(|pair| pair[1] - pair[0] > 1.0),
-            "{places:?}"
+            positions.windows(2).all(|pair| pair[1] - pair[0] > 1.0),
+            "{positions:?}"
         );
-        assert_eq!(moments.place(Time(0)), 0.0);
-        assert_eq!(moments.place(Time(u64::MAX)), 100.0);
-        let between = moments.place(Time(15_000_000_000));
-        assert!(between > places[3] && between < places[4], "{between}");
+        assert_eq!(moments.position(Time(0)), 0.0);
+        assert_eq!(moments.position(Time(u64::MAX)), 100.0);
+        let between = moments.position(Time(15_000_000_000));
+        assert!(
+            between > positions[3] && between < positions[4],
+            "{between}"
+        );
     }
 
     #[test]
-    fn one_moment_alone_has_a_place() {
-        let place = CompressedAxis::of([Time(7)]).place(Time(7));
-        assert!((0.0..=100.0).contains(&place), "{place}");
+    fn single_time_has_a_position() {
+        let position = CompressedAxis::of([Time(7)]).position(Time(7));
+        assert!((0.0..=100.0).contains(&position), "{position}");
     }
 }

@@ -172,7 +172,7 @@
       const place = Math.min(counts.length - 1, Math.floor(time / step)), waits = latencies[place];
       const rate = counts[place].map((n, at) => `${Math.round(n * 1000 / step)} ${OUTCOMES[at]}`);
       return `${seconds(place * step)}\n${rate.join(", ")} per second\n`
-        + (waits ? `half within ${waits[0]}, 99 % within ${waits[1]}` : "no answer");
+        + (waits ? `median ${waits[0]}, 99th percentile ${waits[1]}` : "no ok operations");
     }
     const titled = event.target.closest?.("[data-tip], [title]");
     if (!titled || titled.classList.contains("name")) return null;

@@ -1,66 +1,69 @@
-//! The plots under the timeline: operations per second, and how long answers took.
+//! The throughput and latency plots below the timeline.
 
 use super::clients::HistoryView;
-use super::figure::{float, length, millis, nice, thousands};
+use super::figure::{float, length, millis, nice};
 use super::timeline::row;
 use crate::latencies::Latencies;
 use maud::{Markup, html};
+use ordeal_checker::render::grouped;
 use ordeal_workloads::pairing::{Ending, Operation};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 
-/// About so many steps fit on a screen and can still be told apart.
+/// The approximate number of time steps in a plot.
 const STEPS: f64 = 120.0;
 pub(super) const HEIGHT: f64 = 100.0;
 
-/// Counts and latencies over time, in steps of equal length.
+/// Completion counts and latencies over time, in steps of equal length.
 #[derive(Debug)]
 pub(super) struct Series {
-    /// Length of a step in milliseconds.
+    /// The length of a step, in milliseconds.
     step: f64,
-    /// Completions in each step: ok, fail, info.
+    /// The number of `ok`, `fail` and `info` completions in each step.
     counts: Vec<[u64; 3]>,
-    /// What those took that were ok.
-    waits: Vec<Latencies>,
+    /// The latencies of the `ok` operations in each step.
+    histograms: Vec<Latencies>,
 }
 
 impl Series {
-    /// Of a run of `span` milliseconds.
+    /// Creates an empty series for a run of `span` milliseconds.
     pub(super) fn new(span: f64) -> Self {
         let step = nice((span / STEPS).max(50.0));
-        let steps = place(span, step) + 1;
+        let steps = index(span, step) + 1;
         Series {
             step,
             counts: vec![[0; 3]; steps],
-            waits: vec![Latencies::default(); steps],
+            histograms: vec![Latencies::default(); steps],
         }
     }
 
     pub(super) fn add(&mut self, operation: &Operation) {
-        // Reading everything at the end would dwarf the load that the plot is about.
-        let aside = matches!(operation.phase(), Some("recovery" | "final"));
-        let Some(completed) = operation.completed().filter(|_| !aside) else {
+        // Exclude the burst of recovery probes and final reads, which would dwarf the workload.
+        let is_excluded = matches!(operation.phase(), Some("recovery" | "final"));
+        let Some(completed) = operation.completed().filter(|_| !is_excluded) else {
             return;
         };
-        let place = place(millis(completed), self.step).min(self.counts.len() - 1);
-        self.counts[place][operation.ending() as usize] += 1;
+        let index = index(millis(completed), self.step).min(self.counts.len() - 1);
+        self.counts[index][operation.ending() as usize] += 1;
         if operation.ending() == Ending::Ok {
             let latency = operation.latency();
-            latency.into_iter().for_each(|ns| self.waits[place].add(ns));
+            latency
+                .into_iter()
+                .for_each(|ns| self.histograms[index].add(ns));
         }
     }
 
-    /// Median and 99th percentile of the latency of `ok` in each step, in nanoseconds.
+    /// Returns the median and 99th percentile `ok` latency of each step, in nanoseconds.
     fn latencies(&self) -> impl Iterator<Item = Option<[u64; 2]>> {
-        let waits = self.waits.iter();
-        waits.map(|waits| Some([waits.percentile(50)?, waits.percentile(99)?]))
+        let histograms = self.histograms.iter();
+        histograms.map(|histograms| Some([histograms.percentile(50)?, histograms.percentile(99)?]))
     }
 
     fn per_second(&self, count: u64) -> f64 {
         float(count) * 1000.0 / self.step
     }
 
-    /// For the tooltips.
+    /// Returns the series as JSON, for the page's tooltips.
     pub(super) fn to_json(&self) -> Value {
         let latencies = self
             .latencies()
@@ -78,11 +81,11 @@ impl Series {
     clippy::cast_sign_loss,
     reason = "small, positive"
 )]
-fn place(at: f64, step: f64) -> usize {
+fn index(at: f64, step: f64) -> usize {
     (at / step) as usize
 }
 
-/// Both plots as rows of the timeline.
+/// Renders both plots as timeline rows.
 pub(super) fn plot_rows(clients: &HistoryView) -> Markup {
     if clients.count == 0 {
         return html! {};
@@ -91,7 +94,8 @@ pub(super) fn plot_rows(clients: &HistoryView) -> Markup {
     html! { (throughput(series, span)) (latency(series, span)) }
 }
 
-/// A plot: its legend above, levels in the margin, and shapes in milliseconds by [`HEIGHT`].
+/// Renders a plot with a `legend`, labeled `levels` in the margin, and SVG `shapes` in a coordinate
+/// system of `span` milliseconds by [`HEIGHT`].
 pub(super) fn plot(
     span: f64,
     legend: &Markup,
@@ -100,8 +104,8 @@ pub(super) fn plot(
 ) -> Markup {
     let track = html! {
         div.title { (legend) }
-        @for (height, words) in levels {
-            div.level style={ "top:" (format!("{height:.1}")) "%" } { (words) }
+        @for (height, label) in levels {
+            div.level style={ "top:" (format!("{height:.1}")) "%" } { (label) }
         }
         svg viewBox={ "0 0 " (span) " " (HEIGHT) } preserveAspectRatio="none" aria-hidden="true" {
             (shapes)
@@ -110,19 +114,19 @@ pub(super) fn plot(
     row("plot", "", 110, &track)
 }
 
-/// Completions per second, stacked: ok below, then fail, then info.
+/// Plots completions per second as stacked bars: `ok` at the bottom, then `fail`, then `info`.
 fn throughput(series: &Series, span: f64) -> Markup {
     let totals = series.counts.iter().map(|counts| counts.iter().sum());
     let most = series.per_second(totals.max().unwrap_or(0)).max(1.0);
     let level = nice(most / 3.0);
     let most = (most / level).ceil() * level;
     let mut paths = [const { String::new() }; 3];
-    for (place, counts) in series.counts.iter().enumerate() {
+    for (index, counts) in series.counts.iter().enumerate() {
         let mut base = HEIGHT;
         for (path, count) in paths.iter_mut().zip(counts) {
             let height = series.per_second(*count) / most * HEIGHT;
             if *count > 0 {
-                let left = float(place as u64) * series.step;
+                let left = float(index as u64) * series.step;
                 let width = series.step.min(span - left);
                 let _ = write!(
                     path,
@@ -138,8 +142,7 @@ fn throughput(series: &Series, span: f64) -> Markup {
     let levels: Vec<_> = levels
         .map(|above| (HEIGHT * (1.0 - above / most), above.to_string()))
         .collect();
-    let legend =
-        html! { "operations completed per second, without those of recovery and final reads" };
+    let legend = html! { "throughput (operations/s), excluding recovery probes and final reads" };
     let shapes = html! {
         @for (ending, path) in Ending::ALL.iter().zip(paths) {
             @if !path.is_empty() { path class={ "bars " (ending.word()) } d=(path) {} }
@@ -148,10 +151,10 @@ fn throughput(series: &Series, span: f64) -> Markup {
     plot(span, &legend, &levels, &shapes)
 }
 
-/// The bottom of the logarithmic scale of latencies: 0.1 ms.
+/// The bottom of the logarithmic latency scale, in nanoseconds.
 const LATENCY_MIN: u64 = 100_000;
 
-/// Median and 99th percentile of the operations that were `ok`.
+/// Plots the median and 99th percentile latency of the `ok` operations.
 fn latency(series: &Series, span: f64) -> Markup {
     let all = series.latencies().flatten();
     let worst = all.map(|[_, p99]| p99).max().unwrap_or(0);
@@ -163,7 +166,7 @@ fn latency(series: &Series, span: f64) -> Markup {
         .take_while(|(height, _)| *height > -1.0)
         .collect();
     let legend = html! {
-        "answers that were ok: " i.key.p50 {} " half within, " i.key.p99 {} " 99 % within"
+        "latency of ok operations: " i.key.p50 {} " median " i.key.p99 {} " 99th percentile"
     };
     let shapes = html! {
         path.line.p99 d=(stairs(series, |[_, p99]| height(p99), span)) {}
@@ -172,17 +175,17 @@ fn latency(series: &Series, span: f64) -> Markup {
     plot(span, &legend, &levels, &shapes)
 }
 
-/// How many powers of ten a latency is above the bottom of the scale.
+/// Returns how many powers of ten `nanos` is above the bottom of the scale.
 fn decades_above(nanos: u64) -> f64 {
     (float(nanos.max(LATENCY_MIN)) / float(LATENCY_MIN)).log10()
 }
 
-/// A line that is level within each step, and broken where nothing was answered.
+/// Returns the SVG path of a step line, with breaks at steps that have no `ok` operation.
 fn stairs(series: &Series, height: impl Fn([u64; 2]) -> f64, span: f64) -> String {
     let mut path = String::new();
     let mut pen = 'M';
-    for (place, step) in series.latencies().enumerate() {
-        let left = float(place as u64) * series.step;
+    for (index, step) in series.latencies().enumerate() {
+        let left = float(index as u64) * series.step;
         let right = (left + series.step).min(span);
         if let Some(both) = step {
             let _ = write!(path, "{pen}{left} {:.2}H{right:.2}", height(both));
@@ -192,12 +195,12 @@ fn stairs(series: &Series, height: impl Fn([u64; 2]) -> f64, span: f64) -> Strin
     path
 }
 
-/// `0.1 ms`, `10 ms`, `1 s`.
+/// Formats a latency scale label: `0.1 ms`, `10 ms`, `1 s`.
 fn short(nanos: u64) -> String {
     match nanos {
         0..1_000_000 => format!("0.{} ms", nanos / 100_000),
         1_000_000..1_000_000_000 => format!("{} ms", nanos / 1_000_000),
-        _ => format!("{} s", thousands(nanos / 1_000_000_000)),
+        _ => format!("{} s", grouped(nanos / 1_000_000_000)),
     }
 }
 
@@ -220,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_without_an_answer_has_no_latency() {
+    fn step_without_ok_has_no_latency() {
         let mut sample = Sample::small();
         sample.history = vec![
             invocation(0, 1, "read", 0),
@@ -235,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn levels_are_told_in_round_figures() {
+    fn scale_labels_are_round_numbers() {
         assert_eq!(
             [100_000, 10_000_000, 1_000_000_000].map(short),
             ["0.1 ms", "10 ms", "1 s"]

@@ -1,16 +1,15 @@
-//! The page's record: single operations, which its script draws, finds and tells.
+//! Embeds individual operations in the page, so that its script can draw and search them.
 //!
 //! ```text
-//!   lane 1:  gap  0 12 3 …       columns as JSON, deflated, in base64:
-//!            took 110 98 …       about a dozen bytes an operation
+//!   lane 1:  gap  0 12 3 …       JSON columns, deflated and base64-encoded:
+//!            took 110 98 …       about a dozen bytes per operation
 //!            text "write ⇥ = 17003 → ok" …
 //! ```
 //!
-//! A run of millions of operations has a page of no more than a run of [`RECORDED_MAX`]: of what
-//! succeeded, and of all else, every n-th is recorded then, and the page says so.
+//! If a run has more than [`RECORDED_MAX`] operations, successful and unsuccessful operations are
+//! sampled separately, and the page reports the sampling rates.
 
 use super::clients::HistoryView;
-use super::figure::thousands;
 use super::operation::{completion_text, invocation_text, key_text};
 use crate::printable;
 use base64::Engine as _;
@@ -19,28 +18,29 @@ use flate2::Compression;
 use flate2::write::DeflateEncoder;
 use maud::{Markup, PreEscaped, html};
 use ordeal_checker::history::Time;
+use ordeal_checker::render::grouped;
 use ordeal_workloads::pairing::{Ending, Operation};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::Write as _;
 
-/// So many operations are told one by one.
+/// The maximum number of embedded operations, not counting those of anomalies.
 const RECORDED_MAX: u64 = 150_000;
-/// A moment on the page: 10 µs.
+/// The time resolution of embedded operations, in nanoseconds.
 const MOMENT_NS: u64 = 10_000;
 
-/// Which operations are recorded.
+/// A systematic sample of the operations to embed.
 #[derive(Debug, Default)]
 pub(super) struct Selection {
-    /// Every n-th of those that succeeded, and of the others.
+    /// The sampling intervals for successful and for other operations.
     every: [u64; 2],
     counted: [u64; 2],
-    /// So many are.
+    /// The number of operations selected so far.
     pub(super) taken: u64,
 }
 
 impl Selection {
-    /// Of so many operations, of which so many succeeded.
+    /// Creates the sample for a history of `all` operations, of which `succeeded` were `ok`.
     pub(super) fn of(all: u64, succeeded: u64) -> Self {
         let others = all.saturating_sub(succeeded);
         let every = if all <= RECORDED_MAX {
@@ -56,8 +56,8 @@ impl Selection {
         }
     }
 
-    /// Whether the next operation is one of them; who witnesses an anomaly always is.
-    pub(super) fn takes(&mut self, ending: Ending, is_witness: bool) -> bool {
+    /// Returns true if the next operation is selected. The operations of anomalies always are.
+    pub(super) fn select(&mut self, ending: Ending, is_witness: bool) -> bool {
         let kind = usize::from(ending != Ending::Ok);
         let is_next = self.counted[kind].is_multiple_of(self.every[kind]);
         self.counted[kind] += 1;
@@ -65,39 +65,39 @@ impl Selection {
         is_next || is_witness
     }
 
-    /// What is not on the page, in words.
+    /// Describes the sampling, or returns `None` if all `count` operations are embedded.
     pub(super) fn omission_note(&self, count: u64) -> Option<String> {
         let [ok, other] = self.every;
         let part = |every: u64, what: &str| match every {
             1 => format!("all {what}"),
-            every => format!("every {}th {what}", thousands(every)),
+            every => format!("1 in {} {what}", grouped(every)),
         };
         (self.taken < count).then(|| {
             format!(
-                "{} of {} operations are on this page one by one: {}, and {}.",
-                thousands(self.taken),
-                thousands(count),
-                part(other, "of those that failed or whose result is unknown"),
-                part(ok, "of those that succeeded"),
+                "This page has {} of {} operations: {}, and {}.",
+                grouped(self.taken),
+                grouped(count),
+                part(other, "failed or indeterminate operations"),
+                part(ok, "successful operations"),
             )
         })
     }
 }
 
-/// The recorded operations of one lane.
+/// The embedded operations of one lane.
 #[derive(Debug, Default)]
 pub(super) struct RecordedOperations(Vec<RecordedOperation>);
 
 #[derive(Debug)]
 struct RecordedOperation {
-    /// In moments; it may have no end.
+    /// The invocation time, in units of [`MOMENT_NS`]. `to` is the completion time, if any.
     from: u64,
     to: Option<u64>,
-    /// Its outcome, and 4 more where it witnesses an anomaly.
+    /// The outcome's discriminant, plus 4 if the operation belongs to an anomaly.
     how: u8,
     process: u64,
     key: String,
-    /// All that is said of it, with a tab where the key stands.
+    /// The invocation and the result as text, with a tab in place of the key.
     text: String,
     responder: Responder,
 }
@@ -107,23 +107,24 @@ impl RecordedOperations {
         let moment = |time: Time| time.0 / MOMENT_NS;
         let fit = |text: &str| printable::line(text).into_owned();
         let key = key_text(operation).map_or(String::new(), |key| fit(&key));
-        let asked = fit(&invocation_text(operation));
-        let asked = match key.as_str() {
-            "" => asked,
-            key => asked.replacen(key, "\t", 1),
+        let invocation = fit(&invocation_text(operation));
+        let invocation = match key.as_str() {
+            "" => invocation,
+            key => invocation.replacen(key, "\t", 1),
         };
         self.0.push(RecordedOperation {
             from: moment(operation.invoked()),
             to: operation.completed().map(moment),
             how: operation.ending() as u8 + if is_witness { 4 } else { 0 },
             process: operation.process().0,
-            text: format!("{asked} → {}", fit(&completion_text(operation))),
+            text: format!("{invocation} → {}", fit(&completion_text(operation))),
             key,
             responder: (fit(operation.node().unwrap_or_default()), operation.term()),
         });
     }
 
-    /// As columns; responders stand as numbers, which all lanes share.
+    /// Encodes the lane as JSON columns. Responders become indices into `responders`, which all
+    /// lanes share.
     fn columns<'a>(&'a self, responders: &mut BTreeMap<&'a Responder, usize>) -> Value {
         let mut lines: Vec<&RecordedOperation> = self.0.iter().collect();
         lines.sort_by_key(|line| line.from);
@@ -133,7 +134,7 @@ impl RecordedOperations {
         });
         let responder: Vec<usize> = responder.collect();
         let mut last = 0;
-        // From one beginning to the next there is seldom more than the operation itself.
+        // Store the gap since the previous completion, which is small and compresses well.
         let gaps = lines.iter().map(|line| {
             let gap = signed(line.from) - signed(last);
             last = line.to.unwrap_or(line.from);
@@ -153,15 +154,15 @@ impl RecordedOperations {
     }
 }
 
-/// Who answered, and in which term.
+/// The node that responded, and its term.
 type Responder = (String, Option<u64>);
 
-/// A moment is far below 2^63.
+/// Converts a time to `i64`. Real times are far below the limit.
 fn signed(moment: u64) -> i64 {
     i64::try_from(moment).unwrap_or(i64::MAX)
 }
 
-/// All that the page's script reads; without scripts nobody misses it.
+/// Renders the JSON script element that holds all data for the page's script.
 pub(super) fn record(clients: &HistoryView) -> Markup {
     let mut responders = BTreeMap::new();
     let lanes = clients.lanes.iter();
@@ -170,18 +171,18 @@ pub(super) fn record(clients: &HistoryView) -> Markup {
         .collect();
     let mut places: Vec<&Responder> = responders.keys().copied().collect();
     places.sort_by_key(|responder| responders[responder]);
-    let packed = packed(&json!({ "lanes": lanes, "places": places }));
-    let record = json!({ "operations": packed, "series": clients.series.to_json() });
-    // Within a script only `<` could end it.
+    let operations = compress(&json!({ "lanes": lanes, "places": places }));
+    let record = json!({ "operations": operations, "series": clients.series.to_json() });
+    // Escape `<`, the only character that can end a script element.
     let record = record.to_string().replace('<', "\\u003c");
     html! { script #record type="application/json" { (PreEscaped(record)) } }
 }
 
-fn packed(value: &Value) -> String {
+fn compress(value: &Value) -> String {
     let mut encoder = DeflateEncoder::new(Vec::new(), Compression::default());
     let written = encoder.write_all(value.to_string().as_bytes());
     let bytes = written.and_then(|()| encoder.finish());
-    STANDARD.encode(bytes.expect("memory takes all that is written"))
+    STANDARD.encode(bytes.expect("writing to a Vec cannot fail"))
 }
 
 #[cfg(test)]
@@ -190,7 +191,7 @@ mod tests {
     use crate::report::sample::Sample;
     use std::io::Read as _;
 
-    fn unpacked(clients: &HistoryView) -> Value {
+    fn decode(clients: &HistoryView) -> Value {
         let page = record(clients).into_string();
         let json = &page[page.find('{').unwrap()..page.rfind("</script>").unwrap()];
         let record: Value = serde_json::from_str(json).unwrap();
@@ -202,23 +203,26 @@ mod tests {
     }
 
     #[test]
-    fn every_operation_reads_back_from_the_record() {
+    fn embedded_operations_round_trip() {
         let sample = Sample::violated();
-        let record = unpacked(&sample.clients());
+        let record = decode(&sample.clients());
         let lane = &record["lanes"][0];
         let texts = ["write \t = 1 → ok", "write \t = 2 → ok", "read \t → 1"];
         assert_eq!(lane["text"], json!(texts));
         assert_eq!(lane["key"], json!(["k3", "k3", "k3"]));
         assert_eq!(lane["gap"], json!([100_000, 299_000, 129_000]));
         assert_eq!(lane["took"], json!([1000, 1000, 400]));
-        assert_eq!(lane["how"], "444", "all are witnesses, and ok");
+        assert_eq!(
+            lane["all operations are ok and belong to the anomaly"], "444",
+            "all are witnesses, and ok"
+        );
         assert_eq!(lane["process"], json!([1, 1, 2]));
         assert_eq!(lane["place"], json!([0, 0, 1]));
         assert_eq!(record["places"], json!([["n2", 1], ["n3", 1]]));
     }
 
     #[test]
-    fn of_a_long_run_a_selection_is_recorded_that_has_most_of_what_went_wrong() {
+    fn sampling_favors_unsuccessful_operations() {
         let count = |all: u64, succeeded: u64| {
             let mut selection = Selection::of(all, succeeded);
             for at in 0..all {
@@ -227,7 +231,7 @@ mod tests {
                 } else {
                     Ending::Fail
                 };
-                selection.takes(ending, false);
+                selection.select(ending, false);
             }
             (selection.taken, selection.every)
         };

@@ -1,39 +1,40 @@
-//! Pages over all runs: a list that can be filtered, and two of them side by side. They work
-//! without scripts.
+//! The pages of `ordeal serve`: a filterable list of runs, and a comparison of two runs. Neither
+//! needs scripts.
 
 mod comparison;
 
 pub(crate) use comparison::comparison;
 
-use super::figure::{count, thousands};
+use super::Summary;
 use super::html::document;
 use super::table::{TableRow, figure, table};
-use crate::verdict::{Exit, Verdict};
+use crate::verdict::{AxisVerdict, Exit, Verdict};
 use maud::{Markup, PreEscaped, html};
+use ordeal_checker::render::{counted, grouped};
 use ordeal_checker::verdict::Validity;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 
-/// More runs than these are told by their number.
+/// The maximum number of runs in the list.
 const RUNS_MAX: usize = 500;
 const OWN_STYLE: &str = include_str!("run_list.css");
 
 /// A run in the list.
 pub(crate) struct ListedRun {
-    /// Its folder, from the results folder on.
+    /// The run's directory, relative to the results directory.
     pub(crate) id: String,
-    /// What it came to, where it came to something.
+    /// The verdict, or `None` if the run is in progress or was killed.
     pub(crate) verdict: Option<Verdict>,
-    /// Versions and the like, as its report has them.
+    /// Name-value pairs that describe the environment, such as versions.
     pub(crate) facts: Vec<(String, String)>,
-    /// Whether it has a page of its own.
+    /// Whether the run has a `report.html`.
     pub(crate) has_report: bool,
-    /// The text of its plan.
+    /// The contents of `plan.toml`.
     pub(crate) plan: String,
 }
 
 impl ListedRun {
-    /// The folder's own name, which begins with the time.
+    /// Returns the name of the run's directory, which starts with a timestamp.
     pub(crate) fn name(&self) -> &str {
         self.id.rsplit('/').next().unwrap_or_default()
     }
@@ -42,7 +43,7 @@ impl ListedRun {
         self.verdict.as_ref().map(Verdict::exit)
     }
 
-    /// The verdict in a word.
+    /// Returns the verdict as the value of the `verdict` filter.
     fn word(&self) -> &'static str {
         match self.exit() {
             None => "none",
@@ -57,20 +58,31 @@ impl ListedRun {
         self.exit().map_or(Validity::Unknown, Exit::validity)
     }
 
-    /// What is wrong, or else what was seen.
-    fn says(&self) -> &str {
+    /// Returns the verdict's headline, and the summary of its first axis that is not valid.
+    fn summary(&self) -> (String, &str) {
         let Some(verdict) = &self.verdict else {
-            return "it goes on still, or was ended before its time";
+            return (
+                "no verdict: the run is in progress or was killed".to_owned(),
+                "",
+            );
         };
-        // The first of the worst.
-        let worst = verdict
-            .answers()
-            .min_by_key(|(_, answer)| std::cmp::Reverse(answer.validity));
-        worst.map_or("", |(_, answer)| answer.summary.as_str())
+        let headline = Summary::of_run(verdict, Vec::new()).headline;
+        (
+            headline,
+            self.worst_axis()
+                .filter(|axis| axis.validity != Validity::Valid)
+                .map_or("", |axis| &axis.summary),
+        )
+    }
+
+    /// Returns the first of the axes with the worst result.
+    fn worst_axis(&self) -> Option<&AxisVerdict> {
+        let axes = self.verdict.as_ref()?.answers().map(|(_, axis)| axis);
+        axes.min_by_key(|axis| std::cmp::Reverse(axis.validity))
     }
 }
 
-/// Which runs are asked for; what is empty is not asked.
+/// The filter of the run list. An empty field matches every run.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Filter {
@@ -80,20 +92,21 @@ pub(crate) struct Filter {
     pub(crate) nemesis: String,
     pub(crate) defect: String,
     pub(crate) seed: String,
-    /// A part of any fact, like a version or a commit, or of the run's name.
+    /// A case-insensitive substring of the run's path, its summary, or a fact such as a commit.
     pub(crate) text: String,
 }
 
 impl Filter {
-    fn takes(&self, run: &ListedRun) -> bool {
-        let is = |asked: &str, found: &str| asked.is_empty() || asked == found;
+    fn matches(&self, run: &ListedRun) -> bool {
+        let is = |wanted: &str, found: &str| wanted.is_empty() || wanted == found;
         let has = |text: &str| text.to_lowercase().contains(&self.text.to_lowercase());
-        let is_told = || {
-            run.facts
-                .iter()
-                .any(|(name, value)| has(name) || has(value))
-        };
-        let is_texted = self.text.is_empty() || has(&run.id) || has(run.says()) || is_told();
+        let in_facts = run
+            .facts
+            .iter()
+            .any(|(name, value)| has(name) || has(value));
+        let in_summary =
+            || has(&run.summary().0) || run.worst_axis().is_some_and(|axis| has(&axis.summary));
+        let has_text = self.text.is_empty() || has(&run.id) || in_facts || in_summary();
         let Some(verdict) = &run.verdict else {
             let others = [
                 &self.target,
@@ -104,7 +117,7 @@ impl Filter {
             ];
             return is(&self.verdict, "none")
                 && others.iter().all(|one| one.is_empty())
-                && is_texted;
+                && has_text;
         };
         let has_defect = verdict.defects.contains(&self.defect);
         is(&self.verdict, run.word())
@@ -113,59 +126,56 @@ impl Filter {
             && is(&self.nemesis, &verdict.nemesis)
             && is(&self.seed, &verdict.seed.to_string())
             && (self.defect.is_empty() || has_defect)
-            && is_texted
+            && has_text
     }
 }
 
-/// A page of ours with that title.
-fn paged(title: &str, body: &Markup) -> String {
+/// Wraps `body` in an HTML document with the style of these pages.
+fn wrap_page(title: &str, body: &Markup) -> String {
     document(title, &html! { style { (PreEscaped(OWN_STYLE)) } }, body)
 }
 
-/// Every run that the filter takes.
+/// Renders the list of the runs that match `filter`.
 pub(crate) fn run_list_page(runs: &[ListedRun], campaigns: &[String], filter: &Filter) -> String {
-    let taken: Vec<&ListedRun> = runs.iter().filter(|run| filter.takes(run)).collect();
-    let violated = taken
+    let matching: Vec<&ListedRun> = runs.iter().filter(|run| filter.matches(run)).collect();
+    let violated = matching
         .iter()
         .filter(|run| run.validity() == Validity::Invalid)
         .count();
-    let told = match (taken.len(), runs.len()) {
-        (_, 0) => "No runs yet: ordeal run makes one.".to_owned(),
-        (some, all) if some == all => format!("{}, {violated} violated", count(all as u64, "run")),
-        (some, all) => format!(
-            "{some} of {}, {violated} violated",
-            count(all as u64, "run")
-        ),
+    let heading = match (matching.len(), runs.len()) {
+        (_, 0) => "No runs yet. Start one with `ordeal run`.".to_owned(),
+        (some, all) if some == all => format!("{}, {violated} failed", counted(all, "run")),
+        (some, all) => format!("{some} of {}, {violated} failed", counted(all, "run")),
     };
     let body = html! {
         header {
             p.run { strong { "ordeal" } " · all runs" }
-            h1 { span.sentence { (told) } }
+            h1 { span.sentence { (heading) } }
         }
         main {
             @if !campaigns.is_empty() {
                 p.campaigns {
                     "Campaigns: "
                     @for name in campaigns {
-                        @let page = format!("/results/campaigns/{}/index.html", encoded(name));
+                        @let page = format!("/results/campaigns/{}/index.html", encode_path(name));
                         a href=(page) { (name) } " "
                     }
                 }
             }
             (filters(runs, filter))
             form action="/compare" method="get" {
-                (list(&taken))
-                @if taken.len() > RUNS_MAX {
-                    p.note { "The newest " (RUNS_MAX) " are shown: filter for others." }
+                (list(&matching))
+                @if matching.len() > RUNS_MAX {
+                    p.note { "Showing the newest " (RUNS_MAX) " runs. Use the filters to find others." }
                 }
-                @if taken.len() > 1 { button type="submit" { "Compare the two that are ticked" } }
+                @if matching.len() > 1 { button type="submit" { "Compare two selected runs" } }
             }
         }
     };
-    paged("All runs", &body)
+    wrap_page("All runs", &body)
 }
 
-/// One choice of what there is for each column.
+/// Renders the filter form, with the values that occur in `runs` as choices.
 fn filters(runs: &[ListedRun], filter: &Filter) -> Markup {
     let verdicts = || runs.iter().filter_map(|run| run.verdict.as_ref());
     let of = |part: fn(&Verdict) -> &str| -> BTreeSet<&str> { verdicts().map(part).collect() };
@@ -198,7 +208,7 @@ fn filters(runs: &[ListedRun], filter: &Filter) -> Markup {
             label { "seed " input name="seed" size="8" value=(filter.seed); }
             label { "version, commit or text " input name="text" value=(filter.text); }
             button type="submit" { "Filter" }
-            a href="/" { "all" }
+            a href="/" { "Clear" }
         }
     }
 }
@@ -212,42 +222,43 @@ fn list(runs: &[&ListedRun]) -> Markup {
         "workload",
         "nemesis",
         "seed",
-        "operations",
-        "says",
+        "ok operations",
+        "summary",
     ];
     let lines = runs.iter().take(RUNS_MAX).map(|run| {
         let verdict = run.verdict.as_ref();
-        let told = |part: fn(&Verdict) -> String| verdict.map_or(String::new(), part);
+        let cell = |part: fn(&Verdict) -> String| verdict.map_or(String::new(), part);
+        let (headline, detail) = run.summary();
         let compare = format!("compare {}", run.name());
         let defects = verdict.iter().flat_map(|verdict| &verdict.defects);
         TableRow::from(vec![
             html! { input type="checkbox" name="run" value=(run.id) aria-label=(compare); },
-            html! { (title(run)) br; a.note href={ "/archive/" (encoded(&run.id)) } { "archive" } },
+            html! { (title(run)) br; a.note href={ "/archive/" (encode_path(&run.id)) } { "archive" } },
             html! { span.answer.(run.validity()) { (run.word()) } },
-            html! { (told(|verdict| verdict.target.clone()))
+            html! { (cell(|verdict| verdict.target.clone()))
             @for defect in defects { br; code { (defect) } } },
-            html! { (told(|verdict| verdict.workload.clone())) },
-            html! { (told(|verdict| verdict.nemesis.clone())) },
-            figure(told(|verdict| verdict.seed.to_string())),
-            figure(told(|verdict| thousands(verdict.operations.ok))),
-            html! { (run.says()) },
+            html! { (cell(|verdict| verdict.workload.clone())) },
+            html! { (cell(|verdict| verdict.nemesis.clone())) },
+            figure(cell(|verdict| verdict.seed.to_string())),
+            figure(cell(|verdict| grouped(verdict.operations.ok))),
+            html! { (headline) @if !detail.is_empty() { p.note { (detail) } } },
         ])
     });
     table(&heads, lines)
 }
 
-/// Its name, with a link to its page where it has one, or to its plan.
+/// Renders the run's name as a link to its report, or to its plan if it has no report.
 fn title(run: &ListedRun) -> Markup {
     let file = if run.has_report {
         "report.html"
     } else {
         "plan.toml"
     };
-    html! { a href={ "/results/" (encoded(&run.id)) "/" (file) } { (run.name()) } }
+    html! { a href={ "/results/" (encode_path(&run.id)) "/" (file) } { (run.name()) } }
 }
 
-/// A path as a link has it.
-fn encoded(path: &str) -> String {
+/// Percent-encodes `path` for use in a URL.
+fn encode_path(path: &str) -> String {
     let mut out = String::new();
     for byte in path.bytes() {
         match byte {
@@ -276,35 +287,35 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_takes_what_fits_all_of_it() {
+    fn filter_requires_all_fields_to_match() {
         let runs = [run(1, "kv 1.0 (a1b2c3)"), run(2, "kv 1.1 (d4e5f6)")];
-        let taken = |filter: Filter| -> Vec<&str> {
+        let matching = |filter: Filter| -> Vec<&str> {
             runs.iter()
-                .filter(|run| filter.takes(run))
+                .filter(|run| filter.matches(run))
                 .map(ListedRun::name)
                 .collect()
         };
         let all = Filter::default;
-        assert_eq!(taken(all()), ["2026-1", "2026-2"]);
+        assert_eq!(matching(all()), ["2026-1", "2026-2"]);
         let seed = Filter {
             seed: "2".into(),
             ..all()
         };
-        assert_eq!(taken(seed), ["2026-2"]);
+        assert_eq!(matching(seed), ["2026-2"]);
         let text = Filter {
             text: "A1B2".into(),
             ..all()
         };
-        assert_eq!(taken(text), ["2026-1"]);
+        assert_eq!(matching(text), ["2026-1"]);
         let none = Filter {
             verdict: "none".into(),
             ..all()
         };
-        assert_eq!(taken(none), [""; 0]);
+        assert_eq!(matching(none), [""; 0]);
     }
 
     #[test]
-    fn names_of_folders_are_text_and_no_markup() {
+    fn directory_names_are_escaped() {
         let mut odd = run(1, "");
         odd.id = "runs/<b>%\"x".into();
         let page = run_list_page(&[odd], &[], &Filter::default());

@@ -1,12 +1,13 @@
-//! Made-up runs for the tests of the report: a small one, a violated one, one as large as you like.
+//! Synthetic runs for the tests of the report.
 
-use super::{FaultStatus, FaultView, HistoryView, NodeView, RunView, last_instant};
+use super::{FaultStatus, FaultView, HistoryView, NodeView, Report, RunView, last_instant};
 use crate::evidence::{ClockReading, Observation};
 use crate::verdict::{AxisVerdict, FORMAT, OperationCounts, Timing, Verdict};
-use ordeal_checker::finding::{Anomaly, Finding};
+use ordeal_checker::finding::{Anomaly, Details, Finding};
 use ordeal_checker::history::{Event, EventError, EventKind, Process, Time};
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::scenario::StepEvent;
+use ordeal_workloads::pairing::Operation;
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 use serde_json::{Value, json};
 use std::convert::Infallible;
@@ -33,7 +34,7 @@ pub(super) fn invocation(index: u64, process: u64, f: &str, time: u64) -> Event 
 pub(super) fn completion(index: u64, process: u64, kind: EventKind, time: u64) -> Event {
     let code = |code: &str| EventError {
         code: code.into(),
-        message: "no answer in 1 s".into(),
+        message: "no response within 1 s".into(),
     };
     Event {
         kind,
@@ -48,7 +49,37 @@ pub(super) fn completion(index: u64, process: u64, kind: EventKind, time: u64) -
     }
 }
 
-/// A run that owns what a view borrows.
+/// Parses sequential operations on one key, one second apart: `write 1 ok; read null 1`.
+///
+/// Each operation is a function, a JSON argument, and `ok`, `fail`, `info` or a JSON result.
+pub(super) fn operations(script: &str) -> Vec<Operation> {
+    let parse = |(number, text): (u64, &str)| {
+        let [f, argument, result] = text.split_whitespace().collect::<Vec<_>>()[..] else {
+            panic!("invalid operation: {text}");
+        };
+        let (kind, result) = match result {
+            "ok" => (EventKind::Ok, "null"),
+            "fail" => (EventKind::Fail, "null"),
+            "info" => (EventKind::Info, "null"),
+            value => (EventKind::Ok, value),
+        };
+        let time = (number + 1) * 1_000 * MS;
+        let mut request = invocation(2 * number, number, f, time);
+        request.value = argument.parse().unwrap();
+        if ["txn", "add", "read-set", "generate"].contains(&f) {
+            request.key = None;
+        }
+        let mut response = completion(2 * number + 1, number, kind, time + 10 * MS);
+        response.value = result.parse().unwrap();
+        Operation {
+            invocation: request,
+            completion: Some(response),
+        }
+    };
+    (0..).zip(script.split(';')).map(parse).collect()
+}
+
+/// A synthetic run, which owns the data that a [`RunView`] borrows.
 pub(super) struct Sample {
     pub(super) verdict: Verdict,
     pub(super) history: Vec<Event>,
@@ -69,9 +100,9 @@ impl Sample {
         clients
     }
 
-    /// What is told of it, that way.
-    pub(super) fn render<T>(&self, way: impl Fn(&RunView<'_>) -> T) -> T {
-        way(&RunView {
+    /// Builds the report of this run and passes it to `renderer`.
+    pub(super) fn render<T>(&self, renderer: impl Fn(&Report<'_>) -> T) -> T {
+        renderer(&Report::new(RunView {
             verdict: &self.verdict,
             clients: &self.clients(),
             faults: &self.faults,
@@ -80,14 +111,14 @@ impl Sample {
             nodes: &self.nodes,
             plan: &self.plan,
             facts: &self.facts,
-            folder: "results/runs/latest",
+            directory: "results/runs/latest",
             program: "ordeal",
             reproduce: "ordeal run --seed 7",
             steps: &self.steps,
-        })
+        }))
     }
 
-    /// Three nodes, eight operations, one fault of each class, valid.
+    /// Returns a valid run with three nodes, eight operations and three faults.
     pub(super) fn small() -> Self {
         let mut sample = Sample::of(8, 8_000, 2);
         sample.nodes.truncate(3);
@@ -100,28 +131,25 @@ impl Sample {
         sample
     }
 
-    /// As above, but a read returned a value that had been replaced.
+    /// Returns a small run in which a read returns an overwritten value.
     pub(super) fn violated() -> Self {
         let mut sample = Sample::small();
         sample.history = stale_read();
-        let message = "p2 read 1 at n3 from 5.300 s to 5.304 s, although p1 had written 2 at n1 \
-                      by 4.010 s; no order of these operations explains that answer";
+        sample.faults[1].healed = Some(Time(6_000 * MS));
+        let message = "p2's read of k3 returned 1, but the register holds 2";
         let anomaly = Anomaly::new("nonlinearizable", &message)
             .with_key("k3".to_owned())
             .with_events([0, 2, 4]);
         sample.verdict.defects = vec!["read_leader_local".into()];
-        let mut finding = Finding::new(
-            "linearizability",
-            Validity::Invalid,
-            &"1 of 1 keys is not linearizable",
-        );
+        let finding = &mut sample.verdict.consistency.findings[0];
+        finding.validity = Validity::Invalid;
+        finding.details = Details::new(&"1 of 1 keys is not linearizable");
         finding.anomalies = vec![anomaly];
-        finding.statistics = [("states".to_owned(), json!(12))].into();
-        sample.verdict.consistency = AxisVerdict::of(vec![finding]);
+        sample.verdict.consistency = AxisVerdict::of(vec![finding.clone()]);
         sample
     }
 
-    /// Five nodes and ten workers, with about that many operations in half a minute.
+    /// Returns a 30-second run with five nodes, ten workers and `operations` operations.
     pub(super) fn large(operations: u64) -> Self {
         let mut sample = Sample::of(operations, 30_000, 10);
         let kinds = |kind| {
@@ -141,11 +169,12 @@ impl Sample {
     }
 
     fn of(operations: u64, ms: u64, workers: u64) -> Self {
-        let axis = |summary: &str| AxisVerdict {
-            validity: Validity::Valid,
-            summary: summary.into(),
-            findings: Vec::new(),
-        };
+        let axis = |finding| AxisVerdict::of(vec![finding]);
+        let mut durability = valid("lost_writes", "no writes were lost");
+        (durability.counts.acknowledged, durability.counts.lost) = (Some(2), Some(0));
+        let mut coverage = valid("faults", "3 faults were confirmed");
+        let class = |name: &str| (name.to_owned(), json!({ "planned": 1, "proven": 1 }));
+        coverage.statistics = ["kill", "partition", "pause"].map(class).into();
         Sample {
             verdict: Verdict {
                 format: FORMAT,
@@ -156,11 +185,11 @@ impl Sample {
                 workload: "register".into(),
                 nemesis: "mixed".into(),
                 defects: Vec::new(),
-                consistency: axis("8 operations on 1 key are linearizable"),
-                durability: axis("no acknowledged write is missing"),
-                progress: axis("served again 0.8 s after the last heal"),
+                consistency: axis(consistency("register", "linearizability", operations)),
+                durability: axis(durability),
+                progress: axis(valid("recovery", "all 3 nodes recovered within 800 ms")),
                 trace: None,
-                coverage: axis("3 of 3 fault classes proven"),
+                coverage: axis(coverage),
                 operations: OperationCounts::default(),
                 interrupted: None,
                 signal: None,
@@ -183,13 +212,27 @@ impl Sample {
     }
 }
 
-/// A read that returns what was replaced before it was asked.
+/// Returns a valid finding of `check` without typed fields.
+pub(super) fn valid(check: &str, summary: &str) -> Finding {
+    Finding::new(check, Validity::Valid, &summary)
+}
+
+/// Returns a valid consistency finding.
+pub(super) fn consistency(workload: &str, property: &str, operations: u64) -> Finding {
+    let mut finding = valid(property, "no anomalies");
+    finding.workload = Some(workload.to_owned());
+    finding.property = Some(property.to_owned());
+    finding.counts.operations = Some(operations);
+    finding
+}
+
+/// Returns a history in which a read returns a value that was overwritten before it began.
 fn stale_read() -> Vec<Event> {
     let write = |index, value: i64, at: u64| {
-        let mut asked = invocation(index, 1, "write", at * MS);
-        asked.value = json!(value);
+        let mut request = invocation(index, 1, "write", at * MS);
+        request.value = json!(value);
         [
-            asked,
+            request,
             completion(index + 1, 1, EventKind::Ok, (at + 10) * MS),
         ]
     };
@@ -201,7 +244,8 @@ fn stale_read() -> Vec<Event> {
     history
 }
 
-/// Workers that take turns; in the middle third some answers are lost.
+/// Returns a history in which workers take turns. Between one third and one half of the run,
+/// operations are slow and some fail or time out.
 fn history(operations: u64, ms: u64, workers: u64) -> Vec<Event> {
     let mut rng = ChaCha8Rng::seed_from_u64(7);
     let mut process: Vec<u64> = (0..workers).collect();
@@ -210,12 +254,12 @@ fn history(operations: u64, ms: u64, workers: u64) -> Vec<Event> {
         let worker = operation % workers;
         let turn = ms * MS / operations.max(1);
         let at = operation * turn + rng.random_range(0..turn / 4 + 1);
-        let room = (turn * workers * 3 / 4).max(2);
+        let latency_max = (turn * workers * 3 / 4).max(2);
         let troubled = (operations / 3..operations / 2).contains(&operation);
         let slow = if troubled || rng.random_range(0..100) == 0 {
-            room
+            latency_max
         } else {
-            room / 16 + 1
+            latency_max / 16 + 1
         };
         let took = rng.random_range(slow / 2..=slow);
         let kind = match rng.random_range(0..10) {
@@ -223,17 +267,22 @@ fn history(operations: u64, ms: u64, workers: u64) -> Vec<Event> {
             1 | 2 if troubled => EventKind::Fail,
             _ => EventKind::Ok,
         };
-        let who = &mut process[usize::try_from(worker).unwrap()];
+        let current = &mut process[usize::try_from(worker).unwrap()];
         let index = operation * 2;
-        let mut asked = invocation(index, *who, ["read", "write"][usize::from(troubled)], at);
-        asked.value = if troubled {
+        let mut request = invocation(
+            index,
+            *current,
+            ["read", "write"][usize::from(troubled)],
+            at,
+        );
+        request.value = if troubled {
             json!(operation)
         } else {
             Value::Null
         };
-        history.extend([asked, completion(index + 1, *who, kind, at + took)]);
+        history.extend([request, completion(index + 1, *current, kind, at + took)]);
         if kind == EventKind::Info {
-            *who += workers;
+            *current += workers;
         }
     }
     history
@@ -246,7 +295,7 @@ fn faults(ms: u64) -> Vec<FaultView> {
         planned: Time(ms * MS * from / 100),
         installed: Some(Time(ms * MS * from / 100 + 2 * MS)),
         healed: Some(Time(ms * MS * to / 100)),
-        status: FaultStatus::Proven,
+        status: FaultStatus::Confirmed,
         evidence: evidence.into(),
     };
     let gone = "n1 pid 41 gone, pid 77 serving";
@@ -298,7 +347,8 @@ fn nodes() -> Vec<NodeView> {
     (1..=5).map(node).collect()
 }
 
-/// Fails unless every element that is opened is closed, in order. Knows HTML's void elements.
+/// Asserts that the elements of `markup` are properly nested and closed. HTML void elements need no
+/// closing tag.
 pub(super) fn assert_well_formed(markup: &str) {
     const VOID: &[&str] = &["meta", "br", "hr", "input", "link", "img"];
     let mut open: Vec<&str> = Vec::new();
@@ -307,7 +357,7 @@ pub(super) fn assert_well_formed(markup: &str) {
         rest = &rest[at + 1..];
         let end = rest
             .find('>')
-            .unwrap_or_else(|| panic!("an open tag at the end: {rest:.40}"));
+            .unwrap_or_else(|| panic!("unterminated tag: {rest:.40}"));
         let tag = &rest[..end];
         rest = &rest[end + 1..];
         let name = tag
@@ -325,18 +375,20 @@ pub(super) fn assert_well_formed(markup: &str) {
         }
         assert!(
             name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-'),
-            "<{tag}> is no element"
+            "invalid element name: <{tag}>"
         );
         open.push(name);
         if ["script", "style"].contains(&name) {
-            let close = rest.find(&format!("</{name}>")).expect("raw text ends");
+            let close = rest
+                .find(&format!("the element is closed"))
+                .expect("raw text ends");
             rest = &rest[close..];
         }
     }
     assert!(open.is_empty(), "never closed: {open:?}");
 }
 
-/// A browser drops the second one without a word.
+/// Asserts that `tag` has no duplicate attribute, which a browser would silently drop.
 fn assert_no_attribute_twice(tag: &str) {
     let outside: Vec<&str> = tag.split('"').step_by(2).collect();
     let mut names: Vec<&str> = outside
@@ -346,5 +398,5 @@ fn assert_no_attribute_twice(tag: &str) {
     let count = names.len();
     names.sort_unstable();
     names.dedup();
-    assert_eq!(names.len(), count, "an attribute twice in <{tag}>");
+    assert_eq!(names.len(), count, "duplicate attribute in <{tag}>");
 }

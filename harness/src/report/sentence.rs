@@ -1,27 +1,13 @@
-//! What happened, in words: the sentences that every form of the report shares.
+//! The headline of a verdict, and the order in which its anomalies are reported.
 
-use super::fault::count_proven;
-use super::figure::{count, length_ms, thousands};
-use super::{FaultStatus, FaultView, RunView};
-use crate::verdict::{Exit, RECOVERY, Verdict};
-use ordeal_checker::finding::Anomaly;
+use crate::verdict::{AxisVerdict, Exit, RECOVERY, Verdict};
+use ordeal_checker::finding::{Anomaly, Finding};
+use ordeal_checker::render::grouped;
 use ordeal_checker::verdict::Validity;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-/// What each axis asks.
-pub(super) fn question(axis: &str) -> &'static str {
-    match axis {
-        "consistency" => "Did clients see what the workload promises?",
-        "durability" => "Is every acknowledged write still there?",
-        "progress" => "Did the cluster serve again after healing?",
-        "coverage" => "Did the faults really happen, under real work?",
-        "trace" => "Do the nodes' own records keep every rule?",
-        _ => "",
-    }
-}
-
-/// What a run or a campaign amounts to, as the first word of its report.
+/// Returns the first word of the report of a run or a campaign.
 pub(super) fn title(exit: Exit) -> &'static str {
     match exit {
         Exit::Valid => "Valid",
@@ -32,214 +18,161 @@ pub(super) fn title(exit: Exit) -> &'static str {
     }
 }
 
-/// The verdict as one word and one sentence.
-pub(super) fn headline(run: &RunView<'_>) -> (&'static str, &'static str) {
-    let verdict = run.verdict;
-    let sentence = match verdict.exit() {
-        Exit::Valid if run.faults.is_empty() => "Every promise was kept; no faults were planned.",
-        Exit::Valid => "Every promise was kept, under faults that really happened.",
-        Exit::Violated => match (verdict.consistency.validity, verdict.durability.validity) {
-            (Validity::Invalid, _) => "Clients saw what a correct system never shows.",
-            (_, Validity::Invalid) => "Writes that were acknowledged are gone.",
-            _ => "The nodes' own records break a rule that must always hold.",
-        },
-        Exit::Undecided if not_asked(verdict).is_some() => {
-            "Nothing was found, but a fault could not be healed: what comes after it is not known."
+/// Returns the phrase that follows the [`title`] of a run.
+pub(super) fn headline(verdict: &Verdict) -> String {
+    let has_failed = |check: &str| failed(&verdict.progress).any(|found| found.check == check);
+    let reason = match verdict.exit() {
+        Exit::Valid => NO_VIOLATIONS,
+        Exit::Violated => {
+            return violations(&verdict.consistency, Some(&verdict.durability))
+                .unwrap_or_else(|| "the nodes' traces violate an invariant".to_owned());
         }
-        Exit::NoProgress => "The cluster did not serve again in time after the last fault.",
-        _ => "Nothing was found, but too little was shown to call it right.",
+        Exit::NoProgress if has_failed(RECOVERY) => "the cluster did not recover after healing",
+        Exit::NoProgress if has_failed("unplanned_deaths") => "a node exited unexpectedly",
+        Exit::NoProgress if has_failed("expectations") => "a scenario expectation failed",
+        Exit::NoProgress => "the cluster stopped making progress",
+        _ => return format!("{NO_VIOLATIONS}, but {}", undecided_reason(verdict)),
     };
-    (title(verdict.exit()), sentence)
+    reason.to_owned()
 }
 
-/// How an anomaly is called in a heading: `Not linearizable: k9`, `Lost write: 44003`.
-pub(super) fn heading(anomaly: &Anomaly) -> String {
-    let kind = match anomaly.kind.as_str() {
-        "nonlinearizable" => "not linearizable".to_owned(),
-        kind => kind.replace(['_', '-'], " "),
-    };
-    let mut chars = kind.chars();
-    let mut heading: String = chars
-        .next()
-        .into_iter()
-        .flat_map(char::to_uppercase)
-        .collect();
-    heading.extend(chars);
-    if let Some(key) = &anomaly.key {
-        heading += &format!(": {key}");
+/// Returns the headline for a history that was checked without the rest of its run.
+pub(super) fn history_headline(
+    exit: Exit,
+    consistency: &AxisVerdict,
+    durability: Option<&AxisVerdict>,
+) -> String {
+    violations(consistency, durability).unwrap_or_else(|| match exit {
+        Exit::Valid => NO_VIOLATIONS.to_owned(),
+        _ => format!("{NO_VIOLATIONS}, but a check was inconclusive"),
+    })
+}
+
+const NO_VIOLATIONS: &str = "no violations found";
+
+fn failed(axis: &AxisVerdict) -> impl Iterator<Item = &Finding> {
+    let findings = axis.findings.iter();
+    findings.filter(|finding| finding.validity == Validity::Invalid)
+}
+
+/// Names the guarantees that the client history violates, if any.
+fn violations(consistency: &AxisVerdict, durability: Option<&AxisVerdict>) -> Option<String> {
+    let mut violated: Vec<&str> = Vec::new();
+    for property in failed(consistency).filter_map(|finding| finding.property.as_deref()) {
+        if !violated.contains(&property) {
+            violated.push(property);
+        }
     }
-    heading
+    if violated.is_empty() && consistency.validity == Validity::Invalid {
+        violated.push("its consistency model");
+    }
+    if durability.is_some_and(|axis| axis.validity == Validity::Invalid) {
+        violated.push("durability");
+    }
+    Some(match violated.split_last()? {
+        (only, []) => format!("the history violates {only}"),
+        (last, others) => format!("the history violates {} and {last}", others.join(", ")),
+    })
 }
 
-/// Every anomaly with its axis: those that convict first, then what could not be decided. One of
-/// each kind leads, so that a hundred stale reads do not hide the lost write.
+/// Explains why a run without violations is not valid.
+fn undecided_reason(verdict: &Verdict) -> &'static str {
+    // The recovery check is skipped, and so has no anomalies, only if a fault is still active.
+    let is_skipped = |finding: &Finding| {
+        finding.check == RECOVERY
+            && finding.validity == Validity::Unknown
+            && finding.anomalies.is_empty()
+    };
+    if verdict.progress.findings.iter().any(is_skipped) {
+        "a fault could not be healed"
+    } else if verdict.interrupted.is_some() {
+        "the run stopped early"
+    } else if verdict.coverage.validity != Validity::Valid {
+        "the run exercised too little"
+    } else {
+        "a check was inconclusive"
+    }
+}
+
+/// An anomaly with the name of its axis and the result of its finding.
+pub(super) type RankedAnomaly<'a> = (&'static str, Validity, &'a Anomaly);
+
+/// Returns the anomalies of `verdict` in reporting order; see [`rank`].
+pub(super) fn anomalies(verdict: &Verdict) -> Vec<RankedAnomaly<'_>> {
+    rank(verdict.answers(), verdict.exit())
+}
+
+/// Sorts the anomalies of `axes` for reporting.
 ///
-/// What a check noted on its way to `valid`, like a single fault without effect, is not among them.
-pub(super) fn anomalies(verdict: &Verdict) -> Vec<(&'static str, Validity, &Anomaly)> {
-    let mut all = Vec::new();
-    for (axis, answer) in verdict.answers() {
-        let told = answer
-            .findings
-            .iter()
-            .filter(|finding| finding.validity > Validity::Valid);
-        for finding in told {
-            let each = finding.anomalies.iter();
-            all.extend(each.map(|anomaly| (axis, finding.validity, anomaly)));
+/// Violations come before undecided results. The first anomaly of each kind comes before all
+/// repetitions, so that a hundred stale reads do not hide one lost write, and the axes that
+/// determine `exit` come before the others. The anomalies of valid findings, such as a single fault
+/// without effect, are omitted.
+pub(super) fn rank<'a>(
+    axes: impl IntoIterator<Item = (&'static str, &'a AxisVerdict)>,
+    exit: Exit,
+) -> Vec<RankedAnomaly<'a>> {
+    let (mut ranked, mut kinds) = (Vec::new(), BTreeSet::new());
+    for (name, axis) in axes {
+        let is_secondary = name == "coverage" || name == "progress" && exit == Exit::Violated;
+        let findings = axis.findings.iter();
+        for finding in findings.filter(|finding| finding.validity > Validity::Valid) {
+            for anomaly in &finding.anomalies {
+                let is_repeated = !kinds.insert((name, &anomaly.kind));
+                let order = (Reverse(finding.validity), is_repeated, is_secondary);
+                ranked.push((order, (name, finding.validity, anomaly)));
+            }
         }
     }
-    let mut kinds = BTreeSet::new();
-    let mut all: Vec<_> = all
-        .into_iter()
-        .map(|told| (!kinds.insert((told.0, &told.2.kind)), told))
-        .collect();
-    all.sort_by_key(|(is_repeated, (_, validity, _))| (Reverse(*validity), *is_repeated));
-    all.into_iter().map(|(_, told)| told).collect()
+    ranked.sort_by_key(|(order, _)| *order);
+    ranked.into_iter().map(|(_, anomaly)| anomaly).collect()
 }
 
-/// `kill 4 of 4, partition 3 of 5`.
-pub(super) fn proven(faults: &[FaultView]) -> String {
-    let mut classes: BTreeMap<String, (u64, u64)> = BTreeMap::new();
-    for fault in faults {
-        let (proven, planned) = classes.entry(fault.what.class().to_string()).or_default();
-        *proven += u64::from(fault.status == FaultStatus::Proven);
-        *planned += 1;
-    }
-    let each = classes
-        .iter()
-        .map(|(class, (proven, planned))| format!("{class} {proven} of {planned}"));
-    each.collect::<Vec<_>>().join(", ")
-}
-
-/// `4,210 ok, 112 fail, 31 info; 2,002 ok while a fault was installed`.
+/// Formats the operation totals: `4,210 ok (2,002 under faults), 112 failed, 31 indeterminate`.
 pub(super) fn outcomes(verdict: &Verdict) -> String {
     let counts = &verdict.operations;
-    let [ok, fail, info] = [counts.ok, counts.fail, counts.info].map(thousands);
-    let under_faults = thousands(counts.ok_during_faults);
-    format!("{ok} ok, {fail} fail, {info} info; {under_faults} ok while a fault was installed")
-}
-
-/// How the cluster came back after the last fault.
-pub(super) fn recovery(run: &RunView<'_>) -> String {
-    match (run.verdict.timing.recovery_ms, not_asked(run.verdict)) {
-        (Some(ms), _) => format!(
-            "Every node served a write and a read again within {} of the last heal.",
-            length_ms(ms)
-        ),
-        (None, Some(why)) => {
-            format!("Whether the nodes serve again was {why}.")
-        }
-        (None, None) => "Not every node was seen to serve again after the last heal.".into(),
-    }
-}
-
-/// Why nobody was asked to serve again, if so: a fault was still in force.
-fn not_asked(verdict: &Verdict) -> Option<String> {
-    let mut findings = verdict.progress.findings.iter();
-    let recovery = findings.find(|finding| finding.check == RECOVERY)?;
-    let is_unasked = recovery.validity == Validity::Unknown && recovery.anomalies.is_empty();
-    is_unasked.then(|| recovery.details.to_string())
-}
-
-/// Who led: how often leadership changed hands, and the last term.
-fn leadership(run: &RunView<'_>) -> Option<String> {
-    let led: BTreeSet<(u64, &str)> = run
-        .observations
-        .iter()
-        .filter(|observation| observation.role == "leader")
-        .filter_map(|observation| Some((observation.term?, observation.node.as_str())))
-        .collect();
-    let (last, node) = led.last()?;
-    let times = match led.len() {
-        1 => "One leader was seen".to_owned(),
-        n => format!("{} leaderships were seen", thousands(n as u64)),
-    };
-    Some(format!("{times}, the last one of {node} in term {last}."))
-}
-
-/// The run as a short story.
-pub(super) fn story(run: &RunView<'_>) -> Vec<String> {
-    let verdict = run.verdict;
-    let counts = &verdict.operations;
-    let mut story = vec![format!(
-        "A {} cluster of {} served the {} workload for {} under the nemesis {}.",
-        verdict.target,
-        count(run.nodes.len() as u64, "node"),
-        verdict.workload,
-        length_ms(verdict.timing.main_ms),
-        verdict.nemesis,
-    )];
-    story.push(format!(
-        "Clients completed {}: {} succeeded, {} failed for certain and changed nothing, and of {} \
-         nobody knows whether they happened.",
-        count(counts.total(), "operation"),
-        thousands(counts.ok),
-        thousands(counts.fail),
-        thousands(counts.info),
-    ));
-    story.push(format!(
-        "While at least one fault was installed, {} succeeded.",
-        count(counts.ok_during_faults, "operation"),
-    ));
-    story.push(if run.faults.is_empty() {
-        "No fault was planned.".into()
-    } else {
-        format!(
-            "{} {} planned, and {} proven to have happened: {}.",
-            count(run.faults.len() as u64, "fault"),
-            if run.faults.len() == 1 { "was" } else { "were" },
-            match count_proven(run.faults) {
-                0 => "none is".to_owned(),
-                1 => "1 is".to_owned(),
-                n => format!("{} are", thousands(n as u64)),
-            },
-            proven(run.faults),
-        )
-    });
-    story.extend(leadership(run));
-    story.push(recovery(run));
-    if let Some(why) = &verdict.interrupted {
-        story.push(format!("The run ended before its time: {why}."));
-    }
-    story
-}
-
-/// What must be said first where the target was broken on purpose.
-pub(super) fn defects(verdict: &Verdict) -> Option<String> {
-    if verdict.defects.is_empty() {
-        return None;
-    }
-    let (noun, verb) = match verdict.defects.len() {
-        1 => ("Defect", "is"),
-        _ => ("Defects", "are"),
-    };
-    let names = verdict.defects.join(", ");
-    Some(format!(
-        "{noun} {names} {verb} switched on in the target: a violation is expected."
-    ))
+    let [ok, fail, info] = [counts.ok, counts.fail, counts.info].map(grouped);
+    let under_faults = grouped(counts.ok_during_faults);
+    format!("{ok} ok ({under_faults} under faults), {fail} failed, {info} indeterminate")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::sample::Sample;
+    use crate::report::sample::{Sample, valid};
 
-    #[test]
-    fn the_headline_follows_the_exit() {
-        let mut sample = Sample::small();
-        assert_eq!(sample.render(headline).0, "Valid");
-        sample.verdict.coverage.validity = Validity::Invalid;
-        assert_eq!(sample.render(headline).0, "Undecided");
-        sample.verdict.progress.validity = Validity::Invalid;
-        assert_eq!(sample.render(headline).0, "No progress");
-        sample.verdict.durability.validity = Validity::Invalid;
-        assert_eq!(
-            sample.render(headline).1,
-            "Writes that were acknowledged are gone."
-        );
+    fn axis(check: &str, validity: Validity) -> AxisVerdict {
+        let mut finding = valid(check, "");
+        finding.validity = validity;
+        AxisVerdict::of(vec![finding])
     }
 
     #[test]
-    fn what_was_noted_on_the_way_to_valid_is_no_anomaly() {
+    fn headline_names_the_most_severe_result() {
+        use Validity::{Invalid, Unknown};
+        let steps: [fn(&mut Verdict); 11] = [
+            |_| {},
+            |verdict| verdict.consistency.validity = Unknown,
+            |verdict| verdict.coverage.validity = Invalid,
+            |verdict| verdict.interrupted = Some(String::new()),
+            |verdict| verdict.progress = axis(RECOVERY, Unknown),
+            |verdict| verdict.progress = axis("expectations", Invalid),
+            |verdict| verdict.progress = axis("unplanned_deaths", Invalid),
+            |verdict| verdict.progress = axis(RECOVERY, Invalid),
+            |verdict| verdict.trace = Some(axis("trace", Invalid)),
+            |verdict| verdict.durability.validity = Invalid,
+            |verdict| verdict.consistency = Sample::violated().verdict.consistency,
+        ];
+        let mut verdict = Sample::small().verdict;
+        let lines = steps.map(|step| {
+            step(&mut verdict);
+            format!("{}: {}", title(verdict.exit()), headline(&verdict))
+        });
+        insta::assert_snapshot!(lines.join("\n"));
+    }
+
+    #[test]
+    fn anomalies_of_valid_findings_are_omitted() {
         let mut sample = Sample::violated();
         assert_eq!(anomalies(&sample.verdict).len(), 1);
         sample.verdict.consistency.findings[0].validity = Validity::Valid;
@@ -247,47 +180,18 @@ mod tests {
     }
 
     #[test]
-    fn one_anomaly_of_each_kind_comes_before_all_others() {
+    fn first_anomaly_of_each_kind_precedes_repetitions() {
         let mut sample = Sample::violated();
-        let told = &mut sample.verdict.consistency.findings[0].anomalies;
-        let like = |kind: &str, key: &str| Anomaly::new(kind, &"").with_key(key.to_owned());
-        *told = vec![
-            like("stale_read", "k1"),
-            like("stale_read", "k2"),
-            like("lost_write", "k3"),
+        let anomaly = |kind: &str, key: &str| Anomaly::new(kind, &"").with_key(key.to_owned());
+        sample.verdict.consistency.findings[0].anomalies = vec![
+            anomaly("stale_read", "k1"),
+            anomaly("stale_read", "k2"),
+            anomaly("lost_write", "k3"),
         ];
         let all = anomalies(&sample.verdict);
-        let keys: Vec<_> = all
+        let keys = all
             .iter()
-            .filter_map(|(.., anomaly)| anomaly.key.as_deref())
-            .collect();
-        assert_eq!(keys, ["k1", "k3", "k2"]);
-    }
-
-    #[test]
-    fn a_class_counts_what_is_proven_of_what_was_planned() {
-        let mut sample = Sample::small();
-        sample.faults[0].status = FaultStatus::NoEffect;
-        assert_eq!(
-            proven(&sample.faults),
-            "kill 0 of 1, partition 1 of 1, pause 1 of 1"
-        );
-    }
-
-    #[test]
-    fn the_story_counts_and_names() {
-        let story = Sample::small().render(story).join(" ");
-        for part in [
-            "A raft cluster of 3 nodes",
-            "4 operations succeeded",
-            "3 faults were planned, and 3 are proven",
-            "within 800 ms",
-        ] {
-            assert!(story.contains(part), "{part:?} in {story}");
-        }
-        assert!(
-            story.contains("2 leaderships were seen, the last one of n2 in term 2"),
-            "{story}"
-        );
+            .filter_map(|(.., anomaly)| anomaly.key.as_deref());
+        assert_eq!(keys.collect::<Vec<_>>(), ["k1", "k3", "k2"]);
     }
 }

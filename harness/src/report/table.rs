@@ -1,15 +1,16 @@
-//! The tables: faults, nodes, and what the run was made of.
+//! The HTML tables of scenario steps, faults, nodes and run parameters.
 
-use super::fault::count_proven;
-use super::figure::{at, count, length, length_ms, thousands};
+use super::fault::count_confirmed;
+use super::figure::{at, length, length_ms};
 use super::{FaultStatus, FaultView, NodeView, RunView};
 use maud::{Markup, Render, html};
 use ordeal_checker::history::Time;
+use ordeal_checker::render::grouped;
 use ordeal_nemesis::scenario::{StepEvent, StepStatus};
 
-/// A line of a table.
+/// One row of an HTML table.
 pub(super) struct TableRow {
-    /// Its class in the page's style, where it has one.
+    /// The row's CSS class, or an empty string.
     pub(super) class: &'static str,
     pub(super) cells: Vec<Markup>,
 }
@@ -20,8 +21,8 @@ impl From<Vec<Markup>> for TableRow {
     }
 }
 
-/// A table under these heads. Where a screen is too narrow for it, each row is a card in which
-/// every cell has its head beside it.
+/// Renders a table with the column headings `heads`. On a narrow screen each row becomes a card in
+/// which every cell is labeled with its heading.
 pub(super) fn table(heads: &[&str], rows: impl IntoIterator<Item = TableRow>) -> Markup {
     html! {
         div.scroll {
@@ -41,19 +42,19 @@ pub(super) fn table(heads: &[&str], rows: impl IntoIterator<Item = TableRow>) ->
     }
 }
 
-/// A cell of figures, which keep together.
+/// Renders a numeric cell that does not wrap.
 pub(super) fn figure(text: impl Render) -> Markup {
     html! { span.figure { (text) } }
 }
 
-/// What became of each step of a scenario; nothing where there was none.
+/// Renders the outcome of each scenario step, or nothing if the run had no scenario.
 pub(super) fn steps_section(steps: &[StepEvent]) -> Markup {
-    let over = steps.iter().filter(|event| event.what != StepStatus::Begun);
+    let finished = steps.iter().filter(|event| event.what != StepStatus::Begun);
     html! {
         @if !steps.is_empty() {
             section #scenario {
                 h2 { "Scenario" }
-                (table(&["at", "step", "", "was", "seen"], over.map(|event| {
+                (table(&["time", "step", "action", "outcome", "details"], finished.map(|event| {
                     TableRow::from(vec![
                         figure(at(Time(event.time_ns))),
                         figure(event.step),
@@ -76,23 +77,20 @@ fn outcome(what: StepStatus) -> Markup {
     html! { span class={ "answer " (class) } { (word) } }
 }
 
-/// What was planned, what became of it, and the proof.
+/// Renders each planned fault with its outcome and evidence.
 pub(super) fn faults_section(faults: &[FaultView]) -> Markup {
-    let unproven = faults.len() - count_proven(faults);
     html! {
         section #faults {
             h2 { "Faults" }
             @if faults.is_empty() {
-                p { "No fault was planned: this run says nothing about how the cluster fails." }
+                p { "No faults were planned, so this run does not test fault tolerance." }
             } @else {
                 p.note {
-                    "A fault counts only when it is proven. "
-                    @if unproven == 0 { "All " (faults.len()) " are." } @else {
-                        (count(unproven as u64, "fault")) " of " (faults.len()) " could not be."
-                    }
+                    (count_confirmed(faults)) " of " (faults.len()) " confirmed. "
+                    "A fault counts only if there is evidence that it took effect."
                 }
                 (table(
-                    &["planned", "fault", "began", "lasted", "status", "evidence"],
+                    &["planned", "fault", "started", "duration", "status", "evidence"],
                     faults.iter().map(fault_row),
                 ))
             }
@@ -107,7 +105,7 @@ fn fault_row(fault: &FaultView) -> TableRow {
         (None, _) => "–".into(),
     };
     let class = match fault.status {
-        FaultStatus::Proven => "valid",
+        FaultStatus::Confirmed => "valid",
         _ => "unknown",
     };
     TableRow::from(vec![
@@ -120,7 +118,7 @@ fn fault_row(fault: &FaultView) -> TableRow {
     ])
 }
 
-/// Every node: how often it was started again, how it ended unasked, its last words.
+/// Renders each node's restarts, unplanned exits, last role and log tail.
 pub(super) fn nodes_section(run: &RunView<'_>) -> Markup {
     html! {
         section #nodes {
@@ -128,13 +126,13 @@ pub(super) fn nodes_section(run: &RunView<'_>) -> Markup {
             @if run.nodes.is_empty() { p { "No node was started." } }
             @else {
                 (table(
-                    &["node", "restarts", "unplanned deaths", "last seen as"],
+                    &["node", "restarts", "unplanned exits", "last status"],
                     run.nodes.iter().map(|node| node_row(run, node)),
                 ))
                 @for node in run.nodes {
                     @if !node.log_tail.is_empty() {
                         details {
-                            summary { "Last lines of the log of " (node.name) }
+                            summary { "End of the log of " (node.name) }
                             pre { (node.log_tail) }
                         }
                     }
@@ -148,7 +146,7 @@ fn node_row(run: &RunView<'_>, node: &NodeView) -> TableRow {
     let last = run.observations.iter().rfind(|seen| seen.node == node.name);
     TableRow::from(vec![
         html! { (node.name) },
-        figure(thousands(node.restarts)),
+        figure(grouped(node.restarts)),
         html! {
             @if node.unplanned_deaths.is_empty() { "none" }
             @for (time, how) in &node.unplanned_deaths {
@@ -164,21 +162,18 @@ fn node_row(run: &RunView<'_>, node: &NodeView) -> TableRow {
     ])
 }
 
-/// What the run was made of, down to the plan, word for word.
+/// Renders the parameters, timings and environment of the run, and its plan.
 pub(super) fn facts_section(run: &RunView<'_>) -> Markup {
     let verdict = run.verdict;
     let timing = &verdict.timing;
-    let recovery = timing.recovery_ms.map_or("not seen".into(), length_ms);
+    let recovery = timing.recovery_ms.map_or("not observed".into(), length_ms);
     let rows = [
         ("run", verdict.run.clone()),
         ("seed", verdict.seed.to_string()),
         ("target", verdict.target.clone()),
         ("workload", verdict.workload.clone()),
         ("nemesis", verdict.nemesis.clone()),
-        (
-            "first acknowledged write after",
-            length_ms(timing.first_write_ms),
-        ),
+        ("time to first write", length_ms(timing.first_write_ms)),
         ("main phase", length_ms(timing.main_ms)),
         ("recovery", recovery),
         ("checking", length_ms(timing.checking_ms)),
@@ -196,7 +191,7 @@ pub(super) fn facts_section(run: &RunView<'_>) -> Markup {
             }
             @if !run.plan.is_empty() {
                 details {
-                    summary { code { "plan.toml" } ": everything needed to run it again" }
+                    summary { code { "plan.toml" } }
                     pre { (run.plan) }
                 }
             }
@@ -210,7 +205,7 @@ mod tests {
     use ordeal_nemesis::FaultClass;
 
     #[test]
-    fn every_class_of_faults_has_a_colour_of_its_own() {
+    fn every_fault_class_has_a_color() {
         let style = include_str!("page.css");
         for class in FaultClass::ALL.map(|class| class.to_string()) {
             let rule = format!(".{class} {{ --class: var(--{class}); }}");

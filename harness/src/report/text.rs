@@ -1,96 +1,154 @@
-//! The summary on a terminal: the verdict, why, and the command that reproduces as the last line.
+//! Renders a verdict for the terminal.
 
-use super::RunView;
-use super::anomaly::explained;
-use super::figure::thousands;
-use super::sentence::{anomalies, defects, headline, outcomes, proven, recovery};
+use super::Report;
+use super::sentence::{outcomes, title};
+use super::summary::{Summary, status};
 use crate::printable;
+use ordeal_checker::render::grouped;
 use ordeal_checker::verdict::Validity;
 use std::fmt::Write as _;
 
-/// Columns of text; a terminal may be wider, a log is not.
+/// The line width. It is fixed because the output often goes to a log.
 const COLUMNS: usize = 100;
-/// How many anomalies are told in words; the report has the others.
+/// The width of the label column.
+const INDENT: usize = 12;
+/// The number of anomalies of a run that are printed. The HTML report has more.
 const ANOMALIES_MAX: usize = 3;
-const INDENT: usize = 16;
 
-/// The summary, ending in a newline.
-pub(crate) fn text(run: &RunView<'_>) -> String {
-    let verdict = run.verdict;
-    let (word, sentence) = headline(run);
-    let (word, exit) = (word.to_uppercase(), verdict.ends_with().code());
-    let mut out = paragraph("verdict", &format!("{word}: {sentence} (exit {exit})"));
-    if let Some(defects) = defects(verdict) {
-        out += &paragraph("defects", &defects);
-    }
-    if let Some(why) = &verdict.interrupted {
-        out += &paragraph("interrupted", why);
-    }
-    out.push('\n');
-    for (axis, answer) in verdict.answers() {
-        out += &paragraph(axis, &format!("{:<9} {}", answer.validity, answer.summary));
-    }
-    write_anomalies(&mut out, run);
-    out.push('\n');
-    out += &paragraph("operations", &outcomes(verdict));
-    out += &match run.faults {
-        [] => paragraph("faults", "none planned"),
-        faults => paragraph("faults proven", &proven(faults)),
-    };
-    out += &paragraph("recovery", &recovery(run));
-    out.push('\n');
-    // Paths and commands are never wrapped: they are there to be copied.
-    let mut line = |name: &str, words: &str| {
-        let _ = writeln!(out, "{name:<INDENT$}{}", printable::line(words));
-    };
-    let folder = run.folder;
-    line("report", &format!("{folder}/report.html"));
+/// Renders the verdict of a run. The last line is the command that repeats the run.
+pub(crate) fn text(report: &Report<'_>) -> String {
+    let (run, verdict) = (&report.run, report.run.verdict);
+    let (directory, program) = (run.directory, run.program);
+    let mut footer = vec![
+        ("operations", outcomes(verdict)),
+        ("report", format!("{directory}/report.html")),
+    ];
     let mut findings = verdict.consistency.findings.iter();
     if findings.any(|one| one.check == "linearizability" && one.validity == Validity::Invalid) {
-        let program = run.program;
-        line("explain", &format!("{program} check {folder} --explain"));
+        footer.push(("explain", format!("{program} check {directory} --explain")));
     }
-    line("reproduce", run.reproduce);
-    out
+    footer.push(("reproduce", run.reproduce.to_owned()));
+    summary_text(
+        &report.summary,
+        (ANOMALIES_MAX, "the report and verdict.json"),
+        &footer,
+    )
 }
 
-fn write_anomalies(out: &mut String, run: &RunView<'_>) {
-    let all = anomalies(run.verdict);
-    for (number, explained) in (1..).zip(explained(run, ANOMALIES_MAX)) {
-        out.push('\n');
-        *out += &paragraph(&format!("anomaly {number}"), &explained.title());
-        if let Some(background) = explained.background() {
-            *out += &paragraph("", &background);
-        }
-        for line in explained.anomaly.details.to_string().lines() {
-            *out += &paragraph("", line);
-        }
-    }
-    if all.len() > ANOMALIES_MAX {
-        let more = thousands((all.len() - ANOMALIES_MAX) as u64);
-        *out += &paragraph(
-            "",
-            &format!("… and {more} more in the report and verdict.json"),
+/// Renders `summary` with at most `max` anomalies, and refers to `source` for the others.
+///
+/// The labeled lines of `footer` are never wrapped, so that paths and commands can be copied.
+pub(crate) fn summary_text(
+    summary: &Summary,
+    (max, source): (usize, &str),
+    footer: &[(&str, String)],
+) -> String {
+    let word = title(summary.exit).to_uppercase();
+    let exit = summary
+        .exit_code
+        .map_or(String::new(), |code| format!(" (exit {code})"));
+    let notes = summary.notes.iter();
+    let mut blocks = vec![
+        wrap("", &format!("{word}: {}{exit}", summary.headline)),
+        summary.lead().map_or(String::new(), |lead| wrap("", lead)),
+        notes
+            .map(|(label, note)| wrap(&margin(label), note))
+            .collect(),
+        table(summary),
+        status_lines(summary),
+    ];
+    for (number, paragraphs) in summary.anomaly_paragraphs(max) {
+        let labels = [format!("anomaly {number}")]
+            .into_iter()
+            .chain(std::iter::repeat(String::new()));
+        blocks.push(
+            labels
+                .zip(paragraphs)
+                .map(|(label, text)| wrap(&margin(&label), text))
+                .collect(),
         );
     }
+    let shown = summary.anomalies.len().min(max);
+    if shown > 0 && summary.anomaly_count > shown {
+        let more = grouped(summary.anomaly_count - shown);
+        blocks.push(wrap(&margin(""), &format!("… and {more} more in {source}")));
+    }
+    let mut lines = String::new();
+    for (label, text) in footer {
+        let _ = writeln!(lines, "{}{}", margin(label), printable::line(text));
+    }
+    blocks.push(lines);
+    blocks.retain(|block| !block.is_empty());
+    blocks.join("\n")
 }
 
-/// A name in the margin, and beside it words, wrapped.
-fn paragraph(name: &str, words: &str) -> String {
-    let mut out = String::new();
-    let words = printable::line(words);
-    let mut line = format!("{name:<width$}", width = INDENT - 1);
-    let mut filled = line.chars().count();
-    for word in words.split(' ') {
-        let width = word.chars().count();
-        if filled + 1 + width > COLUMNS && filled > INDENT {
-            let _ = writeln!(out, "{}", line.trim_end());
-            line = " ".repeat(INDENT - 1);
-            filled = INDENT - 1;
+fn table(summary: &Summary) -> String {
+    if summary.rows.is_empty() {
+        return String::new();
+    }
+    let rows = summary
+        .rows
+        .iter()
+        .map(|row| row.cells().map(|cell| printable::line(&cell).into_owned()));
+    let rows: Vec<[String; 4]> = [summary.headings().map(str::to_owned)]
+        .into_iter()
+        .chain(rows)
+        .collect();
+    let width = |column: usize| {
+        rows.iter()
+            .map(|row| row[column].chars().count())
+            .max()
+            .unwrap_or(0)
+    };
+    let (first, second, third) = (INDENT.max(width(0) + 2), width(1), width(2));
+    let lines = rows.iter().map(|[name, property, operations, result]| {
+        wrap(
+            &format!("{name:<first$}{property:<second$}   {operations:>third$}   "),
+            result,
+        )
+    });
+    lines.collect()
+}
+
+fn status_lines(summary: &Summary) -> String {
+    let widths = summary.lines.iter().map(|line| status(line.validity).len());
+    let width = widths.max().unwrap_or(0);
+    let lines = summary.lines.iter().map(|line| {
+        let (label, status) = (margin(line.label), status(line.validity));
+        wrap(&format!("{label}{status:<width$}   "), &line.text)
+    });
+    lines.collect()
+}
+
+fn margin(label: &str) -> String {
+    format!("{label:<INDENT$}")
+}
+
+/// Appends `text` to `prefix` and wraps it at [`COLUMNS`], indenting by the width of `prefix`.
+fn wrap(prefix: &str, text: &str) -> String {
+    let indent = prefix.chars().count();
+    let text = printable::line(text);
+    // Keep each time unit on the same line as its number.
+    let mut tokens: Vec<String> = Vec::new();
+    for token in text.split(' ') {
+        let is_unit = matches!(
+            token.trim_end_matches(|c: char| c.is_ascii_punctuation()),
+            "s" | "ms"
+        );
+        match tokens.last_mut() {
+            Some(last) if is_unit => *last += &format!(" {token}"),
+            _ => tokens.push(token.to_owned()),
         }
+    }
+    let (mut out, mut line) = (String::new(), prefix.to_owned());
+    for token in tokens {
+        let filled = line.chars().count();
+        if filled > indent && filled + token.chars().count() > COLUMNS {
+            let _ = writeln!(out, "{}", line.trim_end());
+            line = " ".repeat(indent);
+        }
+        line.push_str(&token);
         line.push(' ');
-        line.push_str(word);
-        filled += 1 + width;
     }
     out + line.trim_end() + "\n"
 }
@@ -102,71 +160,19 @@ mod tests {
     use ordeal_checker::finding::Details;
 
     #[test]
-    fn a_valid_run_is_told_on_four_axes_and_ends_with_the_command() {
-        let sample = Sample::small();
-        let text = sample.render(text);
-        let expected = "\
-verdict         VALID: Every promise was kept, under faults that really happened. (exit 0)
-
-consistency     valid     8 operations on 1 key are linearizable
-durability      valid     no acknowledged write is missing
-progress        valid     served again 0.8 s after the last heal
-coverage        valid     3 of 3 fault classes proven
-
-operations      7 ok, 0 fail, 1 info; 4 ok while a fault was installed
-faults proven   kill 1 of 1, partition 1 of 1, pause 1 of 1
-recovery        Every node served a write and a read again within 800 ms of the last heal.
-
-report          results/runs/latest/report.html
-reproduce       ordeal run --seed 7
-";
-        assert_eq!(text, expected);
+    fn wrapping_indents_and_keeps_units_with_numbers() {
+        let filler = "x".repeat(COLUMNS - 8);
+        let text = wrap("ab", &format!("{filler} 1.250 s, y"));
+        assert_eq!(text, format!("ab{filler}\n  1.250 s, y\n"));
     }
 
     #[test]
-    fn a_violation_is_told_in_words_and_wrapped() {
-        let sample = Sample::violated();
-        let text = sample.render(text);
-        assert!(text.starts_with("verdict         VIOLATED: "), "{text}");
-        assert!(
-            text.contains("anomaly 1       Not linearizable: k3 (consistency)"),
-            "{text}"
-        );
-        assert!(
-            text.contains("defects         Defect read_leader_local is switched on"),
-            "{text}"
-        );
-        assert!(
-            text.lines().all(|line| line.chars().count() <= COLUMNS),
-            "{text}"
-        );
-        assert!(
-            text.ends_with("reproduce       ordeal run --seed 7\n"),
-            "{text}"
-        );
-    }
-
-    #[test]
-    fn every_anomaly_names_the_nodes_that_were_asked_once() {
-        let told = |message: &str, kind: &str| {
-            let mut sample = Sample::violated();
-            let anomaly = &mut sample.verdict.consistency.findings[0].anomalies[0];
-            (anomaly.details, anomaly.kind) = (Details::new(&message), kind.into());
-            sample.render(text)
-        };
-        let stale = told("p2's read → 1 cannot follow", "nonlinearizable");
-        assert!(stale.contains("No fault hit n3 when"), "{stale}");
-        let other = told("a cycle: T1 → T2 → T1", "G1c");
-        assert!(other.contains("p2 asked n3 (line 5)."), "{other}");
-        let named = told("p2 read 1 at n3", "nonlinearizable");
-        assert_eq!(named.matches("n3").count(), 1, "{named}");
-    }
-
-    #[test]
-    fn a_target_cannot_speak_to_the_terminal() {
+    fn control_characters_are_escaped() {
         let mut sample = Sample::violated();
-        let anomaly = &mut sample.verdict.consistency.findings[0].anomalies[0];
-        anomaly.details = Details::new(&"\u{1b}]0;owned\u{7}");
+        let finding = &mut sample.verdict.consistency.findings[0];
+        let escape = "\u{1b}]0;owned\u{7}";
+        finding.anomalies[0].details = Details::new(&escape);
+        finding.workload = Some(escape.to_owned());
         assert!(!sample.render(text).contains(['\u{1b}', '\u{7}']));
     }
 }

@@ -1,20 +1,20 @@
-//! The timeline: everything that happened, on one real time axis.
+//! The timeline of a run: faults, node roles and operations on one time axis.
 //!
 //! ```text
 //!               0 s        5 s        10 s
 //!   anomalies                  1
-//!   kill              ▆▆▆▆▆▆                     a band a fault; its proof in the tooltip
-//!   n1          ━━ leads t1 ━┅┅┅┅┅┅──────────    who led, who was silent, who was hit
-//!   client 1    ▪▪ ▪▪▪ ▪ ▪▪▪▪▪▪ ▪▪▪▪ ▪▪ ▪▪▪▪▪    a box an operation, coloured by its outcome
+//!   kill              ▆▆▆▆▆▆                     one band per fault, with evidence in its tooltip
+//!   n1          ━━ leader ━━━┅┅┅┅┅┅──────────    the node's role, and the faults that affected it
+//!   client 1    ▪▪ ▪▪▪ ▪ ▪▪▪▪▪▪ ▪▪▪▪ ▪▪ ▪▪▪▪▪    one box per operation, colored by outcome
 //!   ops/s       ▂▃▅▅▅▂▁▁▃▅▅▅▅▅▅▅▅▅▅▅▅▅▅▅▅▅▅▅
 //!   latency     ──────╱‾‾╲─────────────────
-//!   clocks      ────────┌───┐──────────────    how far each is ahead, where faults made it wrong
+//!   clocks      ────────┌───┐──────────────    wall-clock offsets, if there were clock faults
 //! ```
 //!
-//! Boxes are shapes in a few paths, one for each lane and outcome, in milliseconds: the browser
-//! stretches them to whatever window is looked at. Words are HTML and keep their size.
+//! Boxes are SVG paths in milliseconds, one per lane and outcome, which the browser scales to the
+//! visible window. Labels are HTML and keep their size.
 
-use super::anomaly::events_of;
+use super::anomaly::ExplainedAnomaly;
 use super::clients::HistoryView;
 use super::clock::clock_row;
 use super::fault::{Band, TimeInterval, bands, levels};
@@ -22,24 +22,23 @@ use super::figure::{at, millis, nice};
 use super::lane::client_rows;
 use super::plot::plot_rows;
 use super::record::record;
-use super::sentence::anomalies;
 use super::{FaultView, RunView};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use ordeal_workloads::pairing::Ending;
 
-/// Height of one band of a fault, in pixels.
+/// The height of a fault band, in pixels.
 const BAND: usize = 20;
 
-/// The timeline with its legend.
-pub(super) fn timeline_section(run: &RunView<'_>) -> Markup {
+/// Renders the timeline with its legend and search form, and a mark for each of `anomalies`.
+pub(super) fn timeline_section(run: &RunView<'_>, anomalies: &[ExplainedAnomaly<'_>]) -> Markup {
     let clients = run.clients;
     let (end, span) = (clients.end, clients.span());
     html! {
         section #timeline {
             h2 { "Timeline" }
             @if clients.count == 0 {
-                p { "No operation was recorded." }
+                p { "No operations were recorded." }
             } @else {
                 (legend(clients))
                 (search(run))
@@ -50,7 +49,7 @@ pub(super) fn timeline_section(run: &RunView<'_>) -> Markup {
                         (underlay(run, span))
                         (axis_row(span))
                         (phase_row(clients))
-                        (anomaly_row(run))
+                        (anomaly_row(anomalies))
                         (fault_rows(run.faults, end))
                         (node_rows(run, end))
                         (client_rows(clients))
@@ -69,27 +68,27 @@ pub(super) fn timeline_section(run: &RunView<'_>) -> Markup {
 fn legend(clients: &HistoryView) -> Markup {
     html! {
         p.legend {
-            span.item { span.swatch.ok {} "ok: it happened" }
-            span.item { span.swatch.fail {} "fail: it certainly did not happen" }
-            span.item { span.swatch.info {} "info: nobody knows whether it happened" }
-            span.item { span.swatch.leads {} "leads" }
-            span.item { span.swatch.silent {} "no answer" }
+            span.item { span.swatch.ok {} "ok: succeeded" }
+            span.item { span.swatch.fail {} "fail: had no effect" }
+            span.item { span.swatch.info {} "info: indeterminate" }
+            span.item { span.swatch.leads {} "leader" }
+            span.item { span.swatch.silent {} "unreachable" }
             span.zoom hidden {
                 button type="button" data-zoom="in" { "zoom in" }
                 button type="button" data-zoom="out" { "zoom out" }
                 button type="button" data-zoom="left" aria-label="earlier" { "◀" }
                 button type="button" data-zoom="right" aria-label="later" { "▶" }
-                button type="button" data-zoom="all" { "whole run" }
-                span.note { "or drag over a stretch of time" }
+                button type="button" data-zoom="all" { "reset zoom" }
+                span.note { "or drag to select a time range" }
             }
         }
         @if let Some(selected) = clients.selection.omission_note(clients.count) {
-            p.note { (selected) " " code { "history.jsonl" } " has each." }
+            p.note { (selected) " All of them are in " code { "history.jsonl" } "." }
         }
     }
 }
 
-/// Finds operations; only a script can.
+/// Renders the search form, which stays hidden until the page's script enables it.
 fn search(run: &RunView<'_>) -> Markup {
     let lanes = 1..=run.clients.lanes.len();
     let choice = |name: &str, options: Vec<(String, String)>| {
@@ -98,7 +97,7 @@ fn search(run: &RunView<'_>) -> Markup {
                 (name) " "
                 select name=(name) {
                     option value="" { "all" }
-                    @for (value, words) in options { option value=(value) { (words) } }
+                    @for (value, label) in options { option value=(value) { (label) } }
                 }
             }
         }
@@ -121,7 +120,7 @@ fn search(run: &RunView<'_>) -> Markup {
     }
 }
 
-/// A row: its name in the margin, and a track of that height over the whole time.
+/// Renders a timeline row: `name` in the margin, and a track that is `height` pixels high.
 pub(super) fn row(class: &str, name: &str, height: usize, track: &Markup) -> Markup {
     html! {
         div class={ "row " (class) } {
@@ -131,12 +130,12 @@ pub(super) fn row(class: &str, name: &str, height: usize, track: &Markup) -> Mar
     }
 }
 
-/// A stretch of time on the axis.
-fn stretch((from, to): TimeInterval) -> String {
+/// Returns the CSS variables that position an interval on the axis.
+fn interval_style((from, to): TimeInterval) -> String {
     format!("--a:{};--b:{}", millis(from), millis(to))
 }
 
-/// Behind everything: a line a tick, and a tint wherever a fault was in force.
+/// Renders the background: grid lines, and a tint for each interval in which a fault was active.
 fn underlay(run: &RunView<'_>, span: f64) -> Markup {
     let windows = run
         .faults
@@ -145,14 +144,14 @@ fn underlay(run: &RunView<'_>, span: f64) -> Markup {
     html! {
         div.under aria-hidden="true" {
             @for (fault, window) in windows {
-                i class={ "tint " (fault.what.class()) } style=(stretch(window)) {}
+                i class={ "tint " (fault.what.class()) } style=(interval_style(window)) {}
             }
             div.ticks { @for tick in ticks(span) { i.line style={ "--a:" (tick) } {} } }
         }
     }
 }
 
-/// The ticks of a span, in milliseconds, about ten of them.
+/// Returns about ten tick positions for `span`, in milliseconds.
 fn ticks(span: f64) -> Vec<f64> {
     let step = nice(span / 12.0);
     let steps = std::iter::successors(Some(0.0), |tick| Some(tick + step));
@@ -162,7 +161,7 @@ fn ticks(span: f64) -> Vec<f64> {
 fn axis_row(span: f64) -> Markup {
     let ticks = html! {
         div.ticks {
-            // The words of a tick at the very end would be cut off.
+            // The label of a tick at the right edge would be clipped.
             @for tick in ticks(span).into_iter().filter(|tick| *tick < span * 0.97) {
                 span.tick style={ "--a:" (tick) } { (tick / 1000.0) " s" }
             }
@@ -171,7 +170,7 @@ fn axis_row(span: f64) -> Markup {
     row("axis", "", 20, &ticks)
 }
 
-/// From the first operation of each phase to the first one of the next.
+/// Renders the phases. Each lasts from its first operation to the first one of the next phase.
 fn phase_row(clients: &HistoryView) -> Markup {
     let phases = &clients.phases;
     let ends = phases
@@ -185,27 +184,19 @@ fn phase_row(clients: &HistoryView) -> Markup {
         BAND,
         &html! {
             @for ((phase, start), end) in phases.iter().zip(ends) {
-                div.phase style=(stretch((*start, end))) title=(phase) { (phase) }
+                div.phase style=(interval_style((*start, end))) title=(phase) { (phase) }
             }
         },
     )
 }
 
-/// A mark where the last witness of each anomaly completed.
-fn anomaly_row(run: &RunView<'_>) -> Markup {
-    let all = anomalies(run.verdict);
-    let marks = all
-        .iter()
-        // Only these have a box to link to.
-        .take(super::anomaly::EXPLAINED_MAX)
-        .enumerate()
-        .filter_map(|(number, (_, _, anomaly))| {
-            let witnesses = events_of(anomaly, &run.clients.operations);
-            let last = witnesses
-                .iter()
-                .map(|operation| operation.completed().unwrap_or(operation.invoked()));
-            Some((number + 1, anomaly, last.max()?))
-        });
+/// Renders a link to each anomaly at the time when its last operation completed.
+fn anomaly_row(anomalies: &[ExplainedAnomaly<'_>]) -> Markup {
+    let marks = (1_usize..).zip(anomalies).filter_map(|(number, anomaly)| {
+        let witnesses = anomaly.witnesses.iter();
+        let ends = witnesses.map(|one| one.completed().unwrap_or(one.invoked()));
+        Some((number, anomaly, ends.max()?))
+    });
     let marks: Vec<_> = marks.collect();
     if marks.is_empty() {
         return html! {};
@@ -213,20 +204,20 @@ fn anomaly_row(run: &RunView<'_>) -> Markup {
     let marks = html! {
         @for (number, anomaly, time) in marks {
             a.mark href={ "#anomaly-" (number) } style={ "--a:" (millis(time)) }
-                title={ (at(time)) ": " (anomaly.details) } { (number) }
+                title=(anomaly.text.sentence) { (number) }
         }
     };
     row("anomalies", "anomalies", BAND, &marks)
 }
 
-/// One row for each class, as many bands high as faults of it overlap.
+/// Renders one row per fault class, tall enough for its overlapping faults.
 fn fault_rows(faults: &[FaultView], end: Time) -> Markup {
     html! {
         @for (class, bands) in bands(faults, (Time(0), end)) {
             (row("fault", &class, levels(&bands) * BAND, &html! {
                 @for Band { fault, window, level } in bands {
                     div class={ "band " (fault.what.class()) " " (fault.status.word()) }
-                        style={ (stretch(window)) ";--level:" (level) }
+                        style={ (interval_style(window)) ";--level:" (level) }
                         title=(tooltip(fault, window)) tabindex="0" { (fault.label()) }
                 }
             }))
@@ -245,35 +236,34 @@ fn tooltip(fault: &FaultView, (from, to): TimeInterval) -> String {
     )
 }
 
-/// One row for each node: what it said of itself, and what was done to it.
+/// Renders one row per node with its reported roles, its faults and its unplanned exits.
 fn node_rows(run: &RunView<'_>, end: Time) -> Markup {
     html! {
         @for node in run.nodes {
             (row("node", &node.name, 26, &html! {
-                @for (window, role, term) in stretches(run, &node.name, end) {
-                    @let words = words_of(role, term);
-                    div class={ "role " (class_of_role(role)) } style=(stretch(window))
-                        title={ (node.name) ": " (words) "\n" (at(window.0)) " – " (at(window.1)) }
-                        { (words) }
+                @for (window, role, term) in role_intervals(run, &node.name, end) {
+                    @let label = role_label(role, term);
+                    div class={ "role " (class_of_role(role)) } style=(interval_style(window))
+                        title={ (node.name) ": " (label) "\n" (at(window.0)) " – " (at(window.1)) }
+                        { (label) }
                 }
                 @for fault in run.faults.iter().filter(|fault| fault.nodes.contains(&node.name)) {
                     @if let Some(window) = fault.window(end) {
-                        i class={ "hit " (fault.what.class()) } style=(stretch(window))
+                        i class={ "hit " (fault.what.class()) } style=(interval_style(window))
                             title=(tooltip(fault, window)) {}
                     }
                 }
                 @for (time, how) in &node.unplanned_deaths {
                     i.died style={ "--a:" (millis(*time)) }
-                        title={ (node.name) " died at " (at(*time)) ": " (how) } { "✕" }
+                        title={ (node.name) " exited at " (at(*time)) ": " (how) } { "✕" }
                 }
             }))
         }
     }
 }
 
-fn words_of(role: &str, term: Option<u64>) -> String {
+fn role_label(role: &str, term: Option<u64>) -> String {
     match (role, term) {
-        ("leader", Some(term)) => format!("leads term {term}"),
         (role, Some(term)) => format!("{role}, term {term}"),
         (role, None) => role.to_owned(),
     }
@@ -288,8 +278,8 @@ fn class_of_role(role: &str) -> &'static str {
     }
 }
 
-/// What a node said of itself, and for how long it stayed so.
-fn stretches<'a>(
+/// Returns each role and term that `node` reported, with the interval until its next change.
+fn role_intervals<'a>(
     run: &RunView<'a>,
     node: &str,
     end: Time,
@@ -299,9 +289,9 @@ fn stretches<'a>(
         .iter()
         .filter(|seen| seen.node == node)
         .collect();
-    let until = |place: usize| seen.get(place + 1).map_or(end, |next| next.time);
-    let stretch = seen.iter().enumerate();
-    stretch
-        .map(|(place, seen)| ((seen.time, until(place)), seen.role.as_str(), seen.term))
+    let until = |index: usize| seen.get(index + 1).map_or(end, |next| next.time);
+    let indexed = seen.iter().enumerate();
+    indexed
+        .map(|(index, seen)| ((seen.time, until(index)), seen.role.as_str(), seen.term))
         .collect()
 }

@@ -1,6 +1,6 @@
-//! The folder of a run, judged on every axis as the run was.
+//! Checks a run directory again, on every axis.
 
-use super::super::run_report::with_view;
+use super::super::run_report::with_report;
 use super::CheckedFile;
 use crate::args::CheckArgs;
 use crate::evidence::{Evidence, is_finished, run_in};
@@ -9,39 +9,39 @@ use crate::report;
 use crate::run;
 use std::path::{Path, PathBuf};
 
-/// The run whose verdict is asked for, if it is one: of a history alone, or with other questions,
-/// only what is asked can be said.
+/// Returns the directory of the finished run at `path`, or `None` if there is none or `args` select
+/// a model, workload or format. In that case only the history is checked.
 pub(super) fn finished_run(path: &Path, args: &CheckArgs) -> Option<PathBuf> {
-    let is_other = args.asks_for_model() || args.workload.is_some() || args.format.is_some();
-    let run = Some(path).filter(|path| path.is_dir() && !is_other);
+    let is_history_only = args.selects_model() || args.workload.is_some() || args.format.is_some();
+    let run = Some(path).filter(|path| path.is_dir() && !is_history_only);
     run.and_then(run_in).filter(|run| is_finished(run))
 }
 
-/// Judges the run again, from all that it left.
-pub(super) fn judge(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
+/// Computes the verdict of `run` again from its stored evidence.
+pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
     let opened = Evidence::open(run)?;
-    let (folder, evidence) = (&opened.folder, &opened.evidence);
+    let (dir, evidence) = (&opened.folder, &opened.evidence);
     let plan = &evidence.plan;
     let workload = plan.load();
-    let judged = run::judge(&folder.name(), evidence, &*workload, &super::effort(args))?;
+    let checked = run::judge(&dir.name(), evidence, &*workload, &super::budget(args))?;
     let (verdict, note) = match opened.verdict {
-        Some(before) if !opened.is_whole => (judged.verdict.over(before), Some(EARLIER)),
-        _ => (judged.verdict, None),
+        Some(stored) if !opened.is_whole => (checked.verdict.over(stored), Some(LEGACY_NOTE)),
+        _ => (checked.verdict, None),
     };
-    let words = with_view(folder, evidence, &verdict, report::text)?;
+    let text = with_report(dir, evidence, &verdict, report::text)?;
     let findings = [&verdict.consistency, &verdict.durability].map(|axis| &axis.findings[..]);
     let events = usize::try_from(evidence.history.len()).unwrap_or(usize::MAX);
     let path = run.join("history.jsonl");
     let file = CheckedFile::of_run(path, &verdict.workload, events, findings.concat());
     Ok(CheckedFile {
         note,
-        explanation: judged.explanation,
+        explanation: checked.explanation,
         verdict: Some(verdict),
-        words: Some(words),
+        verdict_text: Some(text),
         ..file
     })
 }
 
-/// What is said of a run without all that a verdict rests on.
-const EARLIER: &str = "an earlier version of ordeal left this run: consistency and durability are \
-                       judged anew, the rest stands as its verdict.json has it";
+/// The note for a run directory that lacks the evidence for progress and coverage.
+const LEGACY_NOTE: &str = "an older version of ordeal wrote this run: consistency and durability \
+                           were checked again; the rest is from its verdict.json";

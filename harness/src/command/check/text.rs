@@ -1,114 +1,146 @@
-//! What became of each file, as text.
+//! Renders the results of `ordeal check` for the terminal.
 
-use super::{CheckedFile, FileOutcome, counted, torn};
+use super::{CheckedFile, FileOutcome, torn};
 use crate::printable;
-use crate::verdict::Exit;
+use crate::report::{Summary, summary_text};
+use crate::verdict::{AxisVerdict, Exit};
+use ordeal_checker::finding::Finding;
+use ordeal_checker::render::counted;
 use ordeal_checker::verdict::Validity;
+use ordeal_workloads::Axis;
 use std::fmt::Write as _;
+
+/// The statuses in the list of several files, in the order in which they are counted.
+const STATUSES: [&str; 4] = ["valid", "undecided", "failed", "rejected"];
 
 impl FileOutcome {
     pub(super) fn exit(&self) -> Exit {
         match self {
-            FileOutcome::Refused { exit, .. } => *exit,
-            FileOutcome::Judged(judged) => match (&judged.verdict, judged.validity) {
-                (Some(verdict), _) => verdict.ends_with(),
-                (None, Validity::Valid) => Exit::Valid,
-                (None, Validity::Unknown) => Exit::Undecided,
-                (None, Validity::Invalid) => Exit::Violated,
-            },
+            FileOutcome::Rejected { exit, .. } => *exit,
+            FileOutcome::Checked(file) => file.exit(),
         }
     }
 
-    /// For a terminal; what is wrong with a refused file has been said already.
-    pub(super) fn to_text(&self, explain: bool) -> String {
-        match self {
-            FileOutcome::Refused { .. } => String::new(),
-            FileOutcome::Judged(judged) => judged.to_text(explain),
+    /// Renders the result. It is empty for a rejected file, whose error was printed to stderr.
+    /// The headline of a history includes the exit code if `is_only_file` is set.
+    pub(super) fn to_text(&self, explain: bool, is_only_file: bool) -> String {
+        let FileOutcome::Checked(file) = self else {
+            return String::new();
+        };
+        let mut text = match (&file.verdict_text, file.note) {
+            (Some(verdict), Some(note)) => format!("{verdict}\n{note}\n"),
+            (Some(verdict), None) => verdict.clone(),
+            (None, _) => file.history_text(explain, is_only_file),
+        };
+        if let Some(explanation) = file.explanation.as_ref().filter(|_| explain) {
+            let _ = write!(text, "\n{explanation}");
         }
+        if !is_only_file {
+            text.push('\n');
+        }
+        text
     }
 
-    /// In a word: as the run ended, or as the history is.
-    fn word(&self) -> &'static str {
+    fn status(&self) -> &'static str {
+        let [valid, undecided, failed, rejected] = STATUSES;
         match self.exit() {
-            Exit::Valid => "valid",
-            Exit::Violated | Exit::NoProgress => "invalid",
-            Exit::Usage => "refused",
-            _ => "unknown",
+            Exit::Valid => valid,
+            Exit::Violated | Exit::NoProgress => failed,
+            Exit::Usage => rejected,
+            _ => undecided,
         }
     }
 }
 
 impl CheckedFile {
-    fn to_text(&self, explain: bool) -> String {
-        let mut text = match (&self.words, self.note) {
-            (Some(words), Some(note)) => format!("{words}\n{note}\n"),
-            (Some(words), None) => words.clone(),
-            (None, _) => self.findings_in_words(explain),
-        };
-        if let Some(explanation) = self.explanation.as_ref().filter(|_| explain) {
-            let _ = write!(text, "\n{explanation}");
+    fn exit(&self) -> Exit {
+        match (&self.verdict, self.validity) {
+            (Some(verdict), _) => verdict.ends_with(),
+            (None, Validity::Valid) => Exit::Valid,
+            (None, Validity::Unknown) => Exit::Undecided,
+            (None, Validity::Invalid) => Exit::Violated,
         }
-        text
     }
 
-    fn findings_in_words(&self, explain: bool) -> String {
-        let guessed = match self.guessed.as_slice() {
-            [] => String::new(),
-            guessed => format!(" ({} guessed)", guessed.join(" and ")),
-        };
-        let mut text = format!(
-            "{}: {}\n  judged as {}, read as {}{guessed}, {}\n",
-            printable::path(&self.path),
-            self.validity.to_string().to_uppercase(),
-            self.judged_as,
-            self.format,
-            counted(self.events, "event"),
-        );
-        let mut notes = Vec::from_iter(self.torn_line.map(torn));
-        notes.extend(self.note.map(str::to_owned));
-        for note in notes.iter().chain(&self.notes) {
-            let _ = writeln!(text, "  {}", printable::line(note));
-        }
-        for finding in &self.findings {
-            let summary = printable::line(&finding.details.to_string()).into_owned();
-            let _ = writeln!(text, "  {:<8} {summary}", finding.validity);
-            let is_drawn = explain
-                && self.explanation.is_some()
-                && (self.findings.len() == 1 || finding.check == "linearizability");
-            let told = finding.anomalies.iter().take(ANOMALIES_MAX);
-            for anomaly in told.filter(|_| !is_drawn) {
-                let message = anomaly.details.to_string();
-                let lines = message.lines();
-                lines.for_each(|line| text.push_str(&format!("           {line}\n")));
+    /// Returns the findings on `axis`. If `explain` is set, the anomalies that the explanation
+    /// draws are removed, so that they are not printed twice.
+    fn findings_on(&self, axis: Axis, explain: bool) -> Vec<Finding> {
+        let axes = self
+            .axes
+            .iter()
+            .copied()
+            .chain(std::iter::repeat(Axis::Consistency));
+        let on_axis = self
+            .findings
+            .iter()
+            .zip(axes)
+            .filter(|(_, one)| *one == axis);
+        let mut findings: Vec<Finding> = on_axis.map(|(finding, _)| finding.clone()).collect();
+        for finding in &mut findings {
+            let is_drawn = self.findings.len() == 1 || finding.check == "linearizability";
+            if explain && self.explanation.is_some() && is_drawn {
+                finding.anomalies.clear();
             }
         }
+        findings
+    }
 
-        text
+    fn history_text(&self, explain: bool, is_only_file: bool) -> String {
+        let consistency = AxisVerdict::of(self.findings_on(Axis::Consistency, explain));
+        let durability = self.findings_on(Axis::Durability, explain);
+        let durability = (!durability.is_empty()).then(|| AxisVerdict::of(durability));
+        let subject = match &self.workload {
+            Some(workload) => ("workload", workload.as_str()),
+            None => ("model", self.checked_as.as_str()),
+        };
+        let mut summary =
+            Summary::of_history(self.exit(), subject, &consistency, durability.as_ref());
+        summary.exit_code = is_only_file.then(|| self.exit().code());
+        let notes = self
+            .torn_line
+            .map(torn)
+            .into_iter()
+            .chain(self.note.map(str::to_owned));
+        summary.notes = notes
+            .chain(self.notes.clone())
+            .map(|note| ("note", note))
+            .collect();
+        let inferred = match self.guessed.as_slice() {
+            [] => String::new(),
+            options => format!("; {} inferred", options.join(" and ")),
+        };
+        let (path, events) = (printable::path(&self.path), counted(self.events, "event"));
+        let file = format!("{path} ({}, {events}{inferred})", self.format);
+        summary_text(
+            &summary,
+            (usize::MAX, "the output of --json"),
+            &[("file", file)],
+        )
     }
 }
 
-/// How many anomalies of a finding are told; `--json` has all.
-const ANOMALIES_MAX: usize = 5;
-
-/// A line a file, and how many there are of each.
+/// Renders one line per file, and the number of files with each status.
 pub(super) fn table(outcomes: &[FileOutcome]) -> String {
-    let mut text = String::from("\n");
+    let mut text = String::new();
     for outcome in outcomes {
         let (path, torn) = match outcome {
-            FileOutcome::Refused { path, .. } => (path, None),
-            FileOutcome::Judged(judged) => (&judged.path, judged.torn_line),
+            FileOutcome::Rejected { path, .. } => (path, None),
+            FileOutcome::Checked(file) => (&file.path, file.torn_line),
         };
         let torn = torn.map_or(String::new(), |line| {
-            format!(" (without line {line}, cut off)")
+            format!(" (truncated line {line} ignored)")
         });
-        let (word, path) = (outcome.word(), printable::path(path));
-        let _ = writeln!(text, "{word:<8} {path}{torn}");
+        let _ = writeln!(
+            text,
+            "{:<12}{}{torn}",
+            outcome.status(),
+            printable::path(path)
+        );
     }
-    let count = |word: &str| {
-        let alike = outcomes.iter().filter(|outcome| outcome.word() == word);
-        format!("{} {word}", alike.count())
-    };
-    let counts = ["valid", "unknown", "invalid", "refused"].map(count);
+    let counts = STATUSES.map(|status| {
+        let matching = outcomes.iter().filter(|outcome| outcome.status() == status);
+        format!("{} {status}", matching.count())
+    });
     let files = counted(outcomes.len(), "file");
     let _ = writeln!(text, "\n{files}: {}", counts.join(", "));
     text

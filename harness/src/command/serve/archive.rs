@@ -1,4 +1,4 @@
-//! A run as one file to send to somebody, made while it is sent.
+//! Streams a run directory as a `.tar.gz` archive.
 
 use crate::store::node_data;
 use axum::body::Body;
@@ -11,20 +11,20 @@ use tokio::io::{DuplexStream, duplex};
 use tokio::task::spawn_blocking;
 use tokio_util::io::{ReaderStream, SyncIoBridge};
 
-/// So much is written ahead of whoever reads it.
-const AHEAD_BYTES: usize = 1 << 16;
+/// The size of the buffer between the writer thread and the response, in bytes.
+const BUFFER_BYTES: usize = 1 << 16;
 
-/// What is written by a thread of its own. Who fails ends the answer before its time, which the
-/// browser notices.
+/// Returns a response body that `write` fills on a blocking thread. If `write` fails, the body ends
+/// early.
 pub(super) fn streamed(
     write: impl FnOnce(SyncIoBridge<DuplexStream>) -> io::Result<()> + Send + 'static,
 ) -> Body {
-    let (reader, writer) = duplex(AHEAD_BYTES);
+    let (reader, writer) = duplex(BUFFER_BYTES);
     spawn_blocking(move || write(SyncIoBridge::new(writer)));
     Body::from_stream(ReaderStream::new(reader))
 }
 
-/// The run, without what its nodes keep for themselves.
+/// Returns the archive of the directory `run`, without the nodes' data directories.
 pub(super) fn of(run: PathBuf) -> Body {
     streamed(move |out| {
         let mut archive = tar::Builder::new(GzEncoder::new(out, Compression::fast()));
@@ -37,16 +37,16 @@ pub(super) fn of(run: PathBuf) -> Body {
 
 fn append<W: Write>(
     archive: &mut tar::Builder<W>,
-    folder: &Path,
+    dir: &Path,
     name: &Path,
-    without: &[PathBuf],
+    excluded: &[PathBuf],
 ) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(dir)? {
         let entry = entry?;
         let (path, name) = (entry.path(), name.join(entry.file_name()));
         let kind = entry.file_type()?;
-        if kind.is_dir() && !without.contains(&path) {
-            append(archive, &path, &name, without)?;
+        if kind.is_dir() && !excluded.contains(&path) {
+            append(archive, &path, &name, excluded)?;
         } else if kind.is_file() {
             archive.append_path_with_name(&path, &name)?;
         }

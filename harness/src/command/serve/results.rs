@@ -1,4 +1,4 @@
-//! The runs in a results folder, as they are found each time somebody asks.
+//! Finds runs and files in the results directory. Nothing is cached between requests.
 
 use super::HttpError;
 use crate::evidence::RECORD_FILE;
@@ -9,12 +9,12 @@ use serde::de::DeserializeOwned;
 use std::fs::{self, File};
 use std::path::{Component, Path, PathBuf};
 
-/// A results folder.
-pub(super) struct ResultsFolder {
+/// The results directory that is being served.
+pub(super) struct ResultsDir {
     path: PathBuf,
 }
 
-/// What of a run's record is told beside its verdict.
+/// The fields of a run record that the run list shows and searches.
 #[derive(Default, Deserialize)]
 struct Facts {
     facts: Vec<(String, String)>,
@@ -22,53 +22,53 @@ struct Facts {
 }
 
 fn not_found(what: &str) -> HttpError {
-    (StatusCode::NOT_FOUND, format!("there is no {what} here"))
+    (StatusCode::NOT_FOUND, format!("{what} not found"))
 }
 
-/// The folders in a folder; links lead to what is found elsewhere.
-fn folders(path: &Path) -> Vec<PathBuf> {
+/// Returns the subdirectories of `path`, except for hidden ones and symbolic links.
+fn subdirectories(path: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-    let folders = folders.map(|entry| entry.path());
+    let subdirectories = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    let subdirectories = subdirectories.map(|entry| entry.path());
     let is_shown = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         !name.starts_with('.')
     };
-    folders.filter(is_shown).collect()
+    subdirectories.filter(is_shown).collect()
 }
 
 fn read<T: DeserializeOwned>(path: &Path) -> Option<T> {
     serde_json::from_slice(&fs::read(path).ok()?).ok()
 }
 
-impl ResultsFolder {
-    /// Of this folder, by its whole path.
+impl ResultsDir {
+    /// Wraps `results`, which must be a canonical path.
     pub(super) fn new(results: PathBuf) -> Self {
-        ResultsFolder { path: results }
+        ResultsDir { path: results }
     }
 
-    /// All runs, those of campaigns that were kept among them; the newest first.
+    /// Returns all runs, newest first, including the runs that campaigns kept.
     pub(super) fn runs(&self) -> Vec<ListedRun> {
-        let campaigns = folders(&self.path.join("campaigns")).into_iter();
-        let cases = campaigns.flat_map(|campaign| folders(&campaign.join("cases")));
-        let places = [self.path.clone()].into_iter().chain(cases);
-        let runs = places.flat_map(|place| folders(&place.join("runs")));
-        let mut runs: Vec<ListedRun> = runs.filter_map(|run| self.indexed(&run)).collect();
+        let campaigns = subdirectories(&self.path.join("campaigns")).into_iter();
+        let cases = campaigns.flat_map(|campaign| subdirectories(&campaign.join("cases")));
+        let roots = [self.path.clone()].into_iter().chain(cases);
+        let runs = roots.flat_map(|root| subdirectories(&root.join("runs")));
+        let mut runs: Vec<ListedRun> = runs.filter_map(|run| self.load_run(&run)).collect();
         runs.sort_by(|one, other| other.name().cmp(one.name()));
         runs
     }
 
-    /// The campaigns that have a page.
+    /// Returns the sorted names of the campaigns that have an `index.html`.
     pub(super) fn campaigns(&self) -> Vec<String> {
-        let campaigns = folders(&self.path.join("campaigns")).into_iter();
-        let told = campaigns.filter(|campaign| campaign.join("index.html").is_file());
+        let campaigns = subdirectories(&self.path.join("campaigns")).into_iter();
+        let reported = campaigns.filter(|campaign| campaign.join("index.html").is_file());
         let name = |path: PathBuf| path.file_name()?.to_str().map(str::to_owned);
-        let mut names: Vec<String> = told.filter_map(name).collect();
+        let mut names: Vec<String> = reported.filter_map(name).collect();
         names.sort();
         names
     }
 
-    fn indexed(&self, run: &Path) -> Option<ListedRun> {
+    fn load_run(&self, run: &Path) -> Option<ListedRun> {
         let id = run.strip_prefix(&self.path).ok()?.to_str()?.to_owned();
         if !run.join("plan.toml").is_file() {
             return None;
@@ -84,43 +84,35 @@ impl ResultsFolder {
         })
     }
 
-    /// One run.
-    ///
-    /// # Errors
-    /// If there is none of that name.
+    /// Returns the run whose path relative to the results directory is `id`, or a 404 error.
     pub(super) fn run(&self, id: &str) -> Result<ListedRun, HttpError> {
-        let folder = self.folder(id)?;
-        self.indexed(&folder).ok_or_else(|| not_found("such run"))
+        let dir = self.run_dir(id)?;
+        self.load_run(&dir).ok_or_else(|| not_found("run"))
     }
 
-    /// The folder of a run.
-    ///
-    /// # Errors
-    /// If there is none of that name.
-    pub(super) fn folder(&self, id: &str) -> Result<PathBuf, HttpError> {
-        let path = self.inside(id)?;
+    /// Returns the directory of the run `id`, or a 404 error.
+    pub(super) fn run_dir(&self, id: &str) -> Result<PathBuf, HttpError> {
+        let path = self.resolve(id)?;
         let is_run = path.join("plan.toml").is_file();
-        is_run.then_some(path).ok_or_else(|| not_found("such run"))
+        is_run.then_some(path).ok_or_else(|| not_found("run"))
     }
 
-    /// A file that a run or a campaign has left.
-    ///
-    /// # Errors
-    /// If there is none, or it is none of theirs.
+    /// Opens the regular file `name` inside the results directory, or returns a 404 error.
     pub(super) fn file(&self, name: &str) -> Result<(PathBuf, File), HttpError> {
-        let path = self.inside(name)?;
+        let path = self.resolve(name)?;
         let file = File::open(&path).ok().filter(|_| path.is_file());
-        let file = file.ok_or_else(|| not_found("such file"))?;
+        let file = file.ok_or_else(|| not_found("file"))?;
         Ok((path, file))
     }
 
-    /// The path below the results folder, wherever links lead.
-    fn inside(&self, name: &str) -> Result<PathBuf, HttpError> {
+    /// Resolves `name`. Returns a 404 error if it is outside the results directory after following
+    /// symbolic links.
+    fn resolve(&self, name: &str) -> Result<PathBuf, HttpError> {
         let is_plain = |part: Component<'_>| matches!(part, Component::Normal(_));
         let is_below = Path::new(name).components().all(is_plain);
         let path = self.path.join(name).canonicalize().ok();
         let path = path.filter(|path| is_below && path.starts_with(&self.path));
-        path.ok_or_else(|| not_found("such thing"))
+        path.ok_or_else(|| not_found("path"))
     }
 }
 
@@ -130,7 +122,7 @@ mod tests {
     use crate::evidence::RunRecord;
 
     #[test]
-    fn a_runs_commit_is_among_what_it_is_found_by() {
+    fn commit_is_a_searchable_fact() {
         let run = tempfile::tempdir().unwrap();
         let record = RunRecord {
             commit: Some("c0ffee".into()),
@@ -138,7 +130,7 @@ mod tests {
         };
         fs::write(run.path().join("plan.toml"), "").unwrap();
         fs::write(run.path().join(RECORD_FILE), record.to_json()).unwrap();
-        let found = ResultsFolder::new(run.path().to_owned()).indexed(run.path());
+        let found = ResultsDir::new(run.path().to_owned()).load_run(run.path());
         assert_eq!(found.unwrap().facts, [("commit".into(), "c0ffee".into())]);
     }
 }

@@ -1,0 +1,243 @@
+//! States an anomaly of a run in one sentence: its name, the operation, the node and the time.
+//!
+//! The sentence is built from the anomaly's kind and operations, and claims only what they show.
+
+use super::diagnosis::{Diagnosis, diagnose, written};
+use super::figure::at;
+use super::operation::{brief, completion_text, invocation_text, result_text};
+use super::term::{phenomenon, term};
+use ordeal_checker::finding::Anomaly;
+use ordeal_checker::render::counted;
+use ordeal_workloads::pairing::Operation;
+
+/// A one-sentence statement of an anomaly, and the operations that it mentions.
+pub(super) struct Claim<'a> {
+    pub(super) sentence: String,
+    /// The operation whose result shows the anomaly.
+    pub(super) observer: &'a Operation,
+    /// The operation that `observer` contradicts, if there is a single one.
+    pub(super) contradicted: Option<&'a Operation>,
+    /// True if the node that acknowledged `contradicted` is the one that lost data.
+    pub(super) is_loss: bool,
+}
+
+/// States `anomaly`, or returns `None` if its operations do not support a sentence.
+///
+/// `witnesses` are the anomaly's operations, starting with the one that the checker blames.
+/// `history` must contain every operation on their keys, in order of invocation.
+pub(super) fn claim<'a>(
+    anomaly: &Anomaly,
+    witnesses: &[&'a Operation],
+    history: &'a [Operation],
+) -> Option<Claim<'a>> {
+    let (kind, observer) = (anomaly.kind.as_str(), *witnesses.first()?);
+    let name = term("", kind);
+    let (statement, count) = (response(observer), witnesses.len());
+    let clause = match (kind, phenomenon(kind)) {
+        ("nonlinearizable", _) => {
+            let diagnosed = |one: &&'a Operation| Some(diagnosed(one, diagnose(one, history)?));
+            if let Some(claim) = witnesses.iter().find_map(diagnosed) {
+                return Some(claim);
+            }
+            format!(
+                ", which no order of the operations on {} explains",
+                key(observer)
+            )
+        }
+        ("lost_write" | "lost_lock" | "lost_release" | "forgotten_id" | "stale_read", _) => {
+            return missing_write(&name, witnesses, kind != "stale_read");
+        }
+        // Older verdicts list the operations of the other kinds in no particular order.
+        ("undecided", _) => return None,
+        _ if anomaly.details.fields().is_null() => return None,
+        (_, Some(("G1a", _))) => ", although it read from an aborted transaction".to_owned(),
+        (_, Some(("G1b", _))) => ", although it read an intermediate value".to_owned(),
+        (_, Some(_)) => format!(
+            ", in a dependency cycle of {}",
+            counted(count, "transaction")
+        ),
+        (_, None) => String::new(),
+    };
+    Some(Claim {
+        sentence: format!("{name}: {statement}{clause}."),
+        observer,
+        contradicted: None,
+        is_loss: false,
+    })
+}
+
+fn diagnosed<'a>(observer: &'a Operation, diagnosis: Diagnosis<'a>) -> Claim<'a> {
+    let statement = response(observer);
+    let (sentence, contradicted) = match diagnosis {
+        Diagnosis::Stale(newer) => {
+            let is_read = observer.invocation.f == "read";
+            let name = if is_read {
+                "Stale read"
+            } else {
+                "Stale compare-and-set"
+            };
+            let earlier = match written(newer) {
+                Some(value) => {
+                    format!("write {} was acknowledged at {}", brief(value), time(newer))
+                }
+                None => response(newer),
+            };
+            (
+                format!("{name}: {statement}, after {earlier}."),
+                Some(newer),
+            )
+        }
+        Diagnosis::Unwritten => {
+            let text = format!("Read of an unwritten value: {statement}, which no client wrote.");
+            (text, None)
+        }
+        Diagnosis::FailedWrite(write) => {
+            let failure = format!("the write of that value failed at {}", time(write));
+            (
+                format!("Read of a failed write: {statement}, but {failure}."),
+                Some(write),
+            )
+        }
+        Diagnosis::FutureWrite(write) => {
+            let invoked = format!("the write of that value began at {}", at(write.invoked()));
+            (
+                format!("Future read: {statement}, before {invoked}."),
+                Some(write),
+            )
+        }
+        Diagnosis::HeldTwice(first) => {
+            let (holder, since) = (brief(&first.invocation.value), time(first));
+            let held = format!("{holder} had held it since {since}");
+            (
+                format!("Lock held twice: {statement}, while {held}."),
+                Some(first),
+            )
+        }
+    };
+    // A value that an older leader acknowledged was lost in the change of leader.
+    let terms = contradicted.and_then(Operation::term).zip(observer.term());
+    let is_overwrite = matches!(diagnosis, Diagnosis::Stale(_) | Diagnosis::HeldTwice(_));
+    Claim {
+        sentence,
+        observer,
+        contradicted,
+        is_loss: is_overwrite && terms.is_some_and(|(earlier, later)| earlier < later),
+    }
+}
+
+/// States that a later operation does not reflect a write, which is the earliest of `witnesses`.
+fn missing_write<'a>(name: &str, witnesses: &[&'a Operation], is_loss: bool) -> Option<Claim<'a>> {
+    let all = || witnesses.iter().copied();
+    let write = all().min_by_key(|one| one.invocation.index)?;
+    let observer = all().find(|one| one.invocation.index != write.invocation.index)?;
+    let result = &observer.success()?.value;
+    let is_acknowledged = write.success().is_some() && write.completed() < Some(observer.invoked());
+    let (operation, node) = (invocation_text(write), node(observer));
+    // A collection or a sum reflects many writes, so its value would not show what is missing.
+    let is_aggregate = result.is_array() || result.is_object() || write.invocation.f == "add";
+    let omission = format!(
+        "the read on {node} at {} does not include it",
+        time(observer)
+    );
+    let text = match (is_aggregate, is_acknowledged) {
+        (true, false) if result.is_array() => format!("{operation} had been read, but {omission}"),
+        (true, _) => format!("{}, but {omission}", response(write)),
+        (false, _) => format!("{}, but {}", response(write), response(observer)),
+    };
+    Some(Claim {
+        sentence: format!("{name}: {text}."),
+        observer,
+        contradicted: Some(write),
+        is_loss,
+    })
+}
+
+/// Describes how a node responded to `operation`: `n3 returned 3032 for key 2 at 6.020 s`.
+fn response(operation: &Operation) -> String {
+    let (node, time) = (node(operation), time(operation));
+    let (invocation, request) = (&operation.invocation, invocation_text(operation));
+    if operation.success().is_none() {
+        let outcome = completion_text(operation);
+        return format!("{request} on {node} ended at {time} ({outcome})");
+    }
+    match (invocation.f.as_str(), result_text(operation)) {
+        ("txn", _) => format!("{node} committed the transaction [{request}] at {time}"),
+        ("acquire", _) => {
+            let (lock, holder) = (key(operation), brief(&invocation.value));
+            format!("{node} granted the lock on {lock} to {holder} at {time}")
+        }
+        ("read", Some(value)) if invocation.key.is_some() => {
+            format!("{node} returned {value} for {} at {time}", key(operation))
+        }
+        (_, Some(value)) => format!("{node} returned {value} for {request} at {time}"),
+        (_, None) => format!("{node} acknowledged {request} at {time}"),
+    }
+}
+
+fn node(operation: &Operation) -> &str {
+    operation.node().unwrap_or("a node")
+}
+
+fn key(operation: &Operation) -> String {
+    let key = operation.invocation.key.as_ref();
+    key.map_or_else(
+        || "the object".to_owned(),
+        |key| format!("key {}", brief(key)),
+    )
+}
+
+/// Formats the completion time of `operation`, or its invocation time if it never completed.
+fn time(operation: &Operation) -> String {
+    at(operation.completed().unwrap_or(operation.invoked()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::sample::operations;
+
+    #[test]
+    fn each_kind_of_anomaly_has_a_sentence() {
+        let txns = r#"txn [["append",1,5]] ok; txn [["r",1,null]] [["r",1,[5]]]"#;
+        let cases = [
+            ("nonlinearizable", "write 1 ok; write 2 ok; read null 1"),
+            (
+                "nonlinearizable",
+                "write 1 ok; write 2 info; read null 2; read null 1",
+            ),
+            ("nonlinearizable", "write 1 ok; write 2 ok; cas [1,3] true"),
+            ("nonlinearizable", r#"write 1 ok; read null "ERR""#),
+            ("nonlinearizable", "write 7 fail; read null 7"),
+            ("nonlinearizable", "read null 7; write 7 ok"),
+            ("nonlinearizable", "write 1 ok; cas [1,2] false"),
+            ("nonlinearizable", "acquire 10 1; acquire 20 2"),
+            ("lost_write", "write 2 ok; read null 1"),
+            ("lost_write", "add 2 ok; read-set null [1]"),
+            ("lost_lock", "acquire 10 1; release 10 false"),
+            ("stale_read", "add 2 info; read-set null [1]"),
+            ("forgotten_id", "generate null 4; generate null 4"),
+            ("duplicate-id", "generate null 4; generate null 4"),
+            ("G1a", txns),
+            ("G1b", txns),
+            ("G1c", txns),
+            ("G-single-realtime", txns),
+        ];
+        let lines = cases.map(|(kind, script)| {
+            let history = operations(script);
+            let witnesses: Vec<&Operation> = history.iter().rev().collect();
+            let claim = claim(&Anomaly::new(kind, &""), &witnesses, &history).unwrap();
+            format!("{kind}: {script}\n  => {}", claim.sentence)
+        });
+        insta::assert_snapshot!(lines.join("\n"));
+    }
+
+    #[test]
+    fn lost_write_is_found_in_either_order() {
+        let history = operations("write 2 ok; read null 1");
+        let (write, read) = (&history[0], &history[1]);
+        for witnesses in [[write, read], [read, write]] {
+            let claim = claim(&Anomaly::new("lost_write", &""), &witnesses, &history).unwrap();
+            assert_eq!((claim.observer, claim.contradicted), (read, Some(write)));
+        }
+    }
+}

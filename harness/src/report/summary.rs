@@ -1,0 +1,344 @@
+//! The view model of a verdict: a headline, one row per workload, status lines and anomalies.
+//!
+//! It is built from the typed fields of the findings. If a finding has none, because an older
+//! version stored it, its stored summary is shown instead.
+
+use super::sentence::{anomalies, headline, history_headline, rank};
+use super::term::term;
+use crate::verdict::{AxisVerdict, Exit, Verdict};
+use ordeal_checker::finding::{Anomaly, Counts, Finding};
+use ordeal_checker::render::{counted, grouped};
+use ordeal_checker::verdict::Validity;
+use serde::Deserialize;
+use std::cmp::Reverse;
+
+/// The number of anomalies of a history file that are listed. `check --json` has all of them.
+const HISTORY_ANOMALIES_MAX: usize = 5;
+
+/// The content of a verdict, independent of the output format.
+pub(crate) struct Summary {
+    /// The overall result.
+    pub(super) exit: Exit,
+    /// The process's exit code, if this verdict alone determines it.
+    pub(crate) exit_code: Option<u8>,
+    /// The phrase that follows the result in the first line.
+    pub(crate) headline: String,
+    /// Labeled remarks that qualify the result, such as the reason for an early stop.
+    pub(crate) notes: Vec<(&'static str, String)>,
+    /// The heading of the table's first column.
+    subject: &'static str,
+    pub(super) rows: Vec<Row>,
+    pub(super) lines: Vec<StatusLine>,
+    /// The first anomalies, most important first.
+    pub(super) anomalies: Vec<AnomalyText>,
+    /// The total number of anomalies.
+    pub(super) anomaly_count: usize,
+}
+
+/// The result of the consistency check of one workload or model.
+pub(super) struct Row {
+    name: String,
+    property: String,
+    operations: Option<u64>,
+    pub(super) validity: Validity,
+    pub(super) detail: Option<String>,
+}
+
+/// The result of one other aspect of a run, such as durability.
+pub(super) struct StatusLine {
+    pub(super) label: &'static str,
+    pub(super) validity: Validity,
+    pub(super) text: String,
+}
+
+/// The description of one anomaly.
+#[derive(Clone)]
+pub(super) struct AnomalyText {
+    pub(super) axis: &'static str,
+    /// A statement of the anomaly that stands alone.
+    pub(super) sentence: String,
+    /// Further explanation, one paragraph per element.
+    pub(super) details: Vec<String>,
+}
+
+impl AnomalyText {
+    /// Uses the first line of the anomaly's message as the sentence, and the others as details.
+    fn verbatim(axis: &'static str, anomaly: &Anomaly) -> Self {
+        let message = anomaly.details.to_string();
+        let mut lines = message.lines().map(str::to_owned);
+        AnomalyText {
+            axis,
+            sentence: lines.next().unwrap_or_default(),
+            details: lines.collect(),
+        }
+    }
+
+    /// Describes `anomaly` by the name of its kind, followed by its message.
+    pub(super) fn titled(axis: &'static str, anomaly: &Anomaly) -> Self {
+        let text = AnomalyText::verbatim(axis, anomaly);
+        let sentence = format!("{}: {}", term(axis, &anomaly.kind), text.sentence);
+        AnomalyText { sentence, ..text }
+    }
+}
+
+/// Returns the word that tables use for `validity`.
+pub(super) fn status(validity: Validity) -> &'static str {
+    match validity {
+        Validity::Valid => "ok",
+        Validity::Unknown => "unknown",
+        Validity::Invalid => "FAILED",
+    }
+}
+
+impl Summary {
+    /// Summarizes the `verdict` of a run. `texts` describe its first anomalies.
+    pub(super) fn of_run(verdict: &Verdict, texts: Vec<AnomalyText>) -> Self {
+        let (consistency, durability) = (&verdict.consistency, &verdict.durability);
+        let mut notes = Vec::new();
+        if !verdict.defects.is_empty() {
+            let names = verdict.defects.join(", ");
+            notes.push((
+                "defects",
+                format!("{names} (seeded, so a violation is expected)"),
+            ));
+        }
+        notes.extend(verdict.interrupted.clone().map(|why| ("stopped", why)));
+        notes.extend(
+            consistency
+                .findings
+                .iter()
+                .find(|found| is_hint(found))
+                .map(|hint| ("hint", hint.details.to_string())),
+        );
+        let mut lines = Vec::new();
+        if consistency.findings.is_empty() {
+            lines.push(axis_line("consistency", consistency));
+        }
+        lines.push(durability_line(durability));
+        lines.push(axis_line("progress", &verdict.progress));
+        lines.extend(verdict.coverage.findings.iter().filter_map(coverage_line));
+        lines.extend(verdict.trace.iter().map(|trace| axis_line("trace", trace)));
+        Summary {
+            exit: verdict.exit(),
+            exit_code: Some(verdict.ends_with().code()),
+            headline: headline(verdict),
+            notes,
+            subject: "workload",
+            rows: rows(&verdict.workload, consistency),
+            lines,
+            anomalies: texts,
+            anomaly_count: anomalies(verdict).len(),
+        }
+    }
+
+    /// Summarizes the checks of a single history. `name` is the workload or model that it was
+    /// checked against, and `subject` is the heading that states which of the two it is.
+    pub(crate) fn of_history(
+        exit: Exit,
+        (subject, name): (&'static str, &str),
+        consistency: &AxisVerdict,
+        durability: Option<&AxisVerdict>,
+    ) -> Self {
+        let axes = [("consistency", consistency)].into_iter();
+        let ranked = rank(
+            axes.chain(durability.map(|axis| ("durability", axis))),
+            exit,
+        );
+        let listed = ranked.iter().take(HISTORY_ANOMALIES_MAX);
+        let texts = listed.map(|(axis, _, anomaly)| AnomalyText::verbatim(axis, anomaly));
+        Summary {
+            exit,
+            exit_code: None,
+            headline: history_headline(exit, consistency, durability),
+            notes: Vec::new(),
+            subject,
+            rows: rows(name, consistency),
+            lines: durability.map(durability_line).into_iter().collect(),
+            anomalies: texts.collect(),
+            anomaly_count: ranked.len(),
+        }
+    }
+
+    /// Returns the sentence that a failed verdict leads with: that of its first anomaly.
+    pub(super) fn lead(&self) -> Option<&str> {
+        let has_failed = self.exit.validity() == Validity::Invalid;
+        let first = self.anomalies.first().filter(|_| has_failed)?;
+        Some(&first.sentence)
+    }
+
+    /// Returns the number and the paragraphs of the first `max` anomalies. The lead is not
+    /// repeated, so the first anomaly is omitted if it has no details.
+    pub(super) fn anomaly_paragraphs(&self, max: usize) -> Vec<(usize, Vec<&str>)> {
+        let numbered = (1..).zip(&self.anomalies).take(max).map(|(number, text)| {
+            let is_lead = number == 1 && self.lead().is_some();
+            let all = [&text.sentence].into_iter().chain(&text.details);
+            let paragraphs = all.skip(usize::from(is_lead)).map(String::as_str);
+            (number, paragraphs.collect::<Vec<_>>())
+        });
+        numbered
+            .filter(|(_, paragraphs)| !paragraphs.is_empty())
+            .collect()
+    }
+
+    /// Returns the column headings of the table.
+    pub(super) fn headings(&self) -> [&'static str; 4] {
+        [self.subject, "checked for", "operations", "result"]
+    }
+}
+
+impl Row {
+    /// Returns the row as text, in the order of [`Summary::headings`].
+    pub(super) fn cells(&self) -> [String; 4] {
+        let status = status(self.validity);
+        [
+            self.name.clone(),
+            self.property.clone(),
+            self.operations.map_or_else(|| "-".to_owned(), grouped),
+            match &self.detail {
+                Some(detail) => format!("{status}: {detail}"),
+                None => status.to_owned(),
+            },
+        ]
+    }
+}
+
+/// Returns true for a finding that suggests the cause of a violation instead of checking a property.
+fn is_hint(finding: &Finding) -> bool {
+    finding.check == "failed_fsyncs"
+}
+
+/// Builds one row per consistency check. `name` labels the findings that name no workload.
+fn rows(name: &str, consistency: &AxisVerdict) -> Vec<Row> {
+    let row = |finding: &Finding| {
+        let counts = element_counts(&finding.counts);
+        // The property and the counts fully describe a valid workload. A file or an older verdict
+        // needs its summary, which may also state an assumption.
+        let needs_summary = finding.validity != Validity::Valid
+            || finding.workload.is_none()
+            || finding.details["type"] == "too_few_requests";
+        let stored = || finding.statistics.get("operations")?.as_u64();
+        Row {
+            name: finding.workload.as_deref().unwrap_or(name).to_owned(),
+            property: finding
+                .property
+                .clone()
+                .unwrap_or_else(|| finding.check.replace('_', " ")),
+            operations: finding.counts.operations.or_else(stored),
+            validity: finding.validity,
+            detail: if needs_summary {
+                Some(finding.details.to_string())
+            } else {
+                counts
+            },
+        }
+    };
+    let checks = consistency.findings.iter().filter(|found| !is_hint(found));
+    checks.map(row).collect()
+}
+
+/// Formats the counts of a queue or a set: `0 lost, 0 unexpected, 2 duplicated`.
+fn element_counts(counts: &Counts) -> Option<String> {
+    let named = [
+        (counts.lost, "lost"),
+        (counts.unexpected, "unexpected"),
+        (counts.duplicated, "duplicated"),
+    ];
+    let named = named.into_iter();
+    let parts = named.filter_map(|(count, name)| Some(format!("{} {name}", grouped(count?))));
+    parts.reduce(|all, part| format!("{all}, {part}"))
+}
+
+fn axis_line(label: &'static str, axis: &AxisVerdict) -> StatusLine {
+    StatusLine {
+        label,
+        validity: axis.validity,
+        text: axis.summary.clone(),
+    }
+}
+
+/// Adds up the lost writes of all workloads, and appends the findings that the sum does not explain.
+fn durability_line(axis: &AxisVerdict) -> StatusLine {
+    let counts = |finding: &Finding| finding.counts.lost.zip(finding.counts.acknowledged);
+    let totals = axis.findings.iter().filter_map(counts);
+    let Some((lost, acknowledged)) =
+        totals.reduce(|sum, next| (sum.0.saturating_add(next.0), sum.1.saturating_add(next.1)))
+    else {
+        return axis_line("durability", axis);
+    };
+    let writes = counted(acknowledged, "acknowledged write");
+    let mut parts = vec![format!("{} of {writes} lost", grouped(lost))];
+    for finding in &axis.findings {
+        let is_explained = match (finding.validity, counts(finding)) {
+            (Validity::Valid, counts) => counts.is_some() || finding.workload.is_some(),
+            (Validity::Invalid, Some((lost, _))) => lost > 0,
+            _ => false,
+        };
+        if !is_explained {
+            let workload = finding.workload.as_ref();
+            let prefix = workload.map_or(String::new(), |name| format!("{name}: "));
+            parts.push(format!("{prefix}{}", finding.details));
+        }
+    }
+    StatusLine {
+        text: parts.join("; "),
+        ..axis_line("durability", axis)
+    }
+}
+
+/// Returns the line for a coverage finding. The faults and a missed request rate are always shown,
+/// and other findings only if they are not valid.
+fn coverage_line(finding: &Finding) -> Option<StatusLine> {
+    let (label, text) = match (finding.check.as_str(), finding.validity) {
+        ("faults", _) => ("faults", faults_text(finding)),
+        ("rate", _) => ("rate", finding.details.to_string()),
+        (_, Validity::Valid) => return None,
+        _ => ("coverage", finding.details.to_string()),
+    };
+    let validity = finding.validity;
+    Some(StatusLine {
+        label,
+        validity,
+        text,
+    })
+}
+
+/// The statistics of one fault class in the `faults` finding.
+#[derive(Deserialize)]
+struct ClassCounts {
+    planned: u32,
+    #[serde(rename = "proven")]
+    confirmed: u32,
+}
+
+/// Formats the fault counts: `32 of 37 confirmed: 8 partitions, 7 power losses, 4 disk`.
+fn faults_text(finding: &Finding) -> String {
+    let classes = finding.statistics.iter();
+    let mut classes: Vec<(&str, ClassCounts)> = classes
+        .filter_map(|(class, counts)| {
+            Some((class.as_str(), ClassCounts::deserialize(counts).ok()?))
+        })
+        .collect();
+    let sum = |count: fn(&ClassCounts) -> u32| -> u64 {
+        classes
+            .iter()
+            .map(|(_, counts)| u64::from(count(counts)))
+            .sum()
+    };
+    let (confirmed, planned) = (sum(|class| class.confirmed), sum(|class| class.planned));
+    let total = format!("{} of {} confirmed", grouped(confirmed), grouped(planned));
+    if finding.validity != Validity::Valid {
+        return format!("{total}: {}", finding.details);
+    }
+    if planned == 0 {
+        return "none planned".to_owned();
+    }
+    classes.retain(|(_, counts)| counts.confirmed > 0);
+    classes.sort_by_key(|(_, counts)| Reverse(counts.confirmed));
+    let each = classes.iter().map(|(class, counts)| match *class {
+        "kill" | "pause" | "stop" | "partition" | "power-loss" | "crash-loop" => {
+            counted(counts.confirmed, &class.replace('-', " "))
+        }
+        _ => format!("{} {class}", grouped(counts.confirmed)),
+    });
+    format!("{total}: {}", each.collect::<Vec<_>>().join(", "))
+}

@@ -1,0 +1,113 @@
+//! Adds the operations, nodes and active faults to the anomalies of a run.
+
+use crate::failure::Failure;
+use ordeal_checker::finding::{Finding, Operation};
+use ordeal_checker::history::Event;
+use ordeal_nemesis::Effect;
+use ordeal_nemesis::injector::FaultRecord;
+use ordeal_workloads::pairing::{self, Pairing};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The number of anomalies per finding that get their operations. This and [`OPERATIONS_MAX`] bound
+/// the size of a verdict, because a single read of a set can have thousands of elements.
+const ANOMALIES_MAX: usize = 10;
+/// The number of operations that are stored per anomaly.
+const OPERATIONS_MAX: usize = 8;
+
+/// Sets `operations` and `nodes` of the first anomalies of each finding from their `events`.
+///
+/// `history` is called only if an anomaly refers to an event.
+///
+/// # Errors
+/// If the history cannot be read.
+pub(crate) fn attach_operations<'a, I: Iterator<Item = Result<Event, Failure>>>(
+    findings: impl IntoIterator<Item = &'a mut Finding>,
+    history: impl FnOnce() -> Result<I, Failure>,
+) -> Result<(), Failure> {
+    let findings = findings.into_iter();
+    let anomalies = findings.flat_map(|finding| finding.anomalies.iter_mut().take(ANOMALIES_MAX));
+    let anomalies: Vec<_> = anomalies
+        .filter(|anomaly| !anomaly.events.is_empty())
+        .collect();
+    let events = anomalies
+        .iter()
+        .flat_map(|anomaly| anomaly.events.iter().take(OPERATIONS_MAX));
+    let wanted: BTreeSet<u64> = events.copied().collect();
+    if wanted.is_empty() {
+        return Ok(());
+    }
+    let mut found = BTreeMap::new();
+    let mut keep = |paired: pairing::Operation| {
+        if wanted.contains(&paired.invocation.index) {
+            let mut operation = Operation::new(&paired.invocation, paired.completion.as_ref());
+            // The node that responded, which differs from the one addressed after a redirect.
+            operation.node = paired.node().map(str::to_owned);
+            found.insert(operation.event, operation);
+        }
+    };
+    let mut pairing = Pairing::default();
+    for event in history()? {
+        pairing.see(event?).into_iter().for_each(&mut keep);
+    }
+    pairing.into_pending().for_each(keep);
+    for anomaly in anomalies {
+        let events = anomaly.events.iter().take(OPERATIONS_MAX);
+        anomaly.operations = events
+            .filter_map(|index| found.get(index).cloned())
+            .collect();
+        for node in anomaly
+            .operations
+            .iter()
+            .filter_map(|one| one.node.as_ref())
+        {
+            if !anomaly.nodes.contains(node) {
+                anomaly.nodes.push(node.clone());
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Sets `faults` of each anomaly that has none to the faults that were active during one of its
+/// operations, or at the `time` in its details.
+pub(super) fn attach_faults(finding: &mut Finding, faults: &[FaultRecord]) {
+    for anomaly in finding
+        .anomalies
+        .iter_mut()
+        .filter(|anomaly| anomaly.faults.is_empty())
+    {
+        let operations = anomaly.operations.iter();
+        let intervals =
+            operations.map(|one| (one.invoked.0, one.completed.unwrap_or(one.invoked).0));
+        let instant = anomaly.details["time"].as_u64().map(|time| (time, time));
+        let intervals: Vec<(u64, u64)> = intervals.chain(instant).collect();
+        let is_active = |fault: &&FaultRecord| {
+            fault.window_ns.is_some_and(|(start, end)| {
+                let overlaps =
+                    |(from, to): &(u64, u64)| start <= *to && (*from <= end || !fault.healed);
+                !matches!(fault.effect, Effect::NoEffect(_)) && intervals.iter().any(overlaps)
+            })
+        };
+        let active = faults.iter().filter(is_active);
+        anomaly.faults = active.map(|fault| u64::from(fault.planned.id)).collect();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::evidence::tests::unjudged;
+    use crate::run::open_judged;
+
+    #[test]
+    fn stale_read_names_its_operations_nodes_and_faults() {
+        let run = tempfile::tempdir().unwrap();
+        unjudged(run.path());
+        let (_, verdict) = open_judged(run.path()).unwrap();
+        let anomaly = &verdict.consistency.findings[0].anomalies[0];
+        let read = &anomaly.operations[0];
+        assert_eq!((read.event, read.f.as_str()), (288, "read"));
+        assert_eq!(read.result, 24001);
+        assert_eq!(anomaly.nodes, ["n3", "n1"]);
+        assert_eq!(anomaly.faults.len(), 1);
+    }
+}
