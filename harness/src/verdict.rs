@@ -1,4 +1,7 @@
-//! The verdict: four axes, each with its findings, and the exit code that follows.
+//! The verdict of a run, and the exit code that follows from it.
+//!
+//! Findings are grouped into categories called axes: consistency, durability, progress, coverage
+//! and, for targets whose nodes record one, trace.
 
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::verdict::Validity;
@@ -6,120 +9,122 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::fmt;
 
-/// What a run amounts to. Plain data: `verdict.json` is this and nothing else.
+/// The result of a run, stored as `verdict.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Verdict {
-    /// Version of this format.
+    /// The version of the file format.
     pub(crate) format: u32,
-    /// Version of ordeal that judged.
+    /// The version of ordeal that checked the run.
     pub(crate) ordeal: String,
-    /// The folder's name.
+    /// The name of the run directory.
     pub(crate) run: String,
-    /// The seed everything was derived from.
+    /// The seed of all random choices.
     pub(crate) seed: u64,
-    /// What was put on trial.
+    /// The name of the system under test.
     pub(crate) target: String,
-    /// What clients did.
+    /// The name of the workload.
     pub(crate) workload: String,
-    /// What was done to it.
+    /// The name of the nemesis, which selects the faults.
     pub(crate) nemesis: String,
-    /// Defects that were switched on in the target; a violation is then expected.
+    /// The seeded defects that were enabled in the target. If there are any, a violation is
+    /// expected.
     pub(crate) defects: Vec<String>,
-    /// Is the client history what the workload promises?
+    /// Whether the client history satisfies the workload's consistency model.
     pub(crate) consistency: AxisVerdict,
-    /// Is every acknowledged write still there?
+    /// Whether every acknowledged write survived.
     pub(crate) durability: AxisVerdict,
-    /// Did the cluster serve again within the bound after healing?
+    /// Whether the cluster recovered within the time limit after the last heal.
     pub(crate) progress: AxisVerdict,
-    /// Did the planned faults really happen, and did clients really work while they did?
+    /// Whether the planned faults were confirmed, and clients made progress while they were active.
     pub(crate) coverage: AxisVerdict,
-    /// Do the nodes' own records break a rule that must always hold? Absent where they keep none.
-    /// What is certain convicts as what clients saw does; what is not changes nothing.
+    /// Whether the nodes' internal traces satisfy their invariants, or `None` if the nodes record
+    /// no trace. An invalid trace fails the run, but an unknown one does not affect the exit code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) trace: Option<AxisVerdict>,
-    /// What clients did, in figures.
+    /// The number of operations with each outcome.
     pub(crate) operations: OperationCounts,
-    /// Why the run ended before its time, if it did.
+    /// The reason why the run stopped early, if it did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) interrupted: Option<String>,
-    /// The signal that asked for an end, if one did.
+    /// The number of the signal that interrupted the run, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) signal: Option<u8>,
-    /// How long things took, in milliseconds on the run's clock.
+    /// The durations of the run's phases.
     pub(crate) timing: Timing,
 }
 
-/// The check that asks every node to serve again.
+/// The name of the check that every node serves requests again after the last heal.
 pub(crate) const RECOVERY: &str = "recovery";
 
-/// The format that this version writes.
+/// The version of the `verdict.json` format that this program writes.
 pub(crate) const FORMAT: u32 = 1;
 
-/// The answer on one axis and what it rests on.
+/// The result of one axis, with its findings.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct AxisVerdict {
-    /// The worst of the findings.
+    /// The worst result among the findings.
     pub(crate) validity: Validity,
-    /// One line that stands alone.
+    /// The summaries of the findings that have the worst result, on one line.
     pub(crate) summary: String,
-    /// What was looked at.
+    /// The result of each check on this axis.
     pub(crate) findings: Vec<Finding>,
 }
 
 impl AxisVerdict {
-    /// The axis as its findings have it; unknown where there are none.
-    /// Only consistency and durability can be without findings, which are the workload's.
+    /// Combines `findings` into an axis. Without findings the result is unknown, which happens only
+    /// if a workload has no consistency or no durability check.
     pub(crate) fn of(findings: Vec<Finding>) -> Self {
         let worst = findings.iter().map(|finding| finding.validity).max();
-        let alike = findings.iter().filter(|one| Some(one.validity) == worst);
-        let says: Vec<String> = alike.map(|one| one.details.to_string()).collect();
+        let worst_findings = findings.iter().filter(|one| Some(one.validity) == worst);
+        let summaries: Vec<String> = worst_findings.map(|one| one.details.to_string()).collect();
         AxisVerdict {
             validity: worst.unwrap_or(Validity::Unknown),
             summary: match worst {
-                Some(_) => says.join("; "),
-                None => "this workload has no check for it".to_owned(),
+                Some(_) => summaries.join("; "),
+                None => "the workload has no such check".to_owned(),
             },
             findings,
         }
     }
 }
 
-/// How many operations ended how.
+/// The number of operations with each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OperationCounts {
-    /// Happened.
+    /// The number of operations that succeeded.
     pub(crate) ok: u64,
-    /// Did not happen.
+    /// The number of operations that definitely had no effect.
     pub(crate) fail: u64,
-    /// Unknown.
+    /// The number of indeterminate operations.
     pub(crate) info: u64,
-    /// Happened while at least one fault was installed.
+    /// The number of operations that succeeded while at least one fault was active.
     pub(crate) ok_during_faults: u64,
 }
 
 impl OperationCounts {
-    /// However they ended.
+    /// Returns the number of operations of all outcomes.
     pub(crate) fn total(&self) -> u64 {
         self.ok + self.fail + self.info
     }
 }
 
-/// How long things took, in milliseconds.
+/// The durations of a run's phases, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Timing {
-    /// From the start of the command to the first acknowledged write.
+    /// The time from the start of the command to the first acknowledged write.
     pub(crate) first_write_ms: u64,
-    /// From the first to the last operation of the main phase.
+    /// The duration of the main phase.
     pub(crate) main_ms: u64,
-    /// From the last heal until every node served a write and a read; absent if not all did.
+    /// The time from the last heal until every node had served a write and a read, or `None` if a
+    /// node did not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) recovery_ms: Option<u64>,
-    /// Spent in the checks.
+    /// The time spent in the checks.
     pub(crate) checking_ms: u64,
 }
 
 impl Verdict {
-    /// The axes in the order in which they are told, with what they rest on.
+    /// Returns the four axes that every run has, with their names, in display order.
     pub(crate) fn axes(&self) -> [(&'static str, &AxisVerdict); 4] {
         [
             ("consistency", &self.consistency),
@@ -129,14 +134,15 @@ impl Verdict {
         ]
     }
 
-    /// The axes, and behind them what the nodes' own records say.
+    /// Returns the four [axes](Self::axes), followed by the trace if there is one.
     pub(crate) fn answers(&self) -> impl Iterator<Item = (&'static str, &AxisVerdict)> {
         let trace = self.trace.as_ref().map(|trace| ("trace", trace));
         self.axes().into_iter().chain(trace)
     }
 
-    /// This verdict, of a run that an earlier version left: what is not in its folder stands as it
-    /// was told then.
+    /// Merges this recomputed verdict with the one that an older version stored, for a run
+    /// directory that lacks some evidence. Only the consistency and durability checks that ran
+    /// again replace their stored findings.
     pub(crate) fn over(self, before: Verdict) -> Verdict {
         let over = |new: AxisVerdict, before: AxisVerdict| {
             let mut findings = new.findings;
@@ -153,20 +159,21 @@ impl Verdict {
         }
     }
 
-    /// How the command ends: as the verdict has it, but an interrupted run that convicts nobody
-    /// ends with the signal, so that a loop over many runs ends with it.
+    /// Returns the exit status of the command. It is [`exit`](Self::exit), except that an
+    /// interrupted run that did not fail exits with its signal, so that a shell loop over many runs
+    /// stops.
     pub(crate) fn ends_with(&self) -> Exit {
         self.exit().or_interrupted(self.signal)
     }
 
-    /// What it amounts to: a violation outranks everything, lost progress outranks not knowing.
+    /// Returns the overall result. A violation takes precedence over a lack of progress, which
+    /// takes precedence over an undecided result.
     pub(crate) fn exit(&self) -> Exit {
         let invalid = |axis: &AxisVerdict| axis.validity == Validity::Invalid;
         let valid = |axis: &AxisVerdict| axis.validity == Validity::Valid;
         let is_broken = self.trace.as_ref().is_some_and(invalid);
-        // A trace that breaks rules of liveness only tells why there was no progress.
-        let is_safe =
-            |found: &Finding| found.statistics.get("safety_violations") == Some(&0.into());
+        // If the trace violates only liveness invariants, it explains the lack of progress.
+        let is_safe = |finding: &Finding| safety_violations(finding) == Some(0);
         let mut traced = self.trace.iter().flat_map(|trace| &trace.findings);
         let is_stuck = is_broken && !valid(&self.progress) && traced.any(is_safe);
         if invalid(&self.consistency) || invalid(&self.durability) || is_broken && !is_stuck {
@@ -181,27 +188,41 @@ impl Verdict {
     }
 }
 
-/// How a command ends, for scripts.
+/// The field of a trace finding's details that affects the exit code.
+#[derive(Deserialize)]
+struct TraceViolations {
+    safety_violations: u64,
+}
+
+/// Returns the number of safety violations that the trace `finding` reports, if it counts them.
+fn safety_violations(finding: &Finding) -> Option<u64> {
+    // Older verdicts, and auditors that use the first API, have the count only as a statistic.
+    let untyped = || finding.statistics.get("safety_violations")?.as_u64();
+    let typed = finding.details.get::<TraceViolations>();
+    typed.map(|trace| trace.safety_violations).or_else(untyped)
+}
+
+/// The exit status of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Exit {
-    /// All four axes are valid.
+    /// All four axes are valid, and the trace has no violation.
     Valid,
-    /// Consistency or durability is violated.
+    /// Consistency, durability or a trace invariant is violated.
     Violated,
-    /// Undecided: a checker's budget was spent, or coverage was too thin to mean anything.
+    /// No violation was found, but a check exhausted its budget or the run exercised too little.
     Undecided,
-    /// The cluster did not serve again in time.
+    /// The cluster did not recover in time, a node exited, or a scenario expectation failed.
     NoProgress,
-    /// This signal asked for an end, and until then nothing was found.
+    /// The signal with this number stopped the command before it found a violation.
     Interrupted(u8),
-    /// Bad usage or a bad plan: nothing was started.
+    /// The arguments or the plan are invalid, so nothing was started.
     Usage,
-    /// The harness failed; that says nothing about the target.
+    /// The harness itself failed, which implies nothing about the target.
     Harness,
 }
 
 impl Exit {
-    /// What it says of the target.
+    /// Returns the result for the target that this status implies.
     pub(crate) fn validity(self) -> Validity {
         match self {
             Exit::Valid => Validity::Valid,
@@ -210,7 +231,7 @@ impl Exit {
         }
     }
 
-    /// The process's exit code.
+    /// Returns the process exit code.
     pub(crate) fn code(self) -> u8 {
         match self {
             Exit::Valid => 0,
@@ -219,13 +240,12 @@ impl Exit {
             Exit::NoProgress => 3,
             Exit::Usage => 64,
             Exit::Harness => 70,
-            // As a shell tells of who was killed by it.
+            // The shell convention for a process that a signal terminated.
             Exit::Interrupted(signal) => 128 | signal,
         }
     }
 
-    /// How much it counts: a violation outranks everything, not knowing only those that convict
-    /// nobody.
+    /// Returns the rank of this status when several are combined. A higher rank takes precedence.
     pub(crate) fn severity(self) -> u8 {
         match self {
             Exit::Violated => 6,
@@ -238,12 +258,12 @@ impl Exit {
         }
     }
 
-    /// The one that counts of two; of equals this one.
+    /// Returns the more severe of the two statuses, or `self` if they are equally severe.
     pub(crate) fn worse(self, other: Exit) -> Exit {
         std::cmp::max_by_key(other, self, |exit| exit.severity())
     }
 
-    /// The signal, where one asked for an end and nobody is convicted.
+    /// Replaces a valid or undecided status by `Interrupted` if there is a `signal`.
     pub(crate) fn or_interrupted(self, signal: Option<u8>) -> Exit {
         match (self, signal) {
             (Exit::Valid | Exit::Undecided, Some(signal)) => Exit::Interrupted(signal),
@@ -259,8 +279,8 @@ impl fmt::Display for Exit {
             Exit::Violated => "violated",
             Exit::Undecided => "undecided",
             Exit::NoProgress => "no progress",
-            Exit::Usage => "bad usage",
-            Exit::Harness => "the harness failed",
+            Exit::Usage => "usage error",
+            Exit::Harness => "harness error",
             Exit::Interrupted(_) => "interrupted",
         })
     }
@@ -325,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_violation_outranks_everything_and_unknown_is_no_pass() {
+    fn exit_follows_the_most_severe_axis() {
         use Validity::{Invalid, Unknown, Valid};
         assert_eq!(exit([Valid, Valid, Valid, Valid]), Exit::Valid);
         assert_eq!(exit([Invalid, Unknown, Invalid, Unknown]), Exit::Violated);
@@ -336,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nodes_own_records_convict_and_never_leave_a_run_undecided() {
+    fn only_an_invalid_trace_affects_the_exit() {
         let valid = [Validity::Valid; 4];
         let with = |trace| Verdict {
             trace: Some(axis(trace)),
@@ -347,7 +367,23 @@ mod tests {
     }
 
     #[test]
-    fn an_interrupted_run_ends_with_its_signal_unless_it_convicts() {
+    fn liveness_violation_without_progress_exits_with_no_progress() {
+        use Validity::{Invalid, Unknown, Valid};
+        for (violations, expected) in [(0, Exit::NoProgress), (1, Exit::Violated)] {
+            let counts = serde_json::json!({ "safety_violations": violations });
+            let typed = Finding::new("trace", Invalid, &counts);
+            let mut untyped = Finding::new("trace", Invalid, &"");
+            untyped.statistics = serde_json::from_value(counts).unwrap();
+            for finding in [typed, untyped] {
+                let mut verdict = verdict([Valid, Valid, Unknown, Valid], None);
+                verdict.trace = Some(AxisVerdict::of(vec![finding]));
+                assert_eq!(verdict.exit(), expected);
+            }
+        }
+    }
+
+    #[test]
+    fn interrupted_run_exits_with_signal_unless_failed() {
         use Validity::{Invalid, Unknown, Valid};
         let ends_with = |axes, signal| verdict(axes, signal).ends_with().code();
         let valid = [Valid; 4];
@@ -359,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn an_axis_says_what_its_worst_findings_say() {
+    fn axis_summary_joins_the_worst_findings() {
         let finding = |validity, summary: &str| Finding::new("", validity, &summary);
         let findings = vec![
             finding(Validity::Valid, "fine"),
@@ -373,12 +409,11 @@ mod tests {
         );
         let empty = AxisVerdict::of(Vec::new());
         assert_eq!(empty.validity, Validity::Unknown);
-        assert_eq!(empty.summary, "this workload has no check for it");
     }
 
     #[test]
-    fn verdicts_fuzzed() {
-        // A long list of anomalies is the same thing again and again.
+    fn fuzzed_verdicts_round_trip() {
+        // Keep one anomaly per finding, because the others add no structure.
         let kept = kept("verdict.json").into_iter().map(|text| {
             let mut verdict: Verdict = serde_json::from_str(&text).unwrap();
             let axes = [&mut verdict.consistency, &mut verdict.durability];

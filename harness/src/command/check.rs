@@ -14,17 +14,15 @@ use crate::plan::Plan;
 use crate::run::attach_operations;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::budget::Budget;
+use ordeal_checker::check::{CheckError, FileError, check_file};
 use ordeal_checker::finding::Finding;
 use ordeal_checker::format::{Format, Reading};
 use ordeal_checker::history::Event;
-use ordeal_checker::check::{CheckError, FileError, check_file};
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::allocator::release_free_memory;
-use ordeal_workloads::{Axis, WorkloadName};
-use ordeal_workloads::check::{
-    CheckResult, DEFAULT_BUDGET, HistoryCheck, checks_per_pass,
-};
+use ordeal_workloads::check::{CheckResult, DEFAULT_BUDGET, HistoryCheck, checks_per_pass};
 use ordeal_workloads::workload::Workload;
+use ordeal_workloads::{Axis, WorkloadName};
 use serde::Serialize;
 use std::fs::{File, Metadata};
 use std::io::BufReader;
@@ -120,22 +118,22 @@ pub(crate) fn check(args: &CheckArgs) -> Exit {
     let mut outcomes = Vec::new();
     let mut printed = Ok(());
     for path in &args.files {
-        Ok(checked) => FileOutcome::Checked(Box::new(checked)),
+        let outcome = match check_path(path, args) {
+            Ok(checked) => FileOutcome::Checked(Box::new(checked)),
             Err(failure) => FileOutcome::Rejected {
-            Err(failure) => FileOutcome::Refused {
                 path: path.clone(),
                 error: failure.to_string(),
                 exit: failure.report(),
             },
+        };
         if !args.json {
-        let text = outcome.to_text(args.explain, args.files.len() == 1);
-        printed = printed.and_then(|()| print(&text));
-            printed = printed.and_then(|()| print(&outcome.to_text(args.explain)));
+            let text = outcome.to_text(args.explain, args.files.len() == 1);
+            printed = printed.and_then(|()| print(&text));
         }
         outcomes.push(outcome);
     }
     if args.json {
-        let text = serde_json::to_string_pretty(&outcomes).expect("verdicts are plain data");
+        let text = serde_json::to_string_pretty(&outcomes).expect("the results are serializable");
         printed = print(&format!("{text}\n"));
     } else if outcomes.len() > 1 {
         printed = printed.and_then(|()| print(&text::table(&outcomes)));
@@ -265,7 +263,10 @@ fn infer_workload(history: &Path) -> Result<Option<WorkloadName>, Failure> {
     };
     let (_, first) = first.map_err(|source| Failure::in_file(history, source))?;
     // The checks report malformed lines later.
-    let others = events.flatten().take(INFERENCE_EVENTS).map(|(_, event)| event);
+    let others = events
+        .flatten()
+        .take(INFERENCE_EVENTS)
+        .map(|(_, event)| event);
     let first: Vec<Event> = [first].into_iter().chain(others).collect();
     let writes = || first.iter().any(|event| event.f == "write");
     Ok(WorkloadName::that_asks(&first).or_else(|| writes().then_some(WorkloadName::MIXED)))
@@ -308,7 +309,8 @@ fn check_in_one_pass(
         let (line, event) = event.map_err(|source| Failure::in_file(path, source))?;
         for checker in &mut checkers {
             let seen = checker.observe(line, &event);
-            let seen = seen.map_err(|why| format!("not a valid history of the {workload} workload: {why}"));
+            let seen = seen
+                .map_err(|why| format!("not a valid history of the {workload} workload: {why}"));
             seen.map_err(|why| Failure::in_file(path, why))?;
         }
         count += 1;
@@ -346,8 +348,8 @@ fn check_run_history(
     let findings = results.into_iter().map(|result| result.finding);
     let mut findings: Vec<Finding> = findings.collect();
     if path.is_file() {
-    let reopen = || open_history(path).map(|lines| lines.flatten().map(|(_, event)| Ok(event)));
-    attach_operations(&mut findings, reopen)?;
+        let reopen = || open_history(path).map(|lines| lines.flatten().map(|(_, event)| Ok(event)));
+        attach_operations(&mut findings, reopen)?;
     }
     Ok(CheckedFile {
         note: without_verdict(path),
@@ -395,9 +397,9 @@ mod tests {
             fs::write(dir.path().join("history.jsonl"), text).unwrap();
             match check_path(dir.path(), &args) {
                 Ok(checked) => {
-                let text = FileOutcome::Checked(Box::new(checked)).to_text(true, true);
-                assert!(text.contains("history.jsonl"), "{text}");
-                true
+                    let text = FileOutcome::Checked(Box::new(checked)).to_text(true, true);
+                    assert!(text.contains("history.jsonl"), "{text}");
+                    true
                 }
                 Err(failure) => {
                     assert!(failure.to_string().contains("history.jsonl"), "{failure}");

@@ -178,7 +178,7 @@ pub(super) fn anomalies_section(report: &Report<'_>) -> Markup {
 const LEGEND: &str = "Each bar is one operation, from its invocation to its completion. A \
     successful operation took effect at one instant within its bar. A striped bar is an \
     indeterminate operation, which may have taken effect at any later time or never. If two bars \
-    do not overlap, the left one happened first. The time axis is compressed; the labels are exact.";
+    do not overlap, the left one happened first. The time axis is compressed; labels are exact.";
 
 fn anomaly_box(report: &Report<'_>, number: usize, explained: &ExplainedAnomaly<'_>) -> Markup {
     let ExplainedAnomaly {

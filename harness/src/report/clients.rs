@@ -117,7 +117,7 @@ impl HistoryView {
         let lane = self.lane_of(&operation);
         let lane = &mut self.lanes[lane];
         lane.add((millis(from), to), operation.ending(), is_witness, gap);
-        if self.selection.takes(operation.ending(), is_witness) {
+        if self.selection.select(operation.ending(), is_witness) {
             lane.lines.add(&operation, is_witness);
         }
         if statistics.lost_writes.contains(&index) {

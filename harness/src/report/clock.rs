@@ -40,7 +40,7 @@ pub(super) fn clock_row(readings: &[ClockReading], span: f64) -> Markup {
     let has_reported = readings.iter().any(|reading| reading.told_ns.is_some());
     let legend = html! {
         "wall-clock offset from the host: injected"
-        @if told { "\u{20}(thick) and reported by the node (thin)" }
+        @if has_reported { " (thick) and reported by the node (thin)" }
         @for (index, node) in nodes.keys().enumerate() {
             " " i class={ "key clock-" (index % COLORS) } {} " " (node)
         }

@@ -23,7 +23,7 @@ pub(super) enum Diagnosis<'a> {
     HeldTwice(&'a Operation),
 }
 
-/// Diagnoses `operation`. `history` must contain every operation on its key, in order of invocation.
+/// Diagnoses `operation`. `history` must have every operation on its key, in order of invocation.
 pub(super) fn diagnose<'a>(
     operation: &Operation,
     history: &'a [Operation],

@@ -1,7 +1,7 @@
 //! Renders `report.html`: one self-contained page for light, dark and print styles.
 //!
-//! The verdict comes first, then the anomalies, the timeline and the details of the run. Scripts add
-//! zoom, search and tooltips, but the page is complete without them.
+//! The verdict comes first, then the anomalies, the timeline and the details of the run. Scripts
+//! add zoom, search and tooltips, but the page is complete without them.
 
 use super::Report;
 use super::anomaly::anomalies_section;
@@ -275,14 +275,8 @@ mod tests {
         sample.facts = vec![(evil(), evil())];
         let page = sample.render(html);
         assert_well_formed(&page);
-        assert!(
-            !page.contains("markup was not escaped"),
-            "markup came through"
-        );
-        assert!(
-            !page.contains("markup was not escaped"),
-            "markup came through"
-        );
+        assert!(!page.contains("<script>alert"), "markup was not escaped");
+        assert!(!page.contains("<img"), "markup was not escaped");
         assert_eq!(
             page.matches("</script>").count(),
             2,

@@ -7,8 +7,8 @@
 //!   ✗   read k3 → 1    p2   n1, term 1   impossible: it would return 2
 //! ```
 //!
-//! A verdict stores the conflicting operations but not the prefix, so this module repeats the search
-//! on the operations of the affected key.
+//! A verdict stores the conflicting operations but not the prefix, so this module repeats the
+//! search on the operations of the affected key.
 
 use super::operation::{attributed, key_text, timing, with_result};
 use super::table::{TableRow, figure, table};
@@ -21,8 +21,8 @@ use ordeal_checker::linearizability::{
 };
 use ordeal_checker::model::{CasRegister, RegisterOp, RegisterRet};
 use ordeal_checker::render::counted;
+use ordeal_workloads::Request;
 use ordeal_workloads::pairing::{Ending, Operation};
-use ordeal_workloads::{Op, Ret};
 
 /// The maximum number of operations on a key for which the search is repeated.
 const OPERATIONS_MAX: usize = 20_000;
@@ -112,7 +112,7 @@ impl<'a> LinearizablePrefix<'a> {
             @if let Some(late) = &self.found.late {
                 p.note {
                     (attributed(self.operation(late)))
-                    "\x20would explain the result, but was invoked too late."
+                    " would explain the result, but was invoked too late."
                 }
             }
         }
@@ -163,8 +163,8 @@ impl<'a> LinearizablePrefix<'a> {
 }
 
 /// The tooltip for a step whose position the history does not determine.
-const ANY_TIME: &str = "The history does not determine whether or when this operation took effect. It is shown at \
-     the position that explains the most results.";
+const ANY_TIME: &str = "The history does not determine whether or when this operation took \
+    effect. It is shown at the position that explains the most results.";
 
 /// Formats the node and term of `operation`: `n1, term 3`.
 fn responder(operation: &Operation) -> String {
@@ -179,14 +179,14 @@ fn responder(operation: &Operation) -> String {
 fn history(operations: &[&Operation]) -> Option<History<RegisterOp, RegisterRet>> {
     let mut history = HistoryBuilder::new();
     for one in operations {
-        let op = Op::from_event(&one.invocation).ok()?;
+        let request = Request::asked(&one.invocation)?;
         history
-            .invoke(one.process(), one.invoked(), op.on_register()?)
+            .invoke(one.process(), one.invoked(), request.register_op()?)
             .ok()?;
         if let (Some(event), Some(time)) = (&one.completion, one.completed()) {
             let reason = || Reason(String::new());
             let outcome = match one.ending() {
-                Ending::Ok => Outcome::Ok(Ret::from_event(&op, event).ok()?.of_register()?),
+                Ending::Ok => Outcome::Ok(request.register_result(&event.value)?),
                 Ending::Fail => Outcome::Fail(reason()),
                 Ending::Info => Outcome::Info(reason()),
             };

@@ -9,7 +9,6 @@ use super::operation::invocation_text;
 use super::table::{TableRow, figure, table};
 use crate::verdict::Verdict;
 use maud::{Markup, html};
-use ordeal_checker::history::Time;
 use ordeal_checker::render::{counted, grouped};
 use ordeal_workloads::pairing::Operation;
 use std::cmp::Reverse;

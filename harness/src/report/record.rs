@@ -212,10 +212,7 @@ mod tests {
         assert_eq!(lane["key"], json!(["k3", "k3", "k3"]));
         assert_eq!(lane["gap"], json!([100_000, 299_000, 129_000]));
         assert_eq!(lane["took"], json!([1000, 1000, 400]));
-        assert_eq!(
-            lane["all operations are ok and belong to the anomaly"], "444",
-            "all are witnesses, and ok"
-        );
+        assert_eq!(lane["how"], "444", "all are ok and belong to the anomaly");
         assert_eq!(lane["process"], json!([1, 1, 2]));
         assert_eq!(lane["place"], json!([0, 0, 1]));
         assert_eq!(record["places"], json!([["n2", 1], ["n3", 1]]));

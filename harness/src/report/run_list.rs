@@ -166,7 +166,7 @@ pub(crate) fn run_list_page(runs: &[ListedRun], campaigns: &[String], filter: &F
             form action="/compare" method="get" {
                 (list(&matching))
                 @if matching.len() > RUNS_MAX {
-                    p.note { "Showing the newest " (RUNS_MAX) " runs. Use the filters to find others." }
+                    p.note { "Showing the newest " (RUNS_MAX) " runs. Filter to find others." }
                 }
                 @if matching.len() > 1 { button type="submit" { "Compare two selected runs" } }
             }
@@ -230,10 +230,11 @@ fn list(runs: &[&ListedRun]) -> Markup {
         let cell = |part: fn(&Verdict) -> String| verdict.map_or(String::new(), part);
         let (headline, detail) = run.summary();
         let compare = format!("compare {}", run.name());
+        let archive = format!("/archive/{}", encode_path(&run.id));
         let defects = verdict.iter().flat_map(|verdict| &verdict.defects);
         TableRow::from(vec![
             html! { input type="checkbox" name="run" value=(run.id) aria-label=(compare); },
-            html! { (title(run)) br; a.note href={ "/archive/" (encode_path(&run.id)) } { "archive" } },
+            html! { (title(run)) br; a.note href=(archive) { "archive" } },
             html! { span.answer.(run.validity()) { (run.word()) } },
             html! { (cell(|verdict| verdict.target.clone()))
             @for defect in defects { br; code { (defect) } } },

@@ -1,5 +1,9 @@
 //! Synthetic runs for the tests of the report.
 
+mod markup;
+
+pub(super) use markup::assert_well_formed;
+
 use super::{FaultStatus, FaultView, HistoryView, NodeView, Report, RunView, last_instant};
 use crate::evidence::{ClockReading, Observation};
 use crate::verdict::{AxisVerdict, FORMAT, OperationCounts, Timing, Verdict};
@@ -345,58 +349,4 @@ fn nodes() -> Vec<NodeView> {
         log_tail: format!("n{number}: listening\nn{number}: term 1"),
     };
     (1..=5).map(node).collect()
-}
-
-/// Asserts that the elements of `markup` are properly nested and closed. HTML void elements need no
-/// closing tag.
-pub(super) fn assert_well_formed(markup: &str) {
-    const VOID: &[&str] = &["meta", "br", "hr", "input", "link", "img"];
-    let mut open: Vec<&str> = Vec::new();
-    let mut rest = markup;
-    while let Some(at) = rest.find('<') {
-        rest = &rest[at + 1..];
-        let end = rest
-            .find('>')
-            .unwrap_or_else(|| panic!("unterminated tag: {rest:.40}"));
-        let tag = &rest[..end];
-        rest = &rest[end + 1..];
-        let name = tag
-            .trim_start_matches('/')
-            .split([' ', '\n', '/'])
-            .next()
-            .unwrap();
-        assert_no_attribute_twice(tag);
-        if tag.starts_with(['!', '?']) || tag.ends_with('/') || VOID.contains(&name) {
-            continue;
-        }
-        if tag.starts_with('/') {
-            assert_eq!(open.pop(), Some(name), "</{name}> before {rest:.60}");
-            continue;
-        }
-        assert!(
-            name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-'),
-            "invalid element name: <{tag}>"
-        );
-        open.push(name);
-        if ["script", "style"].contains(&name) {
-            let close = rest
-                .find(&format!("the element is closed"))
-                .expect("raw text ends");
-            rest = &rest[close..];
-        }
-    }
-    assert!(open.is_empty(), "never closed: {open:?}");
-}
-
-/// Asserts that `tag` has no duplicate attribute, which a browser would silently drop.
-fn assert_no_attribute_twice(tag: &str) {
-    let outside: Vec<&str> = tag.split('"').step_by(2).collect();
-    let mut names: Vec<&str> = outside
-        .iter()
-        .filter_map(|part| part.strip_suffix('='))
-        .collect();
-    let count = names.len();
-    names.sort_unstable();
-    names.dedup();
-    assert_eq!(names.len(), count, "duplicate attribute in <{tag}>");
 }

@@ -39,7 +39,7 @@ function element(name, properties, ...children) {
 
 // The list of what was found; `show` looks at a stretch of time.
 function list(place, found, total, show) {
-  const heads = ["at", "client", "operation", "outcome", "answered by", "took"];
+  const heads = ["time", "client", "operation", "outcome", "node", "latency"];
   const head = element("tr", {}, ...heads.map((text) => element("th", { textContent: text })));
   const body = element("tbody", {});
   const more = element("button", { type: "button" });

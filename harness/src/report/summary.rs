@@ -202,7 +202,7 @@ impl Row {
     }
 }
 
-/// Returns true for a finding that suggests the cause of a violation instead of checking a property.
+/// Returns true for a finding that only suggests the cause of another violation.
 fn is_hint(finding: &Finding) -> bool {
     finding.check == "failed_fsyncs"
 }
@@ -256,7 +256,7 @@ fn axis_line(label: &'static str, axis: &AxisVerdict) -> StatusLine {
     }
 }
 
-/// Adds up the lost writes of all workloads, and appends the findings that the sum does not explain.
+/// Adds up the lost writes of all workloads, and appends findings that the sum does not explain.
 fn durability_line(axis: &AxisVerdict) -> StatusLine {
     let counts = |finding: &Finding| finding.counts.lost.zip(finding.counts.acknowledged);
     let totals = axis.findings.iter().filter_map(counts);

@@ -1,17 +1,19 @@
-//! From the evidence to the verdict: one pure function an axis.
+//! Computes the verdict of a run from its evidence.
 //!
 //! ```text
-//!              ┌─▶ consistency   the workload's own checks
-//!              ├─▶ durability    the same, and the final reads
-//!   Evidence ──┼─▶ progress      who served again, who died, what a scenario expects
-//!              ├─▶ coverage      faults proven, clients served (`run/coverage.rs`)
-//!              └─▶ trace         what the nodes' own records prove, as it was found
+//!              ┌─▶ consistency   the workload's checks
+//!              ├─▶ durability    the workload's checks, and the final reads
+//!   Evidence ──┼─▶ progress      recovery, unplanned exits, scenario expectations
+//!              ├─▶ coverage      confirmed faults, served operations (`run/coverage.rs`)
+//!              └─▶ trace         the result that the auditor recorded during the run
 //! ```
 
 mod durability;
 mod progress;
+mod witness;
 
 pub(crate) use progress::unplanned_deaths;
+pub(crate) use witness::attach_operations;
 
 use super::coverage::Coverage;
 use super::page_cache;
@@ -19,29 +21,30 @@ use crate::clock::millis;
 use crate::evidence::Evidence;
 use crate::failure::Failure;
 use crate::verdict::{AxisVerdict, FORMAT, OperationCounts, Timing, Verdict};
+use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_nemesis::allocator::release_free_memory;
-use ordeal_workloads::check::{HistoryError as Unjudgeable, check_all};
+use ordeal_workloads::check::{HistoryError, check_all};
 use ordeal_workloads::pairing::{Operation, Pairing};
-use ordeal_workloads::workload::Workload as Load;
+use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Axis, Request};
 use progress::ProgressJudge;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-impl From<Unjudgeable> for Failure {
-    fn from(error: Unjudgeable) -> Self {
+impl From<HistoryError> for Failure {
+    fn from(error: HistoryError) -> Self {
         Failure::harness(format!(
-            "the recorded history is malformed, which is a defect of the harness: {error}"
+            "internal error: the harness recorded a malformed history: {error}"
         ))
     }
 }
 
-/// One pass over the history, for all that the harness judges itself.
+/// Feeds the history to the harness's own checks, in one pass.
 fn observe<'a>(
     evidence: &'a Evidence,
-    workload: &'a dyn Load,
+    workload: &'a dyn Workload,
     probe: &'a [Request; 2],
 ) -> Result<(OutcomeCounts, Coverage<'a>, ProgressJudge<'a>), Failure> {
     let mut outcomes = OutcomeCounts::default();
@@ -61,43 +64,47 @@ fn observe<'a>(
     Ok((outcomes, coverage, progress))
 }
 
-/// What a run amounts to, and why that is so.
-pub(crate) struct Judged {
+/// The result of checking a run.
+pub(crate) struct CheckedRun {
     /// The verdict.
     pub(crate) verdict: Verdict,
-    /// Drawings of operations that contradict each other.
+    /// Diagrams of the conflicting operations, for `check --explain`.
     pub(crate) explanation: Option<String>,
 }
 
-/// Judges what a run left: the same evidence gets the same verdict, wherever and whenever.
+/// Checks the `evidence` of the run named `run`. The verdict depends only on the evidence, unless a
+/// check reaches the wall-clock limit of `budget`.
 ///
 /// # Errors
-/// If its history cannot be read or judged.
+/// If the history cannot be read or is malformed.
 pub(crate) fn judge(
     run: &str,
     evidence: &Evidence,
-    workload: &dyn Load,
-    effort: &ordeal_checker::budget::Budget,
-) -> Result<Judged, Failure> {
-    let (begun, probe) = (Instant::now(), workload.probes(0));
+    workload: &dyn Workload,
+    budget: &Budget,
+) -> Result<CheckedRun, Failure> {
+    let (start, probe) = (Instant::now(), workload.probes(0));
     let (outcomes, coverage, progress) = observe(evidence, workload, &probe)?;
     let mut findings: BTreeMap<Axis, Vec<Finding>> = BTreeMap::new();
     let mut explanations = Vec::new();
     let (history, checks) = (&evidence.history, workload.checks());
     let events = || {
-        // Of a long history, what the checks before took note of.
+        // Return the memory of the previous checks to the OS, which matters for long histories.
         release_free_memory();
         Ok::<_, Failure>(history.events()?.map(|event| Ok(event?)))
     };
-    let judgements = check_all(&checks, effort, history.len(), events)?;
-    for (check, told) in checks.iter().zip(judgements) {
-        findings.entry(check.axis()).or_default().push(told.finding);
-        explanations.extend(told.explanation);
+    let results = check_all(&checks, budget, history.len(), events)?;
+    for (check, result) in checks.iter().zip(results) {
+        findings
+            .entry(check.axis())
+            .or_default()
+            .push(result.finding);
+        explanations.extend(result.explanation);
     }
     let mut found = |axis: Axis| findings.remove(&axis).unwrap_or_default();
     let (plan, record) = (&evidence.plan, &evidence.record);
     let (progress, served_after) = progress.finish();
-    let verdict = Verdict {
+    let mut verdict = Verdict {
         format: FORMAT,
         ordeal: env!("CARGO_PKG_VERSION").to_owned(),
         run: run.to_owned(),
@@ -124,23 +131,41 @@ pub(crate) fn judge(
             first_write_ms: record.phases.first_write.0 / 1_000_000,
             main_ms: record.phases.healed.0.saturating_sub(record.phases.main.0) / 1_000_000,
             recovery_ms: served_after.map(millis),
-            checking_ms: millis(begun.elapsed()),
+            checking_ms: millis(start.elapsed()),
         },
     };
-    Ok(Judged {
+    attach_witnesses(&mut verdict, evidence)?;
+    Ok(CheckedRun {
         verdict,
         explanation: (!explanations.is_empty()).then(|| explanations.join("\n")),
     })
 }
 
-/// An axis that rests on what the workload promises: its own checks, and beside a violation what
-/// may have brought it about.
+/// Adds the operations, nodes and active faults to the anomalies of `verdict`.
+fn attach_witnesses(verdict: &mut Verdict, evidence: &Evidence) -> Result<(), Failure> {
+    let axes = [
+        &mut verdict.consistency,
+        &mut verdict.durability,
+        &mut verdict.progress,
+    ];
+    let axes = axes.into_iter().chain(&mut verdict.trace);
+    let mut findings: Vec<&mut Finding> = axes.flat_map(|axis| &mut axis.findings).collect();
+    let history = || Ok(evidence.history.events()?.map(|event| Ok(event?)));
+    attach_operations(findings.iter_mut().map(|finding| &mut **finding), history)?;
+    for finding in findings {
+        witness::attach_faults(finding, &evidence.record.faults);
+    }
+    Ok(())
+}
+
+/// Builds an axis from the workload's findings. If one is a violation, adds a finding for failed
+/// fsyncs that may have caused it.
 fn promised(mut found: Vec<Finding>, evidence: &Evidence) -> AxisVerdict {
     found.extend(page_cache::finding(&found, &evidence.record.faults));
     AxisVerdict::of(found)
 }
 
-/// How many operations ended how.
+/// The number of operations with each outcome, in total and among the final reads.
 #[derive(Debug, Default)]
 struct OutcomeCounts {
     all: OperationCounts,

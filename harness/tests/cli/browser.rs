@@ -1,6 +1,6 @@
-//! A real browser without a window, told what to do through two pipes: no port, no driver.
+//! Drives a headless Chromium through a pair of pipes, without a port or a WebDriver.
 //!
-//! It speaks the protocol of Chromium's developer tools: JSON, each message ended by a zero byte.
+//! The protocol is the Chrome DevTools Protocol: JSON messages, each terminated by a zero byte.
 
 use crate::lacks;
 use serde_json::{Value, json};
@@ -12,9 +12,9 @@ use std::thread;
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// A browser that says nothing for so long has gone wrong.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Names under which it is installed.
+/// The maximum time to wait for a message from the browser.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// The executable names to search for in `PATH`.
 const NAMES: [&str; 4] = [
     "chromium",
     "chromium-browser",
@@ -22,45 +22,46 @@ const NAMES: [&str; 4] = [
     "google-chrome-stable",
 ];
 
-/// A page in a browser of its own.
+/// A page in its own browser process.
 pub(crate) struct Page {
     process: Child,
     commands: ChildStdin,
     messages: Receiver<Value>,
     session: Value,
     sent: u64,
-    /// What was written to the console, or thrown and not caught.
-    pub(crate) complaints: Vec<String>,
-    /// Everything that was asked for.
+    /// The console messages and uncaught exceptions.
+    pub(crate) console: Vec<String>,
+    /// The URLs of all network requests.
     pub(crate) requests: Vec<String>,
-    /// How far the page is that was asked for last.
+    /// The state of the latest navigation.
     loading: Loading,
     _profile: TempDir,
 }
 
-/// How far a page is.
+/// The state of a navigation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Loading {
-    Asked,
-    Begun,
-    Over,
+    Requested,
+    Started,
+    Finished,
 }
 
-/// The browser's program: `ORDEAL_BROWSER`, or what is installed.
+/// Returns the browser's executable: `ORDEAL_BROWSER`, or the first match in `PATH`.
 fn program() -> Option<PathBuf> {
     if let Some(set) = std::env::var_os("ORDEAL_BROWSER") {
         return Some(set.into());
     }
     let path = std::env::var_os("PATH")?;
-    let folders: Vec<PathBuf> = std::env::split_paths(&path).collect();
-    let mut places = NAMES
+    let dirs: Vec<PathBuf> = std::env::split_paths(&path).collect();
+    let mut candidates = NAMES
         .iter()
-        .flat_map(|name| folders.iter().map(move |one| one.join(name)));
-    places.find(|place| place.is_file())
+        .flat_map(|name| dirs.iter().map(move |one| one.join(name)));
+    candidates.find(|candidate| candidate.is_file())
 }
 
 impl Page {
-    /// An empty page of that size, or nothing where no browser is installed, which is told.
+    /// Opens an empty page of the given size in pixels. If no browser is installed, reports the
+    /// missing dependency and returns `None`.
     pub(crate) fn open(width: u32, height: u32) -> Option<Self> {
         let Some(program) = program() else {
             lacks(
@@ -70,7 +71,7 @@ impl Page {
             return None;
         };
         let profile = TempDir::with_prefix("ordeal-test-").unwrap();
-        // It reads from its fourth file, and writes to its fifth.
+        // Chromium reads commands from descriptor 3 and writes responses to descriptor 4.
         let mut command = Command::new("sh");
         command.args(["-c", "exec \"$@\" 3<&0 4>&1 </dev/null >/dev/null", "sh"]);
         command.arg(program).args([
@@ -85,7 +86,7 @@ impl Page {
             "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
         ]);
         if nix::unistd::geteuid().is_root() {
-            // For root there is no other way.
+            // Chromium's sandbox does not work as root.
             command.arg("--no-sandbox");
         }
         command.arg(format!("--user-data-dir={}", profile.path().display()));
@@ -112,9 +113,9 @@ impl Page {
             messages,
             session: Value::Null,
             sent: 0,
-            complaints: Vec::new(),
+            console: Vec::new(),
             requests: Vec::new(),
-            loading: Loading::Over,
+            loading: Loading::Finished,
             _profile: profile,
         };
         let target = page.call("Target.createTarget", &json!({ "url": "about:blank" }));
@@ -130,7 +131,7 @@ impl Page {
         Some(page)
     }
 
-    /// Does one thing, and returns what came of it.
+    /// Calls a protocol method and returns its result.
     fn call(&mut self, method: &str, parameters: &Value) -> Value {
         self.sent += 1;
         let mut command = json!({ "id": self.sent, "method": method, "params": parameters });
@@ -148,26 +149,26 @@ impl Page {
         }
     }
 
-    /// The next message; what it says of the page is kept.
+    /// Receives the next message, and records it if it is an event of the page.
     fn message(&mut self) -> Value {
         let message = self
             .messages
-            .recv_timeout(PATIENCE)
-            .expect("the browser answers");
-        let said = &message["params"];
+            .recv_timeout(TIMEOUT)
+            .expect("the browser responds");
+        let params = &message["params"];
         match message["method"].as_str() {
             Some("Runtime.exceptionThrown" | "Runtime.consoleAPICalled" | "Log.entryAdded") => {
-                self.complaints.push(said.to_string());
+                self.console.push(params.to_string());
             }
-            // Of the page itself, and of none within it.
-            Some("Page.frameNavigated") if said["frame"]["parentId"].is_null() => {
-                self.loading = Loading::Begun;
+            // Ignore the navigations of iframes.
+            Some("Page.frameNavigated") if params["frame"]["parentId"].is_null() => {
+                self.loading = Loading::Started;
             }
-            Some("Page.loadEventFired") if self.loading == Loading::Begun => {
-                self.loading = Loading::Over;
+            Some("Page.loadEventFired") if self.loading == Loading::Started => {
+                self.loading = Loading::Finished;
             }
             Some("Network.requestWillBeSent") => {
-                let url = said["request"]["url"].as_str().unwrap();
+                let url = params["request"]["url"].as_str().unwrap();
                 self.requests.push(url.to_owned());
             }
             _ => {}
@@ -175,13 +176,13 @@ impl Page {
         message
     }
 
-    /// How long all processes of the browser have worked, together: other than the time on a clock
-    /// that does not depend on what else the machine does.
-    pub(crate) fn worked(&self) -> Duration {
+    /// Returns the CPU time of all browser processes. Unlike wall-clock time, it does not depend on
+    /// the machine's load.
+    pub(crate) fn cpu_time(&self) -> Duration {
         let processes = std::fs::read_dir("/proc").unwrap().flatten();
         let stats =
             processes.filter_map(|one| std::fs::read_to_string(one.path().join("stat")).ok());
-        // Process, its parent, and hundredths of a second, its own and the kernel's for it.
+        // Each entry is a pid, its parent's pid, and its user plus system time in 10 ms ticks.
         let all: Vec<[u64; 3]> = stats
             .filter_map(|stat| {
                 let (name, rest) = stat.rsplit_once(") ")?;
@@ -202,9 +203,9 @@ impl Page {
         Duration::from_millis(own.map(|one| one[2] * 10).sum())
     }
 
-    /// Opens a file, and waits until the page has drawn all its operations; how much work that was.
+    /// Opens `file` and waits until its timeline is drawn. Returns the CPU time that this took.
     pub(crate) fn visit(&mut self, file: &Path) -> Duration {
-        let before = self.worked();
+        let before = self.cpu_time();
         let url = format!("file://{}", file.display());
         self.call("Page.navigate", &json!({ "url": url }));
         self.run(
@@ -215,45 +216,45 @@ impl Page {
                look();
              })",
         );
-        self.worked().saturating_sub(before)
+        self.cpu_time().saturating_sub(before)
     }
 
-    /// Opens an address, and waits until the page is whole.
+    /// Navigates to `url` and waits for the load event.
     pub(crate) fn go(&mut self, url: &str) {
-        self.arrive("Page.navigate", &json!({ "url": url }));
+        self.navigate("Page.navigate", &json!({ "url": url }));
     }
 
-    /// The same where a script leads there.
+    /// Runs `script`, which must start a navigation, and waits for the load event.
     pub(crate) fn go_by(&mut self, script: &str) {
-        self.arrive("Runtime.evaluate", &json!({ "expression": script }));
+        self.navigate("Runtime.evaluate", &json!({ "expression": script }));
     }
 
-    fn arrive(&mut self, method: &str, parameters: &Value) {
-        self.loading = Loading::Asked;
+    fn navigate(&mut self, method: &str, parameters: &Value) {
+        self.loading = Loading::Requested;
         self.call(method, parameters);
-        while self.loading != Loading::Over {
+        while self.loading != Loading::Finished {
             self.message();
         }
     }
 
-    /// What an expression comes to.
+    /// Evaluates the JavaScript `expression` and returns its value.
     pub(crate) fn run(&mut self, expression: &str) -> Value {
         let parameters = json!({
             "expression": expression, "awaitPromise": true, "returnByValue": true,
         });
-        let mut answer = self.call("Runtime.evaluate", &parameters);
-        let thrown = &answer["exceptionDetails"];
+        let mut response = self.call("Runtime.evaluate", &parameters);
+        let thrown = &response["exceptionDetails"];
         assert!(thrown.is_null(), "{expression}: {thrown}");
-        answer["result"]["value"].take()
+        response["result"]["value"].take()
     }
 
-    /// Fails if the page complained, or asked for anything but itself.
-    pub(crate) fn is_quiet(&self, file: &Path) {
-        assert!(self.complaints.is_empty(), "{:#?}", self.complaints);
+    /// Asserts that the page logged nothing and requested nothing but `file`.
+    pub(crate) fn assert_quiet(&self, file: &Path) {
+        assert!(self.console.is_empty(), "{:#?}", self.console);
         let own = format!("file://{}", file.display());
         let foreign = self.requests.iter().filter(|url| !url.starts_with(&own));
         assert_eq!(foreign.collect::<Vec<_>>(), Vec::<&String>::new());
-        assert!(!self.requests.is_empty(), "not even the page was asked for");
+        assert!(!self.requests.is_empty(), "no request was recorded");
     }
 }
 

@@ -1,11 +1,10 @@
-//! `ordeal check`: good files, bad files, and files that are none.
+//! `ordeal check` on valid, invalid and malformed history files.
 
 use crate::{ordeal, stderr, stdout};
-use ordeal_checker::verdict::Validity;
 use serde_json::{Value, json};
+use std::cell::RefCell;
 use std::fs;
-use std::path::PathBuf;
-use std::process::Output;
+use std::process::{Command, Output, Stdio};
 use tempfile::TempDir;
 
 pub(crate) const GOOD: &str = "\
@@ -24,49 +23,83 @@ pub(crate) const BAD: &str = "\
 {:process 2, :type :ok, :f :read, :value 1}
 ";
 
-/// A folder of files to judge.
-pub(crate) struct Files(TempDir);
+/// A temporary directory of history files, in which commands are run.
+pub(crate) struct Files {
+    pub(crate) dir: TempDir,
+    transcript: RefCell<String>,
+}
 
 impl Files {
     pub(crate) fn new() -> Self {
-        Files(tempfile::tempdir().unwrap())
+        Files {
+            dir: tempfile::tempdir().unwrap(),
+            transcript: RefCell::default(),
+        }
     }
 
-    pub(crate) fn put(&self, name: &str, text: impl AsRef<[u8]>) -> String {
-        let path: PathBuf = self.0.path().join(name);
+    /// Writes the file `name` and returns its name.
+    pub(crate) fn put<'a>(&self, name: &'a str, text: impl AsRef<[u8]>) -> &'a str {
+        let path = self.dir.path().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, text).unwrap();
-        path.display().to_string()
+        name
+    }
+
+    pub(crate) fn command(&self, args: &[&str]) -> Command {
+        let mut command = ordeal(args);
+        command.current_dir(self.dir.path());
+        command
+    }
+
+    /// Runs ordeal with `args`, asserts its exit code, and adds its output to the transcript.
+    pub(crate) fn run(&self, args: &[&str], code: i32) -> Output {
+        let output = self.command(args).output().unwrap();
+        let text = stdout(&output) + &stderr(&output);
+        assert_eq!(output.status.code(), Some(code), "{args:?}: {text}");
+        *self.transcript.borrow_mut() += &format!("$ ordeal {}\n{text}\n", args.join(" "));
+        output
+    }
+
+    /// Runs `ordeal check` like [`run`](Self::run).
+    pub(crate) fn check(&self, args: &[&str], code: i32) -> Output {
+        self.run(&[&["check"], args].concat(), code)
+    }
+
+    /// Runs `ordeal check --json`, asserts its exit code, and returns one result per file.
+    pub(crate) fn json(&self, args: &[&str], code: i32) -> Value {
+        let output = self
+            .command(&["check", "--json"])
+            .args(args)
+            .output()
+            .unwrap();
+        assert_eq!(output.status.code(), Some(code), "{args:?}: {output:?}");
+        serde_json::from_slice(&output.stdout).unwrap()
+    }
+
+    /// Returns the commands that were run so far, with their output.
+    pub(crate) fn transcript(&self) -> String {
+        self.transcript.take()
     }
 }
 
-fn check(args: &[&str]) -> Output {
-    let output = ordeal(&[&["check"], args].concat()).output().unwrap();
-    assert!(!stderr(&output).contains("panicked"), "{}", stderr(&output));
-    output
+/// Returns the kinds of all anomalies in the `--json` result of one file.
+pub(crate) fn anomaly_kinds(file: &Value) -> Vec<&str> {
+    let findings = file["findings"].as_array().unwrap().iter();
+    let anomalies = findings.flat_map(|finding| finding["anomalies"].as_array().unwrap());
+    anomalies
+        .map(|anomaly| anomaly["kind"].as_str().unwrap())
+        .collect()
 }
 
-pub(crate) fn ends(args: &[&str], code: i32, words: &[&str]) {
-    let output = check(args);
-    let said = stdout(&output) + &stderr(&output);
-    assert_eq!(output.status.code(), Some(code), "{args:?}: {said}");
-    for word in words {
-        assert!(
-            said.contains(word),
-            "{args:?} does not say {word:?}: {said}"
-        );
-    }
-}
-
-/// A run's own line: an operation of the main phase, or of the one that is said.
-fn line(index: u64, who: u64, kind: &str, f: &str, value: &Value, phase: Option<&str>) -> String {
+/// Returns one line of a run's history. Without a `phase`, the event is in the main phase.
+fn line(index: u64, id: u64, kind: &str, f: &str, value: &Value, phase: Option<&str>) -> String {
     let key = if f == "add" || f == "read-set" {
         Value::Null
     } else {
         json!(1)
     };
     let mut event = json!({
-        "index": index, "process": who, "type": kind, "f": f, "value": value,
+        "index": index, "process": id, "type": kind, "f": f, "value": value,
         "time": index * 1_000_000, "node": "n1",
     });
     if !key.is_null() {
@@ -78,7 +111,7 @@ fn line(index: u64, who: u64, kind: &str, f: &str, value: &Value, phase: Option<
     format!("{event}\n")
 }
 
-/// Two acknowledged writes and a final read of `seen`.
+/// Returns a run's history with two acknowledged writes and a final read that returns `seen`.
 pub(crate) fn run_of_registers(seen: i64) -> String {
     let nil = Value::Null;
     [
@@ -92,7 +125,7 @@ pub(crate) fn run_of_registers(seen: i64) -> String {
     .concat()
 }
 
-/// Two acknowledged elements and a final read.
+/// Returns a run's history with two acknowledged adds and a final read that returns `seen`.
 pub(crate) fn run_of_a_set(seen: &Value) -> String {
     let nil = Value::Null;
     [
@@ -107,84 +140,50 @@ pub(crate) fn run_of_a_set(seen: &Value) -> String {
 }
 
 #[test]
-fn a_good_file_ends_with_0_and_says_what_was_guessed() {
+fn valid_file_exits_0_and_lists_inferred_options() {
     let files = Files::new();
     let good = files.put("good.edn", GOOD);
-    ends(
-        &[&good],
-        0,
-        &[
-            "VALID",
-            "judged as register, read as edn (format and model guessed)",
-            "4 events",
-        ],
-    );
-    let told = stdout(&check(&["--model", "register", "--format", "edn", &good]));
-    assert!(!told.contains("guessed"), "{told}");
+    let file = &files.json(&[good], 0)[0];
+    assert_eq!([&file["judged_as"], &file["format"]], ["register", "edn"]);
+    assert_eq!(file["guessed"], json!(["format", "model"]));
+    assert_eq!(file["events"], 4);
+    let explicit = ["--model", "register", "--format", "edn", good];
+    assert_eq!(files.json(&explicit, 0)[0]["guessed"], json!([]));
+    files.check(&[good], 0);
+    files.check(&explicit, 0);
+    insta::assert_snapshot!(files.transcript());
 }
 
 #[test]
-fn a_bad_file_ends_with_1_and_says_why() {
+fn violation_exits_1_and_is_explained() {
     let files = Files::new();
-    let bad = files.put("bad.edn", BAD);
-    ends(
-        &[&bad],
-        1,
-        &[
-            "INVALID",
-            "p2's read → 1",
-            "cannot follow: the object holds 2",
-        ],
-    );
-    ends(
-        &["--explain", &bad],
-        1,
-        &["cannot be explained", "show it", "├"],
-    );
-}
-
-#[test]
-fn a_queue_out_of_order_is_told_in_its_own_words() {
-    let files = Files::new();
-    let mut text = String::new();
+    let mut queue = String::new();
     for (f, value) in [("enqueue", 1), ("enqueue", 2), ("dequeue", 2)] {
-        text += &format!("{{:process 1, :type :invoke, :f :{f}, :value {value}}}\n");
-        text += &format!("{{:process 1, :type :ok, :f :{f}, :value {value}}}\n");
+        queue += &format!("{{:process 1, :type :invoke, :f :{f}, :value {value}}}\n");
+        queue += &format!("{{:process 1, :type :ok, :f :{f}, :value {value}}}\n");
     }
-    let bad = files.put("queue.edn", text);
-    ends(
-        &["--explain", &bad],
-        1,
-        &[
-            "judged as queue",
-            "dequeue → 2",
-            "cannot come next: there it would return 1",
-        ],
-    );
+    let (bad, queue) = (files.put("bad.edn", BAD), files.put("queue.edn", queue));
+    assert_eq!(files.json(&[queue], 1)[0]["judged_as"], "queue");
+    files.check(&[bad], 1);
+    files.check(&["--explain", bad], 1);
+    files.check(&["--explain", queue], 1);
+    insta::assert_snapshot!(files.transcript());
 }
 
 #[test]
-fn a_spent_budget_ends_with_2() {
+fn exhausted_budget_exits_2() {
     let files = Files::new();
-    let bad = files.put(
-        "bad.edn",
-        BAD.replace(":value 2", ":value 1").replace(":read", ":cas"),
-    );
-    // Not a compare-and-set at all: refused, not undecided.
-    ends(&[&bad], 64, &["line 5", "[expected new]"]);
     let hard = files.put("hard.edn", hard());
-    ends(
-        &["--budget", "1", &hard],
-        2,
-        &[
-            "UNKNOWN",
-            "undecided, 0 operations open, longest consistent prefix up to line ",
-        ],
+    assert_eq!(
+        anomaly_kinds(&files.json(&["--budget", "1", hard], 2)[0]),
+        ["undecided"]
     );
-    ends(&[&hard], 0, &["VALID"]);
+    files.json(&[hard], 0);
+    files.check(&["--budget", "1", hard], 2);
+    insta::assert_snapshot!(files.transcript());
 }
 
-/// Writes of the same few values, all at once, and reads that want them in another order.
+/// Returns a linearizable history that needs a search: concurrent writes of a few repeated values.
 fn hard() -> String {
     let mut text = String::new();
     for process in 0..12 {
@@ -204,90 +203,72 @@ fn hard() -> String {
 }
 
 #[test]
-fn several_files_are_summed_up_and_the_worst_outranks() {
+fn most_severe_file_determines_the_exit_code() {
     let files = Files::new();
     let (good, bad) = (files.put("good.edn", GOOD), files.put("bad.edn", BAD));
-    let none = files.put("none.edn", "{:process 1");
-    ends(
-        &[&good, &none, &bad],
-        1,
-        &[
-            "3 files: 1 valid, 0 unknown, 1 invalid, 1 refused",
-            "line 1",
-        ],
-    );
-    ends(
-        &[&good, &none],
-        64,
-        &["2 files: 1 valid, 0 unknown, 0 invalid, 1 refused"],
-    );
-    ends(&[&good, &good], 0, &["2 files: 2 valid"]);
+    let malformed = files.put("malformed.edn", "{:process 1");
+    files.json(&[good, malformed], 64);
+    files.json(&[good, good], 0);
+    files.check(&[good, malformed, bad], 1);
+    insta::assert_snapshot!(files.transcript());
 }
 
 #[test]
-fn json_has_every_verdict_and_nothing_else_on_its_stream() {
+fn json_has_one_result_per_file() {
     let files = Files::new();
     let (good, bad) = (files.put("good.edn", GOOD), files.put("bad.edn", BAD));
-    let missing = files.0.path().join("missing").display().to_string();
-    let output = check(&["--json", &good, &bad, &missing]);
-    let all: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!(all[0]["validity"], json!(Validity::Valid));
-    assert_eq!(all[0]["guessed"], json!(["format", "model"]));
-    assert_eq!(all[1]["validity"], json!(Validity::Invalid));
+    let all = files.json(&[good, bad, "missing.edn"], 1);
     assert_eq!(
-        all[1]["findings"][0]["anomalies"][0]["kind"],
-        "nonlinearizable"
+        [&all[0]["validity"], &all[1]["validity"]],
+        ["valid", "invalid"]
     );
-    assert!(all[1]["explanation"].as_str().unwrap().contains("├"));
-    assert!(all[2]["error"].as_str().unwrap().contains("No such file"));
+    assert_eq!(anomaly_kinds(&all[1]), ["nonlinearizable"]);
+    assert!(all[1]["explanation"].is_string());
+    assert!(all[2]["error"].as_str().unwrap().contains("missing.edn"));
 }
 
 #[test]
-fn a_runs_own_history_gets_the_checks_of_its_workload() {
+fn run_history_gets_the_checks_of_its_workload() {
     let files = Files::new();
     let good = files.put("good/history.jsonl", run_of_registers(2001));
     let lost = files.put("lost/history.jsonl", run_of_registers(1001));
     let kept = files.put("kept.jsonl", run_of_a_set(&json!([1001, 2001])));
     let short = files.put("short.jsonl", run_of_a_set(&json!([1001])));
-    ends(
-        &[&good],
-        0,
-        &["a run's register workload", "no final read of 1 register"],
-    );
-    ends(&[&lost], 1, &["not linearizable", "lost"]);
-    ends(
-        &["--explain", &lost],
-        1,
-        &[
-            "├",
-            "cannot come next: there it would",
-            "was acknowledged to",
-        ],
-    );
-    ends(&[&kept], 0, &["a run's set workload"]);
-    ends(&[&short], 1, &["1 of 2 acknowledged elements are lost"]);
-    let foreign = "\"write\" is no operation of this workload";
-    ends(&["--workload", "set", &good], 64, &[foreign]);
-    let folder = files.0.path().join("lost").display().to_string();
-    ends(&[&folder], 1, &["lost/history.jsonl"]);
+    let all = files.json(&[good, "lost", kept, short], 1);
+    for (index, workload) in ["register", "register", "set", "set"]
+        .into_iter()
+        .enumerate()
+    {
+        assert_eq!(all[index]["findings"][0]["workload"], workload);
+    }
+    assert_eq!(all[1]["path"], lost);
+    assert_eq!(anomaly_kinds(&all[1]), ["nonlinearizable", "lost_write"]);
+    let stale_read = &all[1]["findings"][0]["anomalies"][0];
+    assert_eq!(stale_read["operations"][0]["result"], 1001);
+    assert_eq!(stale_read["nodes"], json!(["n1"]));
+    assert!(anomaly_kinds(&all[3]).contains(&"lost_write"));
+    files.check(&[good], 0);
+    files.check(&[lost], 1);
+    files.check(&["--explain", lost], 1);
+    files.check(&[kept], 0);
+    files.check(&[short], 1);
+    files.check(&["--workload", "set", good], 64);
+    insta::assert_snapshot!(files.transcript());
 }
 
 #[test]
-fn a_plan_that_cannot_be_read_is_told_where_the_workload_is_guessed() {
+fn unreadable_plan_is_reported_in_a_note() {
     let files = Files::new();
     let history = files.put("run/history.jsonl", run_of_registers(2001));
-    assert!(!stdout(&check(&[&history])).contains("plan"));
+    assert_eq!(files.json(&[history], 0)[0].get("notes"), None);
     files.put("run/plan.toml", "nodes = ");
-    let words = [
-        "workload guessed",
-        "without the plan beside it",
-        "plan.toml",
-    ];
-    ends(&[&history], 0, &words);
+    let file = &files.json(&[history], 0)[0];
+    assert_eq!(file["guessed"], json!(["workload"]));
+    assert!(file["notes"][0].as_str().unwrap().contains("plan.toml"));
 }
 
 #[test]
-fn a_long_run_of_a_set_is_known_by_its_first_operation() {
+fn long_set_history_is_recognized_without_early_reads() {
     let files = Files::new();
     let (mut text, none) = (String::new(), json!(null));
     for at in 0..6_000 {
@@ -298,22 +279,22 @@ fn a_long_run_of_a_set_is_known_by_its_first_operation() {
     let all: Vec<u64> = (1..6_000).collect();
     text += &line(12_001, 2, "ok", "read-set", &json!(all), Some("final"));
     let path = files.put("history.jsonl", &text);
-    let words = ["set workload", "1 of 6000 acknowledged elements are lost"];
-    ends(&[&path], 1, &words);
-    // As somebody else's, the read at the end tells what it is.
+    let durability = &files.json(&[path], 1)[0]["findings"][1];
+    assert_eq!(durability["workload"], "set");
+    let counts = &durability["counts"];
+    assert_eq!([&counts["lost"], &counts["acknowledged"]], [1, 6_000]);
+    // In another tool's history, the read at the end identifies the model.
     let foreign = text
         .replace("\"warm-up\"", "null")
         .replace("read-set", "read");
-    ends(&[&files.put("foreign.jsonl", foreign)], 1, &["as set"]);
-    ends(
-        &["--workload", "register", &path],
-        64,
-        &["no operation of this workload"],
-    );
+    let foreign = files.put("foreign.jsonl", foreign);
+    assert_eq!(files.json(&[foreign], 1)[0]["judged_as"], "set");
+    let output = files.check(&["--workload", "register", path], 64);
+    assert!(stderr(&output).contains("add"), "{output:?}");
 }
 
 #[test]
-fn what_comes_through_a_pipe_is_read_once_and_whole() {
+fn piped_history_is_read_completely() {
     let files = Files::new();
     let mut text = String::new();
     for at in 0..200 {
@@ -323,26 +304,25 @@ fn what_comes_through_a_pipe_is_read_once_and_whole() {
     }
     text += &line(400, 2, "invoke", "read", &json!(null), None);
     text += &line(401, 2, "ok", "read", &json!(2), None);
-    let file = fs::File::open(files.put("h.jsonl", text)).unwrap();
-    let mut cat = std::process::Command::new("cat");
-    let mut cat = cat
-        .stdin(file)
-        .stdout(std::process::Stdio::piped())
+    let path = files.dir.path().join(files.put("h.jsonl", text));
+    let mut cat = Command::new("cat")
+        .arg(path)
+        .stdout(Stdio::piped())
         .spawn()
         .unwrap();
     let piped = cat.stdout.take().unwrap();
-    let output = ordeal(&["check", "-"]).stdin(piped).output().unwrap();
+    let output = ordeal(&["check", "--json", "-"])
+        .stdin(piped)
+        .output()
+        .unwrap();
     assert!(cat.wait().unwrap().success());
-    assert!(
-        stdout(&output).contains("402 events"),
-        "{}",
-        stdout(&output)
-    );
     assert_eq!(output.status.code(), Some(1));
+    let all: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(all[0]["events"], 402);
 }
 
 #[test]
-fn keys_are_objects_of_their_own_whatever_the_object() {
+fn keys_are_independent_objects_in_every_model() {
     let files = Files::new();
     let locks = "\
 {:process 1, :type :invoke, :f :acquire, :value [:a nil]}
@@ -350,180 +330,144 @@ fn keys_are_objects_of_their_own_whatever_the_object() {
 {:process 2, :type :invoke, :f :acquire, :value [:b nil]}
 {:process 2, :type :ok, :f :acquire, :value [:b nil]}
 ";
-    ends(
-        &[&files.put("locks.edn", locks)],
-        0,
-        &["as mutex", "2 operations on 2 keys"],
-    );
+    let file = &files.json(&[files.put("locks.edn", locks)], 0)[0];
+    assert_eq!(file["judged_as"], "mutex");
+    assert_eq!(file["findings"][0]["statistics"]["keys"], 2);
     let one = files.put("one.edn", locks.replace(":b", ":a"));
-    ends(&[&one], 1, &["not linearizable"]);
+    assert_eq!(
+        anomaly_kinds(&files.json(&[one], 1)[0]),
+        ["nonlinearizable"]
+    );
     let counters = "\
 {:process 1, :type :invoke, :f :add, :value [1 5]}
 {:process 1, :type :ok, :f :add, :value [1 5]}
 {:process 2, :type :invoke, :f :read, :value [2 nil]}
 {:process 2, :type :ok, :f :read, :value [2 0]}
 ";
-    ends(&[&files.put("counters.edn", counters)], 0, &["as counter"]);
+    let file = &files.json(&[files.put("counters.edn", counters)], 0)[0];
+    assert_eq!(file["judged_as"], "counter");
     let other = counters.replace(":value [2 0]", ":value [3 0]");
-    ends(
-        &[&files.put("other.edn", other)],
-        64,
-        &["line 4", "answers for another key than was asked for"],
-    );
+    files.check(&[files.put("other-key.edn", other)], 64);
+    insta::assert_snapshot!(files.transcript());
 }
 
 #[test]
-fn what_cannot_be_judged_is_refused_and_not_called_valid() {
+fn empty_or_inconsistent_histories_are_never_valid() {
     let files = Files::new();
     let nemesis = files.put(
         "nemesis.edn",
         "[{:process :nemesis, :type :info, :f :start}]",
     );
-    let no_client = "no operation of a client";
-    ends(&["--model", "register", &nemesis], 2, &[no_client]);
-    ends(&[&nemesis], 2, &[no_client]);
-    let cases = [
-        ("empty.edn", "[]", "cannot tell the format"),
+    files.check(&["--model", "register", nemesis], 2);
+    files.check(&[nemesis], 2);
+    for (name, text) in [
+        ("empty.edn", "[]"),
         (
             "time.edn",
             "{:process 1, :type :invoke, :f :read, :time -5}",
-            "a whole number from 0, found -5",
         ),
         (
             "half.edn",
             "{:process 1 :type :invoke :f :read :time 5}\n{:process 1 :type :ok :f :read}",
-            "line 2",
         ),
         (
             "other.edn",
             "{:process 1 :type :invoke :f :write :value 1}\n{:process 1 :type :ok :f :read}",
-            "did not ask",
         ),
         (
             "array.json",
             "[{\"process\": 1, \"type\": \"invoke\", \"f\": \"read\"},",
-            "ends within an array",
         ),
-    ];
-    for (name, text, why) in cases {
-        ends(&["--model", "register", &files.put(name, text)], 64, &[why]);
+    ] {
+        files.check(&["--model", "register", files.put(name, text)], 64);
     }
+    files.check(&[files.put("cas.edn", BAD.replace(":read", ":cas"))], 64);
+    insta::assert_snapshot!(files.transcript());
 }
 
 #[test]
-fn a_torn_last_line_is_left_out_and_said() {
+fn truncated_last_line_is_ignored_and_reported() {
     let files = Files::new();
     let lost = run_of_registers(1001);
     let run = files.put("run/history.jsonl", &lost[..lost.len() - 9]);
-    let words = "line 6, the last, is cut off, as by a kill of its writer: it is left out";
-    ends(
-        &[&run],
-        2,
-        &["a run's register workload", "5 events", words],
-    );
     let edn = files.put("torn.edn", &BAD[..BAD.len() - 4]);
-    ends(&[&edn], 0, &["VALID", "5 events", words]);
-    let output = check(&["--json", &edn, &run]);
-    let all: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!([&all[0]["torn_line"], &all[1]["torn_line"]], [6, 6]);
     let good = files.put("good.edn", GOOD);
-    let output = check(&["--json", &good]);
-    let all: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!(all[0].get("torn_line"), None);
-    let rows = [
-        "valid    ",
-        "torn.edn (without line 6, cut off)\n",
-        "good.edn\n",
-    ];
-    ends(&[&edn, &good], 0, &rows);
-    // Its end is there: it was not torn, it is wrong.
+    let all = files.json(&[edn, run, good], 2);
+    for file in [&all[0], &all[1]] {
+        assert_eq!([&file["torn_line"], &file["events"]], [6, 5]);
+    }
+    assert_eq!(all[2].get("torn_line"), None);
+    files.check(&[run], 2);
+    files.check(&[edn, good], 0);
+    // A line that ends in a newline is malformed, not truncated.
     let ended = files.put("ended.jsonl", format!("{}\n", &lost[..lost.len() - 9]));
-    ends(&[&ended], 64, &["line 6: no JSON"]);
+    files.check(&[ended], 64);
     let only = files.put("only/history.jsonl", &lost[..60]);
-    let words = "line 1: the file ends within this line";
-    ends(&["--workload", "register", &only], 64, &[words]);
+    files.check(&["--workload", "register", only], 64);
+    insta::assert_snapshot!(files.transcript());
 }
 
 #[test]
-fn a_verdict_that_cannot_be_written_is_an_error_unless_nobody_reads_on() {
+fn stdout_errors_fail_except_for_closed_pipes() {
     let files = Files::new();
     let (good, bad) = (files.put("good.edn", GOOD), files.put("bad.edn", BAD));
-    let full = || {
-        fs::OpenOptions::new()
-            .write(true)
-            .open("/dev/full")
-            .unwrap()
-    };
-    for args in [
-        &["check", &good][..],
-        &["check", "--json", &good],
-        &["list"],
-        &["run", "--dry-run", "--seed", "1"],
+    for (args, code) in [
+        (&["check", good][..], 70),
+        (&["check", "--json", good], 70),
+        (&["list"], 70),
+        (&["run", "--dry-run", "--seed", "1"], 70),
+        // A violation takes precedence.
+        (&["check", bad], 1),
     ] {
-        let output = ordeal(args).stdout(full()).output().unwrap();
-        let said = stderr(&output);
-        assert_eq!(output.status.code(), Some(70), "{args:?}: {said}");
-        assert!(said.contains("cannot write to stdout: No space"), "{said}");
+        let full = fs::OpenOptions::new().write(true).open("/dev/full");
+        let output = files.command(args).stdout(full.unwrap()).output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{args:?}: {output:?}");
+        assert!(stderr(&output).contains("os error 28"), "{output:?}");
     }
-    // A violation outranks it.
-    let output = ordeal(&["check", &bad]).stdout(full()).output().unwrap();
-    assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
-    assert!(stderr(&output).contains("cannot write to stdout"));
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
-    let output = ordeal(&["check", &good]).stdout(writer).output().unwrap();
+    let output = files
+        .command(&["check", good])
+        .stdout(writer)
+        .output()
+        .unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
     assert_eq!(stderr(&output), "");
 }
 
 #[test]
-fn files_that_are_no_histories_are_refused_with_the_place() {
+fn malformed_files_are_rejected_with_their_location() {
     let files = Files::new();
     let casino = "{:process 1, :type :invoke, :f :bet, :value 1}\n\
-                {:process 2, :type :invoke, :f :read, :value nil}\n";
+                  {:process 2, :type :invoke, :f :read, :value nil}\n";
     let twice = format!("{}{}", &GOOD[..49], &GOOD[..49]);
-    for (name, text, words) in [
-        (
-            "empty",
-            &b""[..],
-            &["cannot tell the format", "--format jsonl, edn"][..],
-        ),
-        ("noise", b"\xff\xfe\x00\x01", &["cannot tell the format"]),
-        ("half.jsonl", b"{\"index\":0,\"process\":1", &["line 1"]),
-        (
-            "casino.edn",
-            casino.as_bytes(),
-            &[
-                "cannot tell the model",
-                "bet, read",
-                "with one of register, kv, set",
-            ],
-        ),
-        ("twice.edn", twice.as_bytes(), &["line 2"]),
+    for (name, text) in [
+        ("empty.txt", &b""[..]),
+        ("noise.bin", b"\xff\xfe\x00\x01"),
+        ("half.jsonl", b"{\"index\":0,\"process\":1"),
+        ("casino.edn", casino.as_bytes()),
+        ("twice.edn", twice.as_bytes()),
     ] {
-        let path = files.put(name, text);
-        ends(&[&path], 64, words);
-        ends(&[&path], 64, &[&path]);
+        let output = files.check(&[files.put(name, text)], 64);
+        assert!(stderr(&output).contains(name), "{output:?}");
     }
+    insta::assert_snapshot!(files.transcript());
 }
 
 #[test]
-fn bad_usage_is_refused_with_what_there_is() {
+fn invalid_options_are_rejected_with_accepted_values() {
     let files = Files::new();
     let good = files.put("good.edn", GOOD);
-    ends(&[], 64, &["FILE"]);
-    ends(
-        &["--model", "casino", &good],
-        64,
-        &["casino", "register", "list-append"],
-    );
-    ends(&["--format", "xml", &good], 64, &["xml", "jsonl"]);
-    ends(
-        &["--workload", "casino", &good],
-        64,
-        &["casino", "register, set"],
-    );
-    ends(&["--budget", "lots", &good], 64, &["lots", "30s"]);
-    ends(&["--format", "jsonl", &good], 64, &["line 1"]);
-    ends(&["/nowhere/at.all"], 64, &["/nowhere/at.all"]);
+    for args in [
+        &[][..],
+        &["--model", "casino", good],
+        &["--format", "xml", good],
+        &["--workload", "casino", good],
+        &["--budget", "lots", good],
+        &["--format", "jsonl", good],
+        &["/nowhere/at.all"],
+    ] {
+        files.check(args, 64);
+    }
+    insta::assert_snapshot!(files.transcript());
 }

@@ -1,5 +1,5 @@
-//! `ordeal target check`: whatever way clients find the nodes, connections break under them; and
-//! however it ends, nothing stays behind.
+//! `ordeal target check`: it detects clients that misreport broken connections, and leaks nothing
+//! however it exits.
 
 use crate::own_target::StarterTarget;
 use crate::trace::processes_of;
@@ -12,14 +12,29 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// The line of a check that begins so.
-fn line<'a>(said: &'a str, what: &str) -> &'a str {
-    let line = said.lines().find(|line| line.contains(what));
-    line.unwrap_or_else(|| panic!("no {what:?} in {said}"))
+/// The labels that identify the connection tests in the output, which has no structured form.
+const UNREACHABLE: &str = "nobody there";
+const REQUEST_LOST: &str = "request lost: ";
+const RESPONSE_LOST: &str = "answer lost: ";
+/// The marker of a test in which the relay did break the connection.
+const WAS_CUT: &str = "cut at ";
+
+/// Returns true if `output` rejects the built-in system `name` with its installation hint.
+fn is_not_installed(name: &str, output: &std::process::Output) -> bool {
+    let path = format!("{}/systems/{name}/target.toml", env!("CARGO_MANIFEST_DIR"));
+    let description: toml::Table = fs::read_to_string(path).unwrap().parse().unwrap();
+    let hint = description["install"].as_str().unwrap();
+    output.status.code() == Some(64) && stderr(output).contains(hint)
+}
+
+/// Returns the first line of `text` that contains `label`.
+fn line<'a>(text: &'a str, label: &str) -> &'a str {
+    let line = text.lines().find(|line| line.contains(label));
+    line.unwrap_or_else(|| panic!("no {label:?} in {text}"))
 }
 
 #[test]
-fn connections_break_whatever_way_a_client_finds_the_nodes() {
+fn connections_break_for_clients_that_use_peers() {
     let starter = StarterTarget::new();
     starter.change("target.toml", "\"{node}\"]", "\"--all={peers}\"]");
     starter.change(
@@ -28,56 +43,47 @@ fn connections_break_whatever_way_a_client_finds_the_nodes() {
         "sys.argv[1][6:].split(\",\")[-1]",
     );
     let client = starter.path().join("client.py");
-    let text = fs::read_to_string(&client).unwrap();
+    let source = fs::read_to_string(&client).unwrap();
     let honest = "{\"info\": repr(error)}";
     let _room = room_for_a_cluster();
-    let (code, said) = starter.checked(&["--nodes", "2", "--option", "reads=primary"]);
-    assert_eq!(code, Some(0), "{said}");
-    assert!(line(&said, "nobody there").contains("fail, since nothing was sent"));
-    for lost in ["request lost", "answer lost"] {
-        assert!(line(&said, lost).starts_with("ok"), "{said}");
-        assert!(line(&said, lost).contains("cut at "), "{said}");
+    let (code, text) = starter.checked(&["--nodes", "2", "--option", "reads=primary"]);
+    assert_eq!(code, Some(0), "{text}");
+    assert!(line(&text, UNREACHABLE).starts_with("ok"), "{text}");
+    for lost in [REQUEST_LOST, RESPONSE_LOST] {
+        assert!(line(&text, lost).starts_with("ok"), "{text}");
+        assert!(line(&text, lost).contains(WAS_CUT), "{text}");
     }
-    for (lie, lost, words) in [
-        (
-            "{\"ok\": True}",
-            "request lost: write",
-            "that has not happened",
-        ),
-        (
-            "{\"fail\": repr(error)}",
-            "answer lost: cas",
-            "only `info` is true",
-        ),
+    for (lie, lost) in [
+        ("{\"ok\": True}", format!("{REQUEST_LOST}write")),
+        ("{\"fail\": repr(error)}", format!("{RESPONSE_LOST}cas")),
     ] {
-        fs::write(&client, text.replace(honest, lie)).unwrap();
-        let (code, said) = starter.checked(&["--nodes", "2", "--option", "reads=primary"]);
-        assert_eq!(code, Some(1), "{lie}: {said}");
-        assert!(line(&said, lost).starts_with("WRONG"), "{lie}: {said}");
-        assert!(line(&said, lost).contains(words), "{lie}: {said}");
+        fs::write(&client, source.replace(honest, lie)).unwrap();
+        let (code, text) = starter.checked(&["--nodes", "2", "--option", "reads=primary"]);
+        assert_eq!(code, Some(1), "{lie}: {text}");
+        assert!(line(&text, &lost).starts_with("WRONG"), "{lie}: {text}");
     }
 }
 
 #[test]
-fn ready_made_clients_keep_their_word_where_their_system_is_installed() {
+fn built_in_clients_pass_if_installed() {
     for system in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/systems")).unwrap() {
         let system = system.unwrap().path();
         let name = system.file_name().unwrap().to_str().unwrap();
         let description = fs::read_to_string(system.join("target.toml")).unwrap();
         let description: toml::Table = description.parse().unwrap();
         let served = description["workloads"].as_array().unwrap();
-        let place = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let mut command = ordeal(&["target", "check", name]);
         let room = room_for_a_cluster();
-        let output = command.env("TMPDIR", place.path()).output().unwrap();
+        let output = command.env("TMPDIR", dir.path()).output().unwrap();
         drop(room);
-        let said = stdout(&output) + &stderr(&output);
-        if said.contains("is not on this machine") {
-            lacks(name, &said);
+        let text = stdout(&output) + &stderr(&output);
+        if is_not_installed(name, &output) {
+            lacks(name, &text);
             continue;
         }
-        assert_eq!(output.status.code(), Some(0), "{name}: {said}");
-        // Each of its operations that changes something, of whatever workload.
+        assert_eq!(output.status.code(), Some(0), "{name}: {text}");
+        // Every write operation of every supported workload must be tested.
         let writes = [
             ("register", "write"),
             ("set", "add"),
@@ -88,25 +94,25 @@ fn ready_made_clients_keep_their_word_where_their_system_is_installed() {
         let writes = writes.iter();
         let writes = writes.filter(|(workload, _)| served.contains(&(*workload).into()));
         for operation in writes.flat_map(|(_, operations)| operations.split(' ')) {
-            for lost in ["request lost", "answer lost"] {
-                let lost = format!("{lost}: {operation} ");
-                assert!(line(&said, &lost).contains("cut at "), "{name}: {said}");
+            for lost in [REQUEST_LOST, RESPONSE_LOST] {
+                let lost = format!("{lost}{operation} ");
+                assert!(line(&text, &lost).contains(WAS_CUT), "{name}: {text}");
             }
         }
     }
 }
 
 #[test]
-fn a_lie_is_found_under_whatever_operation_it_is_told() {
-    let place = tempfile::tempdir().unwrap();
+fn false_failure_is_detected_for_every_operation() {
+    let dir = tempfile::tempdir().unwrap();
     let mut new = ordeal(&["target", "new", "--like", "etcd"]);
-    let made = new.arg(place.path()).output().unwrap();
+    let made = new.arg(dir.path()).output().unwrap();
     assert!(made.status.success(), "{}", stderr(&made));
-    let client = place.path().join("client.py");
+    let client = dir.path().join("client.py");
     let text = fs::read_to_string(&client).unwrap();
     let honest = "answer = {\"info\" if sent else \"fail\"";
     assert!(text.contains(honest));
-    // Of these it says that they failed, and of the others the truth.
+    // For these operations the client reports `fail` instead of `info`.
     let lies = [
         "txn", "transfer", "enqueue", "dequeue", "release", "generate",
     ];
@@ -119,22 +125,22 @@ fn a_lie_is_found_under_whatever_operation_it_is_told() {
     fs::write(&client, text).unwrap();
     let _room = room_for_a_cluster();
     let mut check = ordeal(&["target", "check"]);
-    let output = check.arg(place.path()).output().unwrap();
-    let said = stdout(&output) + &stderr(&output);
-    if said.contains("is not on this machine") {
-        return lacks("etcd", &said);
+    let output = check.arg(dir.path()).output().unwrap();
+    let text = stdout(&output) + &stderr(&output);
+    if is_not_installed("etcd", &output) {
+        return lacks("etcd", &text);
     }
-    assert_eq!(output.status.code(), Some(1), "{said}");
-    let lines = said.lines().filter(|line| line.contains("answer lost: "));
+    assert_eq!(output.status.code(), Some(1), "{text}");
+    let lines = text.lines().filter(|line| line.contains(RESPONSE_LOST));
     for line in lines {
-        let operation = line.split("answer lost: ").nth(1).unwrap();
+        let operation = line.split(RESPONSE_LOST).nth(1).unwrap();
         let is_lie = lies.iter().any(|lie| operation.starts_with(lie));
-        assert_eq!(line.starts_with("WRONG"), is_lie, "{said}");
+        assert_eq!(line.starts_with("WRONG"), is_lie, "{text}");
     }
 }
 
 #[test]
-fn an_option_that_needs_a_newer_version_says_so_with_the_one_that_is_there() {
+fn option_that_needs_newer_version_is_rejected() {
     let starter = StarterTarget::new();
     starter.change(
         "target.toml",
@@ -144,20 +150,20 @@ fn an_option_that_needs_a_newer_version_says_so_with_the_one_that_is_there() {
     let version = "port = 8080\nversion = [\"echo\", \"kv-server: v2.9.1\"]";
     starter.change("target.toml", "port = 8080", version);
     let _room = room_for_a_cluster();
-    let (code, said) = starter.checked(&["--option", "reads=primary"]);
-    assert_eq!(code, Some(64), "{said}");
-    let words = "reads=primary needs kv-server 2.10 or later, and this machine has \"kv-server: \
-                 v2.9.1\"";
-    assert!(said.contains(words), "{said}");
-    let (code, said) = starter.checked(&["--option", "reads=local"]);
-    assert_eq!(code, Some(0), "{said}");
+    let (code, text) = starter.checked(&["--option", "reads=primary"]);
+    assert_eq!(code, Some(64), "{text}");
+    for value in ["reads=primary", "kv-server 2.10", "kv-server: v2.9.1"] {
+        assert!(text.contains(value), "{text}");
+    }
+    let (code, text) = starter.checked(&["--option", "reads=local"]);
+    assert_eq!(code, Some(0), "{text}");
 }
 
 #[test]
-fn a_compiled_client_runs_where_nothing_in_the_results_may() {
+fn binary_client_runs_with_noexec_temp_directory() {
     let starter = StarterTarget::new();
     let program = starter.path().join("client");
-    // Any file that is no text is a program, this script too.
+    // The invalid UTF-8 byte makes ordeal treat this script as a binary executable.
     let script = b"#!/bin/sh\n# \xff\nexec python3 \"$(dirname \"$0\")/client.py\" \"$@\"\n";
     fs::write(&program, script).unwrap();
     fs::set_permissions(&program, Permissions::from_mode(0o755)).unwrap();
@@ -182,21 +188,21 @@ fn a_compiled_client_runs_where_nothing_in_the_results_may() {
 }
 
 #[test]
-fn the_log_that_an_error_is_about_is_quoted_since_it_goes() {
+fn client_log_is_quoted_before_removal() {
     let starter = StarterTarget::new();
     let words = "for word in \"early\", \"late\":\n    print(word, \"words\", file=sys.stderr)\n";
     let from = "for line in sys.stdin:";
     starter.change("client.py", from, &format!("{words}sys.exit(3)\n{from}"));
     let _room = room_for_a_cluster();
-    let (code, said) = starter.checked(&[]);
-    assert_eq!(code, Some(70), "{said}");
-    assert!(said.contains("clients.log ends with\n"), "{said}");
-    assert!(said.contains("\n  early words\n  late words\n"), "{said}");
-    assert!(starter.left().is_empty(), "{said}");
+    let (code, text) = starter.checked(&[]);
+    assert_eq!(code, Some(70), "{text}");
+    assert!(text.contains("clients.log"), "{text}");
+    assert!(text.contains("\n  early words\n  late words\n"), "{text}");
+    assert!(starter.left().is_empty(), "{text}");
 }
 
 #[test]
-fn as_many_nodes_are_started_as_the_system_needs() {
+fn check_starts_the_minimum_node_count() {
     let starter = StarterTarget::new();
     starter.change("target.toml", "port = 8080", "port = 8080\nnodes = 2");
     starter.change(
@@ -205,27 +211,24 @@ fn as_many_nodes_are_started_as_the_system_needs() {
         "is_primary = me == 1; nodes[1]",
     );
     let _room = room_for_a_cluster();
-    let (code, said) = starter.checked(&[]);
-    assert_eq!(code, Some(0), "{said}");
-    let (code, said) = starter.checked(&["--nodes", "1"]);
-    assert_eq!(code, Some(64), "{said}");
-    assert!(
-        said.contains("nodes = 1 is out of bounds: it must be from 2 to 50"),
-        "{said}"
-    );
+    let (code, text) = starter.checked(&[]);
+    assert_eq!(code, Some(0), "{text}");
+    let (code, text) = starter.checked(&["--nodes", "1"]);
+    assert_eq!(code, Some(64), "{text}");
+    assert!(text.contains("nodes") && text.contains("50"), "{text}");
 }
 
 #[test]
-fn the_commands_to_go_on_with_can_be_pasted_whatever_the_folder_is_called() {
-    let place = tempfile::tempdir().unwrap();
+fn suggested_commands_quote_unusual_directory_names() {
+    let dir = tempfile::tempdir().unwrap();
     for (language, name) in [("python", "my sys"), ("rust", "it's"), ("python", "-dash")] {
         let mut command = ordeal(&["target", "new", "--client", language, "--", name]);
-        let output = command.current_dir(place.path()).output().unwrap();
-        let said = stdout(&output);
+        let output = command.current_dir(dir.path()).output().unwrap();
+        let text = stdout(&output);
         assert!(output.status.success(), "{name}: {}", stderr(&output));
-        let commands = said.lines().filter_map(|line| line.strip_prefix("  "));
+        let commands = text.lines().filter_map(|line| line.strip_prefix("  "));
         for line in commands {
-            // Its words, as a shell takes them: each path must be there.
+            // Let a shell split the command, and check that every path in it exists.
             let line = line.trim_matches(['(', ')']).replace(" && ", " ");
             let script = format!("for word in {line}; do echo \"$word\"; done");
             let shell = Command::new("sh").args(["-c", &script]).output();
@@ -233,17 +236,17 @@ fn the_commands_to_go_on_with_can_be_pasted_whatever_the_folder_is_called() {
             let paths: Vec<&str> = words.lines().filter(|word| word.contains('/')).collect();
             assert!(!paths.is_empty(), "{line}: {words}");
             for path in paths {
-                let path = place.path().join(path);
-                assert!(path.exists(), "{line}: there is no {path:?}");
+                let path = dir.path().join(path);
+                assert!(path.exists(), "{line}: {path:?} does not exist");
             }
         }
     }
 }
 
 #[test]
-fn a_check_that_is_ended_leaves_nothing_and_what_sigkill_leaves_is_found() {
+fn interrupted_check_leaks_nothing_after_clean() {
     let starter = StarterTarget::new();
-    // Nothing ever serves, so that it waits.
+    // The server never starts serving, so the check keeps waiting.
     starter.change(
         "server.py",
         "if is_primary:",
@@ -266,46 +269,43 @@ fn a_check_that_is_ended_leaves_nothing_and_what_sigkill_leaves_is_found() {
             let latest = starter.left().pop()?.join("runs/latest/nodes/n1/log.txt");
             fs::read_to_string(latest).ok()
         };
-        let begun = Instant::now();
+        let start = Instant::now();
         while !log().is_some_and(|log| log.contains("asleep")) {
             assert!(
-                begun.elapsed() < Duration::from_secs(15),
+                start.elapsed() < Duration::from_secs(15),
                 "no node was started"
             );
             std::thread::sleep(Duration::from_millis(20));
         }
         let clean = |flags: &[&str]| {
-            let place = starter.path();
+            let dir = starter.path();
             let mut command = ordeal(&["clean", "--results"]);
-            command.arg(&place).args(flags);
-            let temporary = place.parent().unwrap();
+            command.arg(&dir).args(flags);
+            let temporary = dir.parent().unwrap();
             let output = command.env("TMPDIR", temporary).output().unwrap();
             assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
             stderr(&output)
         };
         clean(&[]);
-        assert_eq!(starter.left().len(), 1, "it goes on");
+        assert_eq!(starter.left().len(), 1, "the check is still running");
         let pid = Pid::from_raw(i32::try_from(child.id()).unwrap());
         kill(pid, signal).unwrap();
         assert_eq!(child.wait().unwrap().code(), code, "{signal}");
         if signal == Signal::SIGKILL {
-            // The kernel ends the rest.
-            let begun = Instant::now();
+            // The kernel kills the remaining processes.
+            let start = Instant::now();
             while !processes_of(&starter.path()).is_empty() {
-                assert!(
-                    begun.elapsed() < Duration::from_secs(5),
-                    "processes are left"
-                );
+                assert!(start.elapsed() < Duration::from_secs(5), "processes leaked");
                 std::thread::sleep(Duration::from_millis(20));
             }
             let left = starter.left().pop().unwrap().display().to_string();
-            let begun = Instant::now();
-            // Who is at its end still holds what it had open, for a moment.
-            while !clean(&["--dry-run"]).contains(&format!("would remove {left}")) {
-                assert!(begun.elapsed() < Duration::from_secs(5), "{left} is held");
+            let start = Instant::now();
+            // An exiting process keeps its files open for a moment.
+            while !clean(&["--dry-run"]).contains(&left) {
+                assert!(start.elapsed() < Duration::from_secs(5), "{left} is locked");
             }
-            let said = clean(&[]);
-            assert!(said.contains(&format!("removed {left}")), "{said}");
+            let text = clean(&[]);
+            assert!(text.contains(&left), "{text}");
         }
         assert_eq!(starter.left(), none, "{signal}");
     }

@@ -1,20 +1,12 @@
-//! `ordeal export`: a history as Jepsen's EDN.
+//! `ordeal export`: conversion of histories to Jepsen's EDN.
 
-use crate::check::{BAD, Files, GOOD, ends, run_of_a_set, run_of_registers};
-use crate::{ordeal, stderr, stdout};
+use crate::check::{BAD, Files, GOOD, run_of_a_set, run_of_registers};
+use crate::{stderr, stdout};
 use serde_json::json;
 use std::fs;
-use std::path::PathBuf;
-use std::process::Output;
-
-fn export(args: &[&str]) -> Output {
-    let output = ordeal(&[&["export"], args].concat()).output().unwrap();
-    assert!(!stderr(&output).contains("panicked"), "{}", stderr(&output));
-    output
-}
 
 #[test]
-fn an_export_gets_the_verdict_of_what_it_was_made_from() {
+fn export_preserves_the_verdict() {
     let files = Files::new();
     let run = run_of_a_set(&json!([1001]));
     let registers = run_of_registers(1001);
@@ -30,56 +22,49 @@ fn an_export_gets_the_verdict_of_what_it_was_made_from() {
         ("etcd.log", console, 0),
         ("txn.json", transactions, 0),
     ] {
-        let from = files.put(name, text);
-        let folder = PathBuf::from(&from).parent().unwrap().display().to_string();
-        let from = if name.contains('/') { folder } else { from };
-        let output = export(&[&from]);
-        let end = (output.status.code(), stderr(&output));
-        assert_eq!(end, (Some(0), String::new()));
-        let edn = files.put(&format!("{name}.edn"), &output.stdout);
-        ends(&[&from], code, &[]);
-        ends(&[&edn], code, &["read as edn"]);
-        // What is exported again is the same.
-        assert_eq!(stdout(&export(&[&edn])), stdout(&output), "{name}");
+        files.put(name, text);
+        // A run is given by its directory.
+        let source = name.split('/').next().unwrap();
+        let output = files.run(&["export", source], 0);
+        assert_eq!(stderr(&output), "");
+        let edn = files.put("exported.edn", &output.stdout);
+        files.json(&[source], code);
+        assert_eq!(files.json(&[edn], code)[0]["format"], "edn");
+        let again = files.run(&["export", edn], 0);
+        assert_eq!(stdout(&again), stdout(&output), "{name}");
     }
-    let told = stdout(&export(&[&files.put("again.jsonl", &registers)]));
+    let edn = stdout(&files.run(&["export", files.put("again.jsonl", &registers)], 0));
     let first = "{:index 0, :process 1, :type :invoke, :f :write, :value [1 1001], :time 0, \
                  :node \"n1\", :phase \"warm-up\"}\n";
-    assert!(told.starts_with(first), "{told}");
+    assert!(edn.starts_with(first), "{edn}");
 }
 
 #[test]
-fn what_cannot_be_exported_is_refused_with_the_place() {
+fn export_reports_truncated_and_malformed_files() {
     let files = Files::new();
-    let output = export(&[&files.put("torn.edn", &BAD[..BAD.len() - 4])]);
-    assert_eq!(output.status.code(), Some(0));
+    let output = files.run(&["export", files.put("torn.edn", &BAD[..BAD.len() - 4])], 0);
     assert_eq!(stdout(&output).lines().count(), 5);
-    let said = stderr(&output);
-    assert!(said.contains("line 6, the last, is cut off"), "{said}");
-    let half = "[{:process 1, :type :invoke, :f :read}\n{:process";
-    for (name, text, words) in [
-        ("half.edn", half, "line 2: the file ends"),
-        ("noise", "\0", "cannot tell the format"),
+    for (name, text) in [
         (
-            "nemesis.edn",
-            "[{:process :nemesis, :type :info}]",
-            "nothing to export",
+            "half.edn",
+            "[{:process 1, :type :invoke, :f :read}\n{:process",
         ),
+        ("noise", "\0"),
+        ("nemesis.edn", "[{:process :nemesis, :type :info}]"),
     ] {
-        let output = export(&[&files.put(name, text)]);
-        assert_eq!(output.status.code(), Some(64), "{name}");
-        let said = stderr(&output);
-        assert!(said.contains(words), "{name}: {said}");
+        files.run(&["export", files.put(name, text)], 64);
     }
-    assert_eq!(export(&["/nowhere/at.all"]).status.code(), Some(64));
-    assert_eq!(export(&["--format", "edn"]).status.code(), Some(64));
-    let full = fs::OpenOptions::new()
-        .write(true)
-        .open("/dev/full")
-        .unwrap();
-    let good = files.put("good.edn", GOOD);
-    let output = ordeal(&["export", &good]).stdout(full).output().unwrap();
+    files.run(&["export", "/nowhere/at.all"], 64);
+    files.run(&["export", "--format", "edn"], 64);
+    insta::assert_snapshot!(files.transcript());
+}
+
+#[test]
+fn export_to_a_full_disk_exits_70() {
+    let files = Files::new();
+    let full = fs::OpenOptions::new().write(true).open("/dev/full");
+    let mut command = files.command(&["export", files.put("good.edn", GOOD)]);
+    let output = command.stdout(full.unwrap()).output().unwrap();
     assert_eq!(output.status.code(), Some(70));
-    let said = stderr(&output);
-    assert!(said.contains("cannot write the export"), "{said}");
+    assert!(stderr(&output).contains("os error 28"), "{output:?}");
 }

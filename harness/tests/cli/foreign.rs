@@ -1,4 +1,4 @@
-//! What nodes, files and plans say is text to a terminal, whatever is in it.
+//! Control characters in files, plans and arguments never reach the terminal.
 
 use crate::{Results, ordeal, stderr, stdout};
 use serde_json::{Value, json};
@@ -6,25 +6,26 @@ use std::fs;
 use std::path::Path;
 use std::process::Output;
 
-/// Colours, a window's title, a bell, the C1 form of an escape, a line drawn over, and text that
-/// runs backwards.
-const FOREIGN: &str = "\u{1b}[31m\u{1b}]0;owned\u{7}\u{9b}1A\rVALID\u{202e}DILAV\u{2069}\u{7f}";
+/// A color code, a window title, a bell, a C1 escape, a carriage return and a right-to-left
+/// override.
+const CONTROLS: &str = "\u{1b}[31m\u{1b}]0;owned\u{7}\u{9b}1A\rVALID\u{202e}DILAV\u{2069}\u{7f}";
 
-/// All that a command wrote; nothing in it may be obeyed.
-fn plain(output: &Output) -> String {
+/// Returns stdout and stderr of `output`, after asserting that they have no control characters.
+fn escaped_output(output: &Output) -> String {
     let text = format!("{}{}", stdout(output), stderr(output));
-    let is_obeyed = |sign: char| {
-        let turns =
-            ('\u{202a}'..='\u{202e}').contains(&sign) || ('\u{2066}'..='\u{2069}').contains(&sign);
-        turns || (sign.is_control() && sign != '\n')
+    let is_control = |c: char| {
+        let is_bidi =
+            ('\u{202a}'..='\u{202e}').contains(&c) || ('\u{2066}'..='\u{2069}').contains(&c);
+        is_bidi || (c.is_control() && c != '\n')
     };
-    let found: Vec<char> = text.chars().filter(|sign| is_obeyed(*sign)).collect();
+    let found: Vec<char> = text.chars().filter(|c| is_control(*c)).collect();
     assert!(found.is_empty(), "{found:?} in {text:?}");
     text
 }
 
-/// A list that loses what was appended to it: the value stands in the explanation.
-fn history(folder: &Path, value: &str) -> String {
+/// Writes a history in which the list with the key `value` loses an element, so that the report
+/// includes `value`. Returns its path.
+fn history(dir: &Path, value: &str) -> String {
     let event = |index: u64, kind: &str, process: u64, step: Value| {
         json!({ "index": index, "time": index, "type": kind, "process": process, "f": "txn",
             "value": [step] })
@@ -35,67 +36,76 @@ fn history(folder: &Path, value: &str) -> String {
         event(2, "invoke", 1, json!(["r", value, null])),
         event(3, "ok", 1, json!(["r", value, []])),
     ]);
-    let path = folder.join("history\u{1b}[31m.json");
+    let path = dir.join("history\u{1b}[31m.json");
     fs::write(&path, events.to_string()).unwrap();
     path.to_str().unwrap().to_owned()
 }
 
 #[test]
-fn a_checked_file_cannot_speak_to_the_terminal() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = history(folder.path(), FOREIGN);
+fn check_escapes_control_characters() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = history(dir.path(), CONTROLS);
     for flags in [&[][..], &["--explain"], &["--json"]] {
         let output = ordeal(&["check", &path]).args(flags).output().unwrap();
-        let told = plain(&output);
-        assert_eq!(output.status.code(), Some(1), "{told}");
-        assert!(told.contains("\\u001b]0;owned\\u0007"), "{told}");
+        let text = escaped_output(&output);
+        assert_eq!(output.status.code(), Some(1), "{text}");
+        assert!(text.contains("\\u001b]0;owned\\u0007"), "{text}");
         if flags == ["--json"] {
             let json: Value = serde_json::from_str(&stdout(&output)).unwrap();
-            assert_eq!(json[0]["path"], path.as_str(), "it reads back");
+            assert_eq!(
+                json[0]["path"],
+                path.as_str(),
+                "the escaped path round-trips"
+            );
         }
     }
 }
 
 #[test]
-fn an_export_reads_back_as_what_it_was() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = history(folder.path(), FOREIGN);
+fn escaped_export_round_trips() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = history(dir.path(), CONTROLS);
     let first = ordeal(&["export", &path]).output().unwrap();
-    assert!(plain(&first).contains("\\u001b[31m"));
-    let again = folder.path().join("again.edn");
+    assert!(escaped_output(&first).contains("\\u001b[31m"));
+    let again = dir.path().join("again.edn");
     fs::write(&again, &first.stdout).unwrap();
     let second = ordeal(&["export", again.to_str().unwrap()]).output();
     assert_eq!(stdout(&second.unwrap()), stdout(&first));
 }
 
 #[test]
-fn neither_a_plan_nor_a_name_nor_a_flag_speaks_to_the_terminal() {
+fn plans_paths_and_flags_are_escaped() {
     let results = Results::new();
     let plan = results.path().join("plan\u{9b}2J.toml");
     for text in [
         "nemesis = \"\\u001b[31mkill\"".to_owned(),
-        format!("seed = 1 # {FOREIGN}\n{FOREIGN} = 2"),
+        format!("seed = 1 # {CONTROLS}\n{CONTROLS} = 2"),
         "node_flags = [\"--\\u202elogs\"]\nseed = 1".to_owned(),
     ] {
         fs::write(&plan, text).unwrap();
-        plain(&results.run(&[plan.to_str().unwrap(), "--dry-run"]));
+        escaped_output(&results.run(&[plan.to_str().unwrap(), "--dry-run"]));
     }
     for flags in [
-        &["--nemesis", FOREIGN][..],
-        &["--workload", FOREIGN],
-        &["--time", FOREIGN],
-        &[FOREIGN],
+        &["--nemesis", CONTROLS][..],
+        &["--workload", CONTROLS],
+        &["--time", CONTROLS],
+        &[CONTROLS],
         &["--\u{1b}[31m"],
     ] {
         let output = results.run(flags);
-        assert_eq!(output.status.code(), Some(64), "{}", plain(&output));
+        assert_eq!(
+            output.status.code(),
+            Some(64),
+            "{}",
+            escaped_output(&output)
+        );
     }
-    let path = format!("{}/{FOREIGN}", results.path().display());
+    let path = format!("{}/{CONTROLS}", results.path().display());
     for command in [
         &["clean", "--results", &path][..],
         &["check", &path],
         &["export", &path],
     ] {
-        plain(&ordeal(command).output().unwrap());
+        escaped_output(&ordeal(command).output().unwrap());
     }
 }

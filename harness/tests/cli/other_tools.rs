@@ -1,11 +1,10 @@
-//! `ordeal check` and `ordeal export` between this tool and Jepsen: folders, first values, notes.
+//! Interoperability with Jepsen: store directories, initial values and the export format.
 
-use crate::{ordeal, stderr, stdout};
-use std::fs;
+use crate::check::Files;
+use crate::stdout;
 use std::os::unix::fs::symlink;
-use std::path::Path;
 
-/// A register that began with 0.
+/// A history of a register whose initial value is 0.
 const FROM_0: &str = "\
 {:process 0, :type :invoke, :f :read, :value nil, :time 7, :index 0}
 {:process 0, :type :ok, :f :read, :value 0, :time 7, :index 1}
@@ -13,64 +12,28 @@ const FROM_0: &str = "\
 {:process 0, :type :ok, :f :cas, :value [0 3], :time 7, :index 3}
 ";
 
-/// What a command says, and how it ends.
-fn said(args: &[&str]) -> (Option<i32>, String) {
-    let output = ordeal(args).output().unwrap();
-    (output.status.code(), stdout(&output) + &stderr(&output))
-}
-
-fn ends(args: &[&str], code: i32, words: &[&str]) {
-    let (found, said) = said(args);
-    assert_eq!(found, Some(code), "{args:?}: {said}");
-    for word in words {
-        assert!(
-            said.contains(word),
-            "{args:?} does not say {word:?}: {said}"
-        );
-    }
-}
-
 #[test]
-fn a_first_value_is_taken_and_told_where_it_would_explain_a_violation() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("from-0.edn");
-    fs::write(&path, FROM_0).unwrap();
-    let path = path.to_str().unwrap();
-    let hint = "a first value of 0 would explain it: --initial 0";
-    let note = "all times are equal: the order of :index counts";
-    ends(&["check", path], 1, &["INVALID", hint, note]);
-    ends(
-        &["check", "--initial", "0", path],
-        0,
-        &["VALID", "2 operations are linearizable"],
+fn initial_value_is_accepted_and_suggested() {
+    let files = Files::new();
+    let path = files.put("from-0.edn", FROM_0);
+    assert_eq!(
+        files.json(&[path], 1)[0]["notes"].as_array().unwrap().len(),
+        1
     );
-    ends(&["check", "--initial", "-1", path], 1, &["INVALID"]);
-    ends(
-        &["check", "--initial", "{x", path],
-        64,
-        &["is not a first value"],
-    );
-    let counter = folder.path().join("counter.edn");
+    files.json(&["--initial", "-1", path], 1);
+    files.check(&[path], 1);
+    files.check(&["--initial", "0", path], 0);
+    files.check(&["--initial", "{x", path], 64);
     let add = "{:process 0, :type :invoke, :f :add, :value 1}\n{:process 0, :type :ok, :f :add}\n";
-    fs::write(&counter, add).unwrap();
-    let counter = counter.to_str().unwrap();
-    ends(
-        &["check", "--model", "counter", "--initial", "word", counter],
-        64,
-        &["judged as counter", "an integer or nil"],
-    );
-    let json = said(&["check", "--json", path]).1;
-    let json: serde_json::Value = serde_json::from_str(&json).unwrap();
-    assert_eq!(json[0]["notes"][0], note);
+    let counter = files.put("counter.edn", add);
+    files.check(&["--model", "counter", "--initial", "word", counter], 64);
+    insta::assert_snapshot!(files.transcript());
 }
 
 #[test]
-fn the_folder_of_a_jepsen_test_has_a_history() {
-    let store = tempfile::tempdir().unwrap();
-    let run = store.path().join("etcd/20230130T200009.000Z");
-    fs::create_dir_all(&run).unwrap();
-    symlink(&run, store.path().join("etcd/latest")).unwrap();
-    let words = |path: &Path| path.to_str().unwrap().to_owned();
+fn history_is_found_in_a_jepsen_store() {
+    let files = Files::new();
+    let run = "etcd/20230130T200009.000Z";
     let log = "INFO [2023-01-30 20:00:09,100] jepsen worker 3 - jepsen.util 3\t:invoke\t:write\t1\n\
                INFO [2023-01-30 20:00:09,200] jepsen worker 3 - jepsen.util 3\t:ok\t:write\t1\n";
     for (name, text) in [
@@ -82,18 +45,22 @@ fn the_folder_of_a_jepsen_test_has_a_history() {
                          {:process 0, :type :ok, :f :write, :value 1}\n",
         ),
     ] {
-        fs::write(run.join(name), text).unwrap();
-        ends(&["check", &words(&run)], 0, &["VALID", name]);
+        let path = format!("{run}/{name}");
+        files.put(&path, text);
+        assert_eq!(files.json(&[run], 0)[0]["path"], path);
     }
-    let test = store.path().join("etcd");
-    ends(&["check", &words(&test)], 0, &["latest/history.edn"]);
-    ends(&["export", &words(&test)], 0, &[":f :write"]);
+    let store = files.dir.path();
+    symlink(store.join(run), store.join("etcd/latest")).unwrap();
+    assert_eq!(
+        files.json(&["etcd"], 0)[0]["path"],
+        "etcd/latest/history.edn"
+    );
+    assert!(stdout(&files.run(&["export", "etcd"], 0)).contains(":f :write"));
 }
 
 #[test]
-fn an_export_is_what_jepsens_checkers_read() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("run.jsonl");
+fn export_uses_jepsens_operation_shapes() {
+    let files = Files::new();
     let line = |index: u32, process: u32, kind: &str, rest: &str| {
         let time = format!("\"index\":{index},\"time\":{index}");
         format!("{{{time},\"process\":{process},\"type\":\"{kind}\",{rest}}}\n")
@@ -108,62 +75,66 @@ fn an_export_is_what_jepsens_checkers_read() {
         line(6, 2, "invoke", "\"f\":\"read-set\",\"value\":null"),
         line(7, 2, "ok", "\"f\":\"read-set\",\"value\":[1,2]"),
     ];
-    fs::write(&path, text.concat()).unwrap();
-    let (code, export) = said(&["export", path.to_str().unwrap()]);
-    assert_eq!(code, Some(0), "{export}");
+    let export = stdout(&files.run(&["export", files.put("run.jsonl", text.concat())], 0));
     let lines: Vec<&str> = export.lines().collect();
-    for (line, words) in [
+    for (line, expected) in [
         (1, ":type :ok, :f :write, :value [7 3]"),
         (3, ":type :fail, :f :cas, :value [7 [4 5]]"),
         (5, ":type :info, :f :write, :value [7 6]"),
         (6, ":type :invoke, :f :read, :value nil"),
         (7, ":type :ok, :f :read, :value #{1 2}"),
     ] {
-        assert!(lines[line].contains(words), "{words}: {}", lines[line]);
+        assert!(
+            lines[line].contains(expected),
+            "{expected}: {}",
+            lines[line]
+        );
     }
 }
 
 #[test]
-fn an_export_spells_values_and_clients_as_jepsen_knows_them() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("history.jsonl");
-    let asked = |who: &str, f: &str, asked: &str, answered: &str| {
+fn export_converts_values_and_client_names() {
+    let files = Files::new();
+    let export =
+        |text: String| stdout(&files.run(&["export", files.put("history.jsonl", text)], 0));
+    let operation = |process: &str, f: &str, argument: &str, result: &str| {
         let event = |kind: &str, value: &str| {
-            format!("{{\"process\":{who},\"type\":\"{kind}\",\"f\":\"{f}\",\"value\":{value}}}\n")
+            format!(
+                "{{\"process\":{process},\"type\":\"{kind}\",\"f\":\"{f}\",\"value\":{value}}}\n"
+            )
         };
-        event("invoke", asked) + &event("ok", answered)
+        event("invoke", argument) + &event("ok", result)
     };
-    for (text, words) in [
+    for (text, expected) in [
         (
-            asked("0", "write", "[[\"write\",9,2]]", "[[\"write\",9,2]]")
-                + &asked("0", "read", "[[\"read\",9,null]]", "[[\"read\",9,2]]"),
+            operation("0", "write", "[[\"write\",9,2]]", "[[\"write\",9,2]]")
+                + &operation("0", "read", "[[\"read\",9,null]]", "[[\"read\",9,2]]"),
             [
                 ":f :write, :value [[:w 9 2]]",
                 ":f :read, :value [[:r 9 2]]",
             ],
         ),
         (
-            asked("0", "transfer", "{\"from\":0,\"to\":1}", "null")
-                + &asked("0", "read", "null", "{\"0\":5,\"1\":10}"),
+            operation("0", "transfer", "{\"from\":0,\"to\":1}", "null")
+                + &operation("0", "read", "null", "{\"0\":5,\"1\":10}"),
             [":value {:from 0, :to 1}", ":value {0 5, 1 10}"],
         ),
         (
-            asked("\"reader\"", "read", "null", "[]") + &asked("0", "write", "[1,2]", "null"),
+            operation("\"reader\"", "read", "null", "[]")
+                + &operation("0", "write", "[1,2]", "null"),
             [
                 ":f :read, :value [], :time 1, :client \"reader\"",
                 ":value [1 2]",
             ],
         ),
         (
-            asked("0", "read", "null", "[]") + &asked("0", "add", "3", "null"),
+            operation("0", "read", "null", "[]") + &operation("0", "add", "3", "null"),
             [":f :read, :value #{}", ":value 3"],
         ),
     ] {
-        fs::write(&path, text).unwrap();
-        let (code, export) = said(&["export", path.to_str().unwrap()]);
-        assert_eq!(code, Some(0), "{export}");
-        for word in words {
-            assert!(export.contains(word), "no {word}: {export}");
+        let export = export(text);
+        for fragment in expected {
+            assert!(export.contains(fragment), "no {fragment}: {export}");
         }
         for line in export.lines() {
             let process = line
@@ -176,14 +147,11 @@ fn an_export_spells_values_and_clients_as_jepsen_knows_them() {
             );
         }
     }
-    // Whoever reads it again finds the name.
-    let text = asked("0", "write", "1", "1") + &asked("\"reader\"", "read", "null", "7");
-    fs::write(&path, text).unwrap();
-    let export = folder.path().join("export.edn");
-    fs::write(&export, said(&["export", path.to_str().unwrap()]).1).unwrap();
-    ends(
-        &["check", export.to_str().unwrap()],
-        1,
-        &["reader's read → 7"],
+    // The client's name survives the round trip.
+    let text = operation("0", "write", "1", "1") + &operation("\"reader\"", "read", "null", "7");
+    let all = files.json(&[files.put("export.edn", export(text))], 1);
+    assert_eq!(
+        all[0]["findings"][0]["anomalies"][0]["operations"][0]["process"],
+        "reader"
     );
 }

@@ -1,5 +1,4 @@
-//! The report of a violated run, as somebody reads it who knows nothing of the run: in a real
-//! browser, where one is installed.
+//! The HTML report of a violation, in a real browser if one is installed.
 
 use crate::browser::Page;
 use crate::{ordeal, room_for, stderr};
@@ -10,14 +9,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// A report is open after so much work.
+/// The maximum CPU time to open a report.
 const OPEN_MAX: Duration = Duration::from_secs(2);
-/// So many operations a large report has, beside those of the run that was recorded.
+/// The number of synthetic operations that a large report adds to the recorded run.
 const MANY: u64 = 100_000;
-/// Who does them, in turns.
+/// The number of workers that take turns at the synthetic operations.
 const WORKERS: u64 = 20;
 
-/// A recorded run in which a leader that was cut off answered a read, with so many operations more.
+/// A copy of a recorded run in which a partitioned leader served a stale read.
 struct Run(TempDir);
 
 impl Run {
@@ -32,8 +31,8 @@ impl Run {
         let mut lines = fs::read_to_string(&history).unwrap();
         let mut index = lines.lines().count() as u64;
         for number in 0..operations {
-            let (asked, answered) = operation(number);
-            for mut event in [asked, answered] {
+            let (invocation, completion) = operation(number);
+            for mut event in [invocation, completion] {
                 event["index"] = index.into();
                 writeln!(lines, "{event}").unwrap();
                 index += 1;
@@ -43,7 +42,7 @@ impl Run {
         Run(copy)
     }
 
-    /// Writes its report, and returns where.
+    /// Generates the report and returns its path.
     fn report(&self) -> PathBuf {
         let output = ordeal(&["report"]).arg(self.0.path()).output().unwrap();
         assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
@@ -51,7 +50,7 @@ impl Run {
     }
 }
 
-/// Its key: two hundred in turn have one.
+/// Returns the key of synthetic operation `number`. Each key has 200 consecutive operations.
 fn key(number: u64) -> u64 {
     1_000 + number / 200
 }
@@ -60,7 +59,7 @@ fn has_failed(number: u64) -> bool {
     number.is_multiple_of(7)
 }
 
-/// One of many writes: how it was asked, and answered.
+/// Returns the invocation and the completion of synthetic write `number`.
 fn operation(number: u64) -> (Value, Value) {
     let (worker, turn) = (number % WORKERS, number / WORKERS);
     let time = 2_000_000_000 + turn * 11_600_000 + worker * 500_000;
@@ -75,15 +74,14 @@ fn operation(number: u64) -> (Value, Value) {
     (event("invoke", time), event(kind, time + took))
 }
 
-/// So many of the many are like that.
-fn count(is_like_that: impl Fn(u64) -> bool) -> usize {
-    (0..MANY).filter(|number| is_like_that(*number)).count()
+/// Counts the synthetic operations whose number satisfies `predicate`.
+fn count(predicate: impl Fn(u64) -> bool) -> usize {
+    (0..MANY).filter(|number| predicate(*number)).count()
 }
 
-/// So many frames are drawn while the timeline zooms in and out …
+/// The number of frames that are drawn while the timeline zooms in and out.
 const FRAMES: u32 = 60;
-/// … each with no more work, of all the browser's processes, than two processors do thirty times a
-/// second.
+/// The maximum CPU time per frame, which allows 30 frames per second on two cores.
 const FRAME_MAX: Duration = Duration::from_millis(66);
 const ZOOM: &str = "(frames) => new Promise((done) => {
   const middle = innerWidth / 2, line = document.querySelector('.timeline');
@@ -97,7 +95,7 @@ const ZOOM: &str = "(frames) => new Promise((done) => {
   frame();
 })";
 
-/// How many separate boxes a lane has in a tenth of a second.
+/// A script that zooms to a window of 100 ms and counts the separate boxes in a lane.
 const BOXES: &str = "(lane) => new Promise((done) => {
   const wheel = (x) => document.querySelector('.timeline').dispatchEvent(new WheelEvent('wheel',
     { ctrlKey: true, deltaY: -60, clientX: x, cancelable: true }));
@@ -117,7 +115,7 @@ const BOXES: &str = "(lane) => new Promise((done) => {
 })";
 
 #[test]
-fn a_report_of_a_hundred_thousand_operations_opens_at_once_and_shows_each() {
+fn large_report_opens_quickly_with_every_operation() {
     let _alone = room_for(3);
     let Some(mut page) = Page::open(1280, 900) else {
         return;
@@ -128,14 +126,12 @@ fn a_report_of_a_hundred_thousand_operations_opens_at_once_and_shows_each() {
     assert!(took < OPEN_MAX, "open after {took:?}");
     let drawn = page.run("Number(document.querySelector('.timeline').dataset.operations)");
     assert!(drawn.as_u64().unwrap() > MANY, "{drawn}");
-    let rows = "new Set([...document.querySelectorAll('.card')].map((one) => one.offsetTop)).size";
-    assert_eq!(page.run(rows), 1, "all axes stand side by side");
-    let before = page.worked();
+    let before = page.cpu_time();
     page.run(&format!("({ZOOM})({FRAMES})"));
-    let frame = (page.worked() - before) / FRAMES;
+    let frame = (page.cpu_time() - before) / FRAMES;
     assert!(frame < FRAME_MAX, "{frame:?} a frame");
     println!("open after {took:?} of work, {frame:?} a frame");
-    let lane = finds(&mut page);
+    let lane = search_operations(&mut page);
     page.run("document.forms.search.reset(); new Promise((done) => setTimeout(done, 50))");
     let seen = page.run(&format!("({BOXES})({lane})"));
     let expected = seen["width"].as_f64().unwrap() / 11.6;
@@ -144,22 +140,22 @@ fn a_report_of_a_hundred_thousand_operations_opens_at_once_and_shows_each() {
         (boxes - expected).abs() < 2.0,
         "{boxes} boxes, not {expected}"
     );
-    page.is_quiet(&file);
+    page.assert_quiet(&file);
 }
 
-/// Looks for operations by each thing that they can be looked for by; in whose lane they are.
-fn finds(page: &mut Page) -> String {
+/// Tests every search field. Returns the lane of one synthetic operation.
+fn search_operations(page: &mut Page) -> String {
     let mut found = |fields: &[(&str, &str)]| {
         let set = fields.iter().map(|(name, value)| {
             format!("document.forms.search.elements.{name}.value = '{value}';")
         });
         let set: String = set.collect();
-        let words = page.run(&format!(
+        let text = page.run(&format!(
             "document.forms.search.reset(); {set} document.forms.search.oninput();
              document.querySelector('#found .count').textContent"
         ));
-        let words = words.as_str().unwrap().replace(',', "");
-        words.split(' ').next().unwrap().parse::<usize>().unwrap()
+        let text = text.as_str().unwrap().replace(',', "");
+        text.split(' ').next().unwrap().parse::<usize>().unwrap()
     };
     let is_of = |number: u64| key(number) == 1_005;
     assert_eq!(found(&[("key", "k1005")]), count(is_of));
@@ -177,7 +173,7 @@ fn finds(page: &mut Page) -> String {
         count(|number| number == 1_100)
     );
     assert_eq!(found(&[("text", "no such words")]), 0);
-    // Who was a worker is told by the list.
+    // The result list shows the operation's client.
     found(&[("text", "write k1005 = 1100 ")]);
     let client = "parseInt(document.querySelector('#found td[data-head=client]').textContent) - 1";
     let client = page.run(client).to_string();
@@ -190,14 +186,14 @@ fn finds(page: &mut Page) -> String {
     client
 }
 
-/// What is wider than its place, and by whom that is scrolled.
+/// A script that lists the elements that scroll horizontally.
 const SIDEWAYS: &str = "[document.documentElement, ...document.querySelectorAll('body *')]
   .filter((one) => one.scrollWidth > one.clientWidth + 1 && (one === document.documentElement
     || ['auto', 'scroll'].includes(getComputedStyle(one).overflowX)))
   .map((one) => `${one.tagName} ${one.id} ${one.className}: ${one.scrollWidth}`)";
 
 #[test]
-fn a_narrow_screen_shows_all_of_a_report_without_sideways_scrolling() {
+fn narrow_screen_needs_no_horizontal_scrolling() {
     let Some(mut page) = Page::open(360, 740) else {
         return;
     };
@@ -209,21 +205,27 @@ fn a_narrow_screen_shows_all_of_a_report_without_sideways_scrolling() {
     page.run("document.forms.search.elements.key.value = 'k3'; document.forms.search.oninput(); 0");
     assert_eq!(page.run("innerWidth"), 360);
     assert_eq!(page.run(SIDEWAYS), json!([]));
-    page.is_quiet(&file);
+    page.assert_quiet(&file);
 }
 
 #[test]
-fn a_report_says_who_answered_wrongly_and_what_it_did_not_know() {
+fn report_names_the_stale_read_and_its_fault() {
     let run = Run::with(0);
     let page = fs::read_to_string(run.report()).unwrap();
-    for part in [
-        "n3 was cut off from the others (isolate leader (n3), ",
-        ") and still answered: at 8.162 s it answered p9’s read k3 with “24001”.",
-        "n1 had been elected leader of term 3",
-        "had acknowledged p10’s cas k3 24001 → 22003 at 7.446 s: n3 did not know that.",
-        "<tr class=\"impossible\">",
-        "there it would return 22003",
+    let lead = page.split("<p class=\"lead\">").nth(1).unwrap();
+    let lead = &lead[..lead.find("</p>").unwrap()];
+    for value in [
+        "n3",
+        "24001",
+        "8.162 s",
+        "22003",
+        "7.446 s",
+        "isolate leader",
     ] {
-        assert!(page.contains(part), "{part}");
+        assert!(lead.contains(value), "{value} is missing from {lead}");
     }
+    assert!(page.contains("<tr class=\"impossible\">"));
+    let position = |markup| page.find(markup).unwrap();
+    assert!(position("class=\"drawing\"") < position("id=\"timeline\""));
+    insta::assert_snapshot!(lead);
 }

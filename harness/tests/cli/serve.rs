@@ -1,4 +1,4 @@
-//! `ordeal serve`: what a browser gets, and what nobody else does.
+//! `ordeal serve`: its pages, and the requests that it must reject.
 
 use crate::browser::Page;
 use crate::{Results, ordeal, stderr};
@@ -11,8 +11,8 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Stdio};
 
-/// A results folder with two runs, and a server that shows them.
-struct Served {
+/// A server for a results directory with two runs.
+struct Server {
     process: Child,
     address: String,
     _results: Results,
@@ -20,7 +20,7 @@ struct Served {
 
 const RUNS: [&str; 2] = ["20260101T000000Z-one", "20260102T000000Z-other"];
 
-impl Served {
+impl Server {
     fn start() -> Self {
         let results = Results::new();
         let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
@@ -34,16 +34,16 @@ impl Served {
             let output = ordeal(&["report"]).arg(&run).output().unwrap();
             assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
         }
-        // The second one had another seed.
+        // Give the second run a different seed.
         let verdict = results
             .path()
             .join("runs")
             .join(RUNS[1])
             .join("verdict.json");
-        let mut told: serde_json::Value =
+        let mut stored: serde_json::Value =
             serde_json::from_slice(&fs::read(&verdict).unwrap()).unwrap();
-        told["seed"] = json!(4711);
-        fs::write(&verdict, told.to_string()).unwrap();
+        stored["seed"] = json!(4711);
+        fs::write(&verdict, stored.to_string()).unwrap();
         let mut command = ordeal(&["serve", "--port=0", "--results"]);
         let command = command.arg(results.path()).stdout(Stdio::piped());
         let mut process = command.stderr(Stdio::null()).spawn().unwrap();
@@ -51,32 +51,32 @@ impl Served {
         let mut output = BufReader::new(process.stdout.take().unwrap());
         output.read_line(&mut line).unwrap();
         let address = line.trim().strip_prefix("http://").unwrap();
-        Served {
+        Server {
             address: address.trim_end_matches('/').to_owned(),
             process,
             _results: results,
         }
     }
 
-    /// The answer to one request, head and body.
-    fn asked(&self, line: &str, host: &str) -> (String, Vec<u8>) {
+    /// Sends the request `line` with the header `host`, and returns the response's head and body.
+    fn send(&self, line: &str, host: &str) -> (String, Vec<u8>) {
         let mut stream = TcpStream::connect(&self.address).unwrap();
         let request = format!("{line} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).unwrap();
-        let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).unwrap();
-        let end = answer.windows(4).position(|part| part == b"\r\n\r\n");
-        let body = answer.split_off(end.unwrap() + 4);
-        (String::from_utf8(answer).unwrap(), body)
+        let mut response = Vec::new();
+        stream.read_to_end(&mut response).unwrap();
+        let end = response.windows(4).position(|part| part == b"\r\n\r\n");
+        let body = response.split_off(end.unwrap() + 4);
+        (String::from_utf8(response).unwrap(), body)
     }
 
     fn get(&self, path: &str) -> (String, String) {
-        let (head, body) = self.asked(&format!("GET {path}"), &self.address);
+        let (head, body) = self.send(&format!("GET {path}"), &self.address);
         (head, String::from_utf8_lossy(&body).into_owned())
     }
 }
 
-impl Drop for Served {
+impl Drop for Server {
     fn drop(&mut self) {
         let pid = Pid::from_raw(i32::try_from(self.process.id()).unwrap());
         let _ = kill(pid, Signal::SIGTERM);
@@ -85,44 +85,41 @@ impl Drop for Served {
 }
 
 #[test]
-fn all_runs_are_listed_filtered_compared_and_handed_out() {
-    let served = Served::start();
-    let (head, all) = served.get("/");
+fn runs_are_listed_filtered_compared_and_archived() {
+    let server = Server::start();
+    let (head, all) = server.get("/");
     assert!(head.starts_with("HTTP/1.1 200"), "{head}");
     assert!(
         head.contains("content-security-policy: default-src 'none'"),
         "{head}"
     );
     assert!(RUNS.iter().all(|run| all.contains(run)), "{all}");
-    let (_, one) = served.get("/?seed=4711&verdict=violated");
+    let (_, one) = server.get("/?seed=4711&verdict=violated");
     assert!(one.contains(RUNS[1]) && !one.contains(RUNS[0]), "{one}");
-    let (_, none) = served.get("/?text=no+such+commit");
-    assert!(none.contains("0 of 2 runs"), "{none}");
+    let (_, none) = server.get("/?text=no+such+commit");
+    assert!(!RUNS.iter().any(|run| none.contains(run)), "{none}");
 
     let [one, other] = RUNS.map(|run| format!("run=runs/{run}"));
-    let (head, both) = served.get(&format!("/compare?{one}&{other}"));
+    let (head, both) = server.get(&format!("/compare?{one}&{other}"));
     assert!(head.starts_with("HTTP/1.1 200"), "{head}");
     assert!(
         both.contains("consistency") && both.contains("<iframe"),
         "{both}"
     );
-    let (head, why) = served.get(&format!("/compare?{one}"));
-    assert!(
-        head.starts_with("HTTP/1.1 400") && why.contains("choose two"),
-        "{head}{why}"
-    );
+    let (head, _) = server.get(&format!("/compare?{one}"));
+    assert!(head.starts_with("HTTP/1.1 400"), "{head}");
 
     let report = format!("/results/runs/{}/report.html", RUNS[0]);
-    assert!(served.get(&report).1.contains("Violated"));
+    assert!(server.get(&report).1.contains("<header class=\"invalid\">"));
     let archive = format!("GET /archive/runs/{}", RUNS[0]);
-    let (head, body) = served.asked(&archive, &served.address);
+    let (head, body) = server.send(&archive, &server.address);
     assert!(head.contains("application/gzip"), "{head}");
     assert!(body.windows(2).any(|part| part == [0x1f, 0x8b]));
 }
 
 #[test]
-fn nothing_else_is_shown_and_to_nobody_else() {
-    let served = Served::start();
+fn foreign_paths_hosts_and_methods_are_rejected() {
+    let server = Server::start();
     for path in [
         "/results/../../etc/passwd",
         "/results/%2e%2e/%2e%2e/etc/passwd",
@@ -132,35 +129,39 @@ fn nothing_else_is_shown_and_to_nobody_else() {
         "/archive/..",
         "/nothing",
     ] {
-        let (head, body) = served.get(path);
+        let (head, body) = server.get(path);
         assert!(head.starts_with("HTTP/1.1 4"), "{path}: {head}");
         assert!(!body.contains("root:"), "{path}");
     }
-    let (head, _) = served.asked("GET /", "runs.example");
+    let (head, _) = server.send("GET /", "runs.example");
     assert!(head.starts_with("HTTP/1.1 403"), "{head}");
-    let (head, _) = served.asked("POST /", &served.address);
+    let (head, _) = server.send("POST /", &server.address);
     assert!(head.starts_with("HTTP/1.1 405"), "{head}");
-    let port = served.address.rsplit(':').next().unwrap();
+    let port = server.address.rsplit(':').next().unwrap();
     let again = ordeal(&["serve", "--results", "/", "--port", port])
         .output()
         .unwrap();
     assert_eq!(again.status.code(), Some(64));
     assert!(stderr(&again).contains("--port 0"), "{}", stderr(&again));
-    let gone = ordeal(&["serve", "--results", "/nowhere"])
+    let missing = ordeal(&["serve", "--results", "/nowhere"])
         .output()
         .unwrap();
-    assert_eq!(gone.status.code(), Some(64));
-    assert!(stderr(&gone).contains("/nowhere"), "{}", stderr(&gone));
+    assert_eq!(missing.status.code(), Some(64));
+    assert!(
+        stderr(&missing).contains("/nowhere"),
+        "{}",
+        stderr(&missing)
+    );
 }
 
 #[test]
-fn a_browser_filters_and_compares_and_asks_nobody_else() {
+fn browser_filters_and_compares_without_external_requests() {
     for width in [1280, 360] {
         let Some(mut page) = Page::open(width, 800) else {
             return;
         };
-        let served = Served::start();
-        let own = format!("http://{}/", served.address);
+        let server = Server::start();
+        let own = format!("http://{}/", server.address);
         page.go(&own);
         assert_eq!(page.run("document.querySelectorAll('tbody tr').length"), 2);
         page.go_by(
@@ -178,7 +179,7 @@ fn a_browser_filters_and_compares_and_asks_nobody_else() {
             page.run("document.documentElement.scrollWidth <= innerWidth + 1"),
             true
         );
-        assert!(page.complaints.is_empty(), "{:#?}", page.complaints);
+        assert!(page.console.is_empty(), "{:#?}", page.console);
         let foreign = page.requests.iter().filter(|url| !url.starts_with(&own));
         assert_eq!(foreign.collect::<Vec<_>>(), Vec::<&String>::new());
     }

@@ -1,17 +1,17 @@
-//! What a run leaves on the machine besides its folder: nothing.
+//! Detects processes, network interfaces and mounts that a run leaked.
 //!
-//! Other people's processes come and go on the same machine, so a run's own are told apart: by the
-//! results folder in their command line, and by the namespaces that they share with those.
+//! Other processes run on the same machine, so those of a run are identified by the results
+//! directory in their command line, or by a namespace that they share with such a process.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// A process, and the instant of its start: a number alone may be given to another one.
+/// A pid and the start time of its process. The pid alone could be reused.
 pub(crate) type Identity = (u32, String);
 
-/// Everything that a run could leave behind, taken before it or in the middle of it.
+/// A snapshot of the machine's network interfaces and mounts.
 #[derive(Clone, Debug)]
 pub(crate) struct Machine {
     interfaces: BTreeSet<String>,
@@ -19,7 +19,7 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// As it is now.
+    /// Takes a snapshot.
     pub(crate) fn look() -> Self {
         let interfaces = fs::read_dir("/sys/class/net").unwrap();
         let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap();
@@ -31,15 +31,15 @@ impl Machine {
         }
     }
 
-    /// Panics unless, within `patience`, nothing of the run is left: no process with this marker,
-    /// none of `processes`, no interface and no mount that was not there before.
+    /// Asserts that, within `timeout`, no process has `marker` in its command line, all `processes`
+    /// have exited, and no interface or mount exists that is not in this snapshot.
     pub(crate) fn is_clean(
         &self,
         marker: &Path,
         processes: &BTreeSet<Identity>,
-        patience: Duration,
+        timeout: Duration,
     ) {
-        let begun = Instant::now();
+        let start = Instant::now();
         loop {
             let marked = processes_with(marker);
             let alive: Vec<_> = processes.iter().filter(|id| is_alive(id)).collect();
@@ -52,15 +52,15 @@ impl Machine {
                 return;
             }
             assert!(
-                begun.elapsed() < patience,
-                "left behind: {marked:#?} {alive:?} {interfaces:?} {mounts:?}"
+                start.elapsed() < timeout,
+                "leaked: {marked:#?} {alive:?} {interfaces:?} {mounts:?}"
             );
             std::thread::yield_now();
         }
     }
 }
 
-/// The processes that have this path in their command line.
+/// Returns the processes that have `marker` in their command line.
 pub(crate) fn processes_with(marker: &Path) -> Vec<u32> {
     let marker = marker.display().to_string();
     let has_it = |pid: &u32| {
@@ -70,8 +70,8 @@ pub(crate) fn processes_with(marker: &Path) -> Vec<u32> {
     all_processes().into_iter().filter(has_it).collect()
 }
 
-/// Every process of a run: those with its marker, and whoever shares a namespace with them that
-/// we are not in ourselves.
+/// Returns the processes of a run: those with `marker` in their command line, and those that share
+/// a namespace with them that the test process is not in.
 pub(crate) fn processes_of(marker: &Path) -> BTreeSet<Identity> {
     let own = namespaces(std::process::id());
     let theirs: BTreeSet<String> = processes_with(marker)
@@ -96,7 +96,7 @@ fn all_processes() -> Vec<u32> {
         .collect()
 }
 
-/// The namespaces that a process is in; none where it has just ended.
+/// Returns the namespaces of process `pid`, or none if it has exited.
 fn namespaces(pid: u32) -> BTreeSet<String> {
     let link = |kind| fs::read_link(format!("/proc/{pid}/ns/{kind}")).ok();
     let all = ["net", "pid", "mnt", "uts", "ipc"]
@@ -105,13 +105,13 @@ fn namespaces(pid: u32) -> BTreeSet<String> {
     all.map(|name| name.display().to_string()).collect()
 }
 
-/// When a process started, in the kernel's own count.
+/// Returns the start time of process `pid` in clock ticks, or `None` if it has exited.
 ///
-/// A zombie has left everything already and only waits for its new parent to look at its exit
-/// code; how soon that happens is the machine's business.
+/// A zombie counts as exited: it holds no resources, and the test does not control when it is
+/// reaped.
 fn start_of(pid: u32) -> Option<String> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The command's name may have spaces in it; the fields after it have not.
+    // The command name can contain spaces, but the fields after it cannot.
     let fields = stat.rsplit_once(')')?.1;
     let mut fields = fields.split_whitespace();
     let state = fields.next()?;

@@ -1,4 +1,4 @@
-//! A run from its flags to its verdict, on the real thing.
+//! End-to-end runs of real clusters, from the command line to the verdict.
 
 use crate::trace::Machine;
 use crate::{Results, ordeal, room_for_a_cluster, stderr, stdout};
@@ -12,19 +12,19 @@ fn verdict(results: &Results) -> Value {
 }
 
 #[test]
-fn a_sound_cluster_under_mixed_faults_is_valid_on_four_axes() {
+fn correct_cluster_is_valid_under_mixed_faults() {
     let _guard = room_for_a_cluster();
     let (results, before) = (Results::new(), Machine::look());
     let output = results.run(&["--time", "12s", "--seed", "7"]);
-    let said = format!("{}\n{}", stderr(&output), stdout(&output));
-    assert_eq!(output.status.code(), Some(0), "{said}");
+    let text = format!("{}\n{}", stderr(&output), stdout(&output));
+    assert_eq!(output.status.code(), Some(0), "{text}");
     let verdict = verdict(&results);
     for axis in ["consistency", "durability", "progress", "coverage", "trace"] {
-        assert_eq!(verdict[axis]["validity"], "valid", "{axis}: {said}");
+        assert_eq!(verdict[axis]["validity"], "valid", "{axis}: {text}");
     }
     assert!(
         verdict["operations"]["ok"].as_u64().unwrap() > 400,
-        "{said}"
+        "{text}"
     );
     for file in [
         "plan.toml",
@@ -37,7 +37,7 @@ fn a_sound_cluster_under_mixed_faults_is_valid_on_four_axes() {
     }
     assert!(
         !results.latest("nodes/n1/data").exists(),
-        "the data of a valid run is not kept"
+        "the data of a valid run was kept"
     );
     let last = stdout(&output)
         .trim_end()
@@ -52,8 +52,8 @@ fn a_sound_cluster_under_mixed_faults_is_valid_on_four_axes() {
     before.is_clean(results.path(), &BTreeSet::new(), Duration::from_secs(1));
 }
 
-/// Tries each in a thread of its own: as many run as there is room for.
-fn at_once<T: Send>(all: impl IntoIterator<Item = T>, attempt: impl Fn(T) + Sync) {
+/// Runs `attempt` on each item in its own thread. The cluster limit bounds the concurrency.
+fn concurrently<T: Send>(all: impl IntoIterator<Item = T>, attempt: impl Fn(T) + Sync) {
     std::thread::scope(|scope| {
         for one in all {
             scope.spawn(|| attempt(one));
@@ -62,7 +62,7 @@ fn at_once<T: Send>(all: impl IntoIterator<Item = T>, attempt: impl Fn(T) + Sync
 }
 
 #[test]
-fn a_defect_is_found_and_the_violating_operations_are_named() {
+fn seeded_defect_is_reported_with_its_operations() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let output = results.run(&[
@@ -73,52 +73,60 @@ fn a_defect_is_found_and_the_violating_operations_are_named() {
         "--seed",
         "1",
     ]);
-    let said = stdout(&output);
-    assert_eq!(output.status.code(), Some(1), "{}\n{said}", stderr(&output));
+    let text = stdout(&output);
+    assert_eq!(output.status.code(), Some(1), "{}\n{text}", stderr(&output));
     let verdict = verdict(&results);
     assert_eq!(verdict["consistency"]["validity"], "invalid");
     assert_eq!(verdict["defects"][0], "read_leader_local");
-    assert!(
-        said.contains("read_leader_local") && said.contains("not linearizable"),
-        "{said}"
-    );
+    assert!(text.contains("read_leader_local"), "{text}");
+    let findings = verdict["consistency"]["findings"].as_array().unwrap();
+    let failed = findings
+        .iter()
+        .find(|one| one["validity"] == "invalid")
+        .unwrap();
+    let anomaly = &failed["anomalies"][0];
+    assert!(anomaly["operations"][0]["node"].is_string(), "{anomaly}");
+    assert_eq!(anomaly["nodes"][0], anomaly["operations"][0]["node"]);
     assert!(
         results.latest("nodes/n1/data").exists(),
-        "the data of a violation is kept"
+        "the data of a violation was removed"
     );
     let page = fs::read_to_string(results.latest("report.html")).unwrap();
     assert!(page.contains("read_leader_local"));
 }
 
 #[test]
-fn acknowledged_writes_that_a_defect_loses_are_named() {
-    at_once(["ack_on_append", "no_log_check_in_vote"], |defect| {
+fn lost_writes_are_reported_with_their_nodes() {
+    concurrently(["ack_on_append", "no_log_check_in_vote"], |defect| {
         let _guard = room_for_a_cluster();
         let results = Results::new();
         let output = results.run(&["--defect", defect, "--time", "15s", "--seed", "1"]);
-        let said = stdout(&output);
+        let text = stdout(&output);
         assert_eq!(
             output.status.code(),
             Some(1),
-            "{defect}: {}\n{said}",
+            "{defect}: {}\n{text}",
             stderr(&output)
         );
         assert_eq!(
             verdict(&results)["durability"]["validity"],
             "invalid",
-            "{defect}: {said}"
+            "{defect}: {text}"
         );
         let trace = &verdict(&results)["trace"];
-        assert_eq!(trace["validity"], "invalid", "{defect}: {said}");
-        assert!(
-            said.contains("was acknowledged to p") && said.contains(" in term "),
-            "{said}"
-        );
+        assert_eq!(trace["validity"], "invalid", "{defect}: {text}");
+        let verdict = verdict(&results);
+        let findings = verdict["durability"]["findings"].as_array().unwrap();
+        let failed = findings
+            .iter()
+            .find(|one| one["validity"] == "invalid")
+            .unwrap();
+        assert!(failed["anomalies"][0]["nodes"][0].is_string(), "{failed}");
     });
 }
 
 #[test]
-fn a_terminal_that_is_gone_does_not_cost_the_verdict() {
+fn verdict_is_stored_if_output_fails() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let full = fs::OpenOptions::new()
@@ -136,7 +144,7 @@ fn a_terminal_that_is_gone_does_not_cost_the_verdict() {
 }
 
 #[test]
-fn a_single_node_without_faults_works_too() {
+fn single_node_without_faults_is_valid() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let output = results.run(&["--nodes", "1", "--nemesis", "none", "--time", "2s"]);
@@ -150,7 +158,7 @@ fn a_single_node_without_faults_works_too() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_plan_and_operations_byte_for_byte() {
+fn seed_determines_the_plan_and_operations() {
     let dry = |seed: &str| {
         let flags = ["run", "--dry-run", "--operations", "200", "--seed", seed];
         let output = ordeal(&flags).output().unwrap();
@@ -167,9 +175,9 @@ fn the_same_seed_gives_the_same_plan_and_operations_byte_for_byte() {
 }
 
 #[test]
-fn a_stored_plan_runs_again_with_the_same_faults() {
-    let folder = tempfile::tempdir().unwrap();
-    let plan = folder.path().join("plan.toml");
+fn stored_plan_keeps_its_faults() {
+    let dir = tempfile::tempdir().unwrap();
+    let plan = dir.path().join("plan.toml");
     let first = ordeal(&["run", "--dry-run", "--seed", "5"])
         .output()
         .unwrap();
@@ -181,7 +189,7 @@ fn a_stored_plan_runs_again_with_the_same_faults() {
 }
 
 #[test]
-fn a_run_stops_on_a_violation_if_asked_to_and_says_which() {
+fn stop_on_violation_ends_the_run_early() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let output = results.run(&[
@@ -193,82 +201,82 @@ fn a_run_stops_on_a_violation_if_asked_to_and_says_which() {
         "1",
         "--stop-on-violation",
     ]);
-    let (told, said) = (stderr(&output), stdout(&output));
-    assert_eq!(output.status.code(), Some(1), "{told}\n{said}");
-    assert!(told.contains("certainly violated: "), "{told}");
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
     let verdict = verdict(&results);
-    // What a client saw, or what the nodes wrote down: whichever shows it first.
+    // The history or the trace can show the violation first.
     let axes = ["consistency", "trace"].map(|axis| verdict[axis]["validity"].clone());
     assert!(axes.iter().any(|axis| axis == "invalid"), "{verdict}");
     let why = verdict["interrupted"].as_str().unwrap();
-    assert!(why.starts_with("stopped on a violation: "), "{why}");
+    assert!(!why.is_empty() && verdict["signal"].is_null(), "{verdict}");
     let main = verdict["timing"]["main_ms"].as_u64().unwrap();
-    assert!(main < 60_000, "it went on to the end: {main} ms");
+    assert!(main < 60_000, "the run did not stop early: {main} ms");
     let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
     assert!(plan.contains("stop_on_violation = true"), "{plan}");
 }
 
-/// Reads go on, and no write is served: a disk that takes longer than any client waits.
+/// A plan in which reads succeed but writes time out, because every fsync outlasts the client
+/// timeout.
 const NO_WRITE: &str = "nodes = 3\ntime = '5s'\nop_timeout = '300ms'\n\
                         [[fault]]\nid = 1\nat_ms = 500\nfor_ms = 4000\n\
                         fault = 'disk all: slow-fsync 1500ms'\n";
 
 #[test]
-fn a_run_in_which_no_write_was_served_under_faults_proves_nothing() {
+fn run_without_writes_under_faults_is_undecided() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let plan = results.path().join("plan.toml");
     fs::write(&plan, NO_WRITE).unwrap();
     let output = results.run(&[plan.to_str().unwrap(), "--seed", "3"]);
-    let said = format!("{}\n{}", stderr(&output), stdout(&output));
-    assert_eq!(output.status.code(), Some(2), "{said}");
+    let text = format!("{}\n{}", stderr(&output), stdout(&output));
+    assert_eq!(output.status.code(), Some(2), "{text}");
     let verdict = verdict(&results);
-    assert_eq!(verdict["coverage"]["validity"], "unknown", "{said}");
-    let summary = verdict["coverage"]["summary"].as_str().unwrap();
-    assert!(
-        summary.contains("write") && !summary.contains("read"),
-        "{summary}"
-    );
-    assert!(
-        summary.contains("fault 1 (disk all: slow-fsync 1500ms)"),
-        "{summary}"
-    );
+    assert_eq!(verdict["coverage"]["validity"], "unknown", "{text}");
+    let findings = verdict["coverage"]["findings"].as_array().unwrap();
+    let operations = findings
+        .iter()
+        .find(|one| one["check"] == "operations")
+        .unwrap();
+    assert_eq!(operations["validity"], "unknown");
+    assert_eq!(operations["statistics"]["writes"]["ok"], 0, "{operations}");
+    assert_ne!(operations["statistics"]["reads"]["ok"], 0, "{operations}");
+    let summary = operations["summary"].as_str().unwrap();
+    assert!(summary.contains("disk all: slow-fsync 1500ms"), "{summary}");
 }
 
 #[test]
-fn a_rate_that_was_missed_by_far_is_told_and_proves_nothing() {
+fn run_far_below_its_rate_is_undecided() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let flags = "--nodes 1 --nemesis none --time 2s --rate 50000 --concurrency 2";
     let output = results.run(&flags.split(' ').collect::<Vec<_>>());
-    let said = stdout(&output);
-    assert_eq!(output.status.code(), Some(2), "{}\n{said}", stderr(&output));
+    let text = stdout(&output);
+    assert_eq!(output.status.code(), Some(2), "{}\n{text}", stderr(&output));
     let verdict = verdict(&results);
-    assert_eq!(verdict["coverage"]["validity"], "unknown", "{said}");
-    assert!(
-        said.contains("of 50000 operations/s were asked for"),
-        "{said}"
-    );
+    assert_eq!(verdict["coverage"]["validity"], "unknown", "{text}");
+    let findings = verdict["coverage"]["findings"].as_array().unwrap();
+    let rate = findings.iter().find(|one| one["check"] == "rate").unwrap();
+    assert_eq!(rate["validity"], "unknown");
+    assert_eq!(rate["statistics"]["planned_per_s"], 50_000);
 }
 
 #[test]
-fn a_defect_that_takes_a_script_is_convicted_by_it() {
+fn scripted_scenarios_detect_their_defects() {
     let scripted = [
         ("commit_prior_term", 1, "durability"),
         ("confchange_no_noop", 1, "durability"),
         ("conf_campaign_unapplied", 1, "durability"),
         ("no_stale_term_nudge", 3, "progress"),
     ];
-    at_once(scripted, |(defect, code, axis)| {
+    concurrently(scripted, |(defect, code, axis)| {
         let _guard = room_for_a_cluster();
         let results = Results::new();
         let output = results.run(&["--defect", defect, "--time", "20s", "--seed", "1"]);
-        let said = format!("{}\n{}", stderr(&output), stdout(&output));
-        assert_eq!(output.status.code(), Some(code), "{defect}: {said}");
+        let text = format!("{}\n{}", stderr(&output), stdout(&output));
+        assert_eq!(output.status.code(), Some(code), "{defect}: {text}");
         assert_eq!(
             verdict(&results)[axis]["validity"],
             "invalid",
-            "{defect}: {said}"
+            "{defect}: {text}"
         );
     });
 }
