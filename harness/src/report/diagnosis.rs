@@ -189,7 +189,7 @@ mod tests {
             "write 1 ok; write 2 ok; write 1 ok; read null 1",
             // The first read is the stale one.
             "write 1 ok; write 2 ok; read null 1; read null 2",
-            "add 5 ok; read null 5",
+            "increment 5 ok; read null 5",
             "acquire 10 1; release 10 info; acquire 20 2",
         ] {
             assert_diagnosis(script, |_| None);
