@@ -1,62 +1,69 @@
-//! History files: other tools' and our own, read event by event, so that a file need not fit in
-//! memory.
+//! Reads history files from ordeal and other tools, one event at a time, so that a file does not
+//! have to fit in memory.
 //!
-//! | format | looks like |
+//! | format | example |
 //! |---|---|
 //! | [`Format::Jsonl`] | `{"index":0,"process":1,"type":"invoke","f":"read","time":12}` |
 //! | [`Format::Edn`] | `{:process 1, :type :invoke, :f :write, :value 3}`, in lines or one vector |
 //! | [`Format::Json`] | `[{"process":1,"type":"invoke","value":[["append",1,2]]}, …` |
-//! | [`Format::Console`] | `INFO  jepsen.util - 1 :invoke :write 3`, or from the `1` on |
+//! | [`Format::Console`] | `INFO  jepsen.util - 1 :invoke :write 3`, with or without the prefix |
 //!
-//! Porcupine's kv text is EDN too. [`Reading`] unpacks gzip and zstd, and reads UTF-16. A line or
-//! an event of more than 64 MiB is refused, and one with more than 8 million values.
+//! Porcupine's key-value files are also EDN. [`Reading`] decompresses gzip and zstd, and decodes
+//! UTF-16. A line or event may have at most 64 MiB and about 8 million values.
 //!
-//! Events of a nemesis are skipped: of whoever is called so, or only tells, and never asks. Clients
-//! may have names instead of numbers, or one may have neither. A process that goes on after an
-//! unknown outcome, which some tools allow, goes on under a new number. A time of -1 is none. Where
-//! nothing was asked before, an answer with the steps of a transaction says all of it.
+//! # Processes
 //!
-//! JSON lines are taken for ours until one that only Jepsen writes ([`Reading`]). Where there is
-//! one event a line and the file ends within the last, as of a run that was killed, that line is
-//! left out and told, and an operation that it may have completed is open. All else that is wrong
-//! is an error with its line. A console log does not tell whether `12` was to be `123`: there a
-//! last line without its end is always left out. Nil can be written to registers, and put, as the
-//! empty string, under a key.
+//! Nemesis events are skipped. These are the events of a process whose name starts with `nemesis`,
+//! and the `info` events of a named process that has no pending invocation. Clients may have names
+//! instead of numbers, and one client may have neither. Some tools let a process continue after an
+//! indeterminate operation; such a process gets a new number. A time of -1 counts as missing. Until
+//! the first invocation in a file, a completion that lists the steps of a transaction needs no
+//! invocation.
 //!
-//! Keys are told apart by what they are: `1` and `"1"` are two, of which the second is told in
-//! quotes. A keyword is the word that it is: `:a` and `"a"` are one, as in the JSON that Jepsen
-//! writes of both. An answer that repeats its question has to repeat it as it was asked; only what
-//! was read may be new in it.
+//! # Truncated files
+//!
+//! If a file has one event per line and ends in the middle of the last line, as after a killed run,
+//! that line is ignored and reported. The operation that it may have completed stays indeterminate.
+//! In a console log, a final `12` may be a truncated `123`, so an unterminated last line is ignored
+//! unless its value is certainly complete. Every other defect is an error with a line number.
+//!
+//! # Keys and values
+//!
+//! Keys of different types are distinct: `1` and `"1"` are two keys, and reports quote the second.
+//! A keyword equals the string with the same name, because Jepsen's JSON does not distinguish `:a`
+//! from `"a"`. Nil can be written to a register, and putting nil under a key stores the empty
+//! string. A completion that repeats the argument of its invocation must repeat it exactly, except
+//! for the results of reads.
+//!
+//! # Example
+//!
 //!
 //! ```
 //! use ordeal_checker::format::{Format, events};
 //! use ordeal_checker::history::EventKind;
 //!
 //! let file = "{:process 0, :type :invoke, :f :write, :value 3}\n{:process 0, :type :ook}";
-//! let format = Format::guess(file).expect("only EDN begins like that");
+//! let format = Format::guess(file).expect("the format is EDN");
 //! let mut events = events(file.as_bytes(), format);
 //!
 //! let (line, event) = events.next().expect("there is an event")?;
 //! assert_eq!((line, event.kind, event.f.as_str()), (1, EventKind::Invoke, "write"));
-//! let wrong = events.next().expect("there is another").expect_err("no such type");
-//! assert_eq!(wrong.line, 2);
+//! let error = events.next().expect("there is another").expect_err(":ook is not a type");
+//! assert_eq!(error.line, 2);
 //! # Ok::<(), ordeal_checker::format::FormatError>(())
 //! ```
 //!
-//! [`write_edn`] goes the other way. [`judge`](crate::judge) does all of it for a file.
-//!
-//! *Before: [`transaction`](crate::transaction) · [contents](crate) · next: from a file to a
-//! verdict, [`judge`](crate::judge).*
+//! [`write_edn`] exports a history, and [`check`](crate::check) reads and checks an entire file.
 
 mod client;
 mod console;
 mod decoded;
+mod diagnosis;
 pub(crate) mod edn;
 mod jepsen;
 mod json;
 mod line;
 mod reading;
-mod refusal;
 pub(crate) mod steps;
 
 use std::fmt;
@@ -72,21 +79,21 @@ pub(crate) use jepsen::Stamp;
 use jepsen::{EventStream, Reader};
 pub use reading::Reading;
 
-/// How a file is written.
+/// The syntax of a history file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// Our own: one JSON event a line.
+    /// ordeal's own format, with one JSON event per line.
     Jsonl,
-    /// Jepsen's EDN, as a vector, a list or lines.
+    /// Jepsen's EDN: a vector or list of maps, or one map per line.
     Edn,
-    /// Jepsen's events as JSON, in an array or one after the other.
+    /// Jepsen's events as JSON: an array of objects, or a sequence of objects.
     Json,
     /// Jepsen's console log.
     Console,
 }
 
 impl Format {
-    /// All, with the names that a command line takes.
+    /// All formats, with their command-line names.
     pub const ALL: [(&'static str, Format); 4] = [
         ("jsonl", Format::Jsonl),
         ("edn", Format::Edn),
@@ -94,26 +101,28 @@ impl Format {
         ("console", Format::Console),
     ];
 
-    /// What it is, in one line.
+    /// Returns a one-line description of the format.
     pub fn summary(self) -> &'static str {
         match self {
-            Format::Jsonl => "ordeal's own: one JSON event a line",
-            Format::Edn => "Jepsen's and porcupine's EDN: a vector, a list or lines",
-            Format::Json => "Jepsen's events as JSON: an array, or one after the other",
-            Format::Console => "Jepsen's lines of text: history.txt, jepsen.log, its console",
+            Format::Jsonl => "ordeal's own format: one JSON event per line",
+            Format::Edn => "Jepsen or Porcupine EDN: a vector, a list, or one map per line",
+            Format::Json => "Jepsen events as JSON: an array or a sequence of objects",
+            Format::Console => "Jepsen text logs: history.txt, jepsen.log or console output",
         }
     }
 
-    /// What a file with that beginning is, if it can be told. Jepsen's JSON, one event a line, may
-    /// begin like ours: [`Reading`] sees where it goes on otherwise.
+    /// Detects the format from the `beginning` of a file, or returns `None` if it is not
+    /// recognized.
+    ///
+    /// Jepsen's JSON with one event per line can start like [`Format::Jsonl`]. [`Reading`] switches
+    /// to [`Format::Json`] at the first line that only Jepsen would write.
     pub fn guess(beginning: &str) -> Option<Format> {
         let text = beginning.trim_start();
-        let inner =
-            text.trim_start_matches(|sign: char| "[(".contains(sign) || sign.is_whitespace());
+        let inner = text.trim_start_matches(|c: char| "[(".contains(c) || c.is_whitespace());
         if console::is_console(text) {
             Some(Format::Console)
         } else if has_json_key(inner) {
-            Some(if is_ours(text) {
+            Some(if is_native(text) {
                 Format::Jsonl
             } else {
                 Format::Json
@@ -124,15 +133,14 @@ impl Format {
     }
 }
 
-/// A map, a comment, or what stands before one. The keys of other languages' maps, `'type'` and
-/// `type:`, are none of EDN.
+/// Returns true if `text` starts with an EDN map, comment, tag or metadata. Maps with keys such as
+/// `'type'` or `type:` come from other languages and are rejected.
 fn begins_edn(text: &str) -> bool {
     match text.as_bytes() {
         [b';' | b'^', ..] => true,
         [b'#', next, ..] => next.is_ascii_alphabetic() || b"{_^".contains(next),
         [b'{', ..] => {
-            let key =
-                text[1..].trim_start_matches(|sign: char| sign == ',' || sign.is_whitespace());
+            let key = text[1..].trim_start_matches(|c: char| c == ',' || c.is_whitespace());
             let word = key.split(char::is_whitespace).next().unwrap_or_default();
             !word.starts_with('\'') && word.find(':').is_none_or(|at| at == 0)
         }
@@ -140,7 +148,7 @@ fn begins_edn(text: &str) -> bool {
     }
 }
 
-/// `{"process": …`, which in EDN would have no colon.
+/// Returns true if `text` starts like `{"process": …`. An EDN map has no colon after a key.
 fn has_json_key(text: &str) -> bool {
     let key = text.strip_prefix('{').map(str::trim_start);
     let key = key.and_then(|key| key.strip_prefix('"'));
@@ -148,33 +156,34 @@ fn has_json_key(text: &str) -> bool {
     end.is_some_and(|(_, after)| after.trim_start().starts_with(':'))
 }
 
-/// True where each of these lines is an event of ours; the last may be cut off.
-fn is_ours(text: &str) -> bool {
-    let ours = |line: &str| serde_json::from_str::<Event>(line).is_ok();
+/// Returns true if the first line of `text` is an event in ordeal's format, and no later line is
+/// other valid JSON. The last line may be truncated.
+fn is_native(text: &str) -> bool {
+    let is_event = |line: &str| serde_json::from_str::<Event>(line).is_ok();
     let mut lines = text.lines().filter(|line| !line.trim().is_empty());
-    let is_first_ours = lines.next().is_some_and(ours);
-    // A whole object that is none of ours, as a nemesis is with Jepsen.
-    let is_foreign = |line: &str| serde_json::from_str::<Value>(line).is_ok() && !ours(line);
-    is_first_ours && !lines.any(is_foreign)
+    let is_first_native = lines.next().is_some_and(is_event);
+    // For example, a Jepsen nemesis event is valid JSON but not an ordeal event.
+    let is_foreign = |line: &str| serde_json::from_str::<Value>(line).is_ok() && !is_event(line);
+    is_first_native && !lines.any(is_foreign)
 }
 
 impl fmt::Display for Format {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let row = Format::ALL.iter().find(|(_, format)| format == self);
-        f.pad(row.expect("each has a row").0)
+        f.pad(row.expect("`ALL` lists every format").0)
     }
 }
 
-/// A file that cannot be read, and where.
+/// An error in a history file, with its line number.
 #[derive(Debug, thiserror::Error)]
 #[error("line {line}: {what}")]
 pub struct FormatError {
-    /// Counted from one.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// What is wrong there.
+    /// A description of the error. Its wording may change between versions.
     pub what: String,
-    /// The file has one event a line, and ends within this one, the last: its writer was stopped,
-    /// and what stands before it is whole.
+    /// Whether the error is only a truncated last line in a file with one event per line. This
+    /// happens if the writer was killed, and all earlier lines are intact.
     pub is_torn: bool,
 }
 
@@ -187,48 +196,51 @@ impl FormatError {
         }
     }
 
-    /// The same, of a last line that is cut off if that is true.
+    /// Marks the error as a truncated last line if `is_torn` is true.
     fn torn_if(mut self, is_torn: bool) -> Self {
         if is_torn {
             self.is_torn = true;
-            self.what += ", as one does whose writer was killed";
+            self.what += "; the file appears to be truncated";
         }
         self
     }
 }
 
-/// A longer line, or event, is refused.
+/// The maximum size of a line or an event, in bytes.
 const EVENT_MAX: usize = 64 << 20;
 
-/// So many values an event may have, where it may be so long: each of them takes 32 bytes until it
-/// was read.
+/// Returns the maximum number of values in an event of at most `event_max` bytes. This bounds
+/// memory, because each parsed value takes 32 bytes.
 fn values_max(event_max: usize) -> usize {
     event_max / 8
 }
 
 fn too_many(line: usize, event_max: usize) -> FormatError {
-    let most = values_max(event_max);
-    FormatError::new(line, format!("an event with more than {most} values"))
+    let limit = values_max(event_max);
+    FormatError::new(line, format!("event exceeds the limit of {limit} values"))
 }
 
-fn too_long(line: usize, most: usize) -> FormatError {
-    let most = match most >> 20 {
-        0 => format!("{most} bytes"),
+fn too_long(line: usize, limit: usize) -> FormatError {
+    let limit = match limit >> 20 {
+        0 => format!("{limit} bytes"),
         mebibytes => format!("{mebibytes} MiB"),
     };
-    FormatError::new(line, format!("an event or a line of more than {most}"))
+    FormatError::new(
+        line,
+        format!("event or line is longer than {limit}; check for an unclosed bracket or quote"),
+    )
 }
 
-/// An event, and the line that it ends on.
+/// An event and the number of the line on which it ends, or an error.
 pub type Line = Result<(usize, Event), FormatError>;
 
-/// The events of a file, one after the other.
+/// Returns an iterator over the events in `input`, which must be uncompressed UTF-8.
 pub fn events<R: BufRead + 'static>(input: R, format: Format) -> Box<dyn Iterator<Item = Line>> {
     let (mut source, mut reader) = (source(input, format, EVENT_MAX), Reader::default());
     Box::new(std::iter::from_fn(move || source.next(&mut reader)))
 }
 
-/// Where they come from; a longer line or event is refused.
+/// Returns the event stream for `format`. It rejects lines and events over `event_max` bytes.
 fn source<R: BufRead + 'static>(
     input: R,
     format: Format,
@@ -247,7 +259,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_event_with_too_many_values_is_refused() {
+    fn rejects_event_with_too_many_values() {
         for (beginning, end, format) in [
             ("{\"index\":0,\"value\":[", "]}", Format::Jsonl),
             ("{\"process\":0,\"value\":[", "]}", Format::Json),
@@ -256,14 +268,17 @@ mod tests {
             let text = [beginning, &"1,".repeat(600), "1", end].concat();
             let mut events = source(std::io::Cursor::new(text), format, 4096);
             let next = events.next(&mut Reader::default());
-            let error = next.expect("there is one").expect_err("too many");
-            let words = "line 1: an event with more than 512 values";
-            assert_eq!(error.to_string(), words, "{format}");
+            let error = next.unwrap().unwrap_err();
+            assert_eq!(
+                (error.line, error.what),
+                (1, too_many(1, 4096).what),
+                "{format}"
+            );
         }
     }
 
     #[test]
-    fn an_event_without_an_end_is_refused_at_once() {
+    fn rejects_unterminated_event_at_size_limit() {
         for (beginning, more, format) in [
             ("{\"index\":0,\"f\":\"", "a", Format::Jsonl),
             ("{\"process\":0,\"f\":[", "1,", Format::Json),
@@ -277,9 +292,18 @@ mod tests {
             let input = std::io::Cursor::new(text.into_bytes());
             let mut events = source(std::io::BufReader::with_capacity(64, input), format, 4096);
             let next = events.next(&mut Reader::default());
-            let error = next.expect("there is one").expect_err("it has no end");
-            let words = "line 1: an event or a line of more than 4096 bytes";
-            assert_eq!(error.to_string(), words, "{format}");
+            let error = next.unwrap().unwrap_err();
+            assert_eq!(
+                (error.line, error.what),
+                (1, too_long(1, 4096).what),
+                "{format}"
+            );
         }
+    }
+
+    #[test]
+    fn limit_error_wording() {
+        let errors = [too_many(1, 4096), too_long(1, 4096), too_long(1, EVENT_MAX)];
+        insta::assert_snapshot!(errors.map(|error| error.to_string()).join("\n"));
     }
 }

@@ -1,19 +1,20 @@
-//! Is there one order of the operations in which each process did one thing after another?
+//! Checks sequential consistency: some order of all operations must preserve each process's order.
 //!
 //! ```text
 //!   p1   ├ write 1 ┤  ├ write 2 ┤                    order:  write 1 · read → 1 · write 2
 //!   p2                              ├ read → 1 ┤     sequentially consistent, not linearizable
 //! ```
 //!
-//! Lamport 1979, "How to Make a Multiprocessor Computer That Correctly Executes Multiprocess
-//! Programs": time counts only within a process. Keys cannot be judged one by one, as a history may
-//! be in order on each and on all together not (Herlihy and Wing 1990, section 3.3).
+//! Real time constrains the order only within a process (Lamport 1979, "How to Make a
+//! Multiprocessor Computer That Correctly Executes Multiprocess Programs"). Keys cannot be checked
+//! separately, because a history can be sequentially consistent for each key but not for all keys
+//! together (Herlihy and Wing 1990, section 3.3).
 //!
-//! The search walks along all processes at once. What changes nothing and fits is done at once, for
-//! whoever waits with it gains nothing; of the rest each is tried, the earlier ones first. Of
-//! registers no value is overwritten that somebody still has to see and nobody will write again
-//! ([`values`]). Where a way comes to nothing, that is remembered by how far each process was and
-//! what the objects held, as a hash of 128 bits.
+//! The search is depth-first over the next operation of each process. A read that is valid in the
+//! current state is applied immediately, because delaying it cannot help. The other operations are
+//! tried in invocation order. For registers, the search never overwrites a value that must still be
+//! read and will not be written again. Dead ends are memoized by a 128-bit hash of each process's
+//! progress and each object's state.
 //!
 //! ```
 //! use ordeal_checker::budget::Budget;
@@ -21,8 +22,8 @@
 //! use ordeal_checker::model::{CasRegister, RegisterOp, RegisterRet};
 //! use ordeal_checker::sequential::{Decision, check};
 //!
-//! /// Somebody writes 1 and 2; somebody else reads those, later.
-//! fn judge(first: i64, second: i64) -> Result<Decision, Box<dyn std::error::Error>> {
+//! /// One process writes 1 and 2. Afterward, another reads `first` and `second`.
+//! fn decide(first: i64, second: i64) -> Result<Decision, Box<dyn std::error::Error>> {
 //!     let mut history = HistoryBuilder::new();
 //!     for (at, value) in [(1, 1), (3, 2)] {
 //!         history.invoke(Process(1), Time(at), RegisterOp::Write(value))?;
@@ -35,8 +36,8 @@
 //!     }
 //!     Ok(check(&CasRegister, &history.finish(), &Budget::default()))
 //! }
-//! assert!(matches!(judge(1, 2)?, Decision::Valid { .. })); // late, and in order
-//! assert!(matches!(judge(2, 1)?, Decision::Invalid { .. })); // back in time
+//! assert!(matches!(decide(1, 2)?, Decision::Valid { .. })); // stale, but in order
+//! assert!(matches!(decide(2, 1)?, Decision::Invalid { .. })); // out of order
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
@@ -51,38 +52,37 @@ use crate::linearizability::counts;
 use crate::model::Model;
 use search::SequentialSearch;
 
-/// Whether a history is sequentially consistent.
+/// The result of a check for sequential consistency.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// This order explains everything. Operations of unknown result that it does not need are not
-    /// in it.
+    /// The history is sequentially consistent.
     Valid {
-        /// The witness.
+        /// A valid order. It omits the indeterminate operations that are not needed.
         order: Vec<OperationId>,
     },
-    /// The budget was spent first.
+    /// The budget ran out before the search finished.
     Unknown,
-    /// No order explains it.
+    /// The history is not sequentially consistent.
     Invalid {
-        /// The longest that was found.
+        /// The longest valid partial order that the search found.
         prefix: Vec<OperationId>,
     },
 }
 
-/// An operation, and the number of the object that it is on.
+/// An operation and the index of the object that it accesses.
 pub(crate) struct ObjectOperation<'h, M: Model> {
     pub(crate) object: u32,
     pub(crate) operation: &'h Operation<M::Op, M::Ret>,
 }
 
 impl<'h, M: Model> ObjectOperation<'h, M> {
-    /// What was asked, and what came back if that is known.
+    /// Returns the request, and the result if the operation succeeded.
     fn op_and_result(&self) -> (&'h M::Op, Option<&'h M::Ret>) {
         (self.operation.op(), self.operation.outcome().ok())
     }
 }
 
-/// Looks for such an order, within the budget.
+/// Searches for a sequentially consistent order of `history`, within `budget`.
 pub fn check<M: Model>(model: &M, history: &History<M::Op, M::Ret>, budget: &Budget) -> Decision {
     let mut objects: BTreeMap<M::Key, u32> = BTreeMap::new();
     let operations = history.operations().iter().map(|operation| {
@@ -91,19 +91,19 @@ pub fn check<M: Model>(model: &M, history: &History<M::Op, M::Ret>, budget: &Bud
         ObjectOperation { object, operation }
     });
     let operations: Vec<_> = operations.collect();
-    let begin = vec![model.init(); objects.len()];
-    decide(model, &operations, begin, budget)
+    let initial = vec![model.init(); objects.len()];
+    decide(model, &operations, initial, budget)
 }
 
-/// The same of operations in order of invocation, where each object begins with its state in
-/// `begin`.
+/// Searches for a sequentially consistent order of `operations`, which must be sorted by invocation
+/// time. `initial` holds the initial state of each object.
 pub(crate) fn decide<M: Model>(
     model: &M,
     operations: &[ObjectOperation<'_, M>],
-    begin: Vec<M::State>,
+    initial: Vec<M::State>,
     budget: &Budget,
 ) -> Decision {
-    let counted = operations.iter().filter(|one| counts(model, one.operation));
-    let operations: Vec<_> = counted.collect();
-    SequentialSearch::new(model, &operations, begin, budget).run()
+    let relevant = operations.iter().filter(|one| counts(model, one.operation));
+    let operations: Vec<_> = relevant.collect();
+    SequentialSearch::new(model, &operations, initial, budget).run()
 }

@@ -1,82 +1,86 @@
-//! Whose event it is: a client's by its number or by its name, or nobody's, as the nemesis is.
+//! Assigns process numbers to the clients of a file, and recognizes nemesis events.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::refusal::PROCESS;
+use super::diagnosis::PROCESS;
 use crate::history::{EventKind, Process};
 
-/// Who did something, as a file says it.
+/// The `process` field of an event.
 #[derive(Debug, Default)]
 pub(super) enum ClientField {
-    /// The file does not say.
+    /// The event has no such field.
     #[default]
     Missing,
     Numbered(u64),
     Named(String),
-    /// What stands there is neither.
+    /// The field is neither a valid number nor a name.
     Malformed(Value),
 }
 
 impl ClientField {
-    /// True of what no client does, whatever it is.
+    /// Returns true if the field names a nemesis rather than a client.
     pub(super) fn is_nemesis(&self) -> bool {
         matches!(self, ClientField::Named(name) if is_nemesis(name))
     }
 }
 
-/// What all that has no name is done by.
+/// The name of the single client that performs all operations without a `process` field. Exported
+/// files contain this name.
 pub(crate) const UNNAMED: &str = "the client";
 
-/// What each thing is done by of which nobody says who it was, nor that it was asked.
-const SOMEBODY: &str = "somebody";
+/// The name for the client of a completion that has neither a `process` field nor an invocation.
+/// Each such completion gets its own process. Exported files contain this name.
+const ANONYMOUS: &str = "somebody";
 
-/// The clients of a file, so far.
+/// The clients that have appeared in a file so far.
 #[derive(Default)]
 pub(super) struct ClientNumbers {
-    /// Under which number each process goes on that had an unknown outcome.
+    /// The current number of each process that has had an indeterminate operation.
     aliases: BTreeMap<u64, u64>,
     named: BTreeMap<String, NamedClient>,
-    /// By number, from [`Process::NAMED`] on.
+    /// The client names, indexed by process number minus [`Process::NAMED`].
     names: Vec<String>,
-    /// Somebody has asked something.
-    has_asked: bool,
+    /// Whether the file has had an invocation.
+    has_invocation: bool,
 }
 
 struct NamedClient {
     number: u64,
-    /// Its last question has no answer yet.
+    /// Whether the client has a pending invocation.
     is_waiting: bool,
 }
 
 impl ClientNumbers {
-    /// The process that did it; nothing where that is no client. `is_whole` where an answer says
-    /// all that was asked: then nobody need have asked before.
+    /// Returns the process of an event, or `None` if the event is not from a client. `has_steps` is
+    /// true if the event lists the steps of a transaction, so that it needs no invocation.
     pub(super) fn process(
         &mut self,
-        who: ClientField,
+        field: ClientField,
         kind: EventKind,
-        is_whole: bool,
+        has_steps: bool,
     ) -> Result<Option<Process>, String> {
-        let is_alone = is_whole && !self.has_asked && kind != EventKind::Invoke;
-        let number = match who {
+        let is_standalone = has_steps && !self.has_invocation && kind != EventKind::Invoke;
+        let number = match field {
             ClientField::Numbered(number) => Some(number),
             ClientField::Named(name) if is_nemesis(&name) => None,
-            // As we write whoever the file does not name.
-            ClientField::Named(name) if is_alone && name == SOMEBODY => Some(self.number(SOMEBODY)),
-            ClientField::Named(name) if is_alone => Some(self.client(&name).number),
-            ClientField::Named(name) => self.named(&name, kind, "")?,
-            ClientField::Missing if is_alone => Some(self.number(SOMEBODY)),
-            ClientField::Missing => self.named("", kind, " without a :process")?,
-            ClientField::Malformed(found) => return Err(PROCESS.refuses(Some(&found))),
+            // An export gives this name to the client of each anonymous completion.
+            ClientField::Named(name) if is_standalone && name == ANONYMOUS => {
+                Some(self.number(ANONYMOUS))
+            }
+            ClientField::Named(name) if is_standalone => Some(self.client(&name).number),
+            ClientField::Named(name) => self.named(&name, kind)?,
+            ClientField::Missing if is_standalone => Some(self.number(ANONYMOUS)),
+            ClientField::Missing => self.named("", kind)?,
+            ClientField::Malformed(found) => return Err(PROCESS.error(Some(&found))),
         };
-        self.has_asked |= number.is_some() && kind == EventKind::Invoke;
+        self.has_invocation |= number.is_some() && kind == EventKind::Invoke;
         Ok(number.map(|number| self.alias(number, kind)))
     }
 
-    /// Gives a process that goes on after an unknown outcome a new number: its own, and in how many
-    /// lives it was before ([`Process`] tells them so).
+    /// Returns the current number of `process`. Each `info` event adds [`Process::LIFE`] to the
+    /// number that later events get.
     pub(super) fn alias(&mut self, process: u64, kind: EventKind) -> Process {
         let alias = *self.aliases.get(&process).unwrap_or(&process);
         if kind == EventKind::Info {
@@ -86,33 +90,36 @@ impl ClientNumbers {
         Process(alias)
     }
 
-    /// The names of those from [`Process::NAMED`] on.
+    /// Returns the client names, indexed by process number minus [`Process::NAMED`].
     pub(super) fn names(&self) -> &[String] {
         &self.names
     }
 
-    fn named(&mut self, name: &str, kind: EventKind, of: &str) -> Result<Option<u64>, String> {
-        let told = || {
-            if name.is_empty() {
-                UNNAMED.to_owned()
-            } else {
-                format!("{name:?}")
-            }
-        };
+    /// Returns the number of the client called `name`, which is empty for the unnamed client, or
+    /// `None` for a nemesis event.
+    fn named(&mut self, name: &str, kind: EventKind) -> Result<Option<u64>, String> {
         let is_waiting = self.named.get(name).is_some_and(|known| known.is_waiting);
         match (kind, is_waiting) {
-            (EventKind::Invoke, true) if name.is_empty() => Err(format!(
-                "a second operation{of} while the first is open: nothing tells which of them an \
-                 answer is to; give each client a :process"
-            )),
+            (EventKind::Invoke, true) if name.is_empty() => Err(
+                "found concurrent operations without a :process, so completions cannot be matched \
+                 to invocations; give each client a :process"
+                    .to_owned(),
+            ),
             (EventKind::Invoke, true) => Err(format!(
-                "{} asks again before its last operation was answered",
-                told()
+                "expected the completion of the pending operation of {name:?}, found another \
+                 invocation; concurrent operations need different processes"
             )),
-            // As a nemesis tells what it did.
+            // A nemesis reports its actions as `info` events without invocations.
             (EventKind::Info, false) if !name.is_empty() => Ok(None),
             (EventKind::Ok | EventKind::Fail | EventKind::Info, false) => {
-                Err(format!("an answer{of}, of which {} asked nothing", told()))
+                let origin = if name.is_empty() {
+                    "without a :process".to_owned()
+                } else {
+                    format!("by {name:?}")
+                };
+                Err(format!(
+                    "found a completion {origin} that has no matching :invoke event"
+                ))
             }
             (kind, _) => {
                 let client = self.client(name);
@@ -122,7 +129,7 @@ impl ClientNumbers {
         }
     }
 
-    /// The client of that name, who has a number from now on.
+    /// Returns the client called `name`, assigning it a number if it is new.
     fn client(&mut self, name: &str) -> &mut NamedClient {
         if !self.named.contains_key(name) {
             let number = self.number(if name.is_empty() { UNNAMED } else { name });
@@ -130,17 +137,19 @@ impl ClientNumbers {
             self.named
                 .insert(name.to_owned(), NamedClient { number, is_waiting });
         }
-        self.named.get_mut(name).expect("it was put there")
+        self.named
+            .get_mut(name)
+            .expect("the client was inserted above")
     }
 
-    /// The next number, for whoever is told so.
-    fn number(&mut self, told: &str) -> u64 {
-        self.names.push(told.to_owned());
+    /// Allocates a new process number for a client with this `name`.
+    fn number(&mut self, name: &str) -> u64 {
+        self.names.push(name.to_owned());
         Process::NAMED + self.names.len() as u64 - 1
     }
 }
 
-/// `:nemesis`, `nemesis-2`.
+/// Returns true if `name` starts with `nemesis`, ignoring case.
 pub(super) fn is_nemesis(name: &str) -> bool {
     let beginning = name.get(.."nemesis".len());
     beginning.is_some_and(|beginning| beginning.eq_ignore_ascii_case("nemesis"))

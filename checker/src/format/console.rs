@@ -1,4 +1,4 @@
-//! Jepsen's operations as lines of text: its console, `jepsen.log` of every age, `history.txt`.
+//! Parses Jepsen's text logs: console output, `history.txt`, and `jepsen.log` of any version.
 //!
 //! ```text
 //!   INFO  jepsen.util - 7  :invoke  :cas  [1 2]
@@ -8,28 +8,30 @@
 //!   7  :invoke  :cas  [1 2]
 //! ```
 //!
-//! Fields are apart by tabs or spaces; what follows the value is why it was not `:ok`. A log's
-//! other lines say nothing. An operation means what it means in EDN.
+//! Fields are separated by tabs or spaces, and have the same meaning as in EDN. Any text after the
+//! value is the error of the operation. All other lines of a log are ignored.
 
 use std::io::BufRead;
 
 use serde_json::Value;
 
 use super::client::is_nemesis;
+use super::diagnosis::abbreviate;
 use super::jepsen::{EventStream, Field, Reader};
 use super::line::{LineEvent, TextLines, next_event};
 use super::{FormatError, Line, edn};
 use crate::history::Event;
 
-/// The events of such a file.
+/// The events of a text log.
 pub(super) struct ConsoleEvents<R> {
     lines: TextLines<R>,
-    /// The file has nothing but operations.
+    /// Whether the file contains only operations, without log prefixes. The first line decides.
     is_bare: Option<bool>,
-    /// What went wrong may be told on more lines than one.
-    has_reason: bool,
-    /// A last line without its end is taken as it stands.
-    takes_unended: bool,
+    /// Whether the last operation had an error or came from a nemesis. Its text may continue on the
+    /// following lines.
+    has_error: bool,
+    /// Whether to accept an unterminated last line as complete.
+    accepts_unterminated: bool,
 }
 
 impl<R: BufRead> ConsoleEvents<R> {
@@ -37,45 +39,48 @@ impl<R: BufRead> ConsoleEvents<R> {
         ConsoleEvents {
             lines: TextLines::new(input, line_max),
             is_bare: None,
-            has_reason: false,
-            takes_unended: false,
+            has_error: false,
+            accepts_unterminated: false,
         }
     }
 
-    /// The next line's event: nothing where it has none.
+    /// Parses the next line, which may have no event. Returns `None` at the end of the file.
     fn event(&mut self, reader: &mut Reader) -> Result<Option<LineEvent>, FormatError> {
         let Some(line) = self.lines.next()? else {
             return Ok(None);
         };
         let number = line.number;
         let Ok(text) = str::from_utf8(line.text) else {
-            return Err(FormatError::new(number, "a line that is not UTF-8"));
+            return Err(FormatError::new(
+                number,
+                "expected UTF-8 text, found invalid bytes",
+            ));
         };
         let text = text.trim_start();
-        let logged = logged(text);
+        let log_message = log_message(text);
         if text.is_empty() {
             return Ok(Some((number, None)));
         }
         let is_bare = *self.is_bare.get_or_insert_with(|| is_operation(text));
-        let said = match (&logged, is_bare) {
-            (Some(said), _) => said.as_ref(),
+        let message = match (&log_message, is_bare) {
+            (Some(message), _) => message.as_ref(),
             (None, true) => text,
             (None, false) => return Ok(Some((number, None))),
         };
-        if !line.is_ended && !self.takes_unended && !has_whole_value(said) {
-            let error = FormatError::new(number, "the file ends before this line does");
+        if !line.is_terminated && !self.accepts_unterminated && !has_complete_value(message) {
+            let error = FormatError::new(number, "the last line does not end with a newline");
             return Err(error.torn_if(true));
         }
-        if !is_operation(said) {
-            return if is_bare && !self.has_reason {
-                Err(FormatError::new(number, NO_OPERATION))
+        if !is_operation(message) {
+            return if is_bare && !self.has_error {
+                Err(FormatError::new(number, not_an_operation(message)))
             } else {
                 Ok(Some((number, None)))
             };
         }
-        let event = operation(said, reader);
-        let event = event.map_err(|what| FormatError::new(number, what))?;
-        self.has_reason = event.as_ref().is_none_or(|event| event.error.is_some());
+        let event = operation(message, reader);
+        let event = event.map_err(|error| FormatError::new(number, error))?;
+        self.has_error = event.as_ref().is_none_or(|event| event.error.is_some());
         Ok(Some((number, event)))
     }
 }
@@ -86,26 +91,29 @@ impl<R: BufRead> EventStream for ConsoleEvents<R> {
     }
 
     fn take_unended(&mut self) {
-        self.takes_unended = true;
+        self.accepts_unterminated = true;
     }
 }
 
-const NO_OPERATION: &str = "expected an operation: its process, :type, :f and value, apart by tabs";
+fn not_an_operation(line: &str) -> String {
+    let found = abbreviate(&line.trim_end().into());
+    format!("expected process, type, function and value, as in `0 :invoke :write 3`, found {found}")
+}
 
-/// Who writes operations into a log.
+/// The names of the Jepsen loggers that log operations.
 const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
 
-/// What Jepsen logged on that line, where it is one that may have operations.
-fn logged(line: &str) -> Option<std::borrow::Cow<'_, str>> {
+/// Returns the message of a log line if it comes from one of [`LOGGERS`].
+fn log_message(line: &str) -> Option<std::borrow::Cow<'_, str>> {
     if line.starts_with('{') {
         let mut object: Value = serde_json::from_str(line).ok()?;
         let logger = object.get("logger_name")?.as_str()?;
         let message = LOGGERS
             .contains(&logger)
             .then(|| object["message"].take())?;
-        return message.as_str().map(|words| words.to_owned().into());
+        return message.as_str().map(|text| text.to_owned().into());
     }
-    // A letter is found much faster than a word.
+    // Searching for one character is much faster than searching for a substring.
     line.match_indices('j').find_map(|(at, _)| {
         let (before, rest) = line.split_at(at);
         let after = LOGGERS
@@ -113,14 +121,14 @@ fn logged(line: &str) -> Option<std::borrow::Cow<'_, str>> {
             .find_map(|logger| rest.strip_prefix(logger))?;
         let is_logger = before.is_empty() || before.ends_with(' ');
         let marked = after.strip_prefix(':').or(after.strip_prefix(" -"));
-        let said = marked.unwrap_or(after);
-        let is_said =
-            said.starts_with([' ', '\t']) && (marked.is_some() || !said.trim().is_empty());
-        (is_logger && is_said).then(|| said.trim_start().into())
+        let message = marked.unwrap_or(after);
+        let has_message =
+            message.starts_with([' ', '\t']) && (marked.is_some() || !message.trim().is_empty());
+        (is_logger && has_message).then(|| message.trim_start().into())
     })
 }
 
-/// `7 :invoke …`, `:nemesis :info …`.
+/// Returns true if `text` starts like an operation, such as `7 :invoke …` or `:nemesis :info …`.
 pub(super) fn is_operation(text: &str) -> bool {
     let mut fields = text.split_ascii_whitespace();
     let (process, kind) = (fields.next().unwrap_or(""), fields.next().unwrap_or(""));
@@ -133,27 +141,27 @@ pub(super) fn is_operation(text: &str) -> bool {
     !process.is_empty() && is_process && is_kind && fields.next().is_some()
 }
 
-/// True where a file with that beginning is such a file.
+/// Returns true if `beginning` looks like the start of a text log.
 pub(super) fn is_console(beginning: &str) -> bool {
     const LEVELS: [&str; 5] = ["INFO", "WARN", "ERROR", "DEBUG", "TRACE"];
     let line = beginning.lines().next().unwrap_or("");
-    let mut words = line.split_ascii_whitespace();
-    let first = words.next().unwrap_or("");
+    let mut text = line.split_ascii_whitespace();
+    let first = text.next().unwrap_or("");
     let is_date = first.len() == 10 && {
-        let mut signs = first.bytes().enumerate();
-        signs.all(|(at, sign)| match at {
-            4 | 7 => sign == b'-',
-            _ => sign.is_ascii_digit(),
+        let mut bytes = first.bytes().enumerate();
+        bytes.all(|(at, c)| match at {
+            4 | 7 => c == b'-',
+            _ => c.is_ascii_digit(),
         })
     };
-    let is_time = |word: &str| word.starts_with(|sign: char| sign.is_ascii_digit());
+    let is_time = |word: &str| word.starts_with(|c: char| c.is_ascii_digit());
     LEVELS.contains(&first)
-        || is_date && words.next().is_some_and(is_time)
+        || is_date && text.next().is_some_and(is_time)
         || is_operation(line)
         || line.starts_with('{') && line.contains("\"logger_name\"")
 }
 
-/// Process, type and name of an operation, and what follows them.
+/// Splits an operation into its process, type and function, and the remaining text.
 fn fields(text: &str) -> ([&str; 3], &str) {
     let mut rest = text;
     let fields = [(); 3].map(|()| {
@@ -165,21 +173,21 @@ fn fields(text: &str) -> ([&str; 3], &str) {
     (fields, rest)
 }
 
-/// True of an operation that ends after its value, wherever its line was cut off: `12` may have
-/// been `123`, and `[1 2]` was nothing else.
-fn has_whole_value(text: &str) -> bool {
+/// Returns true if the value of the operation in `text` is complete even if the line was truncated.
+/// For example, `[1 2]` is complete, but `12` may have been `123`.
+fn has_complete_value(text: &str) -> bool {
     let (_, value) = fields(text);
     let Ok((_, reason)) = edn::parse_first(value) else {
         return false;
     };
-    let is_closed = |sign: char| sign.is_whitespace() || "])}\"".contains(sign);
+    let is_closed = |c: char| c.is_whitespace() || "])}\"".contains(c);
     !reason.is_empty() || value.ends_with(is_closed) || ["nil", "true", "false"].contains(&value)
 }
 
-/// Nothing where no client did it.
+/// Parses an operation. Returns `None` if it is not from a client.
 fn operation(text: &str, reader: &mut Reader) -> Result<Option<Event>, String> {
     let ([process, kind, f], rest) = fields(text);
-    // What it says may be no EDN.
+    // The value of a nemesis event may not be valid EDN.
     if is_nemesis(process.trim_start_matches([':', '"'])) {
         return Ok(None);
     }
@@ -190,14 +198,14 @@ fn operation(text: &str, reader: &mut Reader) -> Result<Option<Event>, String> {
         edn::parse_first(rest)?
     };
     let fields = &mut reader.fields;
-    if !fields.put_word(Field::Process, process.as_bytes()) {
+    if !fields.put_token(Field::Process, process.as_bytes()) {
         fields.put(Field::Process, edn::parse(process)?);
     }
-    if !fields.put_word(Field::Kind, kind.as_bytes()) {
+    if !fields.put_token(Field::Kind, kind.as_bytes()) {
         fields.put(Field::Kind, Value::from(kind.trim_start_matches(':')));
     }
     let is_plain = f.bytes().skip(1).all(|byte| byte.is_ascii_alphabetic());
-    if !(is_plain && fields.put_word(Field::F, f.as_bytes())) {
+    if !(is_plain && fields.put_token(Field::F, f.as_bytes())) {
         fields.put(Field::F, edn::parse(f)?);
     }
     fields.put(Field::Value, value);

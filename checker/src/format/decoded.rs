@@ -1,13 +1,13 @@
-//! Files as people keep them: packed, in UTF-16, or with a mark of the byte order.
+//! Decodes compressed files, UTF-16 and byte order marks into plain UTF-8.
 //!
 //! ```text
 //!   1f 8b …           gzip    ─┐
-//!   28 b5 2f fd …     zstd    ─┼─▶ and again, as of UTF-16 within gzip ─▶ UTF-8
+//!   28 b5 2f fd …     zstd    ─┼─▶ repeat, for example for UTF-16 inside gzip ─▶ UTF-8
 //!   ff fe · { 00 …    UTF-16  ─┘
 //! ```
 //!
-//! UTF-16 is told without its mark too: a history begins with a sign of ASCII, of which one byte is
-//! zero there.
+//! UTF-16 is also detected without a byte order mark. A history starts with an ASCII character, so
+//! one of the first two bytes is zero.
 
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 
@@ -15,46 +15,53 @@ use flate2::bufread::MultiGzDecoder;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
-/// So many bytes are looked at to tell what a file is, and all of the first line.
+/// The number of bytes that format detection examines, unless the first line is longer.
 pub(super) const BEGINNING: usize = 4096;
-/// What is packed more often than that is no history.
+/// The maximum number of nested encodings.
 const LAYERS_MAX: usize = 8;
 const BUFFER: usize = 1 << 16;
 
-/// How a file's text is kept.
+/// One layer of encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Coding {
+enum Encoding {
     Gzip,
     Zstd,
-    /// With the greater byte first, if that is true.
+    /// UTF-16, which is big-endian if the field is true.
     Utf16(bool),
-    /// UTF-8 after its mark.
-    Marked,
-    /// What somebody else has to unpack: what it is, and what to do.
-    Foreign(&'static str),
+    /// UTF-8 with a byte order mark.
+    Utf8Bom,
+    /// A format that cannot be decoded, with the error message for it.
+    Unsupported(&'static str),
 }
 
-impl Coding {
-    /// Nothing where it is plain text.
-    fn of(beginning: &[u8]) -> Option<Coding> {
-        let is_sign = |byte: u8| byte.is_ascii() && byte > 0;
+impl Encoding {
+    /// Detects the encoding from the first bytes of a file. Returns `None` for plain text.
+    fn of(beginning: &[u8]) -> Option<Encoding> {
+        let is_ascii = |byte: u8| byte.is_ascii() && byte > 0;
         Some(match beginning {
-            [0x1F, 0x8B, ..] => Coding::Gzip,
-            // The second is a frame to be skipped.
-            [0x28, 0xB5, 0x2F, 0xFD, ..] | [0x50..=0x5F, 0x2A, 0x4D, 0x18, ..] => Coding::Zstd,
-            [0xEF, 0xBB, 0xBF, ..] => Coding::Marked,
-            [0xFF, 0xFE, ..] => Coding::Utf16(false),
-            [0xFE, 0xFF, ..] => Coding::Utf16(true),
-            [0, sign, ..] if is_sign(*sign) => Coding::Utf16(true),
-            [sign, 0, ..] if is_sign(*sign) => Coding::Utf16(false),
-            [0xFD, b'7', b'z', b'X', b'Z', ..] => Coding::Foreign("packed by xz: unpack it first"),
-            [b'B', b'Z', b'h', ..] => Coding::Foreign("packed by bzip2: unpack it first"),
-            [b'P', b'K', 3, 4, ..] => Coding::Foreign("a zip archive: unpack it first"),
-            [b'J', b'E', b'P', b'S', b'E', b'N', ..] => {
-                Coding::Foreign("Jepsen's binary file: take history.edn from the same folder")
+            [0x1F, 0x8B, ..] => Encoding::Gzip,
+            // The second pattern is a skippable frame.
+            [0x28, 0xB5, 0x2F, 0xFD, ..] | [0x50..=0x5F, 0x2A, 0x4D, 0x18, ..] => Encoding::Zstd,
+            [0xEF, 0xBB, 0xBF, ..] => Encoding::Utf8Bom,
+            [0xFF, 0xFE, ..] => Encoding::Utf16(false),
+            [0xFE, 0xFF, ..] => Encoding::Utf16(true),
+            [0, c, ..] if is_ascii(*c) => Encoding::Utf16(true),
+            [c, 0, ..] if is_ascii(*c) => Encoding::Utf16(false),
+            [0xFD, b'7', b'z', b'X', b'Z', ..] => {
+                Encoding::Unsupported("xz is not supported; decompress the file first")
             }
+            [b'B', b'Z', b'h', ..] => {
+                Encoding::Unsupported("bzip2 is not supported; decompress the file first")
+            }
+            [b'P', b'K', 3, 4, ..] => {
+                Encoding::Unsupported("zip archives are not supported; extract the history first")
+            }
+            [b'J', b'E', b'P', b'S', b'E', b'N', ..] => Encoding::Unsupported(
+                "Jepsen's binary format is not supported; use history.edn from the same \
+                     directory",
+            ),
             _ if beginning.get(257..262) == Some(b"ustar") => {
-                Coding::Foreign("a tar archive: unpack it first")
+                Encoding::Unsupported("tar archives are not supported; extract the history first")
             }
             _ => return None,
         })
@@ -63,49 +70,50 @@ impl Coding {
     fn decode(self, mut input: Box<dyn BufRead>) -> io::Result<Box<dyn BufRead>> {
         let buffered = |text: Box<dyn Read>| Box::new(BufReader::with_capacity(BUFFER, text));
         Ok(match self {
-            Coding::Gzip => buffered(Box::new(Gzip(MultiGzDecoder::new(input)))),
-            Coding::Zstd => buffered(Box::new(Zstd::new(input))),
-            Coding::Utf16(is_big) => buffered(Box::new(Utf16::new(input, is_big))),
-            Coding::Marked => {
+            Encoding::Gzip => buffered(Box::new(Gzip(MultiGzDecoder::new(input)))),
+            Encoding::Zstd => buffered(Box::new(Zstd::new(input))),
+            Encoding::Utf16(is_big_endian) => buffered(Box::new(Utf16::new(input, is_big_endian))),
+            Encoding::Utf8Bom => {
                 input.consume(3);
                 input
             }
-            Coding::Foreign(what) => {
-                let what = format!("it is {what}");
-                return Err(io::Error::new(io::ErrorKind::InvalidData, what));
+            Encoding::Unsupported(message) => {
+                return Err(io::Error::new(io::ErrorKind::InvalidData, message));
             }
         })
     }
 }
 
-/// True where a file with that beginning is plain text, and there is enough of it to say so.
+/// Returns true if `beginning` is long enough to detect an encoding, and is plain text.
 pub(super) fn is_plain(beginning: &[u8]) -> bool {
-    is_enough(beginning) && Coding::of(beginning).is_none()
+    is_enough(beginning) && Encoding::of(beginning).is_none()
 }
 
-/// The text in UTF-8, of which so much has been read ahead that its format can be told.
+/// Decodes all layers of `input` to UTF-8, and buffers enough of it for format detection.
 pub(super) fn decoded(mut input: Box<dyn BufRead>) -> io::Result<Box<dyn BufRead>> {
     for _ in 0..LAYERS_MAX {
-        input = gathered(input)?;
-        match Coding::of(input.fill_buf()?) {
+        input = buffer_beginning(input)?;
+        match Encoding::of(input.fill_buf()?) {
             None => return Ok(input),
-            Some(coding) => input = coding.decode(input)?,
+            Some(encoding) => input = encoding.decode(input)?,
         }
     }
-    let what = format!("it is packed more than {LAYERS_MAX} times");
-    Err(io::Error::new(io::ErrorKind::InvalidData, what))
+    let message = format!(
+        "the file has too many nested encodings (the limit is {LAYERS_MAX}); decompress it first"
+    );
+    Err(io::Error::new(io::ErrorKind::InvalidData, message))
 }
 
-/// A first line, or as much as is looked at.
+/// Returns true if `beginning` contains a complete non-blank line or [`BEGINNING`] bytes.
 fn is_enough(beginning: &[u8]) -> bool {
-    let mut signs = beginning
+    let mut bytes = beginning
         .iter()
         .skip_while(|byte| byte.is_ascii_whitespace());
-    beginning.len() >= BEGINNING || signs.any(|byte| *byte == b'\n')
+    beginning.len() >= BEGINNING || bytes.any(|byte| *byte == b'\n')
 }
 
-/// The same, with its beginning in one piece: a pipe may bring it byte by byte.
-fn gathered(mut input: Box<dyn BufRead>) -> io::Result<Box<dyn BufRead>> {
+/// Buffers the beginning of `input` in one piece, because a pipe may deliver it byte by byte.
+fn buffer_beginning(mut input: Box<dyn BufRead>) -> io::Result<Box<dyn BufRead>> {
     if is_enough(input.fill_buf()?) {
         return Ok(input);
     }
@@ -122,21 +130,21 @@ fn gathered(mut input: Box<dyn BufRead>) -> io::Result<Box<dyn BufRead>> {
     Ok(Box::new(Cursor::new(beginning).chain(input)))
 }
 
-fn broken(packing: &str, why: impl std::fmt::Display) -> io::Error {
-    let what = format!("what {packing} packed is damaged or cut off: {why}");
-    io::Error::new(io::ErrorKind::InvalidData, what)
+fn corrupt(codec: &str, cause: impl std::fmt::Display) -> io::Error {
+    let message = format!("{codec} data is corrupt or truncated: {cause}");
+    io::Error::new(io::ErrorKind::InvalidData, message)
 }
 
-/// What gzip packed, with its name in errors.
+/// A gzip decoder whose errors name the compression format.
 struct Gzip<R>(MultiGzDecoder<R>);
 
 impl<R: BufRead> Read for Gzip<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0.read(buffer).map_err(|error| broken("gzip", error))
+        self.0.read(buffer).map_err(|error| corrupt("gzip", error))
     }
 }
 
-/// What zstd packed, frame by frame.
+/// A zstd decoder that supports multiple frames.
 struct Zstd<R> {
     source: R,
     frame: FrameDecoder,
@@ -152,7 +160,7 @@ impl<R: BufRead> Zstd<R> {
         }
     }
 
-    /// Begins the next frame; false at the end.
+    /// Starts the next frame. Returns false at the end of the input.
     fn open(&mut self) -> io::Result<bool> {
         while !self.source.fill_buf()?.is_empty() {
             match self.frame.init(&mut self.source) {
@@ -167,7 +175,7 @@ impl<R: BufRead> Zstd<R> {
                     let mut skipped = self.source.by_ref().take(u64::from(length));
                     io::copy(&mut skipped, &mut io::sink())?;
                 }
-                Err(error) => return Err(broken("zstd", error)),
+                Err(error) => return Err(corrupt("zstd", error)),
             }
         }
         Ok(false)
@@ -178,9 +186,9 @@ impl<R: BufRead> Read for Zstd<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while !buffer.is_empty() && (self.is_open || self.open()?) {
             while self.frame.can_collect() == 0 && !self.frame.is_finished() {
-                let some = BlockDecodingStrategy::UptoBytes(buffer.len());
-                let blocks = self.frame.decode_blocks(&mut self.source, some);
-                blocks.map_err(|error| broken("zstd", error))?;
+                let strategy = BlockDecodingStrategy::UptoBytes(buffer.len());
+                let blocks = self.frame.decode_blocks(&mut self.source, strategy);
+                blocks.map_err(|error| corrupt("zstd", error))?;
             }
             let bytes = self.frame.read(buffer)?;
             if bytes > 0 {
@@ -188,7 +196,7 @@ impl<R: BufRead> Read for Zstd<R> {
             }
             let written = self.frame.get_checksum_from_data();
             if written.is_some() && written != self.frame.get_calculated_checksum() {
-                return Err(broken("zstd", "its checksum is another"));
+                return Err(corrupt("checksum mismatch", "its checksum is another"));
             }
             self.is_open = false;
         }
@@ -196,45 +204,45 @@ impl<R: BufRead> Read for Zstd<R> {
     }
 }
 
-/// UTF-16 as UTF-8.
+/// A reader that converts UTF-16 to UTF-8.
 struct Utf16<R> {
     input: R,
-    is_big: bool,
-    /// The first byte of two.
+    is_big_endian: bool,
+    /// The first byte of an incomplete code unit.
     byte: Option<u8>,
-    /// The first unit of two.
+    /// The high surrogate of an incomplete pair.
     high: Option<u16>,
     text: String,
-    /// So many bytes of it were given.
-    given: usize,
-    /// The first sign may be a mark of the byte order.
-    is_begun: bool,
+    /// The number of bytes of `text` that have been returned.
+    consumed: usize,
+    /// Whether the first character, which may be a byte order mark, has been decoded.
+    has_started: bool,
 }
 
 impl<R: BufRead> Utf16<R> {
-    fn new(input: R, is_big: bool) -> Self {
+    fn new(input: R, is_big_endian: bool) -> Self {
         Utf16 {
             input,
-            is_big,
+            is_big_endian,
             byte: None,
             high: None,
             text: String::new(),
-            given: 0,
-            is_begun: false,
+            consumed: 0,
+            has_started: false,
         }
     }
 
-    /// Reads on; false at the end.
+    /// Decodes the next chunk into `text`. Returns false at the end of the input.
     fn fill(&mut self) -> io::Result<bool> {
         self.text.clear();
-        self.given = 0;
+        self.consumed = 0;
         let ahead = self.input.fill_buf()?;
         let (bytes, mut units) = (ahead.len(), Vec::with_capacity(ahead.len() / 2 + 2));
         units.extend(self.high.take());
         for byte in ahead {
             match self.byte.take() {
                 None => self.byte = Some(*byte),
-                Some(first) if self.is_big => units.push(u16::from_be_bytes([first, *byte])),
+                Some(first) if self.is_big_endian => units.push(u16::from_be_bytes([first, *byte])),
                 Some(first) => units.push(u16::from_le_bytes([first, *byte])),
             }
         }
@@ -242,14 +250,17 @@ impl<R: BufRead> Utf16<R> {
         if bytes > 0 {
             self.high = units.pop_if(|unit| (0xD800..0xDC00).contains(unit));
         }
-        for sign in char::decode_utf16(units) {
-            let sign = sign.map_err(|error| {
-                io::Error::new(io::ErrorKind::InvalidData, format!("no UTF-16: {error}"))
+        for c in char::decode_utf16(units) {
+            let c = c.map_err(|error| {
+                io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    format!("invalid UTF-16: {error}"),
+                )
             })?;
-            if sign != '\u{feff}' || self.is_begun {
-                self.text.push(sign);
+            if c != '\u{feff}' || self.has_started {
+                self.text.push(c);
             }
-            self.is_begun = true;
+            self.has_started = true;
         }
         Ok(bytes > 0)
     }
@@ -257,13 +268,13 @@ impl<R: BufRead> Utf16<R> {
 
 impl<R: BufRead> Read for Utf16<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.given == self.text.len() {
+        while self.consumed == self.text.len() {
             if !self.fill()? {
                 return Ok(0);
             }
         }
-        let bytes = (&self.text.as_bytes()[self.given..]).read(buffer)?;
-        self.given += bytes;
+        let bytes = (&self.text.as_bytes()[self.consumed..]).read(buffer)?;
+        self.consumed += bytes;
         Ok(bytes)
     }
 }

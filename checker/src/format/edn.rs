@@ -1,65 +1,69 @@
-//! EDN, as far as histories need it: one form after the other, from a vector, a list or bare.
+//! A streaming parser for the subset of EDN that histories use.
 //!
-//! Keywords and symbols become strings, vectors, lists and sets arrays, maps objects (their keys as
-//! text), a tagged literal what it tags. Of sets the elements are put in order, so that equal ones
-//! are equal. Nesting is bounded, so that no file overflows the stack.
+//! The top-level forms may be bare, or wrapped in a vector or list. Keywords and symbols become
+//! strings, and vectors, lists and sets become arrays. Maps become objects with string keys, and a
+//! tagged literal becomes its value. The elements of a set are sorted, so that equal sets compare
+//! equal. Nesting is limited, so that no input can overflow the stack.
 
 mod text;
-mod word;
+mod token;
 mod writer;
 
 use std::io::BufRead;
 
 use serde_json::{Map, Value};
 
+use super::diagnosis::{abbreviate, unexpected_end};
 use super::jepsen::{Field, Fields, Maps};
 use super::{EVENT_MAX, FormatError, too_long, too_many, values_max};
-use word::{ENDS_WORD, IS_SPACE, meaning};
+use token::{ENDS_TOKEN, IS_SPACE, parse_token};
 
-use writer::in_order;
+use writer::sort_set;
 pub use writer::{EdnLines, write_edn};
 
 const DEPTH_MAX: usize = 64;
+const INVALID_UTF8: &str = "expected UTF-8 text, found invalid bytes";
 
-/// The outermost maps of a file.
+/// A parser for the top-level maps of a file.
 pub(super) struct Forms<R> {
     input: R,
-    /// A longer outermost form is refused, in bytes.
+    /// The maximum size of a top-level form, in bytes.
     form_max: usize,
     line: usize,
-    /// What closes the vector or list that holds everything, within it.
+    /// The closing bracket of the vector or list that wraps the events, while the parser is inside
+    /// it.
     wrapped: Option<u8>,
-    /// The line on which the outermost form begins that is being read.
+    /// The line on which the current top-level form started.
     began: usize,
-    /// The line on which the last one ended.
+    /// The line on which the previous top-level form ended.
     ended: usize,
-    /// How long that form is so far, in bytes.
+    /// The size of the current top-level form so far, in bytes.
     length: usize,
-    /// How many forms are in it so far.
+    /// The number of values in the current top-level form so far.
     values: usize,
 }
 
-/// One form.
+/// Parses the first form of `text`, and ignores the rest.
 pub(super) fn parse(text: &str) -> Result<Value, String> {
     parse_first(text).map(|(form, _)| form)
 }
 
-/// One form, and nothing else.
+/// Parses `text`, which must consist of exactly one form.
 pub(crate) fn parse_all(text: &str) -> Result<Value, String> {
     match parse_first(text)? {
         (form, "") => Ok(form),
-        (_, after) => Err(format!("{after:?} stands after it")),
+        (_, after) => Err(format!("expected a single value, found {after:?} after it")),
     }
 }
 
-/// One form, and what stands after it.
+/// Parses the first form of `text`, and returns it with the remaining text.
 pub(super) fn parse_first(text: &str) -> Result<(Value, &str), String> {
-    if let Some(form) = word::lone(text) {
+    if let Some(form) = token::parse_single_token(text) {
         return Ok((form, ""));
     }
     let mut forms = Forms::new(text.as_bytes(), EVENT_MAX);
     let form = forms.value(0).map_err(|error| error.what)?;
-    let form = form.ok_or_else(|| "nothing there".to_owned())?;
+    let form = form.ok_or_else(|| "expected a value, found none".to_owned())?;
     let after = text.get(text.len() - forms.input.len()..);
     Ok((form, after.unwrap_or("").trim()))
 }
@@ -82,15 +86,15 @@ impl<R: BufRead> Forms<R> {
         Err(FormatError::new(self.line, what))
     }
 
-    /// The file ends where it cannot. One event a line, the last of which does not end: its writer
-    /// was stopped, and what stands before it is whole.
-    fn ends<T>(&self, within: &str) -> Result<T, FormatError> {
+    /// Returns the error for an end of file where `expected` was required. It is marked as torn if
+    /// the current form is alone on the last line and is not wrapped in a list.
+    fn end_of_file<T>(&self, expected: &str) -> Result<T, FormatError> {
         let is_line = self.wrapped.is_none() && self.began == self.line && self.ended < self.line;
-        let error = FormatError::new(self.line, format!("the file ends {within}"));
+        let error = unexpected_end(self.line, expected);
         Err(error.torn_if(is_line))
     }
 
-    /// What has been read ahead; empty at the end of the file.
+    /// Returns the buffered input, which is empty at the end of the file.
     #[inline]
     fn ahead(&mut self) -> Result<&[u8], FormatError> {
         let line = self.line;
@@ -98,13 +102,13 @@ impl<R: BufRead> Forms<R> {
         ahead.map_err(|error| FormatError::new(line, error.to_string()))
     }
 
-    fn pass(&mut self, bytes: usize) {
+    fn consume(&mut self, bytes: usize) {
         self.length += bytes;
         self.input.consume(bytes);
     }
 
-    /// An event ends somewhere.
-    fn is_short_enough(&self) -> Result<(), FormatError> {
+    /// Fails if the current top-level form exceeds the limit on bytes or values.
+    fn check_limits(&self) -> Result<(), FormatError> {
         match () {
             () if self.length > self.form_max => Err(too_long(self.line, self.form_max)),
             () if self.values > values_max(self.form_max) => {
@@ -118,39 +122,41 @@ impl<R: BufRead> Forms<R> {
         Ok(self.ahead()?.first().copied())
     }
 
-    /// Past the byte that `peek` gave.
+    /// Consumes the byte that `peek` returned.
     fn bump(&mut self) {
         if let Ok(Some(byte)) = self.peek() {
             self.line += usize::from(byte == b'\n');
-            self.pass(1);
+            self.consume(1);
         }
     }
 
-    /// The next byte that is neither space, comma nor comment.
+    /// Skips whitespace, commas and comments, and returns the next byte without consuming it.
     #[inline(always)]
     fn significant(&mut self) -> Result<Option<u8>, FormatError> {
-        let means = |byte: u8| !IS_SPACE[usize::from(byte)] && byte != b';';
-        // Most often there is none before it, or one space, or a comma and one.
+        let is_significant = |byte: u8| !IS_SPACE[usize::from(byte)] && byte != b';';
+        // Fast path for the common separators: none, a space, or a comma and a space.
         let (spaces, byte) = match *self.ahead()? {
-            [byte, ..] if means(byte) => return Ok(Some(byte)),
+            [byte, ..] if is_significant(byte) => return Ok(Some(byte)),
             [b' ', byte, ..] => (1, byte),
             [b',', b' ', byte, ..] => (2, byte),
             _ => (0, b' '),
         };
-        if means(byte) {
-            self.pass(spaces);
+        if is_significant(byte) {
+            self.consume(spaces);
             return Ok(Some(byte));
         }
         self.skip_blanks()
     }
 
-    /// The next form, or `None` at the end or before a closing bracket.
+    /// Parses the next form. Returns `None` at the end of the file or before a closing bracket.
     fn value(&mut self, depth: usize) -> Result<Option<Value>, FormatError> {
         if depth > DEPTH_MAX {
-            return self.error(format!("nested deeper than {DEPTH_MAX}"));
+            return self.error(format!(
+                "value exceeds the limit of {DEPTH_MAX} nesting levels"
+            ));
         }
         self.values += 1;
-        self.is_short_enough()?;
+        self.check_limits()?;
         let Some(byte) = self.significant()? else {
             return Ok(None);
         };
@@ -171,14 +177,14 @@ impl<R: BufRead> Forms<R> {
         }
     }
 
-    /// The form that has to come after a tag.
+    /// Parses the form that must follow a tag, `#_` or `^`.
     fn tagged(&mut self, depth: usize) -> Result<Option<Value>, FormatError> {
         if let Some(value) = self.value(depth + 1)? {
             return Ok(Some(value));
         }
         match self.peek()? {
-            Some(_) => self.error("a tag with nothing after it"),
-            None => self.ends("after a tag"),
+            Some(byte) => self.unexpected("a value after the tag", byte),
+            None => self.end_of_file("a value after the tag"),
         }
     }
 
@@ -192,16 +198,20 @@ impl<R: BufRead> Forms<R> {
         Ok(items)
     }
 
-    /// Past the bracket that has to come now.
+    fn unexpected<T>(&self, expected: &str, found: u8) -> Result<T, FormatError> {
+        self.error(format!(
+            "expected {expected}, found {:?}",
+            char::from(found)
+        ))
+    }
+
+    /// Consumes the closing `bracket`, and fails if the next byte is anything else.
     fn close(&mut self, bracket: u8) -> Result<(), FormatError> {
-        let bracket_text = char::from(bracket);
+        let expected = || format!("{:?}", char::from(bracket));
         match self.peek()? {
             Some(byte) if byte == bracket => self.bump(),
-            Some(other) => {
-                let other = char::from(other);
-                return self.error(format!("expected {bracket_text:?}, found {other:?}"));
-            }
-            None => return self.ends(&format!("before a {bracket_text:?}")),
+            Some(other) => return self.unexpected(&expected(), other),
+            None => return self.end_of_file(&expected()),
         }
         Ok(())
     }
@@ -214,30 +224,30 @@ impl<R: BufRead> Forms<R> {
                 Value::String(key) => key,
                 other => other.to_string(),
             };
-            map.insert(key, self.under_key(depth)?);
+            map.insert(key, self.map_value(depth)?);
         }
         self.close(b'}')?;
         Ok(Value::Object(map))
     }
 
-    /// What stands under the key that was read last.
-    fn under_key(&mut self, depth: usize) -> Result<Value, FormatError> {
+    /// Parses the value for the map key that was just read.
+    fn map_value(&mut self, depth: usize) -> Result<Value, FormatError> {
         if let Some(value) = self.value(depth + 1)? {
             return Ok(value);
         }
         match self.peek()? {
-            Some(_) => self.error("a map with a key and no value"),
-            None => self.ends("within a map"),
+            Some(byte) => self.unexpected("a value for the map key", byte),
+            None => self.end_of_file("a value for the map key"),
         }
     }
 
-    /// An operation map, of which nothing is kept but what means something.
+    /// Parses an operation map into `fields`, and discards its unknown keys.
     fn fields(&mut self, fields: &mut Fields) -> Result<(), FormatError> {
         self.bump();
         loop {
-            self.is_short_enough()?;
+            self.check_limits()?;
             let field = if self.significant()? == Some(b':') {
-                self.word(|word| Field::of(&word[1..]))?
+                self.token(|token| Field::of(&token[1..]))?
             } else {
                 match self.value(1)? {
                     Some(Value::String(key)) => Field::of(key.as_bytes()),
@@ -245,26 +255,27 @@ impl<R: BufRead> Forms<R> {
                     None => return self.close(b'}'),
                 }
             };
-            self.under_field(field, fields)?;
+            self.field_value(field, fields)?;
         }
     }
 
-    fn under_field(
+    fn field_value(
         &mut self,
         field: Option<Field>,
         fields: &mut Fields,
     ) -> Result<(), FormatError> {
-        let is_word = |byte: u8| byte == b':' || byte.is_ascii_digit();
+        let starts_token = |byte: u8| byte == b':' || byte.is_ascii_digit();
         let value = match field {
-            Some(field) if self.significant()?.is_some_and(is_word) => {
-                let read = |word: &[u8]| (!fields.put_word(field, word)).then(|| meaning(word));
-                match self.word(read)? {
+            Some(field) if self.significant()?.is_some_and(starts_token) => {
+                let read =
+                    |token: &[u8]| (!fields.put_token(field, token)).then(|| parse_token(token));
+                match self.token(read)? {
                     None => return Ok(()),
                     Some(Some(value)) => value,
-                    Some(None) => return self.error("expected a word"),
+                    Some(None) => return self.error(INVALID_UTF8),
                 }
             }
-            _ => self.under_key(0)?,
+            _ => self.map_value(0)?,
         };
         if let Some(field) = field {
             fields.put(field, value);
@@ -272,13 +283,13 @@ impl<R: BufRead> Forms<R> {
         Ok(())
     }
 
-    /// `#{set}`, `#_ ignored`, `##NaN`, `#tag form`.
+    /// Parses a form that starts with `#`: `#{set}`, `#_ ignored`, `##NaN` or `#tag form`.
     fn dispatch(&mut self, depth: usize) -> Result<Option<Value>, FormatError> {
         self.bump();
         match self.peek()? {
             Some(b'{') => {
                 let items = self.list(b'}', depth)?;
-                Ok(Some(Value::Array(in_order(items))))
+                Ok(Some(Value::Array(sort_set(items))))
             }
             Some(b'_') => {
                 self.bump();
@@ -290,52 +301,55 @@ impl<R: BufRead> Forms<R> {
                 self.atom().map(Some)
             }
             _ => {
-                self.word(|_| ())?;
+                self.token(|_| ())?;
                 self.tagged(depth)
             }
         }
     }
 
-    /// What the next word is read as.
-    fn word<T>(&mut self, read: impl FnOnce(&[u8]) -> T) -> Result<T, FormatError> {
+    /// Consumes the next token, and returns the result of calling `read` on it.
+    fn token<T>(&mut self, read: impl FnOnce(&[u8]) -> T) -> Result<T, FormatError> {
         let ahead = self.ahead()?;
-        let ends = |byte: &u8| ENDS_WORD[usize::from(*byte)];
-        if let Some(end) = ahead.iter().position(ends).filter(|end| *end > 0) {
-            let meaning = read(&ahead[..end]);
-            self.pass(end);
-            return Ok(meaning);
+        let ends_token = |byte: &u8| ENDS_TOKEN[usize::from(*byte)];
+        if let Some(end) = ahead.iter().position(ends_token).filter(|end| *end > 0) {
+            let result = read(&ahead[..end]);
+            self.consume(end);
+            return Ok(result);
         }
-        // It ends beyond what has been read ahead.
-        let mut word = Vec::new();
+        // The token continues past the end of the buffer.
+        let mut token = Vec::new();
         loop {
             let ahead = self.ahead()?;
-            let end = ahead.iter().position(ends);
+            let end = ahead.iter().position(ends_token);
             let part = &ahead[..end.unwrap_or(ahead.len())];
-            word.extend_from_slice(part);
+            token.extend_from_slice(part);
             let (bytes, is_empty) = (part.len(), ahead.is_empty());
-            self.pass(bytes);
-            self.is_short_enough()?;
+            self.consume(bytes);
+            self.check_limits()?;
             if end.is_some() || is_empty {
                 break;
             }
         }
-        match (word.is_empty(), self.peek()?) {
-            (true, None) => self.ends("before a word"),
-            (true, Some(_)) => self.error("expected a word"),
-            // A sign of several bytes of which some are missing.
-            (false, None) if str::from_utf8(&word).is_err() => self.ends("within a word"),
-            (false, _) => Ok(read(&word)),
+        match (token.is_empty(), self.peek()?) {
+            (true, None) => self.end_of_file("a symbol, keyword or number"),
+            (true, Some(byte)) => self.unexpected("a symbol, keyword or number", byte),
+            // The file ends in the middle of a multi-byte character.
+            (false, None) if str::from_utf8(&token).is_err() => {
+                self.end_of_file("the rest of a UTF-8 character")
+            }
+            (false, _) => Ok(read(&token)),
         }
     }
 
     fn atom(&mut self) -> Result<Value, FormatError> {
-        match self.word(meaning)? {
+        match self.token(parse_token)? {
             Some(value) => Ok(value),
-            None => self.error("expected a word"),
+            None => self.error(INVALID_UTF8),
         }
     }
 
-    /// What the next form begins with, within or without the vector that holds all.
+    /// Returns the first byte of the next top-level form, entering or leaving a wrapping vector or
+    /// list if necessary.
     fn form(&mut self) -> Result<Option<u8>, FormatError> {
         loop {
             match self.significant()? {
@@ -343,11 +357,13 @@ impl<R: BufRead> Forms<R> {
                     self.wrapped = Some(if open == b'[' { b']' } else { b')' });
                     self.bump();
                 }
-                Some(b')' | b']' | b'}') => match self.wrapped.take() {
+                Some(bracket @ (b')' | b']' | b'}')) => match self.wrapped.take() {
                     Some(close) => self.close(close)?,
-                    None => return self.error("a bracket that opens nowhere"),
+                    None => return self.unexpected("an event map", bracket),
                 },
-                None if self.wrapped.is_some() => return self.error("the file ends within a list"),
+                None if self.wrapped.is_some() => {
+                    return self.end_of_file("the closing bracket of the list of events");
+                }
                 byte => {
                     (self.began, self.length, self.values) = (self.line, 0, 0);
                     return Ok(byte);
@@ -358,7 +374,7 @@ impl<R: BufRead> Forms<R> {
 }
 
 impl<R: BufRead> Maps for Forms<R> {
-    /// What is no map is an error.
+    /// Fails if the next top-level form is not a map.
     fn next(&mut self, fields: &mut Fields) -> Result<Option<usize>, FormatError> {
         loop {
             match self.form()? {
@@ -366,8 +382,11 @@ impl<R: BufRead> Maps for Forms<R> {
                 Some(b'{') => self.fields(fields)?,
                 Some(_) => match self.value(0)? {
                     Some(Value::Object(map)) => fields.put_all(map),
-                    Some(_) => return self.error("expected a map"),
-                    // What was there is ignored.
+                    Some(other) => {
+                        let found = abbreviate(&other);
+                        return self.error(format!("expected an event map, found {found}"));
+                    }
+                    // The form was discarded with `#_`.
                     None => continue,
                 },
             }

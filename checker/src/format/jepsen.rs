@@ -1,50 +1,51 @@
-//! Jepsen's operation maps, whether they came as EDN or JSON.
+//! Converts Jepsen's operation maps, from EDN or JSON, to events.
 
 mod fields;
 
 use super::client::ClientNumbers;
-use super::refusal::{KIND, TIME};
+use super::diagnosis::{KIND, TIME};
 use super::steps::is_steps;
 use super::{FormatError, Line};
 use crate::history::{Event, Process, Time};
 use fields::Parsed;
 pub(super) use fields::{Field, Fields, is_no_time};
 
-/// Where operation maps come from, one after the other.
+/// A source of operation maps.
 pub(super) trait Maps {
-    /// Adds what the next map says to `fields`, and tells the line on which it ends; nothing at the
-    /// end.
+    /// Parses the next map into `fields`, and returns the line on which it ends. Returns `None` at
+    /// the end of the file.
     fn next(&mut self, fields: &mut Fields) -> Result<Option<usize>, FormatError>;
 }
 
-/// What the last event said of its place in the history.
+/// The ordering information that the most recent event carried.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Stamp {
-    /// Its `:index`: Jepsen gives them in the order in which things happened.
+    /// The `:index` of the event. Jepsen assigns indices in the order in which events happened.
     pub(crate) index: Option<u64>,
-    /// False where it did not say when it was.
+    /// Whether the event had a timestamp.
     pub(crate) is_timed: bool,
 }
 
-/// What is known of a file before its next event.
+/// The state that is carried from one event of a file to the next.
 #[derive(Default)]
 pub(super) struct Reader {
     pub(super) fields: Fields,
     index: u64,
     clients: ClientNumbers,
-    /// Whether events say when they were, once there is one.
+    /// Whether the first event had a timestamp.
     is_timed: Option<bool>,
-    /// Some do, and some do not.
+    /// Whether only some events have timestamps.
     is_mixed: bool,
-    /// The latest time so far.
+    /// The greatest timestamp so far.
     latest: u64,
     pub(super) stamp: Stamp,
-    /// Lines of JSON that began like ours have turned out to be Jepsen's.
-    pub(super) is_jepsens: bool,
+    /// Whether a JSON Lines file that started in ordeal's format turned out to be Jepsen's.
+    pub(super) is_jepsen: bool,
 }
 
 impl Reader {
-    /// Takes note of an event that was read as one of ours, and tells who did it with Jepsen.
+    /// Records an event that was parsed in ordeal's format, and returns the process that it would
+    /// have in a Jepsen history.
     pub(super) fn follow(&mut self, event: &Event) -> Process {
         self.index += 1;
         self.is_timed = Some(true);
@@ -56,23 +57,27 @@ impl Reader {
         self.clients.alias(event.process.0, event.kind)
     }
 
-    /// The names of the clients that have one.
+    /// Returns the names of the named clients.
     pub(super) fn names(&self) -> &[String] {
         self.clients.names()
     }
 
-    /// What the fields say: nothing for what no client did. They are empty after it.
+    /// Converts `fields` to an event and clears them. Returns `None` if the event is not from a
+    /// client.
     pub(super) fn event(&mut self) -> Result<Option<Event>, String> {
         let mut fields = std::mem::take(&mut self.fields);
-        fields.observe();
-        let who = fields.who();
+        fields.restore_results();
+        let client = fields.client();
         let kind = match fields.kind {
             Some(Ok(kind)) => kind,
-            _ if who.is_nemesis() => return Ok(None),
-            Some(Err(unknown)) => return Err(KIND.refuses(Some(&unknown))),
-            None => return Err(KIND.refuses(None)),
+            _ if client.is_nemesis() => return Ok(None),
+            Some(Err(unknown)) => return Err(KIND.error(Some(&unknown))),
+            None => return Err(KIND.error(None)),
         };
-        let Some(process) = self.clients.process(who, kind, is_steps(&fields.value))? else {
+        let Some(process) = self
+            .clients
+            .process(client, kind, is_steps(&fields.value))?
+        else {
             return Ok(None);
         };
         let index = self.index;
@@ -94,18 +99,21 @@ impl Reader {
         }))
     }
 
-    /// When it was; without a time, its place.
-    fn time(&mut self, when: Parsed<u64>, index: Option<u64>) -> Result<Time, String> {
-        let when = when.transpose();
-        let when = when.map_err(|found| TIME.refuses(Some(&found)))?;
-        let is_timed = when.is_some();
-        self.latest = self.latest.max(when.unwrap_or(0));
+    /// Returns the time of an event. An event without a timestamp gets its position in the file, or
+    /// the greatest timestamp so far if other events have one.
+    fn time(&mut self, time: Parsed<u64>, index: Option<u64>) -> Result<Time, String> {
+        let time = time.transpose();
+        let time = time.map_err(|found| TIME.error(Some(&found)))?;
+        let is_timed = time.is_some();
+        self.latest = self.latest.max(time.unwrap_or(0));
         self.stamp = Stamp { index, is_timed };
         self.is_mixed |= *self.is_timed.get_or_insert(is_timed) != is_timed;
         if self.is_mixed && index.is_none() {
-            return Err("some events have a :time, and some have none, nor an :index".into());
+            let error =
+                "some events have a :time and others do not; give every event a :time or an :index";
+            return Err(error.into());
         }
-        Ok(match when {
+        Ok(match time {
             Some(time) => Time(time),
             _ if self.is_mixed => Time(self.latest),
             _ => Time(self.index),
@@ -113,16 +121,16 @@ impl Reader {
     }
 }
 
-/// The events of a file of one format.
+/// The events of a file in one format.
 pub(super) trait EventStream {
-    /// The next one; `reader` has what was read before it.
+    /// Returns the next event. `reader` holds the state from the earlier events.
     fn next(&mut self, reader: &mut Reader) -> Option<Line>;
 
-    /// Where nothing tells whether the last line is whole, it is taken for that from now on.
+    /// Accepts an unterminated last line as complete, in formats in which that is ambiguous.
     fn take_unended(&mut self) {}
 }
 
-/// Turns maps into events.
+/// An event stream over operation maps. It ends after the first syntax error.
 pub(super) struct MapEvents<I> {
     maps: I,
     failed: bool,
@@ -150,7 +158,7 @@ impl<I: Maps> EventStream for MapEvents<I> {
             match reader.event() {
                 Ok(Some(event)) => return Some(Ok((line, event))),
                 Ok(None) => {}
-                Err(what) => return Some(Err(FormatError::new(line, what))),
+                Err(error) => return Some(Err(FormatError::new(line, error))),
             }
         }
         None

@@ -1,27 +1,27 @@
-//! JSON: our own lines, and Jepsen's objects in an array or one after the other.
+//! Parses JSON histories: ordeal's JSON Lines, and Jepsen's arrays or sequences of objects.
 
 use std::io::BufRead;
 
 use serde_json::{Map, Value};
 
+use super::diagnosis::{describe_event_error, describe_syntax_error, unexpected_end};
 use super::jepsen::{EventStream, Fields, Maps, Reader, is_no_time};
 use super::line::{LineEvent, TextLines, next_event};
-use super::refusal::{no_json, refusal};
 use super::{FormatError, Line, too_long, too_many, values_max};
 use crate::history::Event;
 
-/// One event a line: ours, or, where nobody said so, Jepsen's from the first line that only Jepsen
-/// writes.
+/// The events of a file with one JSON object per line. If the format was only detected, the file is
+/// read as Jepsen's from the first line that only Jepsen would write.
 ///
 /// ```text
-///   {"index":0,"process":0,"type":"invoke",…     both write that, and mean the same by it
-///   {"index":1,"process":"nemesis",…             only Jepsen: from here on read as Jepsen's
+///   {"index":0,"process":0,"type":"invoke",…     valid in both formats, with the same meaning
+///   {"index":1,"process":"nemesis",…             only Jepsen's: switch to that format
 /// ```
 ///
-/// What both write before that line is the same event either way, so nothing has to be read again.
+/// The earlier lines yield the same events in both formats, so they do not have to be read again.
 pub(super) struct JsonlEvents<R> {
     lines: TextLines<R>,
-    /// Nobody said that it is ours: it may be Jepsen's.
+    /// Whether the format was detected rather than specified, so that it may still be Jepsen's.
     is_guessed: bool,
 }
 
@@ -31,7 +31,7 @@ impl<R: BufRead> JsonlEvents<R> {
         JsonlEvents { lines, is_guessed }
     }
 
-    /// The next line's event: nothing where no client did it.
+    /// Parses the next line, which may have no client event. Returns `None` at the end of the file.
     fn event(&mut self, reader: &mut Reader) -> Result<Option<LineEvent>, FormatError> {
         let Some(line) = self.lines.next()? else {
             return Ok(None);
@@ -43,58 +43,59 @@ impl<R: BufRead> JsonlEvents<R> {
         if has_too_many_values(line.text, line.max) {
             return Err(too_many(number, line.max));
         }
-        // One check of the whole line is cheaper than one of each string in it.
-        let ours = match str::from_utf8(line.text) {
+        // Validating the line as UTF-8 once is cheaper than validating each string in it.
+        let native = match str::from_utf8(line.text) {
             Ok(text) => serde_json::from_str::<Event>(text),
             Err(_) => serde_json::from_slice(line.text),
         };
-        let wrong = match ours {
+        let parse_error = match native {
             Ok(event) if !self.is_guessed => return Ok(Some((number, Some(event)))),
-            Ok(mut event) if !reader.is_jepsens => {
+            Ok(mut event) if !reader.is_jepsen => {
                 let process = reader.follow(&event);
-                // It goes on after an unknown outcome, as no process of ours does.
-                reader.is_jepsens = process != event.process;
+                // An ordeal process never continues after an indeterminate operation.
+                reader.is_jepsen = process != event.process;
                 event.process = process;
                 return Ok(Some((number, Some(event))));
             }
-            ours => ours.err(),
+            native => native.err(),
         };
         if self.is_guessed
             && let Ok(map) = serde_json::from_slice(line.text)
-            && (reader.is_jepsens || is_jepsens(&map))
+            && (reader.is_jepsen || is_jepsen(&map))
         {
-            reader.is_jepsens = true;
+            reader.is_jepsen = true;
             reader.fields.put_all(map);
             let event = reader.event();
-            let event = event.map_err(|what| FormatError::new(number, what))?;
+            let event = event.map_err(|message| FormatError::new(number, message))?;
             return Ok(Some((number, event)));
         }
-        let Some(error) = wrong else {
-            return Err(FormatError::new(number, "expected an object"));
+        let Some(error) = parse_error else {
+            return Err(FormatError::new(number, "expected an event object"));
         };
-        let is_torn = error.is_eof() && !line.is_ended;
-        let what = if is_torn {
-            "the file ends within this line".to_owned()
+        let is_torn = error.is_eof() && !line.is_terminated;
+        let error = if is_torn {
+            unexpected_end(number, "the rest of the event")
         } else {
-            refusal(line.text, &error)
+            FormatError::new(number, describe_event_error(line.text, &error))
         };
-        Err(FormatError::new(number, what).torn_if(is_torn))
+        Err(error.torn_if(is_torn))
     }
 }
 
-/// Each value but the first of a list stands after a comma. Few events are so long that they have
-/// to be counted.
+/// Returns true if `text` exceeds the limit on values, which it estimates by counting commas. Only
+/// events that are long enough to exceed the limit are scanned.
 fn has_too_many_values(text: &[u8], event_max: usize) -> bool {
-    let most = values_max(event_max);
-    text.len() > 2 * most && text.iter().filter(|byte| **byte == b',').count() > most
+    let limit = values_max(event_max);
+    text.len() > 2 * limit && text.iter().filter(|byte| **byte == b',').count() > limit
 }
 
-/// A nemesis by its name, an error that is none of ours, or no time: only Jepsen writes those.
-fn is_jepsens(map: &Map<String, Value>) -> bool {
-    let is_word = |name| map.get(name).is_some_and(Value::is_string);
+/// Returns true if `map` has a feature that only Jepsen writes: a named process, an error that is a
+/// string or a list, or no timestamp.
+fn is_jepsen(map: &Map<String, Value>) -> bool {
+    let is_string = |name| map.get(name).is_some_and(Value::is_string);
     let is_untimed = map.get("time").is_none_or(is_no_time);
-    is_word("process")
-        || is_word("error")
+    is_string("process")
+        || is_string("error")
         || map.get("error").is_some_and(Value::is_array)
         || is_untimed
 }
@@ -105,17 +106,17 @@ impl<R: BufRead> EventStream for JsonlEvents<R> {
     }
 }
 
-/// The outermost objects of a JSON text, whatever array or commas are around them.
+/// A parser for the top-level objects of a JSON file. It skips the arrays and commas around them.
 pub(super) struct Objects<R> {
     input: R,
-    /// A longer one is refused, in bytes.
+    /// The maximum size of an object, in bytes.
     event_max: usize,
     line: usize,
-    /// So many arrays are open around it.
+    /// The number of arrays that are open around the current object.
     arrays: usize,
-    /// The line on which the object begins that is being read.
+    /// The line on which the current object started.
     began: usize,
-    /// The line on which the last one ended.
+    /// The line on which the previous object ended.
     ended: usize,
 }
 
@@ -146,7 +147,7 @@ impl<R: BufRead> Objects<R> {
         Ok(byte)
     }
 
-    /// Past what is around objects.
+    /// Consumes a byte between objects.
     fn between(&mut self, byte: u8) -> Result<(), FormatError> {
         match byte {
             b'[' => self.arrays += 1,
@@ -154,8 +155,8 @@ impl<R: BufRead> Objects<R> {
             b',' => {}
             byte if byte.is_ascii_whitespace() => {}
             _ => {
-                let what = format!("expected an object, found {:?}", char::from(byte));
-                return Err(FormatError::new(self.line, what));
+                let message = format!("expected an event object, found {:?}", char::from(byte));
+                return Err(FormatError::new(self.line, message));
             }
         }
         Ok(())
@@ -166,15 +167,15 @@ impl<R: BufRead> Objects<R> {
         let (mut is_string, mut is_escaped) = (false, false);
         loop {
             let Some(byte) = self.byte()? else {
-                let what = match (depth, self.arrays) {
+                let expected = match (depth, self.arrays) {
                     (0, 0) => return Ok(None),
-                    (0, _) => "the file ends within an array",
-                    _ => "the file ends within an object",
+                    (0, _) => "']'",
+                    _ => "'}'",
                 };
-                // One object a line, the last of which does not end.
+                // The file is torn only if the object is alone on the last line, outside any array.
                 let is_line = depth > 0 && self.arrays == 0;
                 let is_last = self.began == self.line && self.ended < self.line;
-                let error = FormatError::new(self.line, what);
+                let error = unexpected_end(self.line, expected);
                 return Err(error.torn_if(is_line && is_last));
             };
             if depth == 0 && byte != b'{' {
@@ -206,13 +207,13 @@ impl<R: BufRead> Objects<R> {
                         return Err(too_many(self.line, self.event_max));
                     }
                     let object = serde_json::from_slice(&text);
-                    let wrong = |error: serde_json::Error| {
+                    let parse_error = |error: serde_json::Error| {
                         FormatError::new(
                             self.began + error.line().saturating_sub(1),
-                            no_json(&error),
+                            describe_syntax_error(&error),
                         )
                     };
-                    return object.map(Some).map_err(wrong);
+                    return object.map(Some).map_err(parse_error);
                 }
             }
         }

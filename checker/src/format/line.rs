@@ -1,28 +1,28 @@
-//! Lines, whether the last one ends, and the next of them that has an event.
+//! Splits input into lines of bounded length, and detects an unterminated last line.
 
 use std::io::{BufRead, Read};
 
 use super::{FormatError, Line, too_long};
 use crate::history::Event;
 
-/// One line after the other.
+/// A reader of lines.
 pub(super) struct TextLines<R> {
     input: R,
-    /// A longer one is refused, in bytes.
+    /// The maximum length of a line, in bytes.
     line_max: usize,
     number: usize,
     text: Vec<u8>,
 }
 
-/// One of them.
+/// One line of input.
 pub(super) struct TextLine<'t> {
-    /// Counted from one.
+    /// The line number, starting at 1.
     pub(super) number: usize,
-    /// Without its end.
+    /// The contents, without the newline.
     pub(super) text: &'t [u8],
-    /// False where the file ends before the line does.
-    pub(super) is_ended: bool,
-    /// A longer one is refused, in bytes.
+    /// Whether the line ends with a newline.
+    pub(super) is_terminated: bool,
+    /// The maximum length of a line, in bytes.
     pub(super) max: usize,
 }
 
@@ -51,7 +51,7 @@ impl<R: BufRead> TextLines<R> {
         let text = self.text.strip_suffix(b"\n");
         Ok(Some(TextLine {
             number: self.number,
-            is_ended: text.is_some(),
+            is_terminated: text.is_some(),
             max: self.line_max,
             text: text.unwrap_or(&self.text),
         }))
@@ -61,7 +61,7 @@ impl<R: BufRead> TextLines<R> {
 /// The number of a line, and its event if it has one.
 pub(super) type LineEvent = (usize, Option<Event>);
 
-/// The next event, where each line is asked for its own, and some have none.
+/// Calls `event` for successive lines until one has an event or an error, or the file ends.
 pub(super) fn next_event(
     mut event: impl FnMut() -> Result<Option<LineEvent>, FormatError>,
 ) -> Option<Line> {

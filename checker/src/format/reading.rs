@@ -1,4 +1,4 @@
-//! A file of events whose format may have to be told from its beginning.
+//! Opens a history file, detecting its encoding and format.
 
 use std::io::{self, BufRead};
 
@@ -7,16 +7,16 @@ use super::jepsen::{EventStream, Reader, Stamp};
 use super::{EVENT_MAX, Format, FormatError, Line, json, source};
 use crate::history::Process;
 
-/// The events of a file, one after the other.
+/// An iterator over the events of a history file.
 ///
-/// A last line that its writer did not finish is left out, and [told](Reading::torn): what stands
-/// before it is whole. An operation whose completion is lost so is open, as one of unknown outcome.
+/// A truncated last line is skipped, and [`Reading::torn`] reports it. If that line was a
+/// completion, its operation remains indeterminate.
 ///
 /// ```
 /// use ordeal_checker::format::{Format, Reading};
 ///
 /// let killed = "{:process 0, :type :invoke, :f :write, :value 3}\n{:process 0, :type :o";
-/// let mut reading = Reading::open(killed.as_bytes(), None)?.expect("only EDN begins like that");
+/// let mut reading = Reading::open(killed.as_bytes(), None)?.expect("the format is EDN");
 /// assert_eq!(reading.by_ref().filter_map(Result::ok).count(), 1);
 /// assert_eq!((reading.format(), reading.torn()), (Format::Edn, Some(2)));
 /// # Ok::<(), std::io::Error>(())
@@ -29,11 +29,11 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// Of that format, or of the one that it begins like; nothing where that cannot be told. What
-    /// gzip or zstd packed is unpacked, and UTF-16 is read as what it says.
+    /// Starts reading `input` in `format`, or detects the format if that is `None`. Returns `None`
+    /// if detection fails. gzip, zstd and UTF-16 are decoded automatically.
     ///
     /// # Errors
-    /// If nothing can be read of it.
+    /// If the beginning of `input` cannot be read or decoded.
     pub fn open<R: BufRead + 'static>(
         mut input: R,
         format: Option<Format>,
@@ -57,7 +57,7 @@ impl Reading {
             return Ok(None);
         };
         let events = match (guess, format) {
-            // Jepsen's may begin like ours.
+            // Jepsen's JSON can start like ordeal's format.
             (Format::Jsonl, None) => Box::new(json::JsonlEvents::new(input, EVENT_MAX, true)),
             _ => source(input, guess, EVENT_MAX),
         };
@@ -69,10 +69,10 @@ impl Reading {
         }))
     }
 
-    /// What the last event said of its place.
+    /// Returns the ordering information of the most recent event.
     pub(crate) fn stamp(&self) -> Stamp {
         match self.format() {
-            // Ours are ordered by their times alone: the index is no order between processes.
+            // In ordeal's format, only timestamps order the events of different processes.
             Format::Jsonl => Stamp {
                 index: None,
                 is_timed: true,
@@ -81,37 +81,39 @@ impl Reading {
         }
     }
 
-    /// The name of a client that has one in the file, and in events a number.
+    /// Returns the name that the file uses for `process`, if it is a named client.
     pub fn client(&self, process: Process) -> Option<&str> {
         let rank = (process.0 % Process::LIFE).checked_sub(Process::NAMED)?;
         let name = self.names().get(usize::try_from(rank).ok()?);
         name.map(String::as_str)
     }
 
-    /// The names of the clients that have one, from [`Process::NAMED`] on.
+    /// Returns the client names, indexed by process number minus [`Process::NAMED`].
     pub(crate) fn names(&self) -> &[String] {
         self.reader.names()
     }
 
-    /// Takes a last line as it stands, where nothing tells whether it is whole.
+    /// Accepts an unterminated last line as complete, in formats in which that is ambiguous.
     pub(crate) fn take_unended(&mut self) {
         self.events.take_unended();
     }
 
-    /// How it is read: where that was guessed, as far as it has been read.
+    /// Returns the format. A detected format may still change from JSON Lines to Jepsen's JSON as
+    /// more events are read.
     pub fn format(&self) -> Format {
         match self.format {
-            Format::Jsonl if self.reader.is_jepsens => Format::Json,
+            Format::Jsonl if self.reader.is_jepsen => Format::Json,
             format => format,
         }
     }
 
-    /// The last line, once it was met, if it is cut off and left out.
+    /// Returns the number of the last line if it was truncated and skipped. This is known only
+    /// after the iterator has ended.
     pub fn torn(&self) -> Option<usize> {
         self.torn.as_ref().map(|error| error.line)
     }
 
-    /// What is wrong with that line.
+    /// Returns the error for the truncated last line, if there is one.
     pub fn into_torn(self) -> Option<FormatError> {
         self.torn
     }
@@ -144,7 +146,7 @@ fn guess(ahead: &[u8]) -> Option<Format> {
     let mut line = ahead[blank..].iter();
     let end = line.position(|byte| *byte == b'\n').map(|at| blank + at);
     let enough = end.unwrap_or(ahead.len()).max(BEGINNING.min(ahead.len()));
-    // The lossy conversion is slow, also where nothing is lost.
+    // Lossy conversion is slow even for valid UTF-8, so the strict conversion is tried first.
     match str::from_utf8(&ahead[..enough]) {
         Ok(text) => Format::guess(text),
         Err(_) => Format::guess(&String::from_utf8_lossy(&ahead[..enough])),

@@ -1,4 +1,4 @@
-//! Along all processes at once, depth first.
+//! A depth-first search over the interleavings of all processes.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -12,29 +12,31 @@ use crate::history::{OperationId, Process};
 use crate::linearizability::{Meter, mix};
 use crate::model::Model;
 
-/// What was done, and what there was before it.
+/// An applied operation, with the previous state and register value of its object for undoing it.
 struct AppliedOperation<'h, M: Model> {
     process: u32,
-    what: &'h ObjectOperation<'h, M>,
+    entry: &'h ObjectOperation<'h, M>,
     state: u32,
     held: Option<i64>,
 }
 
-/// What one process did, one after the other.
+/// The operations of one process, in order.
 struct ProcessOperations<'h, M: Model> {
     all: Vec<&'h ObjectOperation<'h, M>>,
-    /// Where that is one thing of unknown result, and the process went on: which process that is,
-    /// and how much it had done before. What it did next did not wait for the other.
+    /// Set if this is an indeterminate operation that was split off a process that continued. It
+    /// holds that process, and the number of its operations that must come first. The later
+    /// operations of that process do not wait for this one.
     after: Option<(u32, u32)>,
 }
 
-/// By process; what has no known result, and is not the last of its process, as one of its own.
+/// Groups `operations` by process. An indeterminate operation that is not the last of its process
+/// becomes a process of its own.
 fn by_process<'h, M: Model>(
     operations: &[&'h ObjectOperation<'h, M>],
 ) -> Vec<ProcessOperations<'h, M>> {
     let mut numbers: BTreeMap<Process, u32> = BTreeMap::new();
     let mut processes: Vec<ProcessOperations<'h, M>> = Vec::new();
-    let is_known = |one: &&ObjectOperation<'_, M>| one.operation.outcome().ok().is_some();
+    let has_succeeded = |one: &&ObjectOperation<'_, M>| one.operation.outcome().ok().is_some();
     for one in operations {
         let next = u32::try_from(processes.len()).expect("there are fewer than 2^32 processes");
         let number = *numbers.entry(one.operation.process()).or_insert(next);
@@ -43,47 +45,49 @@ fn by_process<'h, M: Model>(
             processes.push(ProcessOperations { all, after });
         }
         let process = &mut processes[number as usize].all;
-        let unknown = process.pop_if(|last| !is_known(last));
-        let done = u32::try_from(process.len()).expect("there are fewer than 2^32 operations");
+        let unknown = process.pop_if(|last| !has_succeeded(last));
+        let applied = u32::try_from(process.len()).expect("there are fewer than 2^32 operations");
         process.push(*one);
         if let Some(unknown) = unknown {
-            let (all, after) = (vec![unknown], Some((number, done)));
+            let (all, after) = (vec![unknown], Some((number, applied)));
             processes.push(ProcessOperations { all, after });
         }
     }
     processes
 }
 
-/// A point at which there was a choice.
+/// A branching point of the search.
 struct ProcessChoice {
-    /// How much was done before.
-    done: usize,
+    /// The number of operations that had been applied at this point.
+    applied: usize,
     configuration: u128,
-    /// The processes that can go on, the next to be tried last.
-    left: Vec<u32>,
+    /// The processes that have not been tried yet. The last one is tried next.
+    remaining: Vec<u32>,
 }
 
 pub(super) struct SequentialSearch<'h, M: Model> {
     model: &'h M,
     meter: Meter,
-    /// By process, what it did; and how far that is in order.
+    /// The operations of each process.
     processes: Vec<ProcessOperations<'h, M>>,
+    /// The number of applied operations of each process.
     reached: Vec<u32>,
-    /// How many are left that certainly happened.
-    left: usize,
-    /// By object, the number of its state.
+    /// The number of successful operations that have not been applied.
+    remaining: usize,
+    /// The current state of each object, as an index into `states`.
     objects: Vec<u32>,
     states: Vec<M::State>,
     numbers: FxHashMap<M::State, u32>,
     values: Option<RemainingValues>,
-    done: Vec<AppliedOperation<'h, M>>,
-    /// The processes of the longest order that was found, and how much of it is also `done`.
+    applied: Vec<AppliedOperation<'h, M>>,
+    /// The process of each operation in the longest order found so far.
     longest: Vec<u32>,
+    /// The length of the common prefix of `longest` and `applied`.
     shared: usize,
-    /// How far each process is, and what each object holds.
+    /// An incremental hash of each process's progress and each object's state.
     configuration: u128,
-    /// What led to nothing.
-    dead: FxHashSet<u128>,
+    /// The configurations from which no valid order exists.
+    dead_ends: FxHashSet<u128>,
     bytes: usize,
 }
 
@@ -91,7 +95,7 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
     pub(super) fn new(
         model: &'h M,
         operations: &[&'h ObjectOperation<'h, M>],
-        begin: Vec<M::State>,
+        initial: Vec<M::State>,
         budget: &'h Budget,
     ) -> Self {
         let processes = by_process(operations);
@@ -102,19 +106,19 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
             meter: Meter::new(*budget, Instant::now()),
             reached: vec![0; processes.len()],
             processes,
-            left: known.count(),
-            objects: Vec::with_capacity(begin.len()),
+            remaining: known.count(),
+            objects: Vec::with_capacity(initial.len()),
             states: Vec::new(),
             numbers: FxHashMap::default(),
-            values: RemainingValues::of(model, operations, &begin),
-            done: Vec::new(),
+            values: RemainingValues::of(model, operations, &initial),
+            applied: Vec::new(),
             longest: Vec::new(),
             shared: 0,
             configuration: 0,
-            dead: FxHashSet::default(),
+            dead_ends: FxHashSet::default(),
             bytes: 0,
         };
-        for state in begin {
+        for state in initial {
             let number = search.number(state);
             search.objects.push(number);
         }
@@ -125,40 +129,40 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
         let mut choices: Vec<ProcessChoice> = Vec::new();
         let values = self.values.as_ref();
         if values.is_some_and(RemainingValues::is_hopeless) {
-            return self.refuted();
+            return self.into_invalid();
         }
         loop {
-            self.read_on();
-            if self.left == 0 {
+            self.apply_reads();
+            if self.remaining == 0 {
                 return Decision::Valid {
                     order: self.order(),
                 };
             }
-            if !self.dead.contains(&self.configuration) {
+            if !self.dead_ends.contains(&self.configuration) {
                 choices.push(ProcessChoice {
-                    done: self.done.len(),
+                    applied: self.applied.len(),
                     configuration: self.configuration,
-                    left: self.ready(),
+                    remaining: self.ready(),
                 });
             }
-            let bytes = self.bytes + 2 * self.dead.capacity() * size_of::<u128>();
+            let bytes = self.bytes + 2 * self.dead_ends.capacity() * size_of::<u128>();
             if !self.meter.visit(bytes) {
                 return Decision::Unknown;
             }
-            if !self.go_on(&mut choices) {
-                return self.refuted();
+            if !self.advance(&mut choices) {
+                return self.into_invalid();
             }
         }
     }
 
-    /// With the longest order that was found, and what can follow it: nothing can after that.
-    fn refuted(mut self) -> Decision {
-        self.go_back(0);
+    /// Returns `Invalid` with the longest order found, extended until no operation can follow it.
+    fn into_invalid(mut self) -> Decision {
+        self.backtrack(0);
         for process in std::mem::take(&mut self.longest) {
             self.step(process);
         }
         loop {
-            self.read_on();
+            self.apply_reads();
             match self.ready().pop() {
                 Some(process) => self.step(process),
                 None => break,
@@ -169,11 +173,12 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
         }
     }
 
-    /// Tries what is left at the last choice, or else at one before; false where there is none.
-    fn go_on(&mut self, choices: &mut Vec<ProcessChoice>) -> bool {
+    /// Applies the next untried alternative, backtracking if necessary. Returns false if none is
+    /// left.
+    fn advance(&mut self, choices: &mut Vec<ProcessChoice>) -> bool {
         while let Some(choice) = choices.last_mut() {
-            let (until, next) = (choice.done, choice.left.pop());
-            self.go_back(until);
+            let (until, next) = (choice.applied, choice.remaining.pop());
+            self.backtrack(until);
             match next {
                 Some(process) => {
                     if self.step(process) {
@@ -181,7 +186,7 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
                     }
                 }
                 None => {
-                    self.dead.insert(choice.configuration);
+                    self.dead_ends.insert(choice.configuration);
                     choices.pop();
                 }
             }
@@ -189,23 +194,25 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
         false
     }
 
-    /// What that process does next.
+    /// Returns the next operation of `process`, unless it has none or must wait for another
+    /// process.
     fn next(&self, process: u32) -> Option<&'h ObjectOperation<'h, M>> {
         let reached = self.reached[process as usize] as usize;
         let ProcessOperations { all, after } = &self.processes[process as usize];
-        let is_free = after.is_none_or(|(other, done)| self.reached[other as usize] >= done);
-        all.get(reached).copied().filter(|_| is_free)
+        let is_unblocked =
+            after.is_none_or(|(other, applied)| self.reached[other as usize] >= applied);
+        all.get(reached).copied().filter(|_| is_unblocked)
     }
 
-    /// What that would make of its object, if it can be done now.
+    /// Returns the state of the object after `next`, or `None` if `next` is invalid in this state.
     fn after(&self, next: &ObjectOperation<'_, M>) -> Option<M::State> {
         let state = &self.states[self.objects[next.object as usize] as usize];
         let (op, ret) = next.op_and_result();
         self.model.step(state, op, ret)
     }
 
-    /// Does all that fits and changes nothing.
-    fn read_on(&mut self) {
+    /// Applies every next operation that is a read and is valid in the current state.
+    fn apply_reads(&mut self) {
         for process in (0..).take(self.processes.len()) {
             while let Some(next) = self.next(process) {
                 let (op, ret) = next.op_and_result();
@@ -217,14 +224,14 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
         }
     }
 
-    /// The processes that can go on, those whose next operation began first at the end.
+    /// Returns the processes whose next operation is valid, with the earliest invocation last.
     fn ready(&self) -> Vec<u32> {
         let all = (0..).take(self.processes.len());
         let ready = all.filter_map(|process| {
             let next = self.next(process)?;
             let after = self.after(next)?;
             let before = &self.states[self.objects[next.object as usize] as usize];
-            // Who may as well not have happened is not needed.
+            // An indeterminate operation that changes nothing can be omitted.
             let is_needed = next.operation.outcome().ok().is_some() || after != *before;
             is_needed.then_some((next.operation.invoked(), process))
         });
@@ -241,66 +248,77 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
         if let Some(number) = self.numbers.get(&state) {
             return *number;
         }
-        let number = u32::try_from(self.states.len()).expect("the budget is spent long before");
+        let number =
+            u32::try_from(self.states.len()).expect("the budget runs out long before 2^32 states");
         self.bytes += 2 * (size_of::<M::State>() + self.model.state_bytes(&state));
         self.states.push(state.clone());
         self.numbers.insert(state, number);
         number
     }
 
-    /// Does what that process does next, which fits; false where nothing can come of it.
+    /// Applies the next operation of `process`, which must be valid. Returns false if that
+    /// overwrites a value that must still be read and cannot be written again.
     fn step(&mut self, process: u32) -> bool {
-        let next = self.next(process).expect("it can go on");
-        let state = self.after(next).expect("it fits");
+        let next = self
+            .next(process)
+            .expect("the process has a next operation");
+        let state = self
+            .after(next)
+            .expect("the operation is valid in this state");
         let after = self.number(state);
         let before = self.objects[next.object as usize];
         let values = self.values.as_ref();
-        self.done.push(AppliedOperation {
+        self.applied.push(AppliedOperation {
             process,
-            what: next,
+            entry: next,
             state: before,
             held: values.and_then(|values| values.held(next.object)),
         });
-        self.turn(process, self.reached[process as usize]);
+        self.toggle(process, self.reached[process as usize]);
         self.reached[process as usize] += 1;
-        self.hold(next.object, after);
+        self.set_state(next.object, after);
         let (op, ret) = next.op_and_result();
-        self.left -= usize::from(ret.is_some());
+        self.remaining -= usize::from(ret.is_some());
         match (&mut self.values, self.model.as_register(op, ret)) {
             (Some(values), Some(step)) => values.step(next.object, step),
             _ => true,
         }
     }
 
-    /// Takes back all but the first so many.
-    fn go_back(&mut self, until: usize) {
-        if self.done.len() > self.longest.len() {
+    /// Undoes all applied operations except the first `until`.
+    fn backtrack(&mut self, until: usize) {
+        if self.applied.len() > self.longest.len() {
             self.longest.truncate(self.shared);
-            let more = self.done[self.shared..].iter().map(|done| done.process);
+            let more = self.applied[self.shared..]
+                .iter()
+                .map(|applied| applied.process);
             self.longest.extend(more);
-            self.shared = self.done.len();
+            self.shared = self.applied.len();
         }
-        while self.done.len() > until {
-            let done = self.done.pop().expect("there is more");
-            self.reached[done.process as usize] -= 1;
-            self.turn(done.process, self.reached[done.process as usize]);
-            self.hold(done.what.object, done.state);
-            let (op, ret) = done.what.op_and_result();
-            self.left += usize::from(ret.is_some());
+        while self.applied.len() > until {
+            let applied = self
+                .applied
+                .pop()
+                .expect("the loop condition excludes an empty stack");
+            self.reached[applied.process as usize] -= 1;
+            self.toggle(applied.process, self.reached[applied.process as usize]);
+            self.set_state(applied.entry.object, applied.state);
+            let (op, ret) = applied.entry.op_and_result();
+            self.remaining += usize::from(ret.is_some());
             let step = self.model.as_register(op, ret);
             if let (Some(values), Some(step)) = (&mut self.values, step) {
-                values.undo(done.what.object, step, done.held);
+                values.undo(applied.entry.object, step, applied.held);
             }
         }
         self.shared = self.shared.min(until);
     }
 
-    /// Notes that this process did its operation of that rank, or did not.
-    fn turn(&mut self, process: u32, rank: u32) {
+    /// Adds operation number `rank` of `process` to the configuration hash, or removes it.
+    fn toggle(&mut self, process: u32, rank: u32) {
         self.configuration ^= mix(u64::from(process) << 32 | u64::from(rank));
     }
 
-    fn hold(&mut self, object: u32, state: u32) {
+    fn set_state(&mut self, object: u32, state: u32) {
         let held = std::mem::replace(&mut self.objects[object as usize], state);
         for state in [held, state] {
             let state = mix(u64::from(object) << 32 | u64::from(state));
@@ -308,9 +326,11 @@ impl<'h, M: Model> SequentialSearch<'h, M> {
         }
     }
 
-    /// What is done, in its order.
+    /// Returns the applied operations, in order.
     fn order(&self) -> Vec<OperationId> {
-        let done = self.done.iter();
-        done.map(|done| done.what.operation.id()).collect()
+        let applied = self.applied.iter();
+        applied
+            .map(|applied| applied.entry.operation.id())
+            .collect()
     }
 }

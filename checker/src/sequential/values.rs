@@ -1,8 +1,8 @@
-//! Values of registers that somebody still has to see.
+//! Prunes the search for registers by tracking the values that must still be read.
 //!
 //! ```text
-//!   p1   ··· │ write 2               the register holds 1, and p2 will read that:
-//!   p2   ··· │ write 7, read → 1     nobody writes 1 again, so that p1 has to wait
+//!   p1   ··· │ write 2               the register holds 1, which p2 must still read, and no
+//!   p2   ··· │ write 7, read → 1     operation writes 1 again, so p1's write has to wait
 //! ```
 
 use rustc_hash::FxHashMap;
@@ -10,25 +10,25 @@ use rustc_hash::FxHashMap;
 use super::ObjectOperation;
 use crate::model::{Model, RegisterStep};
 
-/// A value of one register; nil is one.
+/// The index of a register and one of its values, with `None` for nil.
 type RegisterValue = (u32, Option<i64>);
 
-/// How many operations that are not done yet see a value, and how many may put it there.
+/// The numbers of unapplied operations that must observe a value, and that may write it.
 #[derive(Clone, Copy, Debug, Default)]
 struct RemainingAccesses {
     readers: u32,
     writers: u32,
 }
 
-/// What is left to be done to registers.
+/// The accesses of all unapplied operations, by register and value.
 pub(super) struct RemainingValues {
-    left: FxHashMap<RegisterValue, RemainingAccesses>,
-    /// What each register holds.
+    remaining: FxHashMap<RegisterValue, RemainingAccesses>,
+    /// The current value of each register.
     held: Vec<Option<i64>>,
 }
 
-/// The value that this step has seen there, and the one that it may leave.
-fn sees_and_leaves(step: RegisterStep) -> (Option<Option<i64>>, Option<i64>) {
+/// Returns the value that `step` must observe, and the value that it may write.
+fn read_and_written(step: RegisterStep) -> (Option<Option<i64>>, Option<i64>) {
     match step {
         RegisterStep::Read(seen) => (Some(seen), None),
         RegisterStep::Write(new) => (None, Some(new)),
@@ -45,19 +45,20 @@ fn sees_and_leaves(step: RegisterStep) -> (Option<Option<i64>>, Option<i64>) {
 }
 
 impl RemainingValues {
-    /// Nothing, unless all of these are operations on registers that are nil at first.
+    /// Counts the accesses of `operations`. Returns `None` unless all of them are register
+    /// operations and every register is initially nil.
     pub(super) fn of<M: Model>(
         model: &M,
         operations: &[&ObjectOperation<'_, M>],
-        begin: &[M::State],
+        initial: &[M::State],
     ) -> Option<RemainingValues> {
         let init = model.init();
-        if begin.iter().any(|state| *state != init) {
+        if initial.iter().any(|state| *state != init) {
             return None;
         }
         let mut values = RemainingValues {
-            left: FxHashMap::default(),
-            held: vec![None; begin.len()],
+            remaining: FxHashMap::default(),
+            held: vec![None; initial.len()],
         };
         for one in operations {
             let (op, ret) = one.op_and_result();
@@ -68,35 +69,36 @@ impl RemainingValues {
     }
 
     fn count(&mut self, object: u32, step: RegisterStep, by: i32) {
-        let (seen, left) = sees_and_leaves(step);
+        let (seen, written) = read_and_written(step);
         if let Some(seen) = seen {
-            let left = self.left.entry((object, seen)).or_default();
-            left.readers = left.readers.wrapping_add_signed(by);
+            let remaining = self.remaining.entry((object, seen)).or_default();
+            remaining.readers = remaining.readers.wrapping_add_signed(by);
         }
-        if let Some(new) = left {
-            let left = self.left.entry((object, Some(new))).or_default();
-            left.writers = left.writers.wrapping_add_signed(by);
+        if let Some(new) = written {
+            let remaining = self.remaining.entry((object, Some(new))).or_default();
+            remaining.writers = remaining.writers.wrapping_add_signed(by);
         }
     }
 
-    /// True where somebody has to see that value, and nobody can put it there.
-    fn is_missed(&self, value: RegisterValue) -> bool {
-        let left = self.left.get(&value).copied().unwrap_or_default();
-        left.readers > 0 && left.writers == 0
+    /// Returns true if an unapplied operation must observe `value`, and none can write it.
+    fn is_unobtainable(&self, value: RegisterValue) -> bool {
+        let remaining = self.remaining.get(&value).copied().unwrap_or_default();
+        remaining.readers > 0 && remaining.writers == 0
     }
 
-    /// True where somebody has to see what never was there.
+    /// Returns true if an operation must observe a value that is neither current nor ever written.
     pub(super) fn is_hopeless(&self) -> bool {
-        let mut values = self.left.keys();
-        values.any(|value| self.held[value.0 as usize] != value.1 && self.is_missed(*value))
+        let mut values = self.remaining.keys();
+        values.any(|value| self.held[value.0 as usize] != value.1 && self.is_unobtainable(*value))
     }
 
-    /// What that register holds.
+    /// Returns the current value of the register `object`.
     pub(super) fn held(&self, object: u32) -> Option<i64> {
         self.held[object as usize]
     }
 
-    /// Does that; false where somebody waits in vain for what was there before.
+    /// Applies `step`. Returns false if it overwrites a value that must still be read and cannot be
+    /// written again.
     pub(super) fn step(&mut self, object: u32, step: RegisterStep) -> bool {
         self.count(object, step, -1);
         let before = self.held(object);
@@ -107,10 +109,10 @@ impl RemainingValues {
             RegisterStep::Cas { .. } => before,
         };
         self.held[object as usize] = after;
-        after == before || !self.is_missed((object, before))
+        after == before || !self.is_unobtainable((object, before))
     }
 
-    /// Takes it back; the register held that before.
+    /// Undoes `step`, restoring the register to the value `before`.
     pub(super) fn undo(&mut self, object: u32, step: RegisterStep, before: Option<i64>) {
         self.count(object, step, 1);
         self.held[object as usize] = before;

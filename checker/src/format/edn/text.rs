@@ -1,15 +1,17 @@
-//! Strings, characters and comments.
+//! Parses EDN strings, characters and comments.
 
 use std::io::BufRead;
 
 use serde_json::Value;
 
-use super::Forms;
-use super::word::{ENDS_WORD, IS_SPACE};
+use super::token::{ENDS_TOKEN, IS_SPACE};
+use super::{Forms, INVALID_UTF8};
 use crate::format::FormatError;
 
+const ESCAPES: &str = r#"one of n, t, r, b, f, u, " or \ after a backslash"#;
+
 impl<R: BufRead> Forms<R> {
-    /// Past all spaces, commas and comments; gives the byte after them.
+    /// Skips whitespace, commas and comments, and returns the next byte without consuming it.
     #[inline(never)]
     pub(super) fn skip_blanks(&mut self) -> Result<Option<u8>, FormatError> {
         let mut is_comment = false;
@@ -31,22 +33,22 @@ impl<R: BufRead> Forms<R> {
                 spaces += 1;
             }
             self.line += lines;
-            self.pass(spaces);
+            self.consume(spaces);
             if next.is_some() || spaces == 0 {
                 return Ok(next);
             }
         }
     }
 
-    /// `\a`, `\(`, `\newline`: as the word after the backslash.
+    /// Parses a character literal such as `\a`, `\(` or `\newline` as the text after the backslash.
     pub(super) fn character(&mut self) -> Result<Value, FormatError> {
         self.bump();
         let Some(first) = self.peek()? else {
-            return self.ends("within a character");
+            return self.end_of_file("a character after the backslash");
         };
-        if !ENDS_WORD[usize::from(first)] {
-            let text = |word: &[u8]| String::from_utf8_lossy(word).into_owned();
-            return Ok(Value::String(self.word(text)?));
+        if !ENDS_TOKEN[usize::from(first)] {
+            let text = |token: &[u8]| String::from_utf8_lossy(token).into_owned();
+            return Ok(Value::String(self.token(text)?));
         }
         self.bump();
         Ok(Value::String(char::from(first).to_string()))
@@ -57,7 +59,7 @@ impl<R: BufRead> Forms<R> {
         let mut bytes = Vec::new();
         loop {
             let Some(byte) = self.peek()? else {
-                return self.ends("within a string");
+                return self.end_of_file("the closing quote of a string");
             };
             self.bump();
             let byte = match byte {
@@ -72,42 +74,45 @@ impl<R: BufRead> Forms<R> {
                         Some(b'b') => 0x08,
                         Some(b'f') => 0x0C,
                         Some(b'u') => {
-                            let sign = self.code_point()?;
-                            bytes.extend_from_slice(sign.encode_utf8(&mut [0; 4]).as_bytes());
+                            let c = self.code_point()?;
+                            bytes.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes());
                             continue;
                         }
                         Some(byte @ (b'"' | b'\\')) => byte,
-                        None => return self.ends("within a string"),
-                        Some(_) => return self.error("an escape that is not known"),
+                        None => return self.end_of_file("the closing quote of a string"),
+                        Some(other) => return self.unexpected(ESCAPES, other),
                     }
                 }
                 byte => byte,
             };
             bytes.push(byte);
-            self.is_short_enough()?;
+            self.check_limits()?;
         }
         match String::from_utf8(bytes) {
             Ok(text) => Ok(Value::String(text)),
-            Err(_) => self.error("a string that is not UTF-8"),
+            Err(_) => self.error(INVALID_UTF8),
         }
     }
 
-    /// The four digits of `\u00e9`; no half of a pair of surrogates.
+    /// Parses the four hexadecimal digits of an escape such as `\u00e9`. Rejects surrogates.
     fn code_point(&mut self) -> Result<char, FormatError> {
         let mut code = 0;
         for _ in 0..4 {
-            let Some(digit) = self.peek()? else {
-                return self.ends("within a string");
+            let Some(byte) = self.peek()? else {
+                return self.end_of_file("the closing quote of a string");
             };
-            let Some(digit) = char::from(digit).to_digit(16) else {
-                return self.error("an escape that is not known");
+            let Some(digit) = char::from(byte).to_digit(16) else {
+                return self.unexpected("four hexadecimal digits after \\u", byte);
             };
             code = code * 16 + digit;
             self.bump();
         }
         match char::from_u32(code) {
-            Some(sign) => Ok(sign),
-            None => self.error("an escape that is no character"),
+            Some(c) => Ok(c),
+            None => self.error(format!(
+                "expected a Unicode character, found the surrogate \\u{code:04x}; write the \
+                 character as UTF-8"
+            )),
         }
     }
 }

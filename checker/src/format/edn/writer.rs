@@ -1,18 +1,18 @@
-//! Histories as EDN, as Jepsen's own checkers read them.
+//! Writes histories as EDN that Jepsen's checkers can read.
 //!
-//! | here | there |
+//! | ordeal | Jepsen |
 //! |---|---|
-//! | `ok write` | with what was written: a completion carries the whole value |
-//! | `ok cas false` | `:fail`: it found another value |
-//! | `ok dequeue null`, `ok pop null` | `:fail`: there was nothing |
-//! | `read-set`, or `read` where something was added | `:read` of a set |
-//! | steps `["write" x 1]`, `["read" x null]` | `[:w x 1]`, `[:r x nil]`, whatever their `:f` is |
-//! | a map by number `{"0": 10}` | `{0 10}`, as its accounts are |
-//! | a client with a name | an integer, for what has none is no client; its name beside it |
+//! | `ok write` | the completion repeats the written value |
+//! | `ok cas false` | `:fail`, because the comparison failed |
+//! | `ok dequeue null`, `ok pop null` | `:fail`, because the collection was empty |
+//! | `read-set`, or `read` in a history with adds | `:read` with a set as its value |
+//! | steps `["write" x 1]`, `["read" x null]` | `[:w x 1]`, `[:r x nil]`, for any `:f` |
+//! | a map with numeric keys, `{"0": 10}` | `{0 10}`, as for bank accounts |
+//! | a named client | an integer `:process`, which Jepsen requires of clients, plus `:client` |
 //!
-//! What an event says beyond Jepsen's own keys (`:client`, `:node`, `:term`, `:log-index`,
-//! `:phase`, `:swapped`, `:empty`) stands under keys that Jepsen passes over, so that nothing is
-//! lost on the way back.
+//! Information that Jepsen's keys cannot express is written under keys that Jepsen ignores:
+//! `:client`, `:node`, `:term`, `:log-index`, `:phase`, `:swapped` and `:empty`. Reading the export
+//! back therefore loses nothing.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -20,12 +20,12 @@ use std::io::Write;
 
 use serde_json::Value;
 
-use crate::format::steps::{are_under_key, is_steps, usual};
+use crate::format::steps::{are_under_key, canonical_name, is_steps};
 use crate::history::{Event, EventKind, Process};
 use crate::indirect::SortIndirectly;
 
-/// Writes events as Jepsen writes them: one map a line, keys as `[key value]`, the names of a
-/// transaction's steps as keywords.
+/// Writes `events` in Jepsen's EDN format, with one map per line. Keyed values are written as `[key
+/// value]`, and the functions of transaction steps as keywords.
 ///
 /// # Errors
 /// If writing fails.
@@ -41,7 +41,7 @@ pub fn write_edn<'e>(
     Ok(())
 }
 
-/// The same line by line, for a history that is never in one piece.
+/// Converts events to EDN one at a time, for histories that are not held in memory.
 ///
 /// ```
 /// use ordeal_checker::format::{EdnLines, Format, events};
@@ -55,22 +55,23 @@ pub fn write_edn<'e>(
 /// ```
 #[derive(Debug, Default)]
 pub struct EdnLines {
-    /// What each process waits for: the key and the value of its question.
-    asked: BTreeMap<Process, (Option<Value>, Value)>,
-    /// Something was added: a list that is read is a set.
+    /// The key and value of each process's pending invocation.
+    pending: BTreeMap<Process, (Option<Value>, Value)>,
+    /// Whether the history has set operations, so that a list returned by a read is a set.
     has_sets: bool,
-    /// Nothing was, and will be: a list that is read is a value, also an empty one.
+    /// Whether the history is known to have no sets, so that a read of an empty list is a plain
+    /// value.
     has_values: bool,
 }
 
-/// Operations that are answered with nothing but that they were done.
-const CHANGES: [&str; 9] = [
+/// The functions whose completions may omit the value.
+const UPDATES: [&str; 9] = [
     "add", "append", "cas", "enqueue", "push", "put", "remove", "txn", "write",
 ];
 
 impl EdnLines {
-    /// Of a history that begins with these events, or has no others: whether a list that somebody
-    /// read is a set or a value may show only later.
+    /// Creates a converter for a history that starts with the events in `first`. Looking ahead
+    /// determines whether a list returned by an early read is a set or a plain value.
     pub fn ahead_of<'e>(first: impl IntoIterator<Item = &'e Event>) -> Self {
         let mut lines = EdnLines::default();
         first.into_iter().for_each(|event| lines.recognize(event));
@@ -86,47 +87,48 @@ impl EdnLines {
         }
     }
 
-    /// The next event, without the end of the line. Those of one process come in their order.
+    /// Converts the next event to a line of EDN, without a newline. The events of each process must
+    /// be passed in order.
     pub fn line(&mut self, event: &Event) -> String {
         self.line_by(event, None)
     }
 
-    /// The same of a client to which its file gives that name: see [`Reading::client`].
+    /// Like [`EdnLines::line`], but also records the name of the client. See [`Reading::client`].
     ///
     /// [`Reading::client`]: crate::format::Reading::client
     pub fn line_by(&mut self, event: &Event, client: Option<&str>) -> String {
         self.recognize(event);
         if event.kind == EventKind::Invoke {
-            let asked = (event.key.clone(), event.value.clone());
-            self.asked.insert(event.process, asked);
-            let value = keyed(event.key.as_ref(), &plain(event, &event.value));
+            let argument = (event.key.clone(), event.value.clone());
+            self.pending.insert(event.process, argument);
+            let value = keyed(event.key.as_ref(), &format_plain(event, &event.value));
             return line(event, client, &value, None);
         }
-        let (key, asked) = self.asked.remove(&event.process).unwrap_or_default();
-        let is_done = CHANGES.contains(&event.f.as_str());
-        let said = said(event, key.as_ref(), &asked);
-        let is_said = match (event.kind, said) {
+        let (key, argument) = self.pending.remove(&event.process).unwrap_or_default();
+        let is_update = UPDATES.contains(&event.f.as_str());
+        let result = result_of(event, key.as_ref(), &argument);
+        let has_result = match (event.kind, result) {
             (_, Value::Bool(_)) if event.f == "cas" => false,
-            (EventKind::Ok, value) => !is_done || !value.is_null(),
+            (EventKind::Ok, value) => !is_update || !value.is_null(),
             (_, value) => !value.is_null(),
         };
-        let (value, has_key) = match (is_said, self.elements(event, said)) {
-            (true, Some(set)) if std::ptr::eq(said, &event.value) => (set, false),
-            (true, Some(set)) => (format!("[{} {set}]", text(&event.value[0])), true),
+        let (value, has_key) = match (has_result, self.elements(event, result)) {
+            (true, Some(set)) if std::ptr::eq(result, &event.value) => (set, false),
+            (true, Some(set)) => (format!("[{} {set}]", format_value(&event.value[0])), true),
             (true, None) => {
-                let is_pair = !std::ptr::eq(said, &event.value);
-                (plain(event, &event.value), is_pair)
+                let is_pair = !std::ptr::eq(result, &event.value);
+                (format_plain(event, &event.value), is_pair)
             }
-            (false, _) => (plain(event, &asked), false),
+            (false, _) => (format_plain(event, &argument), false),
         };
         let key = event.key.as_ref().or(key.as_ref());
         let value = keyed(key.filter(|_| !has_key), &value);
-        line(event, client, &value, observed(event, said))
+        line(event, client, &value, failure_marker(event, result))
     }
 
-    /// What was read of a set.
-    fn elements(&self, event: &Event, said: &Value) -> Option<String> {
-        let items = said.as_array().filter(|_| event.kind == EventKind::Ok)?;
+    /// Formats `result` as an EDN set if `event` is a successful read of a set.
+    fn elements(&self, event: &Event, result: &Value) -> Option<String> {
+        let items = result.as_array().filter(|_| event.kind == EventKind::Ok)?;
         let is_set = match event.f.as_str() {
             "read-set" => true,
             "read" => self.has_sets || items.is_empty() && !self.has_values,
@@ -136,51 +138,57 @@ impl EdnLines {
     }
 }
 
-/// What came of a question: the value, or that of `[key value]` where the question has that key.
-fn said<'e>(event: &'e Event, key: Option<&Value>, asked: &Value) -> &'e Value {
-    // `[expected new]` has no key, and may be said again.
-    let is_keyed = event.f != "cas" || key.is_some() || asked.get(1).is_some_and(Value::is_array);
-    let key = key.or_else(|| asked.get(0));
+/// Returns the result of a completion, unwrapping `[key value]` if the key matches the invocation.
+fn result_of<'e>(event: &'e Event, key: Option<&Value>, argument: &Value) -> &'e Value {
+    // A completion may repeat `[expected new]`, whose first element is not a key.
+    let is_keyed =
+        event.f != "cas" || key.is_some() || argument.get(1).is_some_and(Value::is_array);
+    let key = key.or_else(|| argument.get(0));
     match (event.value.as_array().map(Vec::as_slice), key) {
-        (Some([key, value]), Some(asked)) if is_keyed && event.key.is_none() && key == asked => {
+        (Some([key, value]), Some(argument))
+            if is_keyed && event.key.is_none() && key == argument =>
+        {
             value
         }
         _ => &event.value,
     }
 }
 
-/// The value of anything but a set.
-fn plain(event: &Event, value: &Value) -> String {
+/// Formats a value that is not a set.
+fn format_plain(event: &Event, value: &Value) -> String {
     match value.as_array().map(Vec::as_slice) {
-        Some([key, all]) if are_under_key(value) => format!("[{} {}]", text(key), steps(all)),
+        Some([key, all]) if are_under_key(value) => {
+            format!("[{} {}]", format_value(key), steps(all))
+        }
         _ if event.f == "txn" || is_steps(value) => steps(value),
-        _ => text(value),
+        _ => format_value(value),
     }
 }
 
-/// `[key value]`, where there is a key.
+/// Formats `[key value]`, or only `value` if there is no key.
 fn keyed(key: Option<&Value>, value: &str) -> String {
     match key {
-        Some(key) => format!("[{} {value}]", text(key)),
+        Some(key) => format!("[{} {value}]", format_value(key)),
         None => value.to_owned(),
     }
 }
 
-/// What Jepsen has as a failure though it was answered, under the key that tells the two apart: a
-/// compare-and-set that found another value, and taking from what was empty.
-fn observed(event: &Event, said: &Value) -> Option<&'static str> {
+/// Returns an extra map entry for an `ok` completion that Jepsen records as `:fail`: a
+/// compare-and-set whose comparison failed, or a dequeue or pop from an empty collection. The entry
+/// distinguishes it from a real failure.
+fn failure_marker(event: &Event, result: &Value) -> Option<&'static str> {
     let key = match event.f.as_str() {
-        "cas" if *said == Value::Bool(false) => ":swapped false",
-        "dequeue" | "pop" if said.is_null() => ":empty true",
+        "cas" if *result == Value::Bool(false) => ":swapped false",
+        "dequeue" | "pop" if result.is_null() => ":empty true",
         _ => return None,
     };
     (event.kind == EventKind::Ok).then_some(key)
 }
 
-fn line(event: &Event, client: Option<&str>, value: &str, observed: Option<&str>) -> String {
+fn line(event: &Event, client: Option<&str>, value: &str, failure_marker: Option<&str>) -> String {
     let kind = match event.kind {
         EventKind::Invoke => "invoke",
-        EventKind::Ok if observed.is_some() => "fail",
+        EventKind::Ok if failure_marker.is_some() => "fail",
         EventKind::Ok => "ok",
         EventKind::Fail => "fail",
         EventKind::Info => "info",
@@ -195,7 +203,7 @@ fn line(event: &Event, client: Option<&str>, value: &str, observed: Option<&str>
         line,
         ", :type :{kind}, :f {f}, :value {value}, :time {time}"
     );
-    if let Some(key) = observed {
+    if let Some(key) = failure_marker {
         let _ = write!(line, ", {key}");
     }
     if let Some(client) = client {
@@ -225,23 +233,28 @@ fn line(event: &Event, client: Option<&str>, value: &str, observed: Option<&str>
     line
 }
 
-fn text(value: &Value) -> String {
+fn format_value(value: &Value) -> String {
     match value {
         Value::Null => "nil".to_owned(),
-        Value::String(words) => string(words),
+        Value::String(contents) => string(contents),
         Value::Array(items) => {
-            format!("[{}]", items.iter().map(text).collect::<Vec<_>>().join(" "))
+            format!(
+                "[{}]",
+                items.iter().map(format_value).collect::<Vec<_>>().join(" ")
+            )
         }
         Value::Object(map) => {
             let pairs = map.iter();
-            let pairs = pairs.map(|(key, value)| format!("{} {}", map_key(key), text(value)));
+            let pairs =
+                pairs.map(|(key, value)| format!("{} {}", map_key(key), format_value(value)));
             format!("{{{}}}", pairs.collect::<Vec<_>>().join(", "))
         }
         other => other.to_string(),
     }
 }
 
-/// Of what JSON has as text: an integer where it can be one, as the number of an account is.
+/// Formats a JSON object key as an integer if possible, such as an account number, and otherwise as
+/// a keyword.
 fn map_key(key: &str) -> String {
     match key.parse::<i64>() {
         Ok(number) if number.to_string() == key => key.to_owned(),
@@ -249,8 +262,8 @@ fn map_key(key: &str) -> String {
     }
 }
 
-/// The elements of a set: integers by their size, others by their text.
-pub(super) fn in_order(mut items: Vec<Value>) -> Vec<Value> {
+/// Sorts the elements of a set: numerically if all are integers, and otherwise by their JSON.
+pub(super) fn sort_set(mut items: Vec<Value>) -> Vec<Value> {
     if items.iter().all(Value::is_i64) {
         items.sort_indirectly(Value::as_i64);
     } else {
@@ -259,11 +272,11 @@ pub(super) fn in_order(mut items: Vec<Value>) -> Vec<Value> {
     items
 }
 
-/// `#{1 2}`; as a list where something is in it twice, which no set can say.
+/// Formats `items` as a set such as `#{1 2}`, or as a vector if there are duplicates.
 fn set(items: &[Value]) -> String {
-    let items = in_order(items.to_vec());
+    let items = sort_set(items.to_vec());
     let is_set = items.windows(2).all(|pair| pair[0] != pair[1]);
-    let all = items.iter().map(text).collect::<Vec<_>>().join(" ");
+    let all = items.iter().map(format_value).collect::<Vec<_>>().join(" ");
     if is_set {
         format!("#{{{all}}}")
     } else {
@@ -271,48 +284,48 @@ fn set(items: &[Value]) -> String {
     }
 }
 
-/// `[[:append 3 1] [:r 3 nil]]`.
+/// Formats the steps of a transaction, such as `[[:append 3 1] [:r 3 nil]]`.
 fn steps(value: &Value) -> String {
     let Value::Array(steps) = value else {
-        return text(value);
+        return format_value(value);
     };
     let step = |step: &Value| match step.as_array().map(Vec::as_slice) {
         Some([Value::String(f), rest @ ..]) => {
-            let f = keyword(usual(f).unwrap_or(f));
-            let rest = rest.iter().map(|value| format!(" {}", text(value)));
+            let f = keyword(canonical_name(f).unwrap_or(f));
+            let rest = rest.iter().map(|value| format!(" {}", format_value(value)));
             format!("[{f}{}]", rest.collect::<String>())
         }
-        _ => text(step),
+        _ => format_value(step),
     };
     let steps = steps.iter().map(step).collect::<Vec<_>>();
     format!("[{}]", steps.join(" "))
 }
 
-/// A string, with the escapes that every reader of EDN knows.
-fn string(words: &str) -> String {
-    let mut text = String::with_capacity(words.len() + 2);
-    text.push('"');
-    for sign in words.chars() {
-        match sign {
-            '"' => text.push_str("\\\""),
-            '\\' => text.push_str("\\\\"),
-            '\n' => text.push_str("\\n"),
-            '\t' => text.push_str("\\t"),
-            '\r' => text.push_str("\\r"),
-            sign => text.push(sign),
+/// Formats a string literal, using only the escapes that every EDN reader supports.
+fn string(contents: &str) -> String {
+    let mut literal = String::with_capacity(contents.len() + 2);
+    literal.push('"');
+    for c in contents.chars() {
+        match c {
+            '"' => literal.push_str("\\\""),
+            '\\' => literal.push_str("\\\\"),
+            '\n' => literal.push_str("\\n"),
+            '\t' => literal.push_str("\\t"),
+            '\r' => literal.push_str("\\r"),
+            c => literal.push(c),
         }
     }
-    text.push('"');
-    text
+    literal.push('"');
+    literal
 }
 
-/// A keyword where the word can be one, else a string.
-fn keyword(word: &str) -> String {
-    let is_word = |sign: char| sign.is_ascii_alphanumeric() || "-_?!*+./".contains(sign);
-    let is_keyword = word.starts_with(|first: char| first.is_ascii_alphabetic());
-    if is_keyword && word.chars().all(is_word) {
-        format!(":{word}")
+/// Formats `name` as a keyword if it is a valid one, and otherwise as a string.
+fn keyword(name: &str) -> String {
+    let is_keyword_char = |c: char| c.is_ascii_alphanumeric() || "-_?!*+./".contains(c);
+    let is_keyword = name.starts_with(|first: char| first.is_ascii_alphabetic());
+    if is_keyword && name.chars().all(is_keyword_char) {
+        format!(":{name}")
     } else {
-        string(word)
+        string(name)
     }
 }

@@ -1,15 +1,15 @@
-//! What a map says, key by key.
+//! The known fields of a Jepsen operation map.
 
 use serde_json::{Map, Value};
 
 use crate::format::client::ClientField;
 use crate::history::{EventError, EventKind, Process};
 
-/// What an operation map says.
+/// The fields of one operation map.
 #[derive(Default)]
 pub(in crate::format) struct Fields {
     pub(super) process: ClientField,
-    /// The name of a client that has a number, too: we write it beside that.
+    /// The name of a client, which an export writes next to its process number.
     client: Option<String>,
     pub(super) kind: Parsed<EventKind>,
     pub(super) f: Option<String>,
@@ -22,13 +22,13 @@ pub(in crate::format) struct Fields {
     pub(super) error: Option<EventError>,
     pub(super) phase: Option<String>,
     pub(super) index: Option<u64>,
-    /// False where a compare-and-set failed since it found another value: we write that so.
+    /// In an export, false if a compare-and-set is marked `:fail` because its comparison failed.
     pub(super) swapped: Option<bool>,
-    /// True where a dequeue failed since there was nothing: we write that so, too.
+    /// In an export, true if a dequeue or pop is marked `:fail` because the collection was empty.
     pub(super) empty: Option<bool>,
 }
 
-/// What a field says; or what stands there instead; or nothing, where it is missing.
+/// A parsed field, the invalid value that was found instead, or `None` if the field is missing.
 pub(super) type Parsed<T> = Option<Result<T, Value>>;
 
 fn kind_of(name: &[u8]) -> Option<EventKind> {
@@ -41,7 +41,7 @@ fn kind_of(name: &[u8]) -> Option<EventKind> {
     })
 }
 
-/// A key that means something.
+/// A key of an operation map that the reader recognizes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::format) enum Field {
     Process,
@@ -85,41 +85,43 @@ impl Field {
 }
 
 impl Fields {
-    /// Takes note of what stands under that key. Of equal keys the last one counts.
+    /// Sets `field` to `value`. If a map repeats a key, the last value wins.
     pub(in crate::format) fn put(&mut self, field: Field, value: Value) {
         match field {
             Field::Process => {
                 self.process = match value {
-                    Value::String(name) => who(name),
-                    Value::Number(_) => {
-                        whole(&value).map_or(ClientField::Malformed(value), ClientField::Numbered)
-                    }
+                    Value::String(name) => parse_client(name),
+                    Value::Number(_) => parse_u64(&value)
+                        .map_or(ClientField::Malformed(value), ClientField::Numbered),
                     _ => ClientField::Missing,
                 }
             }
-            Field::Client => self.client = text(value),
+            Field::Client => self.client = into_string(value),
             Field::Kind => {
                 let known = value.as_str().and_then(|name| kind_of(name.as_bytes()));
                 self.kind = Some(known.ok_or(value));
             }
-            Field::F => self.f = text(value),
+            Field::F => self.f = into_string(value),
             Field::Key => self.key = Some(value).filter(|key| !key.is_null()),
             Field::Value => self.value = value,
-            Field::Time => self.time = (!is_no_time(&value)).then(|| whole(&value).ok_or(value)),
-            Field::Node => self.node = text(value),
+            Field::Time => {
+                self.time = (!is_no_time(&value)).then(|| parse_u64(&value).ok_or(value));
+            }
+            Field::Node => self.node = into_string(value),
             Field::Term => self.term = value.as_u64(),
             Field::LogIndex => self.log_index = value.as_u64(),
             Field::Error => self.error = error_of(value),
-            Field::Phase => self.phase = text(value),
-            Field::Index => self.index = whole(&value),
+            Field::Phase => self.phase = into_string(value),
+            Field::Index => self.index = parse_u64(&value),
             Field::Swapped => self.swapped = value.as_bool(),
             Field::Empty => self.empty = value.as_bool(),
         }
     }
 
-    /// The same of a word as EDN has it, without a detour, if it is of the usual kind.
-    pub(in crate::format) fn put_word(&mut self, field: Field, word: &[u8]) -> bool {
-        match (field, word) {
+    /// Sets `field` directly from an EDN token, without building a `Value`. Returns false, and sets
+    /// nothing, if the token does not have the common form for that field.
+    pub(in crate::format) fn put_token(&mut self, field: Field, token: &[u8]) -> bool {
+        match (field, token) {
             (Field::Kind, [b':', name @ ..]) => match kind_of(name) {
                 Some(kind) => self.kind = Some(Ok(kind)),
                 None => return false,
@@ -144,26 +146,27 @@ impl Fields {
         true
     }
 
-    /// Who it was: by name where the number is one that we gave to that.
-    pub(super) fn who(&mut self) -> ClientField {
-        let is_ours = |number: u64| number % Process::LIFE >= Process::NAMED;
+    /// Takes the client of the event. A process number that an export assigned to a named client is
+    /// replaced by that name.
+    pub(super) fn client(&mut self) -> ClientField {
+        let is_assigned = |number: u64| number % Process::LIFE >= Process::NAMED;
         match (std::mem::take(&mut self.process), self.client.take()) {
-            (ClientField::Numbered(number), Some(name)) if is_ours(number) => {
+            (ClientField::Numbered(number), Some(name)) if is_assigned(number) => {
                 ClientField::Named(name)
             }
-            (who, _) => who,
+            (client, _) => client,
         }
     }
 
-    /// A refused compare-and-set saw something, and so did who found nothing to take: both are
-    /// answered.
-    pub(super) fn observe(&mut self) {
-        let (is_refused, is_empty) = (self.swapped == Some(false), self.empty == Some(true));
+    /// Restores the `ok` completions that an export marked as `:fail`: a compare-and-set whose
+    /// comparison failed, and a dequeue or pop from an empty collection.
+    pub(super) fn restore_results(&mut self) {
+        let (is_mismatch, is_empty) = (self.swapped == Some(false), self.empty == Some(true));
         let is_failed = matches!(self.kind, Some(Ok(EventKind::Fail)));
-        if is_failed && (is_refused || is_empty) {
+        if is_failed && (is_mismatch || is_empty) {
             self.kind = Some(Ok(EventKind::Ok));
         }
-        if !is_failed || !is_refused {
+        if !is_failed || !is_mismatch {
             return;
         }
         let no = Value::Bool(false);
@@ -176,7 +179,7 @@ impl Fields {
         };
     }
 
-    /// Those of a map that was read as a whole.
+    /// Sets the known fields from a parsed map.
     pub(in crate::format) fn put_all(&mut self, map: Map<String, Value>) {
         for (key, value) in map {
             if let Some(field) = Field::of(key.as_bytes()) {
@@ -186,22 +189,23 @@ impl Fields {
     }
 }
 
-/// The number, if those are a few digits.
-fn digits_of(word: &[u8]) -> Option<u64> {
+/// Parses a token of 1 to 18 decimal digits.
+fn digits_of(token: &[u8]) -> Option<u64> {
     let digit = |number: u64, byte: &u8| {
         let digit = byte.is_ascii_digit().then(|| u64::from(byte - b'0'))?;
         Some(10 * number + digit)
     };
-    let is_short = (1..19).contains(&word.len());
-    is_short.then(|| word.iter().try_fold(0, digit)).flatten()
+    let is_short = (1..19).contains(&token.len());
+    is_short.then(|| token.iter().try_fold(0, digit)).flatten()
 }
 
-/// A whole number from 0, also as tables have it that were saved as JSON: `3.0`, `"3"`.
-fn whole(value: &Value) -> Option<u64> {
+/// Parses a non-negative integer. Also accepts `3.0` and `"3"`, which tools produce when they
+/// export tables as JSON.
+fn parse_u64(value: &Value) -> Option<u64> {
     match value {
         Value::String(digits) => digits_of(digits.as_bytes()),
         Value::Number(number) if number.is_f64() => {
-            // So far every whole number is one.
+            // An `f64` represents every integer in this range exactly.
             let is_exact = |number: &f64| (0.0..9.0e15).contains(number) && number.fract() == 0.0;
             let number = number.as_f64().filter(is_exact)?;
             format!("{number:.0}").parse().ok()
@@ -210,16 +214,16 @@ fn whole(value: &Value) -> Option<u64> {
     }
 }
 
-/// What stands for no time in Jepsen's own histories.
+/// The timestamp that Jepsen uses for an unknown time.
 const NO_TIME: i64 = -1;
 
-/// True of what says no time where one could stand.
+/// Returns true if `value` represents a missing timestamp.
 pub(in crate::format) fn is_no_time(value: &Value) -> bool {
     value.is_null() || value.as_i64() == Some(NO_TIME)
 }
 
-/// A client by its number in quotes, or by its name.
-fn who(name: String) -> ClientField {
+/// Parses a string in the `process` field, which is either a quoted number or a client name.
+fn parse_client(name: String) -> ClientField {
     let is_number = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_digit());
     match name.parse() {
         Ok(process) if is_number => ClientField::Numbered(process),
@@ -229,14 +233,15 @@ fn who(name: String) -> ClientField {
     }
 }
 
-fn text(value: Value) -> Option<String> {
+fn into_string(value: Value) -> Option<String> {
     match value {
-        Value::String(text) => Some(text),
+        Value::String(into_string) => Some(into_string),
         _ => None,
     }
 }
 
-/// `[code message]`, a message, or whatever else stands there but nil.
+/// Parses the `error` field, which may be `[code message]`, a message, or any other value. Nil
+/// means that there is no error.
 fn error_of(error: Value) -> Option<EventError> {
     let (code, message) = match error {
         Value::Null => return None,

@@ -1,11 +1,11 @@
-//! Where words end, and what the usual ones are.
+//! Delimits and parses EDN tokens: numbers, keywords, symbols and literals.
 
 use serde_json::{Number, Value};
 
-/// Which bytes are between words and brackets.
+/// True for the bytes that EDN treats as whitespace, which include the comma.
 pub(super) const IS_SPACE: [bool; 256] = table(b" \t\n\r\x0C,");
-/// Which bytes a word ends before.
-pub(super) const ENDS_WORD: [bool; 256] = table(b" \t\n\r\x0C,;()[]{}\"");
+/// True for the bytes that end a token.
+pub(super) const ENDS_TOKEN: [bool; 256] = table(b" \t\n\r\x0C,;()[]{}\"");
 
 const fn table(bytes: &[u8]) -> [bool; 256] {
     let (mut table, mut at) = ([false; 256], 0);
@@ -16,18 +16,18 @@ const fn table(bytes: &[u8]) -> [bool; 256] {
     table
 }
 
-/// What a text is that has one plain word and nothing else, as most fields of a line do.
-pub(super) fn lone(text: &str) -> Option<Value> {
+/// Parses `text` if it is a single simple token. This is a fast path for the fields of a log line.
+pub(super) fn parse_single_token(text: &str) -> Option<Value> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b':' | b'-');
-    (!text.is_empty() && text.bytes().all(is_plain)).then(|| of_text(text))
+    (!text.is_empty() && text.bytes().all(is_plain)).then(|| parse_str(text))
 }
 
-/// What a word is, if it is text at all.
-pub(super) fn meaning(word: &[u8]) -> Option<Value> {
-    str::from_utf8(word).ok().map(of_text)
+/// Parses a token, or returns `None` if it is not valid UTF-8.
+pub(super) fn parse_token(token: &[u8]) -> Option<Value> {
+    str::from_utf8(token).ok().map(parse_str)
 }
 
-fn of_text(text: &str) -> Value {
+fn parse_str(text: &str) -> Value {
     match text {
         "nil" | "NaN" | "Inf" | "-Inf" => Value::Null,
         "true" => Value::Bool(true),
@@ -37,8 +37,8 @@ fn of_text(text: &str) -> Value {
     }
 }
 
-fn number(word: &str) -> Option<Value> {
-    let number = word.trim_end_matches(['N', 'M']).trim_start_matches('+');
+fn number(token: &str) -> Option<Value> {
+    let number = token.trim_end_matches(['N', 'M']).trim_start_matches('+');
     if let Ok(integer) = number.parse::<i64>() {
         return Some(Value::from(integer));
     }
