@@ -1,39 +1,39 @@
-//! The run's one clock: monotonic, from zero at the start of the command.
+//! The run's monotonic clock, which starts at zero when the command starts.
 
 use ordeal_checker::history::Time;
 use std::time::{Duration, Instant};
 
-/// Hands out points in time. The only place where the harness asks what time it is.
+/// The source of every timestamp that a run records.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RunClock {
     origin: Instant,
 }
 
 impl RunClock {
-    /// A clock that stands at zero now.
+    /// Creates a clock whose zero is the current instant.
     pub(crate) fn start() -> Self {
         RunClock {
             origin: Instant::now(),
         }
     }
 
-    /// How long it has been running.
+    /// Returns the time since the clock was started.
     pub(crate) fn elapsed(&self) -> Duration {
         self.origin.elapsed()
     }
 
-    /// Now, as it stands in histories.
+    /// Returns the current time as a history timestamp.
     pub(crate) fn now(&self) -> Time {
         Time(u64::try_from(self.elapsed().as_nanos()).expect("a run is shorter than 584 years"))
     }
 }
 
-/// Whole nanoseconds, as many as fit.
+/// Converts `time` to nanoseconds, saturating at `u64::MAX`.
 pub(crate) fn nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// Whole milliseconds, as many as fit.
+/// Converts `time` to whole milliseconds, saturating at `u64::MAX`.
 pub(crate) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

@@ -1,21 +1,21 @@
-//! Words for a person on the terminal. A terminal that is gone must not end a run, and none is told
-//! anything but text: see [`printable`].
+//! Terminal output. A closed terminal never aborts a run, and control characters are escaped with
+//! [`printable`].
 
 use crate::printable;
 use crate::verdict::Exit;
 use std::io::{self, ErrorKind, Write};
 
-/// Writes a line to stderr; where nobody reads it any more, nothing happens.
+/// Writes a line to stderr, ignoring errors.
 pub(crate) fn say(line: impl std::fmt::Display) {
     let line = line.to_string();
     let line = printable::block(&line);
     drop(writeln!(io::stderr().lock(), "{line}"));
 }
 
-/// Writes what was asked for to stdout, all of it.
+/// Writes `text` to stdout and flushes it.
 ///
 /// # Errors
-/// If it cannot be written. A reader that has seen enough, like `head`, is no failure.
+/// If the write fails. A broken pipe, as caused by `head`, is not an error.
 pub(crate) fn print(text: &str) -> io::Result<()> {
     let mut out = io::stdout().lock();
     let text = printable::block(text);
@@ -25,8 +25,8 @@ pub(crate) fn print(text: &str) -> io::Result<()> {
     }
 }
 
-/// How a command ends that prints what it found: as it found, if that was printed. A violation
-/// outranks everything.
+/// Returns `exit` if the command's output was `printed`. Otherwise reports the error and returns
+/// the more severe of `exit` and a harness failure, so that a violation is never hidden.
 pub(crate) fn end(printed: io::Result<()>, exit: Exit) -> Exit {
     match printed {
         Ok(()) => exit,

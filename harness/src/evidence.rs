@@ -1,9 +1,10 @@
-//! Everything that a run left, as a folder that reads back into the value that it was written from.
+//! The evidence of a run: everything that its verdict depends on. It can be read back from the run
+//! directory.
 //!
 //! ```text
-//!   plan.toml  history.jsonl  faults.jsonl  cluster.jsonl  clocks.jsonl   as it happens
-//!                        course.json                                    before it is judged
-//!        └──────────────────────────────┴──▶ Evidence ──▶ judge ──▶ Verdict ──▶ report
+//!   plan.toml  history.jsonl  faults.jsonl  cluster.jsonl  clocks.jsonl   during the run
+//!                        course.json                                    before checking
+//!        └──────────────────────────────┴──▶ Evidence ──▶ checks ──▶ Verdict ──▶ report
 //! ```
 
 mod legacy;
@@ -25,55 +26,53 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What a run leaves. All but what clients saw is in memory.
+/// The evidence of one run. Everything except the history is held in memory.
 #[derive(Debug)]
 pub(crate) struct Evidence {
-    /// What was planned.
     pub(crate) plan: Plan,
-    /// What clients saw.
+    /// The operations of all clients.
     pub(crate) history: HistoryFile,
-    /// What became of each step of its scenario.
+    /// The events of the scenario's steps, if the plan has a scenario.
     pub(crate) steps: Vec<StepEvent>,
-    /// Who led when, as seen from outside.
+    /// The changes in each node's role and term.
     pub(crate) cluster: Vec<Observation>,
-    /// How wrong wall clocks were when, where faults made them wrong.
+    /// The offsets of the nodes' wall clocks, if the plan has clock faults.
     pub(crate) clocks: Vec<ClockReading>,
-    /// Everything else.
+    /// The contents of `course.read_json`.
     pub(crate) record: RunRecord,
 }
 
-/// A run's folder, read back.
+/// A finished run, read from its directory.
 #[derive(Debug)]
 pub(crate) struct StoredRun {
-    /// Where it is.
     pub(crate) folder: RunFolder,
-    /// What is in it.
     pub(crate) evidence: Evidence,
-    /// What the run was judged to be, where it was.
+    /// The contents of `verdict.read_json`, if it exists.
     pub(crate) verdict: Option<Verdict>,
-    /// Whether everything is there that a verdict rests on: earlier versions left less.
+    /// Whether the evidence suffices to repeat all checks. Early versions did not write
+    /// `course.read_json`.
     pub(crate) is_whole: bool,
 }
 
-/// Where a run may be that is meant by a folder: in this one, or the last one in a folder of runs,
-/// ours or Jepsen's.
+/// Returns the directories that `path` may refer to as a run: itself, or the latest run below it in
+/// ordeal's or Jepsen's layout.
 pub(crate) fn places(path: &Path) -> [PathBuf; 3] {
     ["", "latest", "runs/latest"].map(|inside| path.join(inside))
 }
 
-/// The run's folder that is meant: the first one whose run has ended. The folder of a campaign's
-/// run has a `plan.toml`, too, but what was found is deeper.
+/// Resolves `path` to a run directory, preferring the first candidate whose run has finished. The
+/// directory of a campaign case also has a `plan.toml`, but its results are in a subdirectory.
 pub(crate) fn run_in(path: &Path) -> Option<PathBuf> {
-    let is_run = |folder: &&PathBuf| folder.join("plan.toml").is_file();
+    let is_run = |directory: &&PathBuf| directory.join("plan.toml").is_file();
     let places = places(path);
     let mut runs = places.iter().filter(is_run);
-    let ended = runs.clone().find(|folder| is_finished(folder));
-    let found = ended.or_else(|| runs.next_back())?.clone();
-    // `latest` is the name of another one soon.
+    let finished = runs.clone().find(|directory| is_finished(directory));
+    let found = finished.or_else(|| runs.next_back())?.clone();
+    // Resolve the `latest` link, because the next run replaces it.
     Some(found.canonicalize().unwrap_or(found))
 }
 
-/// The plan that is meant by a path: that file, or the one of a run's folder, as it was run.
+/// Resolves `path` to a plan file. For a run directory, that is the plan as it was run.
 pub(crate) fn plan_in(path: &Path) -> PathBuf {
     match run_in(path) {
         Some(run) => run.join("plan.toml"),
@@ -82,7 +81,7 @@ pub(crate) fn plan_in(path: &Path) -> PathBuf {
     }
 }
 
-/// Whether a run has ended there, and left what there is to judge.
+/// Returns true if the run in the directory `run` has finished, so that it can be checked.
 pub(crate) fn is_finished(run: &Path) -> bool {
     [RECORD_FILE, "verdict.json"]
         .iter()
@@ -90,41 +89,43 @@ pub(crate) fn is_finished(run: &Path) -> bool {
 }
 
 impl Evidence {
-    /// Reads a run's folder back, or the last one in a folder of runs.
+    /// Reads the run that `path` refers to; see [`run_in`].
     ///
     /// # Errors
-    /// If it is none, if the run has not ended, or if a file is not what a run leaves.
+    /// If `path` is not a run directory, the run has not finished, or a file is malformed.
     pub(crate) fn open(path: &Path) -> Result<StoredRun, Failure> {
         let no_run = || {
             let path = printable::path(path);
-            Failure::usage(format!("{path} is no run's folder: it has no plan.toml"))
+            Failure::usage(format!(
+                "{path} is not a run directory: it has no plan.toml"
+            ))
         };
         let path = run_in(path).ok_or_else(no_run)?;
         let unfinished = || {
             Failure::usage(format!(
-                "{} has neither {RECORD_FILE} nor verdict.json: the run goes on still, or was \
-                 ended before its time; `ordeal check` judges the history that it left",
+                "{} has neither {RECORD_FILE} nor verdict.json, so the run is still in progress \
+                 or was aborted; use `ordeal check` to check its partial history",
                 printable::path(&path)
             ))
         };
         if !is_finished(&path) {
             return Err(unfinished());
         }
-        let folder = RunFolder::existing(path.clone());
+        let directory = RunFolder::existing(path.clone());
         let plan = Plan::stored(&path.join("plan.toml"))?;
         let (faults, steps) = FaultLine::split(lines::all(&path.join("faults.jsonl"))?);
-        let verdict: Option<Verdict> = json(&path.join("verdict.json"))?;
-        let record: Option<RunRecord> = json(&path.join(RECORD_FILE))?;
+        let verdict: Option<Verdict> = read_json(&path.join("verdict.json"))?;
+        let record: Option<RunRecord> = read_json(&path.join(RECORD_FILE))?;
         let is_whole = record.is_some();
         let record = match (record, &verdict) {
-            (Some(record), _) => record.known(&path)?,
+            (Some(record), _) => record.check_format(&path)?,
             (None, Some(verdict)) => {
                 legacy::record(&plan, &faults, verdict, &path).map_err(Failure::usage)?
             }
             (None, None) => return Err(unfinished()),
         };
         let evidence = Evidence {
-            history: HistoryFile::of(&folder, record.events),
+            history: HistoryFile::of(&directory, record.events),
             steps,
             cluster: lines::all(&path.join("cluster.jsonl"))?,
             clocks: lines::all(&path.join("clocks.jsonl"))?,
@@ -132,7 +133,7 @@ impl Evidence {
             record,
         };
         Ok(StoredRun {
-            folder,
+            folder: directory,
             evidence,
             verdict,
             is_whole,
@@ -140,8 +141,8 @@ impl Evidence {
     }
 }
 
-/// The text of a file; none where there is no such file.
-fn text(path: &Path) -> Result<Option<String>, Failure> {
+/// Reads a text file. Returns `None` if it does not exist.
+fn read_text(path: &Path) -> Result<Option<String>, Failure> {
     match fs::read_to_string(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         read => read.map(Some).map_err(|source| {
@@ -150,9 +151,9 @@ fn text(path: &Path) -> Result<Option<String>, Failure> {
     }
 }
 
-/// The whole file as one value, if it is there.
-fn json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Option<T>, Failure> {
-    let read = text(path)?.map(|text| serde_json::from_str(&text));
+/// Reads a JSON file. Returns `None` if it does not exist.
+fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Option<T>, Failure> {
+    let read = read_text(path)?.map(|read_text| serde_json::from_str(&read_text));
     read.transpose()
         .map_err(|error| Failure::in_file(path, error))
 }
@@ -161,11 +162,11 @@ fn json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Option<T>, Failur
 pub(crate) mod tests {
     use super::*;
 
-    /// A violated run of an earlier version, with the record that this one would have left; without
-    /// the verdict, as where that found no room.
+    /// Creates in `run` a run with a violation that has `course.read_json` but no
+    /// `verdict.read_json`, as if the disk had filled up.
     pub(crate) fn unjudged(run: &Path) {
-        let left = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
-        let record = Evidence::open(&left).unwrap().evidence.record;
+        let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
+        let record = Evidence::open(&fixture).unwrap().evidence.record;
         fs::create_dir_all(run).unwrap();
         for name in [
             "plan.toml",
@@ -173,29 +174,29 @@ pub(crate) mod tests {
             "faults.jsonl",
             "cluster.jsonl",
         ] {
-            fs::copy(left.join(name), run.join(name)).unwrap();
+            fs::copy(fixture.join(name), run.join(name)).unwrap();
         }
         fs::write(run.join(RECORD_FILE), record.to_json()).unwrap();
     }
 
     #[test]
-    fn the_run_is_meant_that_has_ended_and_not_the_plan_that_it_was_begun_with() {
-        let folder = tempfile::tempdir().unwrap();
-        let case = folder.path().canonicalize().unwrap();
+    fn path_resolves_to_the_finished_run() {
+        let directory = tempfile::tempdir().unwrap();
+        let case = directory.path().canonicalize().unwrap();
         let run = case.join("runs/latest");
         assert_eq!(run_in(&case), None);
         fs::create_dir_all(&run).unwrap();
         fs::write(case.join("plan.toml"), "").unwrap();
         assert_eq!(run_in(&case), Some(case.clone()));
         fs::write(run.join("plan.toml"), "").unwrap();
-        assert_eq!(run_in(&case), Some(run.clone()), "it goes on");
+        assert_eq!(run_in(&case), Some(run.clone()), "the run is in progress");
         fs::write(run.join(RECORD_FILE), "").unwrap();
         assert_eq!(run_in(&case), Some(run.clone()));
         assert_eq!(run_in(&case.join("runs")), Some(run.clone()));
-        // It may have been drawn again there.
+        // The run's own plan wins, because its schedule may have been regenerated.
         assert_eq!(plan_in(&case), run.join("plan.toml"));
         assert_eq!(plan_in(&case.join("plan.toml")), case.join("plan.toml"));
-        // A run that has ended is meant itself, whatever is in it.
+        // A finished run takes precedence over the runs below it.
         fs::write(case.join("verdict.json"), "").unwrap();
         assert_eq!(run_in(&case), Some(case));
     }

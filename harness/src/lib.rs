@@ -12,6 +12,7 @@ mod clock;
 mod command;
 mod console;
 mod evidence;
+mod facts;
 mod failure;
 #[cfg(test)]
 mod fuzz;
@@ -19,6 +20,7 @@ mod latencies;
 mod names;
 mod plan;
 mod printable;
+mod render;
 mod report;
 mod run;
 mod span;

@@ -1,30 +1,30 @@
-//! One run, from the first process to the last line of evidence.
+//! Executes one run, from starting the nodes to writing the last evidence.
 //!
 //! ```text
 //!   start ─▶ first write ─▶ warm-up ─▶ main ──────────────▶ recovery ─▶ final reads ─▶ stop
 //!                           clients … … … … … … … … … … ┤   every node    every node
-//!                                      └ faults come and go, all healed ┘
+//!                                      └ faults injected, then healed   ┘
 //! ```
 //!
-//! Where a heal fails for good there is no recovery to ask for: the rest happens all the same, and
-//! the verdict says which fault was still in force.
+//! If a fault cannot be healed, the recovery phase is skipped. The other phases still run, and the
+//! verdict names the remaining fault.
 //!
-//! Ctrl-C cuts the main phase short: what is installed is healed, and everything after it happens
-//! as if the time were up. A second one ends the process, and the sandbox with it.
+//! Ctrl-C ends the main phase early: active faults are healed, and the later phases run as normal.
+//! A second Ctrl-C terminates the process, which destroys the sandbox.
 
-// The phases, and what ends them early.
+// The phases of a run, and the conditions that end it early.
 mod error;
 mod guard;
 mod interrupt;
-mod trial;
+mod runner;
 
-// The cluster, and who looks at it.
+// The cluster and its monitors.
 mod audit;
 mod backoff;
+mod deployment;
 mod load_monitor;
 mod namespace;
 mod observer;
-mod rig;
 
 // Clients.
 mod gate;
@@ -37,13 +37,13 @@ mod injection;
 mod scenario;
 mod unhealed;
 
-// What is taken down, and shown meanwhile.
+// Recording and the live log.
 mod live;
 mod recorder;
 mod recording;
 mod watch;
 
-// From the evidence to the verdict.
+// Checks.
 mod coverage;
 mod finished;
 mod judge;
@@ -66,56 +66,55 @@ use crate::target::Target;
 use ordeal_nemesis::disk::DiskBackend;
 use ordeal_nemesis::network::Backend;
 use ordeal_nemesis::sandbox::Sandbox;
-use ordeal_workloads::workload::Workload as Load;
+use ordeal_workloads::workload::Workload;
 use recording::Recordings;
+use runner::Runner;
 use std::sync::Arc;
-use trial::Trial;
 
-/// What a run needs besides its plan.
+/// The resources that a run needs in addition to its plan.
 pub(crate) struct RunSetting {
-    /// What is put on trial.
+    /// The system under test.
     pub(crate) target: Arc<dyn Target>,
-    /// What clients do.
-    pub(crate) workload: Arc<dyn Load>,
-    /// Where the evidence goes.
+    /// The workload that generates and checks the clients' operations.
+    pub(crate) workload: Arc<dyn Workload>,
+    /// The run directory.
     pub(crate) folder: RunFolder,
-    /// The run's clock.
     pub(crate) clock: RunClock,
-    /// Where everything happens.
+    /// The namespaces that contain the run's processes.
     pub(crate) sandbox: Sandbox,
-    /// What carries packets.
+    /// The network backend.
     pub(crate) backend: Backend,
-    /// What makes disks ill, where faults do that.
+    /// The disk backend, if the plan has disk faults.
     pub(crate) disks: Option<DiskBackend>,
-    /// Ctrl-C, and other signals that ask for an end.
+    /// The request to stop early, made by Ctrl-C or another signal.
     pub(crate) interrupt: Interrupt,
-    /// What is certainly wrong, once it is.
+    /// The first definite violation, if the plan stops on one.
     pub(crate) violation: FirstViolation,
-    /// How to call for another run like it.
+    /// The command line that repeats the run.
     pub(crate) rerun: Rerun,
 }
 
-/// Runs the plan; what happened is on disk when it returns, but for its record.
+/// Runs `plan`. On return, all evidence except `course.json` is on disk.
 ///
 /// # Errors
-/// Only if the harness failed: whatever the target does is evidence.
+/// If the harness fails. Misbehavior of the target after startup is evidence, not an error.
 pub(crate) async fn run(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> {
     guard::while_writable(setting, phases(plan, setting)).await
 }
 
 async fn phases(plan: Plan, setting: &RunSetting) -> Result<Evidence, RunError> {
     let recordings = Recordings::start(&setting.folder, &plan)?;
-    let mut trial = Trial::start(plan, setting, &recordings)?;
+    let mut runner = Runner::start(plan, setting, &recordings)?;
     let phases = async {
-        trial.first_write().await?;
-        trial.warm_up().await?;
-        trial.main_phase().await?;
-        trial.recover().await?;
-        trial.final_reads().await
+        runner.first_write().await?;
+        runner.warm_up().await?;
+        runner.main_phase().await?;
+        runner.recover().await?;
+        runner.final_reads().await
     };
     if let Err(error) = phases.await {
-        return Err(trial.abandon(error).await);
+        return Err(runner.abandon(error).await);
     }
-    let (plan, record) = trial.stop().await?;
+    let (plan, record) = runner.stop().await?;
     Ok(recordings.finish(plan, record)?)
 }

@@ -1,4 +1,5 @@
-//! The folder of a run: made before anything starts, and whole before anything is judged.
+//! The run directory. It is created before any process starts, and is complete before checking
+//! begins.
 
 mod alarm;
 mod files;
@@ -25,19 +26,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-/// With less room than this on its disk a run ends: what it has seen can still be written.
-const ROOM_MIN: u64 = 1 << 20;
+/// The free space, in bytes, below which a run is aborted. The remainder suffices to flush its
+/// evidence.
+const FREE_BYTES_MIN: u64 = 1 << 20;
 
-/// A run's folder.
+/// The directory of one run.
 #[derive(Clone, Debug)]
 pub(crate) struct RunFolder {
     path: PathBuf,
     alarm: Alarm,
-    /// Held as long as the run goes on, see [`hold`].
+    /// The lock that is held while the run is in progress; see [`hold`].
     _held: Option<Arc<File>>,
 }
 
-/// The results folder does not do what it must.
+/// A failed operation on the results directory.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {what} {path}: {source}; {advice}", path = printable::path(path))]
 pub(crate) struct StoreError {
@@ -53,12 +55,12 @@ fn fails(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StoreErro
         what,
         path,
         source,
-        advice: "choose another folder with --results".to_owned(),
+        advice: "use --results to choose another directory".to_owned(),
     }
 }
 
 impl StoreError {
-    /// Whether there is no room, which is nobody's bad usage.
+    /// Returns true if the disk or the quota is full, which is not a usage error.
     pub(crate) fn is_full(&self) -> bool {
         use io::ErrorKind::{QuotaExceeded, StorageFull};
         matches!(self.source.kind(), StorageFull | QuotaExceeded)
@@ -66,19 +68,20 @@ impl StoreError {
 }
 
 impl RunFolder {
-    /// Makes `<results>/runs/<utc time>-<name>/` and points `latest` at it.
+    /// Creates `<results>/runs/<UTC time>-<name>/`, locks it, and points `latest` at it.
     ///
     /// # Errors
-    /// If a folder cannot be made or written to: found out here, before anything starts.
+    /// If a directory cannot be created or written. This detects the problem before any node
+    /// starts.
     pub(crate) fn create(results: &Path, name: &str) -> Result<Self, StoreError> {
         let runs = results.join("runs");
-        fs::create_dir_all(&runs).map_err(fails("make the folder", &runs))?;
+        fs::create_dir_all(&runs).map_err(fails("create the directory", &runs))?;
         let stamp = utc_stamp(SystemTime::now());
-        let path = fresh(&runs, &format!("{stamp}-{name}"))?;
+        let path = create_unique(&runs, &format!("{stamp}-{name}"))?;
         let path = path
             .canonicalize()
-            .map_err(fails("find the folder", &path))?;
-        let held = hold(&path).map_err(fails("open the folder", &path))?;
+            .map_err(fails("resolve the directory", &path))?;
+        let held = hold(&path).map_err(fails("open the directory", &path))?;
         point_latest(&runs, &path)?;
         Ok(RunFolder {
             path,
@@ -87,7 +90,7 @@ impl RunFolder {
         })
     }
 
-    /// The folder of a run that is over. Nobody holds it.
+    /// Refers to the directory of a finished run, without locking it.
     pub(crate) fn existing(path: PathBuf) -> Self {
         RunFolder {
             path,
@@ -96,17 +99,16 @@ impl RunFolder {
         }
     }
 
-    /// Where it is.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Where it is told that something cannot be written.
+    /// Returns the alarm that is raised when a write to the directory fails.
     pub(crate) fn alarm(&self) -> &Alarm {
         &self.alarm
     }
 
-    /// The folder's own name, which names the run.
+    /// Returns the directory's name, which is also the name of the run.
     pub(crate) fn name(&self) -> String {
         self.path
             .file_name()
@@ -115,41 +117,40 @@ impl RunFolder {
             .into_owned()
     }
 
-    /// The file of that name in it.
+    /// Returns the path of the file `name` in the directory.
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
-    /// Where that node's output is, all its starts one after another.
+    /// Returns the path of the log that holds the output of all incarnations of `node`.
     pub(crate) fn node_log(&self, node: Node) -> PathBuf {
         self.path.join(format!("nodes/{node}/log.txt"))
     }
 
-    /// The folder of one node, made if needed.
+    /// Returns the directory of `node`, creating it if necessary.
     ///
     /// # Errors
-    /// If it cannot be made.
+    /// If it cannot be created.
     pub(crate) fn node(&self, node: Node) -> Result<PathBuf, StoreError> {
         let path = self.path.join(format!("nodes/{node}"));
-        fs::create_dir_all(&path).map_err(self.fails("make the folder", &path))?;
+        fs::create_dir_all(&path).map_err(self.fails("create the directory", &path))?;
         Ok(path)
     }
 
-    /// Where a node keeps its data; made if need be.
+    /// Returns the data directory of `node`, creating it if necessary.
     ///
     /// # Errors
-    /// If it cannot be made.
+    /// If it cannot be created.
     pub(crate) fn node_data(&self, node: Node) -> Result<PathBuf, StoreError> {
         let path = self.node(node)?.join("data");
-        fs::create_dir_all(&path).map_err(self.fails("make the folder", &path))?;
+        fs::create_dir_all(&path).map_err(self.fails("create the directory", &path))?;
         Ok(path)
     }
 
-    /// Writes a whole file and has it on disk when it returns. It gets its name last, so that no
-    /// part of one is ever taken for a whole one.
+    /// Writes and syncs the file `name` atomically, by renaming a temporary file.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// If the file cannot be written.
     pub(crate) fn write(&self, name: &str, content: &[u8]) -> Result<(), StoreError> {
         let (path, part) = (self.file(name), self.file(&format!(".{name}.part")));
         let write = || {
@@ -164,7 +165,8 @@ impl RunFolder {
         })
     }
 
-    /// An error about something in this folder; where its disk is full it says what fills it.
+    /// Returns a function for `map_err` that describes a failure to do `what` to `path`. If the
+    /// disk is full, the error also names the run's largest file.
     pub(crate) fn fails(
         &self,
         what: &'static str,
@@ -174,16 +176,14 @@ impl RunFolder {
         move |source| {
             let mut error = error(source);
             if error.is_full() {
-                error.advice = "its disk is full; make room there, or choose another folder with \
-                                --results"
-                    .to_owned();
-                error.advice += &self.largest_file().unwrap_or_default();
+                let largest = self.largest_file().unwrap_or_default();
+                error.advice = format!("free up disk space{largest}, or {}", error.advice);
             }
             error
         }
     }
 
-    /// What of this run takes most room, in brackets.
+    /// Describes the run's largest file, as a parenthetical.
     fn largest_file(&self) -> Option<String> {
         let largest = files(&self.path)
             .into_iter()
@@ -191,41 +191,46 @@ impl RunFolder {
         let name = largest.path.strip_prefix(&self.path);
         let name = printable::path(name.unwrap_or(&largest.path));
         let size = size(largest.bytes);
-        Some(format!(" (the largest file of this run is {name}, {size})"))
+        Some(format!(" (this run's largest file is {name}, {size})"))
     }
 
-    /// How much room is left on its disk, where that is known; what is kept for root is among it,
-    /// so that root may go on.
-    pub(crate) fn room(&self) -> Option<u64> {
+    /// Returns the free space on the directory's file system in bytes, if known. It includes the
+    /// blocks reserved for root, so that root can continue to run.
+    pub(crate) fn free_space(&self) -> Option<u64> {
         let disk = statvfs(&self.path).ok()?;
         let is_known = disk.blocks() > 0;
         is_known.then(|| disk.blocks_free() * disk.fragment_size())
     }
 
-    /// Raises the alarm before there is no room at all: logs that the nodes write themselves would
-    /// end without a word.
-    pub(crate) fn watch_room(&self) {
-        let Some(room) = self.room().filter(|room| *room < ROOM_MIN) else {
+    /// Raises the alarm shortly before the disk is full. The nodes write their own logs, which
+    /// would otherwise be truncated silently.
+    pub(crate) fn check_free_space(&self) {
+        let Some(free_space) = self
+            .free_space()
+            .filter(|free_space| *free_space < FREE_BYTES_MIN)
+        else {
             return;
         };
-        let words = format!("No space left on device ({})", size(room));
-        let full = io::Error::new(io::ErrorKind::StorageFull, words);
+        let message = format!("No space left on device ({} free)", size(free_space));
+        let full = io::Error::new(io::ErrorKind::StorageFull, message);
         let path = self.file("history.jsonl");
         self.alarm
-            .raise(self.fails("go on writing to", &path)(full));
+            .raise(self.fails("continue writing", &path)(full));
     }
 
-    /// Makes the nodes' data small without changing it. Every node must have ended.
+    /// Makes the nodes' data files sparse, without changing their contents. All nodes must have
+    /// exited.
     pub(crate) fn pack_node_data(&self) {
         node_data(&self.path)
             .iter()
             .for_each(|data| packing::pack(data));
     }
 
-    /// Removes the data directories of the nodes, which only matter when something is wrong.
+    /// Removes the nodes' data and trace directories, which are useful only for debugging a
+    /// failure.
     ///
     /// # Errors
-    /// If one cannot be removed.
+    /// If a directory cannot be removed.
     pub(crate) fn drop_node_data(&self) -> Result<(), StoreError> {
         for data in node_data(&self.path) {
             fs::remove_dir_all(&data).map_err(self.fails("remove", &data))?;
@@ -234,24 +239,25 @@ impl RunFolder {
     }
 }
 
-/// What nodes keep for themselves, in their folders.
-const OWN: [&str; 2] = ["data", "trace"];
+/// The subdirectories of a node's directory that the node itself writes.
+const NODE_OWNED: [&str; 2] = ["data", "trace"];
 
-/// The nodes' data directories in a run's folder, and those of their traces; what a link leads to
-/// is not what a run has made.
+/// Returns the data and trace directories of all nodes in `run`. Symbolic links are skipped,
+/// because the run did not create their targets.
 pub(crate) fn node_data(run: &Path) -> Vec<PathBuf> {
-    let is_folder = |path: &PathBuf| path.symlink_metadata().is_ok_and(|it| it.is_dir());
-    let nodes = Some(run.join("nodes")).filter(is_folder);
+    let is_directory = |path: &PathBuf| path.symlink_metadata().is_ok_and(|it| it.is_dir());
+    let nodes = Some(run.join("nodes")).filter(is_directory);
     let nodes = nodes.into_iter().flat_map(fs::read_dir).flatten().flatten();
-    let nodes = nodes.map(|node| node.path()).filter(is_folder);
+    let nodes = nodes.map(|node| node.path()).filter(is_directory);
     nodes
-        .flat_map(|node| OWN.map(|own| node.join(own)))
-        .filter(is_folder)
+        .flat_map(|node| NODE_OWNED.map(|name| node.join(name)))
+        .filter(is_directory)
         .collect()
 }
 
-/// Two runs may begin in the same second: the second one gets a number.
-fn fresh(runs: &Path, name: &str) -> Result<PathBuf, StoreError> {
+/// Creates the directory `name` in `runs`. If it exists, for example because two runs started in
+/// the same second, appends a number.
+fn create_unique(runs: &Path, name: &str) -> Result<PathBuf, StoreError> {
     let mut path = runs.join(name);
     for copy in 2.. {
         match fs::create_dir(&path) {
@@ -259,19 +265,20 @@ fn fresh(runs: &Path, name: &str) -> Result<PathBuf, StoreError> {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 path = runs.join(format!("{name}-{copy}"));
             }
-            Err(error) => return Err(fails("make the folder", &path)(error)),
+            Err(error) => return Err(fails("create the directory", &path)(error)),
         }
     }
     Ok(path)
 }
 
-/// `latest` is replaced by a rename, so that it is never missing; two runs may race for it.
+/// Points the link `runs/latest` at `run`. The link is replaced by a rename, so it always exists
+/// even if two runs race.
 pub(crate) fn point_latest(runs: &Path, run: &Path) -> Result<(), StoreError> {
     let name = run.file_name().unwrap_or_default();
     let latest = runs.join("latest");
     let swap = runs.join(format!(".latest-{}", name.to_string_lossy()));
-    symlink(name, &swap).map_err(fails("link", &swap))?;
-    fs::rename(&swap, &latest).map_err(fails("link", &latest))
+    symlink(name, &swap).map_err(fails("create the link", &swap))?;
+    fs::rename(&swap, &latest).map_err(fails("create the link", &latest))
 }
 
 fn utc_stamp(now: SystemTime) -> String {
@@ -288,14 +295,14 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_stamp_sorts_by_time_and_needs_no_quoting() {
+    fn timestamps_sort_by_time_and_need_no_quoting() {
         let at = |s| utc_stamp(SystemTime::UNIX_EPOCH + Duration::from_secs(s));
         assert_eq!(at(1_795_225_501), "20261121T014501Z".to_owned());
         assert!(at(0) < at(1));
     }
 
     #[test]
-    fn two_runs_of_one_second_have_folders_of_their_own_and_latest_is_the_last() {
+    fn simultaneous_runs_get_distinct_directories() {
         let results = tempfile::tempdir().unwrap();
         let first = RunFolder::create(results.path(), "raft-set-1").unwrap();
         let second = RunFolder::create(results.path(), "raft-set-1").unwrap();
@@ -305,19 +312,19 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_cannot_be_written_whole_leaves_the_one_before_it() {
+    fn failed_write_keeps_the_previous_file() {
         let results = tempfile::tempdir().unwrap();
-        let folder = RunFolder::create(results.path(), "x").unwrap();
-        folder.write("verdict.json", b"whole").unwrap();
-        fs::create_dir(folder.file(".verdict.json.part")).unwrap();
-        let error = folder.write("verdict.json", b"half").unwrap_err();
-        assert!(error.to_string().contains("/verdict.json: "), "{error}");
-        let kept = fs::read(folder.file("verdict.json")).unwrap();
+        let directory = RunFolder::create(results.path(), "x").unwrap();
+        directory.write("verdict.json", b"whole").unwrap();
+        fs::create_dir(directory.file(".verdict.json.part")).unwrap();
+        let error = directory.write("verdict.json", b"half").unwrap_err();
+        assert_eq!(error.path, directory.file("verdict.json"));
+        let kept = fs::read(directory.file("verdict.json")).unwrap();
         assert_eq!(kept, b"whole");
     }
 
     #[test]
-    fn only_data_that_the_run_has_made_is_its_own() {
+    fn node_data_skips_symbolic_links() {
         let (run, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         fs::create_dir_all(outside.path().join("n1/data")).unwrap();
         let nodes = run.path().join("nodes");
@@ -330,20 +337,19 @@ mod tests {
     }
 
     #[test]
-    fn a_run_holds_its_folder_as_long_as_it_goes_on() {
+    fn directory_is_locked_during_the_run() {
         let results = tempfile::tempdir().unwrap();
-        let folder = RunFolder::create(results.path(), "x").unwrap();
-        let path = folder.path().to_owned();
+        let directory = RunFolder::create(results.path(), "x").unwrap();
+        let path = directory.path().to_owned();
         assert!(hold(&path).unwrap().is_none());
-        drop(folder);
+        drop(directory);
         assert!(hold(&path).unwrap().is_some());
     }
 
     #[test]
-    fn an_impossible_folder_is_an_error_that_names_it() {
+    fn unusable_results_directory_is_an_error() {
         let error = RunFolder::create(Path::new("/dev/null/results"), "x").unwrap_err();
-        let text = error.to_string();
-        assert!(text.contains("/dev/null/results"), "{text}");
-        assert!(text.contains("--results"), "{text}");
+        assert!(error.path.starts_with("/dev/null/results") && !error.is_full());
+        insta::assert_snapshot!(error);
     }
 }

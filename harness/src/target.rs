@@ -294,6 +294,12 @@ pub trait Auditor: Send {
     /// What all of it proves, once every node has ended; nothing where they have written nothing.
     /// It must be certain: who is found guilty here is convicted.
     fn conclude(self: Box<Self>) -> Option<Finding>;
+
+    /// Returns the result of [`conclude`](Auditor::conclude) as a typed finding. The harness calls
+    /// only this method. Override it to store typed details in `verdict.json`.
+    fn into_finding(self: Box<Self>) -> Option<ordeal_checker::finding::Finding> {
+        self.conclude().map(Into::into)
+    }
 }
 
 /// A look at one node.

@@ -3,10 +3,9 @@
 //! Findings are grouped into categories called axes: consistency, durability, progress, coverage
 //! and, for targets whose nodes record one, trace.
 
-use ordeal_checker::finding::{Anomaly, Finding};
+use ordeal_checker::finding::Finding;
 use ordeal_checker::verdict::Validity;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use std::fmt;
 
 /// The result of a run, stored as `verdict.json`.
@@ -284,24 +283,6 @@ impl fmt::Display for Exit {
             Exit::Interrupted(_) => "interrupted",
         })
     }
-}
-
-/// A finding of one of the harness's own checks, without anomalies.
-pub(crate) fn new_finding<'a>(
-    check: &str,
-    validity: Validity,
-    summary: String,
-    statistics: impl IntoIterator<Item = (&'a str, Value)>,
-) -> Finding {
-    let named = |(name, value): (&str, Value)| (name.to_owned(), value);
-    let mut finding = Finding::new(check, validity, &summary);
-    finding.statistics = statistics.into_iter().map(named).collect();
-    finding
-}
-
-/// An anomaly that no operation of the history witnesses.
-pub(crate) fn new_anomaly(kind: &str, message: String) -> Anomaly {
-    Anomaly::new(kind, &message)
 }
 
 #[cfg(test)]

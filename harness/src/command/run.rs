@@ -1,4 +1,4 @@
-//! `ordeal run`: one run, from the plan to the verdict.
+//! `ordeal run` and `ordeal scenario`: builds a plan, runs it, and reports the verdict.
 
 use super::doctor::row_text;
 use super::run_report::{publish, rerun};
@@ -15,12 +15,13 @@ use crate::verdict::{Exit, Verdict};
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 use nix::unistd::getppid;
+use ordeal_checker::render::counted;
 use ordeal_nemesis::disk::DiskBackend;
 use ordeal_nemesis::doctor::{Row, choose, choose_disk};
 use ordeal_nemesis::network::Backend;
 use ordeal_nemesis::sandbox::{self, Sandbox, SandboxError};
 use ordeal_workloads::check::DEFAULT_BUDGET;
-use ordeal_workloads::workload::Workload as Load;
+use ordeal_workloads::workload::Workload;
 use rand::TryRng;
 use rand::rngs::SysRng;
 use std::fmt::{Display, Write as _};
@@ -35,10 +36,11 @@ impl From<RunError> for Failure {
             RunError::DiedAtStart { .. }
             | RunError::NeverServed { .. }
             | RunError::NotSetUp { .. } => {
-                failure.meaning = Some("a cluster has to serve before anything is done to it");
+                failure.meaning =
+                    Some("the cluster must serve requests before faults can be injected");
             }
             RunError::Client(_) => {
-                failure.meaning = Some("what a client does wrong says nothing about the target");
+                failure.meaning = Some("the client failed, so the target was not tested");
             }
             _ => {}
         }
@@ -46,45 +48,53 @@ impl From<RunError> for Failure {
     }
 }
 
-/// The runtime cannot be made, or cannot listen to signals.
+/// Converts an error from creating the async runtime or installing signal handlers.
 pub(super) fn no_runtime(error: impl Display) -> Failure {
-    Failure::harness(format!("cannot start the runtime: {error}"))
+    Failure::harness(format!("cannot start the async runtime: {error}"))
 }
 
-/// Does one run and tells what it found.
+/// Executes `ordeal run` and returns its exit status.
 pub(crate) fn run(args: &RunArgs, targets: &Targets) -> Exit {
-    if args.with_parent.is_some_and(|parent| !ends_with(parent)) {
+    if args
+        .with_parent
+        .is_some_and(|parent| !bind_to_parent(parent))
+    {
         return Exit::Interrupted(Signal::SIGKILL as u8);
     }
     run_reporting(args, targets, make_plan)
 }
 
-/// Does one scripted run and tells what it found, and whether that is what the scenario announces.
+/// Executes `ordeal scenario` and returns its exit status. Prints a note if the scenario expects a
+/// different one.
 pub(crate) fn scenario(args: &ScenarioArgs, targets: &Targets) -> Exit {
     if args.run.runs.is_some() {
-        say("ordeal: --runs is for `ordeal run`, which takes a plan file with a scenario, too");
+        say(
+            "ordeal: `ordeal scenario` does not support --runs; pass the scenario file to \
+             `ordeal run`",
+        );
         return Exit::Usage;
     }
     run_reporting(&args.run, targets, make_scripted_plan)
 }
 
-/// Has the kernel end this process with the one that started it; false where that is gone already.
-fn ends_with(parent: u32) -> bool {
+/// Makes the kernel kill this process when `parent` exits. Returns false if it already has.
+fn bind_to_parent(parent: u32) -> bool {
     let is_bound = set_pdeathsig(Signal::SIGKILL).is_ok();
     is_bound && u32::try_from(getppid().as_raw()) == Ok(parent)
 }
 
-/// How the plan comes about, and whether its faults were drawn just now.
+/// A function that returns the plan, and whether its faults were just generated and so may be
+/// generated again.
 type PlanBuilder = fn(&RunArgs, &Targets) -> Result<(Plan, bool), PlanError>;
 
 fn run_reporting(args: &RunArgs, targets: &Targets, make: PlanBuilder) -> Exit {
     let clock = RunClock::start();
     attempt(args, targets, clock, make).unwrap_or_else(|failure| {
         let (meaning, exit) = (failure.meaning, failure.report());
-        if let Some(why) = meaning {
-            say(format_args!("ordeal: there is no verdict: {why}"));
+        if let Some(reason) = meaning {
+            say(format_args!("ordeal: no verdict: {reason}"));
         } else if exit == Exit::Harness {
-            say("ordeal: the harness failed, which says nothing about the target");
+            say("ordeal: no verdict: this is a failure of the harness, not of the target");
         }
         exit
     })
@@ -96,15 +106,15 @@ fn attempt(
     clock: RunClock,
     make: PlanBuilder,
 ) -> Result<Exit, Failure> {
-    let (mut plan, is_drawn) = make(args, targets)?;
+    let (mut plan, is_generated) = make(args, targets)?;
     if args.dry_run {
         let workload = plan.load();
-        let printed = dry_run(&plan, is_drawn, &*workload, args.operations);
+        let printed = dry_run(&plan, is_generated, &*workload, args.operations);
         return Ok(end(printed, Exit::Valid));
     }
     let mut setting = set_up(
         &mut plan,
-        is_drawn,
+        is_generated,
         &args.results,
         clock,
         targets,
@@ -118,25 +128,25 @@ fn attempt(
     ));
     let runtime = tokio::runtime::Runtime::new().map_err(no_runtime)?;
     let mut evidence = runtime.block_on(async {
-        listen(&setting.interrupt).map_err(no_runtime)?;
+        handle_signals(&setting.interrupt).map_err(no_runtime)?;
         run_plan(plan, &setting, args.keep_data).await
     })?;
-    let (verdict, stored) = judged(&mut evidence, &setting)?;
+    let (verdict, stored) = store_and_check(&mut evidence, &setting)?;
     if let Some(scenario) = &evidence.plan.scenario
         && verdict.signal.is_none()
         && scenario.exit != verdict.exit().code()
     {
         say(format_args!(
-            "ordeal: {} announces exit {}, and this run ends with {}",
+            "ordeal: scenario {} expects exit code {}, but the run's exit code is {}",
             scenario.name,
             scenario.exit,
             verdict.exit().code()
         ));
     }
-    let told = publish(&setting.folder, &evidence, &verdict, args.keep_data);
-    if let Err(error) = stored.map_err(Failure::from).and(told) {
-        let failure = Failure::harness(format!("the run is over, but {error}"));
-        // A violation outranks everything, a full disk too.
+    let published = publish(&setting.folder, &evidence, &verdict, args.keep_data);
+    if let Err(error) = stored.map_err(Failure::from).and(published) {
+        let failure = Failure::harness(format!("the run finished, but {error}"));
+        // A violation takes precedence over any error, including a full disk.
         if verdict.exit() != Exit::Violated {
             return Err(failure);
         }
@@ -147,42 +157,50 @@ fn attempt(
 
 fn make_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool), PlanError> {
     let file = args.plan.as_deref().map(plan::read).transpose()?;
-    let made = plan::over(args.draft()?, file.unwrap_or_default(), targets, fresh_seed)?;
-    if let ((plan, false), Some(path)) = (&made, &args.plan)
+    let built = plan::over(args.draft()?, file.unwrap_or_default(), targets, fresh_seed)?;
+    if let ((plan, false), Some(path)) = (&built, &args.plan)
         && !plan.schedule.faults.is_empty()
         && (args.settings.time.is_some()
             || args.settings.nodes.is_some()
             || args.settings.seed.is_some())
     {
         say(format_args!(
-            "ordeal: the faults of {} stay as they are; remove its [[fault]] tables to have others \
-             drawn",
+            "ordeal: using the fault schedule in {} unchanged; remove its [[fault]] tables to \
+             generate a new one",
             path.display()
         ));
     }
-    let (plan, is_drawn) = made;
-    Ok((plan, is_drawn || args.drawn))
+    let (plan, is_generated) = built;
+    Ok((plan, is_generated || args.drawn))
 }
 
 fn make_scripted_plan(args: &RunArgs, targets: &Targets) -> Result<(Plan, bool), PlanError> {
-    let name = args.plan.as_deref().expect("the command line requires it");
+    let name = args
+        .plan
+        .as_deref()
+        .expect("clap requires the scenario argument");
     plan::over(args.draft()?, plan::scenario(name)?, targets, fresh_seed)
 }
 
-/// Short enough to be read out to somebody.
+/// Returns a random seed of at most six digits, which is easy to read and retype.
 pub(super) fn fresh_seed() -> u64 {
     let seed = SysRng
         .try_next_u32()
-        .expect("the kernel has random numbers");
+        .expect("the kernel provides random numbers");
     u64::from(seed % 1_000_000)
 }
 
-/// Prints the plan and tries nothing; a choice of many may be drawn again when it is run.
-fn dry_run(plan: &Plan, is_drawn: bool, workload: &dyn Load, operations: u32) -> io::Result<()> {
-    if is_drawn && plan.nemesis.is_a_choice() {
+/// Prints the plan and the first `operations` requests of each worker, without probing the machine.
+fn dry_run(
+    plan: &Plan,
+    is_generated: bool,
+    workload: &dyn Workload,
+    operations: u32,
+) -> io::Result<()> {
+    if is_generated && plan.nemesis.is_a_choice() {
         say(format_args!(
-            "ordeal: drawn from all that {} has: on a machine that lacks some of it a run draws \
-             again without, and says so under left_out (`ordeal doctor` tells what that is)",
+            "ordeal: this schedule uses every fault class of {}; a real run generates a new one \
+             without any class that this machine does not support (see `ordeal doctor`)",
             plan.nemesis
         ));
     }
@@ -191,42 +209,45 @@ fn dry_run(plan: &Plan, is_drawn: bool, workload: &dyn Load, operations: u32) ->
         let (mut requests, worker) = (worker.requests(workload, plan.seed), worker.number);
         for _ in 0..operations {
             let next = requests.describe_next();
-            writeln!(text, "# worker {worker}: {next}").expect("writing to a string");
+            writeln!(text, "# worker {worker}: {next}").expect("writing to a string cannot fail");
         }
     }
     print(&text)
 }
 
-/// Enters the sandbox and makes the folder: all that a plan needs before anything is started.
+/// Enters the sandbox, selects the fault backends and creates the run directory. Starts no node.
 pub(super) fn set_up(
     plan: &mut Plan,
-    is_drawn: bool,
+    is_generated: bool,
     results: &Path,
     clock: RunClock,
     targets: &Targets,
     enter: impl FnOnce() -> Result<Sandbox, SandboxError>,
 ) -> Result<RunSetting, Failure> {
     let target = plan.on_trial(targets);
-    if let Some(why) = target.unavailable() {
-        let why = format!("target {} cannot be tried here: {why}", plan.target);
-        return Err(Failure::usage(why));
+    if let Some(reason) = target.unavailable() {
+        let reason = format!(
+            "target {} is not available on this machine: {reason}",
+            plan.target
+        );
+        return Err(Failure::usage(reason));
     }
-    // Inside, nobody can be seen who is outside.
+    // Processes outside the sandbox are not visible from inside it.
     let outer = ProcessIdentity::of(std::process::id());
     let sandbox = enter().map_err(Failure::harness)?;
-    let (backend, disks) = choose_means(plan, is_drawn, &sandbox)?;
+    let (backend, disks) = select_backends(plan, is_generated, &sandbox)?;
     let name = format!("{}-{}-{}", plan.target, plan.workload, plan.seed);
-    let folder = RunFolder::create(results, &name)?;
-    outer.map_or(Ok(()), |outer| record_processes(&folder, outer))?;
+    let directory = RunFolder::create(results, &name)?;
+    outer.map_or(Ok(()), |outer| record_processes(&directory, outer))?;
     if let Some(system) = &mut plan.system {
-        let copied = system.bring_along(folder.path());
-        copied.map_err(folder.fails("copy the target's programs to", folder.path()))?;
+        let copied = system.bring_along(directory.path());
+        copied.map_err(directory.fails("copy the target's executables to", directory.path()))?;
     }
-    folder.write("plan.toml", plan.to_toml().as_bytes())?;
+    directory.write("plan.toml", plan.to_toml().as_bytes())?;
     Ok(RunSetting {
         target,
         workload: plan.load().into(),
-        folder,
+        folder: directory,
         clock,
         sandbox,
         backend,
@@ -237,54 +258,61 @@ pub(super) fn set_up(
     })
 }
 
-/// Says in the folder whose run it is, for when it is killed.
-fn record_processes(folder: &RunFolder, outer: ProcessIdentity) -> Result<(), StoreError> {
-    let processes = serde_json::to_vec(&RunProcesses::inside(outer)?).expect("it is plain data");
-    folder.write(PROCESSES_FILE, &processes)
+/// Records the run's processes in its directory, so that `ordeal clean` can find them if the run is
+/// killed.
+fn record_processes(directory: &RunFolder, outer: ProcessIdentity) -> Result<(), StoreError> {
+    let processes = serde_json::to_vec(&RunProcesses::inside(outer)?)
+        .expect("process ids can be represented as JSON");
+    directory.write(PROCESSES_FILE, &processes)
 }
 
-/// Tries all that the plan needs, before anything is started, and says in the plan which network
-/// and which disks it gets, and why. A choice of many faults is drawn again without what is
-/// missing.
-fn choose_means(
+/// Probes the fault backends that `plan` needs, and records the selected network and disk backends
+/// in it. If a generated schedule uses an unavailable fault class, generates a new schedule without
+/// that class.
+fn select_backends(
     plan: &mut Plan,
-    is_drawn: bool,
+    is_generated: bool,
     sandbox: &Sandbox,
 ) -> Result<(Backend, Option<DiskBackend>), Failure> {
     loop {
         let (network, mut rows) = choose(sandbox, plan.network, &plan.faults());
-        let (disks, of_disks) = choose_disk(sandbox, plan.disk, &plan.faults());
-        rows.extend(of_disks);
+        let (disks, disk_rows) = choose_disk(sandbox, plan.disk, &plan.faults());
+        rows.extend(disk_rows);
         let missing: Vec<&Row> = rows.iter().filter(|row| !row.is_available()).collect();
         if missing.is_empty() {
             plan.network_used = Some(network.to_string());
             plan.disk_used = disks.as_ref().map(ToString::to_string);
             return Ok((network.backend, disks.map(|choice| choice.backend)));
         }
-        if !is_drawn || !plan.do_without(&missing)? {
+        if !is_generated || !plan.do_without(&missing)? {
             let missing: Vec<String> = missing.into_iter().map(row_text).collect();
             return Err(Failure::usage(format!(
-                "this plan cannot be run here; `ordeal doctor` tells what can\n{}",
+                "this machine does not support all faults in the plan (see `ordeal doctor`):\n{}",
                 missing.join("\n")
             )));
         }
     }
 }
 
-/// The first signal asks for an orderly end; the second one ends the sandbox at once.
-fn listen(interrupt: &Interrupt) -> io::Result<()> {
+/// Installs the signal handlers. The first signal stops the run gracefully, and the second exits
+/// immediately.
+fn handle_signals(interrupt: &Interrupt) -> io::Result<()> {
     let interrupt = interrupt.clone();
     on_signals(move |signal| {
         let number = signal as u8;
         if !interrupt.ask(number) {
-            say("ordeal: interrupted twice: ending at once, without a verdict");
+            say("ordeal: interrupted again; exiting without a verdict");
             std::process::exit(i32::from(Exit::Interrupted(number).code()));
         }
-        say("ordeal: interrupted: healing, stopping, judging what there is (again: end)");
+        say(
+            "ordeal: interrupted; healing faults and checking the history (interrupt again to \
+             exit)",
+        );
     })
 }
 
-/// Runs the plan. One that was interrupted before it began leaves nothing to look into.
+/// Runs the plan. If it is interrupted during startup, removes the node data unless `keep_data` is
+/// set.
 async fn run_plan(plan: Plan, setting: &RunSetting, keep_data: bool) -> Result<Evidence, Failure> {
     let error = match run::run(plan, setting).await {
         Ok(evidence) => return Ok(evidence),
@@ -301,9 +329,9 @@ async fn run_plan(plan: Plan, setting: &RunSetting, keep_data: bool) -> Result<E
     }
 }
 
-/// Judges what was taken down, once it is stored.
-/// Beside the verdict: whether `course.json` could be written.
-fn judged(
+/// Writes `course.json` and then checks the evidence. Returns the verdict and the result of the
+/// write.
+fn store_and_check(
     evidence: &mut Evidence,
     setting: &RunSetting,
 ) -> Result<(Verdict, Result<(), StoreError>), Failure> {
@@ -313,10 +341,13 @@ fn judged(
             .write(RECORD_FILE, &evidence.record.to_json())
     };
     let mut stored = store(evidence);
-    say(format_args!("checking {} events …", evidence.history.len()));
+    say(format_args!(
+        "checking {}…",
+        counted(evidence.history.len(), "event")
+    ));
     let (name, workload) = (setting.folder.name(), &*setting.workload);
     let mut verdict = run::judge(&name, evidence, workload, &DEFAULT_BUDGET)?.verdict;
-    // Also one that came after the main phase asks for no further run.
+    // A signal that arrives during checking must also stop a series of runs.
     let signal = setting.interrupt.signal();
     if signal != evidence.record.signal {
         (evidence.record.signal, verdict.signal) = (signal, signal);
@@ -333,20 +364,20 @@ mod tests {
     use clap::Parser;
 
     #[test]
-    fn faults_of_a_file_are_drawn_again_only_where_they_were_drawn_just_now() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("plan.toml");
+    fn stored_schedule_is_fixed_unless_marked_as_generated() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("plan.toml");
         let drawn = Draft::default()
             .validate(&Targets::default(), || 7)
             .unwrap();
         std::fs::write(&path, drawn.to_toml()).unwrap();
         for (flags, expected) in [(&[][..], false), (&["--drawn"], true)] {
-            let words = [&["ordeal", "run", path.to_str().unwrap()], flags].concat();
-            let Command::Run(args) = Cli::try_parse_from(words).unwrap().command else {
-                unreachable!("it is what was written");
+            let arguments = [&["ordeal", "run", path.to_str().unwrap()], flags].concat();
+            let Command::Run(args) = Cli::try_parse_from(arguments).unwrap().command else {
+                unreachable!("the arguments name the `run` command");
             };
-            let (plan, is_drawn) = make_plan(&args, &Targets::default()).unwrap();
-            assert_eq!((plan == drawn, is_drawn), (true, expected));
+            let (plan, is_generated) = make_plan(&args, &Targets::default()).unwrap();
+            assert_eq!((plan == drawn, is_generated), (true, expected));
         }
     }
 }

@@ -1,7 +1,6 @@
-//! The record of a run that an earlier version left without a `course.json`: as much of it as can
-//! be told from the other files.
+//! Reconstructs the run record for directories that early versions wrote without `course.json`.
 //!
-//! It is enough for a report. What a verdict on progress and coverage rests on is not there.
+//! The result is sufficient for a report, but not for repeating the progress and coverage checks.
 
 use super::{Milestones, RunRecord};
 use crate::plan::Plan;
@@ -12,7 +11,8 @@ use ordeal_nemesis::injector::{FaultEvent, FaultPhase, FaultRecord};
 use ordeal_nemesis::{Effect, PlannedFault};
 use std::path::Path;
 
-/// What nobody wrote down is left out.
+/// Derives a record from the run's other files. Fields that they do not determine keep their
+/// defaults.
 pub(super) fn record(
     plan: &Plan,
     faults: &[FaultEvent],
@@ -50,7 +50,7 @@ pub(super) fn record(
     })
 }
 
-/// How many events a history has, and from when to when they are.
+/// The number of events in a history, the start of its main phase and the time of its last event.
 #[derive(Default)]
 struct HistorySpan {
     events: u64,
@@ -64,7 +64,7 @@ fn span(
     let mut span = HistorySpan::default();
     for event in events {
         let event = match event {
-            // However many there are, these are all.
+            // The length is unknown, so the end of the file is not an error.
             Err(HistoryError::Short { .. }) => break,
             event => event?,
         };
@@ -77,30 +77,30 @@ fn span(
     Ok(span)
 }
 
-/// What became of each planned fault, as its events tell it.
+/// Derives the outcome of each planned fault from its events. Omits faults without events.
 fn records(planned: &[PlannedFault], events: &[FaultEvent]) -> Vec<FaultRecord> {
     let record = |planned: &PlannedFault| {
-        let own = events.iter().filter(|event| event.fault == planned.id);
-        let own: Vec<&FaultEvent> = own.collect();
-        let last = *own.last()?;
+        let matching = events.iter().filter(|event| event.fault == planned.id);
+        let matching: Vec<&FaultEvent> = matching.collect();
+        let last = *matching.last()?;
         let at = |steps: &[FaultPhase]| {
-            let mut own = own.iter().filter(|event| steps.contains(&event.what));
-            own.next().map(|event| event.time_ns)
+            let mut matching = matching.iter().filter(|event| steps.contains(&event.what));
+            matching.next().map(|event| event.time_ns)
         };
-        let begun = at(&[FaultPhase::Injecting]).or(at(&[FaultPhase::Installed]));
+        let start = at(&[FaultPhase::Injecting]).or(at(&[FaultPhase::Installed]));
         let end = at(&[FaultPhase::Healing]).unwrap_or(last.time_ns);
-        let words = || last.message.clone();
+        let message = || last.message.clone();
         Some(FaultRecord {
             planned: planned.clone(),
             nodes: last.nodes.clone(),
-            window_ns: begun.map(|from| (from, end.max(from))),
+            window_ns: start.map(|from| (from, end.max(from))),
             effect: match (&last.proof, last.what) {
                 (Some(proof), _) => Effect::Installed(proof.clone()),
-                (None, FaultPhase::Skipped) => Effect::Skipped(words()),
-                (None, FaultPhase::NoEffect) => Effect::NoEffect(words()),
-                (None, _) => Effect::Indeterminate(words()),
+                (None, FaultPhase::Skipped) => Effect::Skipped(message()),
+                (None, FaultPhase::NoEffect) => Effect::NoEffect(message()),
+                (None, _) => Effect::Indeterminate(message()),
             },
-            healed: last.what != FaultPhase::Indeterminate || begun.is_none(),
+            healed: last.what != FaultPhase::Indeterminate || start.is_none(),
             met_by: Vec::new(),
         })
     };
@@ -113,7 +113,7 @@ mod tests {
     use ordeal_nemesis::proof::Dropped;
     use ordeal_nemesis::{FaultClass, Node, Proof};
 
-    fn event(fault: u32, time_ns: u64, what: FaultPhase, is_proven: bool) -> FaultEvent {
+    fn event(fault: u32, time_ns: u64, what: FaultPhase, is_confirmed: bool) -> FaultEvent {
         FaultEvent {
             time_ns,
             fault,
@@ -121,13 +121,13 @@ mod tests {
             what,
             nodes: vec![Node(2)],
             edges: Vec::new(),
-            proof: is_proven.then(|| Proof::Cut(Dropped::default())),
-            message: "so it was".into(),
+            proof: is_confirmed.then(|| Proof::Cut(Dropped::default())),
+            message: "reason".into(),
         }
     }
 
     #[test]
-    fn what_became_of_a_fault_stands_in_its_last_event() {
+    fn fault_outcome_is_derived_from_its_last_event() {
         let planned = |id| PlannedFault {
             id,
             at_ms: 0,
@@ -143,12 +143,12 @@ mod tests {
             event(3, 30, FaultPhase::Injecting, false),
             event(3, 40, FaultPhase::Indeterminate, false),
         ];
-        let told = records(&[1, 2, 3, 4].map(planned), &events);
-        assert_eq!(told.len(), 3, "nothing is known of the fourth");
-        assert!(told[0].effect.is_installed() && told[0].healed);
-        assert_eq!(told[0].window_ns, Some((10, 20)));
-        assert_eq!(told[1].effect, Effect::Skipped("so it was".into()));
-        assert_eq!((told[1].window_ns, told[1].healed), (None, true));
-        assert!(!told[2].healed);
+        let derived = records(&[1, 2, 3, 4].map(planned), &events);
+        assert_eq!(derived.len(), 3, "fault 4 has no events");
+        assert!(derived[0].effect.is_installed() && derived[0].healed);
+        assert_eq!(derived[0].window_ns, Some((10, 20)));
+        assert_eq!(derived[1].effect, Effect::Skipped("reason".into()));
+        assert_eq!((derived[1].window_ns, derived[1].healed), (None, true));
+        assert!(!derived[2].healed);
     }
 }

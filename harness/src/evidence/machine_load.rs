@@ -1,28 +1,30 @@
-//! What the machine made of a run: whether the harness and the nodes got to run.
+//! Records whether the harness and the nodes got enough CPU time during a run.
 
+use crate::clock::millis;
+use crate::facts::Overload;
 use ordeal_checker::history::Time;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// A timer that is less late than this delays nothing that matters.
+/// The smallest timer delay that is recorded. Shorter delays do not affect any deadline.
 const LATE: Duration = Duration::from_millis(100);
-/// Above this share of a time the harness was away for too long.
+/// The machine is overloaded if timer delays add up to more than this fraction of a period.
 const LATE_SHARE_MAX: f64 = 0.2;
-/// Who waits for a processor more than so many times as long as it runs does not get to run.
+/// The machine is overloaded if the ratio of CPU wait time to run time exceeds this value.
 const WAITS_PER_RUN_MAX: u32 = 3;
 
-/// How long threads ran, and were ready to and did not.
+/// The time that threads spent running and waiting in the run queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CpuTime {
-    /// On a processor.
+    /// The time on a CPU.
     #[serde(rename = "ran_ns", with = "nanos")]
     pub(crate) ran: Duration,
-    /// Waiting for one.
+    /// The time spent runnable but waiting for a CPU.
     #[serde(rename = "waited_ns", with = "nanos")]
     pub(crate) waited: Duration,
 }
 
-/// How long something took, in nanoseconds.
+/// Serializes a `Duration` as a number of nanoseconds.
 mod nanos {
     use super::{Deserialize as _, Duration};
     use serde::{Deserializer, Serializer};
@@ -36,71 +38,67 @@ mod nanos {
     }
 }
 
-/// What the machine made of a run, as time went by.
+/// The load measurements of one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MachineLoad {
-    /// Timers that were late.
     late: Vec<TimerDelay>,
-    /// What the kernel told, each since the one before.
+    /// The CPU times of the run's threads. Each sample covers the time since the previous one.
     accounts: Vec<CpuSample>,
 }
 
-/// A timer that was late.
+/// A timer of the harness that fired late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct TimerDelay {
-    /// When it was begun.
+    /// The time at which the timer was started.
     time: Time,
     #[serde(rename = "late_ns", with = "nanos")]
     by: Duration,
 }
 
-/// An account, and when it was given.
+/// The CPU times of the interval that ended at `time`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct CpuSample {
     time: Time,
     #[serde(flatten)]
-    account: CpuTime,
+    cpu_time: CpuTime,
 }
 
 impl MachineLoad {
-    /// A timer that was begun then was late by so much.
-    pub(crate) fn late(&mut self, at: Time, by: Duration) {
+    /// Records that a timer started at `at` fired late by `by`.
+    pub(crate) fn record_delay(&mut self, at: Time, by: Duration) {
         if by >= LATE {
             self.late.push(TimerDelay { time: at, by });
         }
     }
 
-    /// The kernel gave this account then.
-    pub(crate) fn account(&mut self, time: Time, account: CpuTime) {
-        self.accounts.push(CpuSample { time, account });
+    /// Records the CPU times of the interval that ended at `time`.
+    pub(crate) fn record_cpu_time(&mut self, time: Time, cpu_time: CpuTime) {
+        self.accounts.push(CpuSample { time, cpu_time });
     }
 
-    /// Why nothing that was not done between these can be held against the target, if so.
-    pub(crate) fn too_much(&self, from: Time, to: Time) -> Option<String> {
+    /// Returns the evidence of overload between `from` and `to`, if any. A deadline that was missed
+    /// during an overload does not count against the target.
+    pub(crate) fn overload(&self, from: Time, to: Time) -> Option<Overload> {
         let time = Duration::from_nanos(to.0.saturating_sub(from.0));
         let late = self.late_within(from, to);
         if late > time.mul_f64(LATE_SHARE_MAX) {
-            let (late, time) = (late.as_secs_f64(), time.as_secs_f64());
-            return Some(format!(
-                "this machine was too busy: the harness did not get to run for {late:.1} of \
-                 {time:.1} s"
-            ));
+            return Some(Overload::TimerDelay {
+                late_ms: millis(late),
+                period_ms: millis(time),
+            });
         }
-        let all = self.account_within(from, to);
-        (all.waited > all.ran * WAITS_PER_RUN_MAX).then(|| {
-            let (ran, waited) = (all.ran.as_secs_f64(), all.waited.as_secs_f64());
-            format!(
-                "this machine was too busy: the nodes and the harness ran for {ran:.1} s, and \
-                 waited {waited:.1} s for a processor"
-            )
+        let all = self.cpu_time_within(from, to);
+        (all.waited > all.ran * WAITS_PER_RUN_MAX).then(|| Overload::CpuWait {
+            ran_ms: millis(all.ran),
+            waited_ms: millis(all.waited),
         })
     }
 
-    /// How near that came to being too much, which is 1.
-    pub(crate) fn strain(&self, from: Time, to: Time) -> f64 {
-        let share = |part: Duration, most: f64| {
-            if most > 0.0 {
-                part.as_secs_f64() / most
+    /// Returns the load between `from` and `to`, scaled so that 1.0 is the threshold of overload.
+    pub(crate) fn load_ratio(&self, from: Time, to: Time) -> f64 {
+        let share = |part: Duration, limit: f64| {
+            if limit > 0.0 {
+                part.as_secs_f64() / limit
             } else {
                 0.0
             }
@@ -110,9 +108,9 @@ impl MachineLoad {
             self.late_within(from, to),
             time.as_secs_f64() * LATE_SHARE_MAX,
         );
-        let all = self.account_within(from, to);
-        let most = all.ran.as_secs_f64() * f64::from(WAITS_PER_RUN_MAX);
-        late.max(share(all.waited, most))
+        let all = self.cpu_time_within(from, to);
+        let limit = all.ran.as_secs_f64() * f64::from(WAITS_PER_RUN_MAX);
+        late.max(share(all.waited, limit))
     }
 
     fn late_within(&self, from: Time, to: Time) -> Duration {
@@ -121,12 +119,12 @@ impl MachineLoad {
         late.map(|late| late.by).sum()
     }
 
-    fn account_within(&self, from: Time, to: Time) -> CpuTime {
+    fn cpu_time_within(&self, from: Time, to: Time) -> CpuTime {
         let accounts = self.accounts.iter();
         let accounts = accounts.filter(|one| (from..=to).contains(&one.time));
         accounts.fold(CpuTime::default(), |all, one| CpuTime {
-            ran: all.ran + one.account.ran,
-            waited: all.waited + one.account.waited,
+            ran: all.ran + one.cpu_time.ran,
+            waited: all.waited + one.cpu_time.waited,
         })
     }
 }
@@ -138,36 +136,45 @@ mod tests {
     const SECOND: u64 = 1_000_000_000;
 
     #[test]
-    fn what_was_late_in_a_time_counts_for_that_time_only() {
+    fn timer_delays_count_only_within_the_period() {
         let mut load = MachineLoad::default();
-        load.late(Time(SECOND), Duration::from_millis(5));
-        assert!(load.late.is_empty(), "a timer is never quite exact");
+        load.record_delay(Time(SECOND), Duration::from_millis(5));
+        assert!(load.late.is_empty(), "short delays are ignored");
         for ms in [300, 900] {
-            load.late(Time(2 * SECOND), Duration::from_millis(ms));
+            load.record_delay(Time(2 * SECOND), Duration::from_millis(ms));
         }
-        let why = load.too_much(Time(SECOND), Time(4 * SECOND)).unwrap();
-        assert!(why.ends_with("for 1.2 of 3.0 s"), "{why}");
-        assert_eq!(load.too_much(Time(0), Time(9 * SECOND)), None);
-        assert_eq!(load.too_much(Time(3 * SECOND), Time(4 * SECOND)), None);
+        let overload = Overload::TimerDelay {
+            late_ms: 1200,
+            period_ms: 3000,
+        };
+        assert_eq!(
+            load.overload(Time(SECOND), Time(4 * SECOND)),
+            Some(overload)
+        );
+        assert_eq!(load.overload(Time(0), Time(9 * SECOND)), None);
+        assert_eq!(load.overload(Time(3 * SECOND), Time(4 * SECOND)), None);
     }
 
     #[test]
-    fn who_waits_much_longer_than_it_runs_is_not_blamed() {
-        let account = |time, ran, waited| CpuSample {
+    fn long_cpu_waits_are_an_overload() {
+        let cpu_time = |time, ran, waited| CpuSample {
             time: Time(time),
-            account: CpuTime {
+            cpu_time: CpuTime {
                 ran: Duration::from_secs(ran),
                 waited: Duration::from_secs(waited),
             },
         };
         let load = |waited| MachineLoad {
-            accounts: vec![account(1, 1, 0), account(5, 1, waited)],
+            accounts: vec![cpu_time(1, 1, 0), cpu_time(5, 1, waited)],
             ..MachineLoad::default()
         };
-        assert_eq!(load(6).too_much(Time(0), Time(SECOND)), None);
-        let strain = |waited| load(waited).strain(Time(0), Time(SECOND));
-        assert!((strain(3) - 0.5).abs() < 1e-9 && strain(7) > 1.0);
-        let why = load(7).too_much(Time(0), Time(SECOND)).unwrap();
-        assert!(why.contains("ran for 2.0 s, and waited 7.0 s"), "{why}");
+        assert_eq!(load(6).overload(Time(0), Time(SECOND)), None);
+        let load_ratio = |waited| load(waited).load_ratio(Time(0), Time(SECOND));
+        assert!((load_ratio(3) - 0.5).abs() < 1e-9 && load_ratio(7) > 1.0);
+        let overload = Overload::CpuWait {
+            ran_ms: 2000,
+            waited_ms: 7000,
+        };
+        assert_eq!(load(7).overload(Time(0), Time(SECOND)), Some(overload));
     }
 }

@@ -1,6 +1,7 @@
-//! `course.json`: how a run went, as far as no other file has it line by line.
+//! `course.json`: the facts about a run that are not in its line-by-line logs.
 
 use super::MachineLoad;
+use crate::facts::{ActiveFaults, NodeOutput, Unhealed};
 use crate::failure::Failure;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Time;
@@ -9,131 +10,142 @@ use ordeal_nemesis::process::Death;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
-/// The file's name.
+/// The name of the file in a run directory.
 pub(crate) const RECORD_FILE: &str = "course.json";
 
-/// The format that this version writes.
+/// The format version that is written and read.
 const FORMAT: u32 = 1;
 
-/// Where the commit under test is told: by hand, by GitHub Actions, by GitLab.
+/// The environment variables that name the commit under test, in order of precedence: set by the
+/// user, by GitHub Actions and by GitLab.
 const COMMIT_VARIABLES: [&str; 3] = ["ORDEAL_COMMIT", "GITHUB_SHA", "CI_COMMIT_SHA"];
 
-/// How a run went. Plain data: `course.json` is this and nothing else.
+/// The contents of `course.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RunRecord {
-    /// Version of this format.
+    /// The format version.
     pub(crate) format: u32,
-    /// How many events `history.jsonl` has.
+    /// The number of events in `history.jsonl`.
     pub(crate) events: u64,
-    /// When the phases began.
     pub(crate) phases: Milestones,
-    /// What became of each planned fault.
+    /// The outcome of each planned fault.
     pub(crate) faults: Vec<FaultRecord>,
-    /// Nodes that ended without having been told to.
+    /// The node processes that exited without being stopped by the harness.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) deaths: Vec<NodeDeath>,
-    /// When each node served the probe of recovery, in their order.
+    /// The time at which each node, starting with n1, served the recovery probe.
     pub(crate) served: Vec<Option<Time>>,
-    /// Why nobody was asked to, if so: what is still in force.
+    /// A description of the faults that remained after healing. If it is set, recovery was not
+    /// probed. Use [`RunRecord::unhealed`] for the typed form.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) not_asked: Option<String>,
-    /// How each node stood when the probe of recovery was over.
+    /// The faults that the backends reported as active after healing.
+    #[serde(default, skip_serializing_if = "ActiveFaults::is_empty")]
+    pub(crate) still_active: ActiveFaults,
+    /// The state of each node at the end of the recovery probe.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) statuses: Vec<NodeStatus>,
-    /// Why the main phase ended before its time.
+    /// The reason that the main phase ended early, if it did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) interrupted: Option<String>,
-    /// The signal that asked for an end, whenever it came.
+    /// The number of the signal that interrupted the run, in any phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) signal: Option<u8>,
-    /// What the nodes' own records prove, where they can be held against them.
+    /// The result of auditing the nodes' traces, if the target has an auditor and the plan permits
+    /// an audit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) trace: Option<Finding>,
-    /// Whether harness and nodes got to run.
+    /// Measurements of whether the harness and the nodes got enough CPU time.
     #[serde(rename = "burden")]
     pub(crate) machine_load: MachineLoad,
-    /// Versions, kernel, and by which means faults were injected: name and value, as they are told.
+    /// Names and values that describe the environment in reports: versions, kernel and fault
+    /// backends.
     pub(crate) facts: Vec<(String, String)>,
-    /// The commit under test, where the environment tells it.
+    /// The commit under test, if an environment variable names it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) commit: Option<String>,
-    /// How the command was called.
     pub(crate) rerun: Rerun,
 }
 
-/// When the phases of a run began.
+/// The times at which the phases of a run started and ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Milestones {
     /// The first write was acknowledged.
     pub(crate) first_write: Time,
-    /// Faults may come.
+    /// The main phase started, so faults could be injected.
     pub(crate) main: Time,
-    /// The last fault was healed, or had no effect any more.
+    /// The last fault was healed and stopped having an effect.
     pub(crate) last_heal: Time,
-    /// Clients were told to stop.
+    /// The workers were signaled to stop.
     pub(crate) stopped: Time,
-    /// Clients have stopped, and everything is healed that can be.
+    /// The workers had stopped, and all faults that could be healed were healed.
     pub(crate) healed: Time,
-    /// Whether every node serves again is known.
+    /// The recovery probe finished.
     pub(crate) recovered: Time,
 }
 
-/// A node that ended without having been told to.
+/// A node process that exited without being stopped by the harness.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeDeath {
-    /// When.
+    /// The time at which the exit was noticed.
     pub(crate) time: Time,
-    /// Who, and how.
+    /// The node, its exit status and the end of its log.
     #[serde(flatten)]
     pub(crate) death: Death,
 }
 
 impl NodeDeath {
-    /// What its log ends with: its panic, or else its last line.
+    /// Returns the node's panic message or last relevant log line, formatted for display.
     pub(crate) fn last_output(&self) -> String {
-        match (&self.death.panic, self.death.last_words()) {
-            (Some(panic), _) => format!("it panicked: {panic}"),
-            (None, Some(line)) => format!("its last words: {line}"),
-            (None, None) => "it said nothing".to_owned(),
-        }
+        NodeOutput::from(&self.death).to_string()
     }
 }
 
-/// What a node said of itself, to its observer and in its log. It explains, and decides nothing.
+/// A node's last status report and the end of its log. It is used for diagnosis only and does not
+/// affect the verdict.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeStatus {
-    /// Which node.
     pub(crate) node: String,
-    /// Its role; none where it did not answer.
+    /// The node's role, or `None` if it did not respond.
     pub(crate) role: Option<String>,
-    /// Its term, where it has one.
+    /// The node's term, if the target has terms.
     pub(crate) term: Option<u64>,
-    /// The highest index that it has applied, where it tells.
+    /// The highest log index that the node has applied, if the target reports it.
     pub(crate) applied: Option<u64>,
-    /// The highest index that it holds, where it tells.
+    /// The highest log index that the node stores, if the target reports it.
     pub(crate) last: Option<u64>,
-    /// The last lines that it printed.
+    /// The last lines of the node's log, without stack traces.
     #[serde(default)]
     pub(crate) log_tail: String,
+    /// The panic message, if the node exited with one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) panic: Option<String>,
 }
 
-/// What of a command line is to be said again for another run like it, besides the plan.
+/// The parts of the command line, other than the plan, that are needed to repeat a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Rerun {
-    /// The program, as it was called.
+    /// The executable, as it was invoked.
     pub(crate) program: String,
-    /// Flags that are no part of a plan.
+    /// The flags that a plan does not record.
     pub(crate) flags: Vec<String>,
 }
 
 impl RunRecord {
-    /// How busy the machine was from the main phase to recovery: from 1 on, too busy.
+    /// Returns the machine's load from the start of the main phase to the end of recovery, scaled
+    /// so that 1.0 is the threshold of overload.
     pub(crate) fn strain(&self) -> f64 {
         self.machine_load
-            .strain(self.phases.main, self.phases.recovered)
+            .load_ratio(self.phases.main, self.phases.recovered)
     }
 
-    /// Of this version and of the commit under test, with nothing else in it.
+    /// Returns the faults that remained after healing, if they prevented the recovery probe.
+    pub(crate) fn unhealed(&self) -> Option<Unhealed> {
+        self.not_asked.as_ref()?;
+        Some(Unhealed::new(&self.faults, self.still_active.clone()))
+    }
+
+    /// Creates a record that holds only the format version and the commit under test.
     pub(crate) fn begun() -> Self {
         let mut commits = COMMIT_VARIABLES
             .iter()
@@ -145,18 +157,20 @@ impl RunRecord {
         }
     }
 
-    /// The file's text.
+    /// Serializes the record as the contents of `course.json`.
     pub(crate) fn to_json(&self) -> Vec<u8> {
-        serde_json::to_vec_pretty(self).expect("a record is plain data")
+        serde_json::to_vec_pretty(self).expect("a run record can be represented as JSON")
     }
 
-    /// Refuses what only a later version knows how to read.
-    pub(super) fn known(self, run: &Path) -> Result<Self, Failure> {
+    /// Returns the record, or an error if it has an unsupported format version.
+    pub(super) fn check_format(self, run: &Path) -> Result<Self, Failure> {
         match self.format {
             FORMAT => Ok(self),
             other => {
-                let why = format!("it has format {other}, but this ordeal reads format {FORMAT}");
-                Err(Failure::in_file(&run.join(RECORD_FILE), why))
+                let reason = format!(
+                    "unsupported format {other}; this version of ordeal reads format {FORMAT}"
+                );
+                Err(Failure::in_file(&run.join(RECORD_FILE), reason))
             }
         }
     }

@@ -1,4 +1,5 @@
-//! The nemesis as administrator: each order given from inside the node's own namespace.
+//! Sends admin commands to nodes. Each is sent from the node's own network namespace, so that
+//! partitions do not block it.
 
 use super::namespace::spawn_inside;
 use crate::target::{Administrator, OrderFailure, Target};
@@ -8,41 +9,43 @@ use ordeal_nemesis::network::Network;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a node may take to answer.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// The time that a node has to respond to an admin command.
+const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The administrators of a target's nodes.
+/// The fault backend for admin commands.
 pub(super) struct Administration {
     pub(super) target: Arc<dyn Target>,
     pub(super) network: Arc<dyn Network>,
 }
 
 impl Administration {
-    /// Does something as administrator of a node, and waits for it.
+    /// Runs `work` with an admin client in the namespace of `node`, and blocks until it finishes.
     fn inside<T: Send + 'static>(
         &self,
         node: Node,
         work: impl AsyncFnOnce(&mut dyn Administrator) -> T + Send + 'static,
     ) -> Result<T, String> {
         let address = self.network.address(node);
-        let administrator = self.target.administrator(address, PATIENCE);
+        let administrator = self.target.administrator(address, TIMEOUT);
         let mut administrator = administrator
             .map_err(|error| error.to_string())?
-            .ok_or("the target takes no orders")?;
-        let ask = async move || work(&mut *administrator).await;
-        let thread = spawn_inside(self.network.namespace(node), "administrator", ask);
-        let thread = thread.map_err(|error| format!("no thread to ask with: {error}"))?;
-        thread.join().map_err(|_| "asking panicked".to_owned())
+            .ok_or("the target does not support admin commands")?;
+        let task = async move || work(&mut *administrator).await;
+        let thread = spawn_inside(self.network.namespace(node), "administrator", task);
+        let thread = thread.map_err(|error| format!("cannot start the admin thread: {error}"))?;
+        thread
+            .join()
+            .map_err(|_| "the admin thread panicked".to_owned())
     }
 }
 
 impl Admin for Administration {
     fn order(&self, at: Node, order: &Order) -> Result<(), OrderError> {
-        let (node, given, order) = (at, order.clone(), order.to_string());
-        let answer = self.inside(at, async move |node| node.order(&given).await);
-        match answer {
+        let (node, command, order) = (at, order.clone(), order.to_string());
+        let response = self.inside(at, async move |node| node.order(&command).await);
+        match response {
             Ok(Ok(())) => Ok(()),
-            // What was not even asked has changed nothing.
+            // A command that was never sent has no effect, like one that was rejected.
             Ok(Err(OrderFailure::Refused(why))) | Err(why) => {
                 Err(OrderError::Refused { node, order, why })
             }
@@ -51,9 +54,9 @@ impl Admin for Administration {
     }
 
     fn standing(&self, node: Node) -> Result<Standing, OrderError> {
-        let answer = self.inside(node, async |node| node.standing().await);
-        answer.and_then(|standing| standing).map_err(|why| {
-            let order = "tell where it stands".to_owned();
+        let response = self.inside(node, async |node| node.standing().await);
+        response.and_then(|standing| standing).map_err(|why| {
+            let order = "report its status".to_owned();
             OrderError::Unclear { node, order, why }
         })
     }

@@ -1,4 +1,4 @@
-//! Holds the nodes' own records against them, while they write them.
+//! Runs the target's auditor on the nodes' traces while the nodes write them.
 
 use super::RunSetting;
 use crate::plan::Plan;
@@ -9,56 +9,57 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::Duration;
 use tokio::task::{JoinError, JoinHandle, spawn_blocking};
 
-/// Between two looks at what the nodes have written.
-const EVERY: Duration = Duration::from_secs(1);
+/// The interval between reads of the traces.
+const READ_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Two bits may hit the last write and the 24 bytes that mark it as durable, which looks like a
-/// crash. With so few in a log of hundreds of kilobytes that chance is about one in a million.
+/// The maximum number of flipped bits that a node is expected to detect. Two flips can hit both the
+/// last write and the 24 bytes that mark it as durable, which looks like a crash. With this few
+/// flips in a log of hundreds of kilobytes, the probability is about one in a million.
 const FLIPS_MAX: u16 = 3;
 
-/// Reads on until told that every node has ended.
+/// A background task that reads the traces until all nodes have exited.
 pub(super) struct Audit {
-    /// Who drops it, ends the reading.
-    over: Sender<()>,
-    concluded: JoinHandle<Option<Finding>>,
+    /// Dropping this sender stops the task.
+    stop: Sender<()>,
+    task: JoinHandle<Option<Finding>>,
 }
 
 impl Audit {
-    /// The nodes of this target write into this folder from now on.
+    /// Starts the task. It does nothing if the target has no auditor.
     pub(super) fn start(setting: &RunSetting, plan: &Plan) -> Self {
         let auditor = setting.target.auditor(setting.folder.path());
         let violation = setting.violation.clone();
-        let stops = plan.stop_on_violation && proves(plan);
-        let (over, is_over) = mpsc::channel();
-        let concluded = spawn_blocking(move || {
+        let stops = plan.stop_on_violation && is_auditable(plan);
+        let (stop, stopped) = mpsc::channel();
+        let task = spawn_blocking(move || {
             let mut auditor = auditor?;
-            while is_over.recv_timeout(EVERY) == Err(RecvTimeoutError::Timeout) {
+            while stopped.recv_timeout(READ_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 auditor.read_on();
-                if let Some(words) = stops.then(|| auditor.first_violation()).flatten() {
-                    drop(violation.set(words));
+                if let Some(violation_text) = stops.then(|| auditor.first_violation()).flatten() {
+                    drop(violation.set(violation_text));
                 }
             }
-            auditor.conclude().map(Finding::from)
+            auditor.into_finding()
         });
-        Audit { over, concluded }
+        Audit { stop, task }
     }
 
-    /// What the records prove, once every node has ended. Whose disk was to forget something is not
-    /// bound by what it wrote down.
+    /// Returns the auditor's finding. Call this after every node has exited. Returns `None` if the
+    /// plan can destroy durable data, because a node that lost data cannot honor its earlier trace.
     ///
     /// # Errors
-    /// If the reading has panicked.
+    /// If the task panicked.
     pub(super) async fn end(self, plan: &Plan) -> Result<Option<Finding>, JoinError> {
-        drop(self.over);
-        let found = self.concluded.await?;
-        Ok(found.filter(|_| proves(plan)))
+        drop(self.stop);
+        let finding = self.task.await?;
+        Ok(finding.filter(|_| is_auditable(plan)))
     }
 }
 
-/// Whether the records mean anything under those faults. Fsyncs that fail and bits that flip
-/// destroy nothing here: who writes such records has to write anew what it reads back, and to check
-/// it.
-fn proves(plan: &Plan) -> bool {
+/// Returns true if the plan destroys no durable data, so that the invariants must hold. Failed
+/// fsyncs and a few flipped bits do not count as destruction: a node that writes a trace must
+/// rewrite and verify the data that it reads back.
+fn is_auditable(plan: &Plan) -> bool {
     let mut schedule = plan.faults().into_owned();
     schedule.faults.retain(|planned| match &planned.fault {
         Fault::Disk(fault) => fault.ailment != Ailment::FsyncError,

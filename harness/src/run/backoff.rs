@@ -1,8 +1,8 @@
-//! Connections between nodes live through the faults of a plan, however long these last.
+//! Keeps TCP connections between nodes alive through the longest fault of a plan.
 //!
-//! TCP's back-off is bounded to a second, so that nobody waits long after a cut. But the kernel
-//! counts attempts, and gives up a connection after 254 s then: where a fault lasts longer, nodes
-//! get a longer back-off.
+//! TCP's retransmission backoff is bounded to 1 s, so that connections resume soon after a
+//! partition heals. However, the kernel counts retransmissions, and with that bound it drops a
+//! connection after 254 s. If faults last longer, the nodes get a larger bound.
 
 use crate::plan::{Plan, Scenario};
 use ordeal_nemesis::network::{Network, backoff_through, bound_backoff};
@@ -11,13 +11,13 @@ use ordeal_nemesis::schedule::PlannedFault;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long TCP waits at the nodes of that plan before it sends again, where that is bounded.
-pub(super) fn of(plan: &Plan) -> Duration {
+/// Returns the bound on TCP's retransmission backoff for the nodes of `plan`.
+pub(super) fn bound_for(plan: &Plan) -> Duration {
     backoff_through(longest(plan))
 }
 
-/// How long there is no moment without a fault, in milliseconds.
-fn longest_together(faults: &[PlannedFault]) -> u64 {
+/// Returns the longest continuous period with an active fault, in milliseconds.
+fn longest_overlap_ms(faults: &[PlannedFault]) -> u64 {
     let mut times: Vec<_> = faults
         .iter()
         .map(|one| (one.at_ms, one.heal_ms()))
@@ -34,22 +34,22 @@ fn longest_together(faults: &[PlannedFault]) -> u64 {
     longest
 }
 
-/// How long its faults last without a gap; those of a scenario as long as all of its waits, at the
-/// most.
+/// Returns the longest continuous period with an active fault. For a scenario, this is the sum of
+/// all its waits.
 fn longest(plan: &Plan) -> Duration {
-    let planned = longest_together(&plan.schedule.faults);
+    let planned = longest_overlap_ms(&plan.schedule.faults);
     let waits = plan.scenario.as_ref().map(Scenario::least);
     Duration::from_millis(planned).max(waits.unwrap_or_default())
 }
 
-/// What is done before a node is started, besides `then`: after a power loss its namespace is a
-/// fresh one each time.
-pub(super) fn prepared(
+/// Returns a hook that sets the backoff bound and then calls `then`. It runs before every start of
+/// a node, because a power loss gives the node a new network namespace.
+pub(super) fn with_backoff_hook(
     plan: &Plan,
     network: &Arc<dyn Network>,
     then: Option<Prepare>,
 ) -> Option<Prepare> {
-    let backoff = of(plan);
+    let backoff = bound_for(plan);
     if !network.bounds_tcp_backoff() || backoff == backoff_through(Duration::ZERO) {
         return then;
     }
@@ -68,7 +68,7 @@ mod tests {
     use ordeal_nemesis::schedule::Schedule;
 
     #[test]
-    fn faults_that_overlap_are_one_long_silence() {
+    fn overlapping_faults_form_one_period() {
         let longest = |times: &[(u64, u64)]| {
             let fault = |(id, (at_ms, for_ms)): (u32, &(u64, u64))| {
                 serde_json::json!({
@@ -78,7 +78,7 @@ mod tests {
             };
             let faults: Vec<_> = (1..).zip(times).map(fault).collect();
             let schedule: Schedule = serde_json::from_value(faults.into()).unwrap();
-            longest_together(&schedule.faults)
+            longest_overlap_ms(&schedule.faults)
         };
         assert_eq!(longest(&[]), 0);
         assert_eq!(longest(&[(5, 10), (20, 12)]), 12);

@@ -1,4 +1,5 @@
-//! Did the run mean anything? Planned faults must be proven, and clients must have worked.
+//! The coverage checks. A run is meaningful only if its planned faults were confirmed and clients
+//! completed operations during them.
 
 mod activity;
 mod majority;
@@ -7,33 +8,34 @@ mod request;
 mod service;
 
 use super::steps;
-use super::unhealed::not_healed;
 use crate::evidence::Evidence;
-use crate::verdict::{AxisVerdict, new_anomaly};
+use crate::facts::{
+    ActiveFaults, ClassCount, FaultCoverage, FaultOutcome, UnconfirmedFault, Unhealed,
+};
+use crate::verdict::AxisVerdict;
 use activity::Activity;
-use ordeal_checker::finding::{Anomaly, Finding};
-use ordeal_checker::verdict::Validity;
+use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_nemesis::injector::FaultRecord;
 use ordeal_nemesis::{Effect, FaultClass};
 use ordeal_workloads::pairing::Operation;
-use ordeal_workloads::workload::Workload as Load;
+use ordeal_workloads::workload::Workload;
 use rate::RequestRate;
 use request::TimedRequest;
 use serde_json::json;
 use service::ServiceCoverage;
 use std::collections::BTreeMap;
 
-/// The coverage axis of a run, of whose clients nothing was seen yet.
+/// The state of all coverage checks during one pass over a run's history.
 pub(super) struct Coverage<'a> {
     evidence: &'a Evidence,
-    workload: &'a dyn Load,
+    workload: &'a dyn Workload,
     service: ServiceCoverage<'a>,
     request_rate: RequestRate,
     activity: Activity<'a>,
 }
 
 impl<'a> Coverage<'a> {
-    pub(super) fn new(evidence: &'a Evidence, workload: &'a dyn Load) -> Self {
+    pub(super) fn new(evidence: &'a Evidence, workload: &'a dyn Workload) -> Self {
         Coverage {
             evidence,
             workload,
@@ -43,41 +45,45 @@ impl<'a> Coverage<'a> {
         }
     }
 
-    /// Takes note of an operation, in whatever order they come. Probes and final reads, which are
-    /// the harness's own, do not count.
+    /// Counts `operation`. Operations may arrive in any order. The harness's own probes and final
+    /// reads are ignored.
     pub(super) fn see(&mut self, operation: &Operation) {
         let (plan, end) = (&self.evidence.plan, self.evidence.record.phases.healed.0);
         let worker = operation.invocation.process.0 % plan.process_stride();
         if worker < u64::from(plan.workers()) {
             let request = TimedRequest::of(operation, end);
-            self.request_rate.see(&request);
-            self.activity.see(&operation.invocation);
-            // Who soon gives up has not shown that nobody is served.
+            self.request_rate.record(&request);
+            self.activity.record(&operation.invocation);
+            // A timeout of a short-timeout client does not show that the cluster is unavailable.
             if request.is_ok || !plan.is_hasty(worker) {
                 let part = self.workload.part_of(&operation.invocation);
-                self.service.see(&request, part);
+                self.service.record(&request, part);
             }
         }
     }
 
-    /// Operations of the main phase that succeeded while a proven fault was installed.
+    /// Returns the number of main-phase operations that succeeded while a confirmed fault was
+    /// active.
     pub(super) fn ok_during_faults(&self) -> u64 {
         self.service.ok_during_faults()
     }
 
     pub(super) fn finish(self) -> AxisVerdict {
         let (evidence, record) = (self.evidence, &self.evidence.record);
-        let (interrupted, left) = (record.interrupted.is_some(), record.not_asked.as_deref());
-        let has_orders = evidence.plan.orders_between;
-        let faults = faults_of(&record.faults, interrupted, left, has_orders);
+        let faults = check_faults(
+            &record.faults,
+            record.interrupted.is_some(),
+            record.unhealed(),
+            evidence.plan.orders_between,
+        );
         let mut findings = vec![faults, self.service.finding()];
-        findings.extend(steps::finding(evidence));
+        findings.extend(steps::check_completion(evidence));
         let rate = self.request_rate.finding(evidence);
         findings.extend(rate.clone());
         findings.extend(self.activity.finding());
         let axis = AxisVerdict::of(findings);
         match rate {
-            // It is told whatever else there is to say.
+            // The summary mentions a missed rate even if another finding is worse.
             Some(rate) if rate.validity != axis.validity => AxisVerdict {
                 summary: format!("{}; {}", axis.summary, rate.details),
                 ..axis
@@ -87,93 +93,78 @@ impl<'a> Coverage<'a> {
     }
 }
 
-/// A run in which something is `left` in force is not the one that was planned, whatever else was
-/// proven: from then on it went on beside every other fault. Orders that were drawn between the
-/// faults are no faults: where nobody could take them, the others count all the same.
-fn faults_of(
+/// Checks that every planned fault class has a confirmed fault, and that all faults were healed.
+///
+/// An `unhealed` fault invalidates coverage, because it overlapped every later fault and so the run
+/// did not follow its plan. If `has_admin_commands`, the planner added admin commands between the
+/// faults. Their classes need no confirmation as long as some other fault was confirmed.
+fn check_faults(
     records: &[FaultRecord],
     interrupted: bool,
-    left: Option<&str>,
-    has_orders_between: bool,
+    unhealed: Option<Unhealed>,
+    has_admin_commands: bool,
 ) -> Finding {
-    let mut classes: BTreeMap<FaultClass, (usize, usize)> = BTreeMap::new();
+    let mut classes: BTreeMap<FaultClass, ClassCount> = BTreeMap::new();
     let mut anomalies = Vec::new();
     for record in records {
-        let (planned, proven) = classes.entry(record.planned.fault.class()).or_default();
-        *planned += 1;
-        *proven += usize::from(record.effect.is_installed());
+        let count = classes.entry(record.planned.fault.class()).or_default();
+        count.planned += 1;
+        count.confirmed += usize::from(record.effect.is_installed());
         if !record.effect.is_installed() || !record.healed {
-            anomalies.push(unproven(record));
+            anomalies.push(fault_anomaly(record));
         }
     }
-    let in_words: Vec<String> = classes
+    let is_any_confirmed = classes.values().any(|count| count.confirmed > 0);
+    let is_optional =
+        |class: FaultClass| has_admin_commands && is_any_confirmed && class.is_offered_by_target();
+    let missing: Vec<FaultClass> = classes
         .iter()
-        .map(|(class, (planned, proven))| format!("{proven} of {planned} {class}"))
+        .filter(|(class, count)| count.confirmed == 0 && !is_optional(**class))
+        .map(|(class, _)| *class)
         .collect();
-    let is_any_proven = classes.values().any(|(_, proven)| *proven > 0);
-    let is_dispensable =
-        |class: FaultClass| has_orders_between && is_any_proven && class.is_offered_by_target();
-    let missing: Vec<String> = classes
-        .iter()
-        .filter(|(class, (_, proven))| *proven == 0 && !is_dispensable(**class))
-        .map(|(class, _)| class.to_string())
-        .collect();
-    let not_healed = || not_healed(records).map(|named| format!("{named} could not be healed"));
-    let (validity, summary) = if let Some(why) = left.map(str::to_owned).or_else(not_healed) {
-        (Validity::Invalid, why)
-    } else if records.is_empty() {
-        (Validity::Valid, "no faults were planned".to_owned())
-    } else if missing.is_empty() {
-        (
-            Validity::Valid,
-            format!("faults proven: {}", in_words.join(", ")),
-        )
-    } else if interrupted {
-        let missing = missing.join(", ");
-        (
-            Validity::Unknown,
-            format!("interrupted before any {missing} was proven"),
-        )
-    } else {
-        (
-            Validity::Invalid,
-            format!("no {} was proven", missing.join(", no ")),
-        )
-    };
-    let statistics = classes.iter().map(|(class, (planned, proven))| {
-        (
-            class.to_string(),
-            json!({ "planned": planned, "proven": proven }),
-        )
+    let unhealed = unhealed.or_else(|| {
+        let failed_heals = Unhealed::new(records, ActiveFaults::default());
+        (!failed_heals.faults.is_empty()).then_some(failed_heals)
     });
-    let mut finding = Finding::new("faults", validity, &summary);
+    let (validity, outcome) = if let Some(unhealed) = unhealed {
+        (Validity::Invalid, FaultOutcome::NotHealed { unhealed })
+    } else if records.is_empty() {
+        (Validity::Valid, FaultOutcome::NonePlanned)
+    } else if missing.is_empty() {
+        (Validity::Valid, FaultOutcome::Confirmed)
+    } else if interrupted {
+        (Validity::Unknown, FaultOutcome::Interrupted { missing })
+    } else {
+        (Validity::Invalid, FaultOutcome::Unconfirmed { missing })
+    };
+    let facts = FaultCoverage { classes, outcome };
+    let mut finding = Finding::new("faults", validity, &facts);
     finding.anomalies = anomalies;
-    finding.statistics = statistics.collect();
+    for (class, count) in facts.classes {
+        let counts = json!({ "planned": count.planned, "proven": count.confirmed });
+        finding.statistics.insert(class.to_string(), counts);
+    }
     finding
 }
 
-/// A fault that does not count, and why.
-fn unproven(record: &FaultRecord) -> Anomaly {
-    let FaultRecord {
-        planned,
-        effect,
-        healed,
-        ..
-    } = record;
-    let kind = match (effect, healed) {
-        // Whatever it came to until then.
+/// Returns the anomaly for a fault that was not confirmed or not healed.
+fn fault_anomaly(record: &FaultRecord) -> Anomaly {
+    let kind = match (&record.effect, record.healed) {
+        // A failed heal takes precedence over the fault's effect.
         (Effect::Installed(_), _) | (_, false) => "fault_not_healed",
         (Effect::Skipped(_), true) => "fault_skipped",
         (Effect::NoEffect(_), true) => "fault_without_effect",
         (Effect::Indeterminate(_), true) => "fault_indeterminate",
     };
-    let left = if *healed {
-        ""
-    } else {
-        "; it could not be healed"
+    let facts = UnconfirmedFault {
+        fault: record.into(),
+        effect: record.effect.clone(),
+        healed: record.healed,
     };
-    let message = format!("fault {} ({}): {effect}{left}", planned.id, planned.fault);
-    new_anomaly(kind, message)
+    let mut anomaly = Anomaly::new(kind, &facts);
+    anomaly.nodes = record.nodes.iter().map(ToString::to_string).collect();
+    anomaly.faults = vec![record.planned.id.into()];
+    anomaly
 }
 
 #[cfg(test)]
@@ -185,7 +176,7 @@ mod tests {
     use ordeal_workloads::WorkloadName;
     use std::path::Path;
 
-    /// A proven fault, of five nodes at most.
+    /// Returns the record of a confirmed fault in a cluster of at most five nodes.
     pub(super) fn record(fault: &str, window_ns: (u64, u64)) -> FaultRecord {
         let fault: Fault = fault.parse().unwrap();
         let nodes = fault
@@ -216,77 +207,72 @@ mod tests {
     }
 
     #[test]
-    fn a_class_that_was_never_proven_makes_the_run_worthless() {
-        let other_cut = record("isolate n1", (1, 9));
-        let cut = FaultRecord {
-            effect: Effect::NoEffect("no packet met the cut".into()),
-            ..other_cut.clone()
+    fn unconfirmed_class_invalidates_coverage() {
+        let confirmed = record("isolate n1", (1, 9));
+        let ineffective = FaultRecord {
+            effect: Effect::NoEffect("no packet was dropped".into()),
+            ..confirmed.clone()
         };
         let kill = record("kill n1", (1, 9));
-        let finding = faults_of(&[cut.clone(), kill.clone()], false, None, false);
+        let finding = check_faults(&[ineffective.clone(), kill.clone()], false, None, false);
         assert_eq!(finding.validity, Validity::Invalid);
-        assert_eq!(finding.details.to_string(), "no partition was proven");
+        assert_eq!(finding.details["missing"], json!(["partition"]));
         assert_eq!(finding.anomalies[0].kind, "fault_without_effect");
-        assert_eq!(
-            faults_of(&[cut], true, None, false).validity,
-            Validity::Unknown
-        );
-        let both = [kill, other_cut];
-        assert_eq!(
-            faults_of(&both, false, None, false).validity,
-            Validity::Valid
-        );
+        let interrupted = check_faults(&[ineffective], true, None, false);
+        assert_eq!(interrupted.validity, Validity::Unknown);
+        let complete = check_faults(&[kill, confirmed], false, None, false);
+        assert_eq!(complete.validity, Validity::Valid);
     }
 
     #[test]
-    fn orders_between_the_faults_need_not_be_taken() {
-        let refused = FaultRecord {
-            effect: Effect::NoEffect("n2 refused to campaign".into()),
+    fn admin_commands_between_faults_need_no_confirmation() {
+        let rejected = FaultRecord {
+            effect: Effect::NoEffect("n2 rejected the command".into()),
             ..record("campaign n2", (1, 9))
         };
-        let both = [refused.clone(), record("kill n1", (1, 9))];
-        let finding = faults_of(&both, false, None, true);
+        let both = [rejected.clone(), record("kill n1", (1, 9))];
+        let finding = check_faults(&both, false, None, true);
         assert_eq!(finding.validity, Validity::Valid);
-        assert_eq!(
-            finding.details.to_string(),
-            "faults proven: 1 of 1 kill, 0 of 1 admin"
-        );
+        let classes = json!({
+            "kill": { "planned": 1, "confirmed": 1 },
+            "admin": { "planned": 1, "confirmed": 0 },
+        });
+        assert_eq!(finding.details["classes"], classes);
         assert_eq!(finding.anomalies.len(), 1);
         let validity =
-            |records: &[FaultRecord], between| faults_of(records, false, None, between).validity;
+            |records: &[FaultRecord], between| check_faults(records, false, None, between).validity;
         assert_eq!(validity(&both, false), Validity::Invalid);
-        assert_eq!(validity(&[refused], true), Validity::Invalid);
+        assert_eq!(validity(&[rejected], true), Validity::Invalid);
     }
 
     #[test]
-    fn a_fault_that_could_not_be_healed_is_never_passed_over() {
+    fn unhealed_fault_invalidates_coverage() {
         let stuck = FaultRecord {
             healed: false,
             ..record("kill n1", (1, 9))
         };
-        let finding = faults_of(&[stuck], false, None, false);
+        let finding = check_faults(&[stuck], false, None, false);
         assert_eq!(finding.validity, Validity::Invalid);
-        assert_eq!(
-            finding.details.to_string(),
-            "fault 1 (kill n1) could not be healed"
-        );
+        let faults = json!([{ "id": 1, "fault": "kill n1" }]);
+        assert_eq!(finding.details["unhealed"]["faults"], faults);
         assert_eq!(finding.anomalies[0].kind, "fault_not_healed");
-        let left = faults_of(&[], false, Some("something is still in force"), false);
-        assert_eq!(left.validity, Validity::Invalid);
+        assert_eq!(finding.anomalies[0].faults, [1]);
+        let unidentified = check_faults(&[], false, Some(Unhealed::default()), false);
+        assert_eq!(unidentified.validity, Validity::Invalid);
     }
 
-    /// A run of three nodes, of which nothing is known but its plan.
+    /// Returns the evidence of a stored three-node run, for tests to modify.
     pub(super) fn evidence() -> Evidence {
         let earlier = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
         Evidence::open(&earlier).unwrap().evidence
     }
 
-    /// With which code a request fails, and so many were before it.
+    /// Returns the error code for a request, given its sequence number, or `None` if it succeeds.
     type Fails = fn(&ordeal_workloads::Request, u32) -> Option<&'static str>;
 
-    /// The axis of a run of `mixed` for 20 s, with a node cut off in the middle, and so many
-    /// requests a second, which fail with the code that is given for them.
-    fn of_mixed(rate: u32, fails: Fails) -> AxisVerdict {
+    /// Checks the coverage of a 20 s run of `mixed` at `rate` requests per second, during which one
+    /// node is isolated for 10 s.
+    fn check_mixed(rate: u32, fails: Fails) -> AxisVerdict {
         const SECOND: u64 = 1_000_000_000;
         let mut evidence = evidence();
         evidence.plan.rate = rate;
@@ -299,7 +285,7 @@ mod tests {
         for number in 0..20 * rate {
             let request = streams[number as usize % 4].next_request();
             let error = fails(&request, number);
-            let begun = u64::from(number) * SECOND / u64::from(rate);
+            let start = u64::from(number) * SECOND / u64::from(rate);
             let event = |kind, time| Event {
                 index: 0,
                 process: Process(u64::from(number) % 4),
@@ -316,13 +302,13 @@ mod tests {
             };
             let end = error.map_or(EventKind::Ok, |_| EventKind::Fail);
             coverage.see(&Operation {
-                invocation: event(EventKind::Invoke, begun),
+                invocation: event(EventKind::Invoke, start),
                 completion: Some(Event {
                     error: error.map(|code| EventError {
                         code: code.into(),
                         message: String::new(),
                     }),
-                    ..event(end, begun + 1)
+                    ..event(end, start + 1)
                 }),
             });
         }
@@ -330,33 +316,33 @@ mod tests {
     }
 
     #[test]
-    fn each_workload_of_a_mix_is_asked_for_by_itself_as_far_as_chance_allows() {
-        let served = of_mixed(100, |_, _| None);
+    fn starved_workload_in_a_mix_is_detected() {
+        let served = check_mixed(100, |_, _| None);
         assert_eq!(served.validity, Validity::Valid, "{}", served.summary);
         let no_lock: Fails = |request, _| (request.f == "acquire").then_some("NO_LEADER");
         let no_append: Fails = |request, _| {
-            let is_it = request.f == "txn" && !request.is_read();
-            is_it.then_some("NOT_CONNECTED")
+            let is_append = request.f == "txn" && !request.is_read();
+            is_append.then_some("NOT_CONNECTED")
         };
         for (name, fails) in [("lock", no_lock), ("append", no_append)] {
-            let axis = of_mixed(100, fails);
+            let axis = check_mixed(100, fails);
             assert_eq!(axis.validity, Validity::Unknown, "{}", axis.summary);
-            let words =
-                format!(" in {name} succeeded inside faults that leave a majority: fault 1");
-            assert!(
-                axis.summary.contains("but no write of "),
-                "{}",
-                axis.summary
-            );
-            assert!(axis.summary.contains(&words), "{}", axis.summary);
-            let rarely = of_mixed(8, fails);
+            let details = &axis.findings[1].details;
+            let shortfall = &details["shortfalls"][0];
+            assert_eq!(shortfall["workload"], name);
+            assert_eq!(shortfall["kind"], "write");
+            assert_eq!(shortfall["ok"], 0);
+            assert_eq!(details["period"]["type"], "during_faults");
+            assert_eq!(details["period"]["faults"][0]["id"], 1);
+            let rarely = check_mixed(8, fails);
             assert_eq!(rarely.validity, Validity::Valid, "{}", rarely.summary);
         }
     }
 
     #[test]
-    fn a_lock_that_another_client_holds_is_service() {
-        // As the bundled node tells it, and as client programs do; some nodes are cut off.
+    fn rejection_of_a_held_lock_counts_as_service() {
+        // The bundled node reports `HELD`, and client programs report `FAIL`. Some requests go to
+        // partitioned nodes.
         let held: [Fails; 2] = [
             |request, number| match (request.f, number % 3) {
                 ("acquire", 0) => Some("NOT_CONNECTED"),
@@ -366,7 +352,7 @@ mod tests {
             |request, _| (request.f == "acquire").then_some("FAIL"),
         ];
         for fails in held {
-            let axis = of_mixed(100, fails);
+            let axis = check_mixed(100, fails);
             assert_eq!(axis.validity, Validity::Valid, "{}", axis.summary);
         }
     }

@@ -1,6 +1,6 @@
-//! Why a run fails: the harness, and not the target.
+//! The errors that end a run without a verdict.
 
-use super::recorder::NotWhole;
+use super::recorder::IncompleteFile;
 use crate::store::StoreError;
 use crate::target::ClientError;
 use ordeal_nemesis::Node;
@@ -10,91 +10,82 @@ use ordeal_nemesis::process::ProcessError;
 use std::io;
 use std::time::Duration;
 
-/// The harness failed. That says nothing about the target.
+/// A failure that prevented the target from being tested. It is never a verdict.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RunError {
-    /// The network cannot be made or used.
+    /// The network could not be created or used.
     #[error(transparent)]
     Network(#[from] NetworkError),
-    /// The disks under the nodes' data cannot be made, or not be read at the end.
+    /// The simulated disks could not be created, or could not be read at the end of the run.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// A node cannot be started.
+    /// A node could not be started.
     #[error(transparent)]
     Process(#[from] ProcessError),
-    /// The evidence is not whole.
+    /// An evidence file is incomplete.
     #[error(transparent)]
-    Record(#[from] NotWhole),
-    /// The run's folder cannot be written.
+    Record(#[from] IncompleteFile),
+    /// The run directory could not be written.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The target is not fit to be tried here.
-    #[error("the target cannot be tried here: {0}")]
+    /// The target's preparation failed on this machine.
+    #[error("the target cannot run on this machine: {0}")]
     Unfit(ClientError),
-    /// A client cannot be made.
+    /// A client could not be created, or violated the protocol.
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// What is to be done once the nodes run cannot be done.
-    #[error("the cluster could not be set up within {within:?} of its start: {last}; see {logs}")]
+    /// The cluster's one-time setup did not succeed in time.
+    #[error("cluster setup did not succeed within {within:?} of startup: {last}; see {logs}")]
     NotSetUp {
-        /// How long it was given.
+        /// The startup timeout.
         within: Duration,
-        /// What the last attempt heard.
+        /// The error of the last attempt.
         last: String,
-        /// Where the logs are.
+        /// The directory that holds the nodes' logs.
         logs: String,
     },
-    /// A thread cannot be started.
+    /// A thread could not be started.
     #[error("cannot start the thread {name}: {source}")]
-    Thread {
-        /// Its name.
-        name: String,
-        /// Why not.
-        source: io::Error,
-    },
-    /// A node ended before the cluster served for the first time.
-    #[error("{node} ended at its start ({status}), before the cluster served; {log}")]
+    Thread { name: String, source: io::Error },
+    /// A node exited before the cluster acknowledged its first write.
+    #[error("{node} exited during startup ({status}); {log}")]
     DiedAtStart {
-        /// Which node.
         node: Node,
-        /// How.
+        /// The exit status of the process.
         status: String,
-        /// The last lines of its log, and where the rest is.
+        /// The node's panic message or last output, and the path of its log.
         log: String,
     },
-    /// The cluster never served.
+    /// The cluster acknowledged no write within the startup timeout.
     #[error(
-        "the cluster acknowledged no write within {within:?} of its start, and no fault was \
-         injected; the last attempt said: {last}; see {logs}"
+        "the cluster acknowledged no write within {within:?} of startup, before any fault was \
+         injected: {last}; see {logs}"
     )]
     NeverServed {
-        /// How long it was given.
+        /// The startup timeout.
         within: Duration,
-        /// What the last attempt heard.
+        /// The error of the last attempt.
         last: String,
-        /// Where the logs are.
+        /// The directory that holds the nodes' logs.
         logs: String,
     },
-    /// The target runs with other defects than the plan asks for.
-    #[error("{node} runs with the defects [{runs}], but the plan asks for [{asked}]")]
+    /// A node's seeded defects differ from the plan's.
+    #[error("{node} reports the seeded defects [{reported}], but the plan specifies [{planned}]")]
     Defects {
-        /// Which node.
         node: Node,
-        /// What it says.
-        runs: String,
-        /// What was asked for.
-        asked: String,
+        reported: String,
+        planned: String,
     },
     /// The thread that injects faults has panicked.
-    #[error("the nemesis failed in mid-run: what it had injected is not known")]
-    NemesisGone,
-    /// The history cannot be judged while it grows.
-    #[error("cannot start the thread that watches the history: {0}")]
+    #[error("the fault injection thread panicked, so the state of the faults is unknown")]
+    NemesisPanicked,
+    /// The thread that checks the history during the run could not be started.
+    #[error("cannot start the thread that checks the history during the run: {0}")]
     Watch(io::Error),
-    /// It was interrupted before there was anything to judge.
-    #[error("interrupted before the cluster served for the first time: there is nothing to judge")]
+    /// The run was interrupted before it produced anything to check.
+    #[error("interrupted during startup; there is nothing to check")]
     InterruptedEarly,
-    /// A task of ours panicked.
+    /// An async task of the harness panicked.
     #[error("a task of the harness failed: {0}")]
     Task(#[from] tokio::task::JoinError),
 }

@@ -1,4 +1,4 @@
-//! The verdict of a run that is over.
+//! Loads a finished run together with its verdict.
 
 use super::judge::judge;
 use crate::evidence::{Evidence, StoredRun};
@@ -7,10 +7,11 @@ use crate::verdict::Verdict;
 use ordeal_workloads::check::DEFAULT_BUDGET;
 use std::path::Path;
 
-/// Reads a run's folder back, with its verdict; judges it if that found no room on the disk.
+/// Reads the run at `path` and its verdict. If `verdict.json` is missing, for example because the
+/// disk was full, runs the checks again.
 ///
 /// # Errors
-/// If it is no finished run's, or cannot be judged.
+/// If `path` is not a finished run, or its evidence cannot be checked.
 pub(crate) fn open_judged(path: &Path) -> Result<(StoredRun, Verdict), Failure> {
     let opened = Evidence::open(path)?;
     let verdict = match &opened.verdict {
@@ -29,7 +30,7 @@ mod tests {
     use crate::verdict::Exit;
 
     #[test]
-    fn a_run_whose_verdict_found_no_room_is_judged_by_what_it_left() {
+    fn missing_verdict_is_recomputed_from_the_evidence() {
         let run = tempfile::tempdir().unwrap();
         unjudged(run.path());
         let (opened, verdict) = super::open_judged(run.path()).unwrap();

@@ -1,9 +1,10 @@
-//! The gate that every worker passes before an operation: a scenario may hold the workload.
+//! A gate that every worker passes before each operation, so that a scenario can pause the
+//! workload.
 
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Open at first. Clones are the same gate.
+/// A gate that is initially open. Clones share their state.
 #[derive(Clone, Debug)]
 pub(super) struct Gate(Arc<watch::Sender<bool>>);
 
@@ -14,19 +15,19 @@ impl Default for Gate {
 }
 
 impl Gate {
-    /// From now on no operation begins.
+    /// Blocks new operations. Operations in flight continue.
     pub(super) fn close(&self) {
         self.0.send_replace(false);
     }
 
-    /// Operations go on.
+    /// Allows new operations.
     pub(super) fn open(&self) {
         self.0.send_replace(true);
     }
 
-    /// Returns when it is open.
+    /// Waits until the gate is open.
     pub(super) async fn pass(&self) {
-        // The sender is ours, so that it cannot be gone.
+        // This cannot fail, because `self` holds the sender.
         let _ = self.0.subscribe().wait_for(|is_open| *is_open).await;
     }
 }
@@ -38,7 +39,7 @@ mod tests {
     use tokio::time::timeout;
 
     #[tokio::test]
-    async fn nobody_passes_a_closed_gate_until_it_opens() {
+    async fn closed_gate_blocks_until_opened() {
         let gate = Gate::default();
         gate.pass().await;
         gate.close();

@@ -1,5 +1,5 @@
-//! Ends a run as soon as its evidence cannot be written: what clients see then is lost, and nodes
-//! that find no room for their data would be blamed for it.
+//! Aborts a run as soon as its evidence cannot be written. Further operations would not be
+//! recorded, and nodes that run out of disk space would be blamed for it.
 
 use super::RunSetting;
 use super::error::RunError;
@@ -10,74 +10,76 @@ use std::io;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// How often to look whether there is room.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// How long an orderly end may take: on a full disk no node starts again, and whoever heals waits
-/// for that. What is left then goes with the sandbox.
-const END_WITHIN: Duration = Duration::from_secs(3);
-/// With less room than this on its disk, somebody's next file may not have found any.
-const ROOM_DOUBTFUL: u64 = 64 << 20;
+/// The interval between checks of the free disk space.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// The time allowed for a graceful shutdown. No node can restart on a full disk, so a heal could
+/// otherwise wait for a long time. Remaining processes exit with the sandbox.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
+/// The free space, in bytes, below which a node may have failed to create a file.
+const LOW_SPACE_BYTES: u64 = 64 << 20;
 
-/// Runs it, and interrupts it when the run's folder cannot be written any more.
+/// Runs `run`, and interrupts it if the run directory can no longer be written.
 ///
 /// # Errors
-/// Its own, and what cannot be written.
+/// The write error, if there is one, and otherwise the error of `run`.
 pub(super) async fn while_writable<T>(
     setting: &RunSetting,
     run: impl Future<Output = Result<T, RunError>>,
 ) -> Result<T, RunError> {
     let alarm = setting.folder.alarm();
-    let too_late = async {
+    let abort = async {
         while !alarm.is_raised() {
-            setting.folder.watch_room();
-            // Whether it was raised or the time is over is asked above.
-            let _ = timeout(LOOK_EVERY, alarm.wait()).await;
+            setting.folder.check_free_space();
+            // The loop condition distinguishes the alarm from the timeout.
+            let _ = timeout(CHECK_INTERVAL, alarm.wait()).await;
         }
         setting.interrupt.cancel();
-        sleep(END_WITHIN).await;
+        sleep(SHUTDOWN_TIMEOUT).await;
     };
-    let ended = tokio::select! {
-        ended = run => ended,
-        () = too_late => Err(RunError::InterruptedEarly),
+    let result = tokio::select! {
+        result = run => result,
+        () = abort => Err(RunError::InterruptedEarly),
     };
-    if ended.is_err() {
-        // A node may have found no room, nor any to say so, before anybody looked.
-        setting.folder.watch_room();
+    if result.is_err() {
+        // A node may have failed on a full disk since the last check, without space to log it.
+        setting.folder.check_free_space();
     }
     match alarm.take() {
-        Some(why) => Err(why.into()),
-        None => ended,
+        Some(error) => Err(error.into()),
+        None => result,
     }
 }
 
-/// What to tell of a node that ended because the disk under the results is full: that is not its
-/// fault, unless a fault has told it so.
-pub(super) fn of_no_room(
+/// Returns an error if a node exited because the real disk is full, which is not the target's
+/// fault. Returns `None` if an injected fault may have simulated the full disk.
+pub(super) fn disk_full_error(
     death: &Death,
-    means: Option<DiskBackend>,
-    folder: &RunFolder,
+    backend: Option<DiskBackend>,
+    directory: &RunFolder,
 ) -> Option<StoreError> {
-    let is_real = match means {
-        // Its data is not there.
+    let is_real = match backend {
+        // The node's data is not on the real disk.
         Some(DiskBackend::Fuse) => false,
-        Some(DiskBackend::Seccomp) => folder.room().is_some_and(|room| room < ROOM_DOUBTFUL),
+        Some(DiskBackend::Seccomp) => directory
+            .free_space()
+            .is_some_and(|free_space| free_space < LOW_SPACE_BYTES),
         None => true,
     };
     let mut lines = death.panic.iter().chain(&death.log_tail);
-    let words = lines
-        .find(|line| tells_of_no_room(line))
+    let text = lines
+        .find(|line| mentions_full_disk(line))
         .filter(|_| is_real)?;
-    let node = folder.file("nodes").join(death.node.to_string());
-    let why = io::Error::new(io::ErrorKind::StorageFull, words.trim().to_owned());
-    Some(folder
-        .fails("keep the data of a node in", &node.join("data"))(
-        why
+    let node = directory.file("nodes").join(death.node.to_string());
+    let error = io::Error::new(io::ErrorKind::StorageFull, text.trim().to_owned());
+    Some(directory.fails("store node data in", &node.join("data"))(
+        error,
     ))
 }
 
-/// Whether a line is about a disk without room: C libraries, Rust, Go, quotas, databases.
-fn tells_of_no_room(line: &str) -> bool {
-    const WORDS: [&str; 6] = [
+/// Returns true if `line` reports a full disk in the words of libc, Rust, Go or a database, or an
+/// exceeded quota.
+fn mentions_full_disk(line: &str) -> bool {
+    const PHRASES: [&str; 6] = [
         "no space left on device",
         "enospc",
         "os error 28)",
@@ -86,7 +88,7 @@ fn tells_of_no_room(line: &str) -> bool {
         "disk full",
     ];
     let line = line.to_ascii_lowercase();
-    WORDS.iter().any(|words| line.contains(words))
+    PHRASES.iter().any(|text| line.contains(text))
 }
 
 #[cfg(test)]
@@ -95,9 +97,9 @@ mod tests {
     use ordeal_nemesis::Node;
 
     #[test]
-    fn a_node_without_room_is_told_from_one_that_has_met_a_fault() {
+    fn distinguishes_real_full_disk_from_injected_one() {
         let results = tempfile::tempdir().unwrap();
-        let folder = RunFolder::create(results.path(), "x").unwrap();
+        let directory = RunFolder::create(results.path(), "x").unwrap();
         let death = |line: &str| Death {
             node: Node(2),
             pid: 7,
@@ -106,14 +108,14 @@ mod tests {
             log_tail: vec!["serving".to_owned(), line.to_owned()],
         };
         let full = death("cannot lay out 1.wal: the disk is full");
-        let told = of_no_room(&full, None, &folder).unwrap();
-        assert!(told.is_full(), "{told}");
-        let words = ["nodes/n2/data: cannot lay out 1.wal", "make room there"];
+        let error = disk_full_error(&full, None, &directory).unwrap();
+        assert!(error.is_full(), "{error}");
+        let message = error.to_string();
         assert!(
-            words.iter().all(|words| told.to_string().contains(words)),
-            "{told}"
+            message.contains("nodes/n2/data") && message.contains("1.wal"),
+            "{message}"
         );
-        assert!(of_no_room(&full, Some(DiskBackend::Fuse), &folder).is_none());
-        assert!(of_no_room(&death("term 28 is over"), None, &folder).is_none());
+        assert!(disk_full_error(&full, Some(DiskBackend::Fuse), &directory).is_none());
+        assert!(disk_full_error(&death("term 28 is over"), None, &directory).is_none());
     }
 }

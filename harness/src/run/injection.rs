@@ -1,4 +1,4 @@
-//! The nemesis at work: the injector on a thread of its own, and what is installed right now.
+//! Runs the nemesis on its own thread during the main phase.
 
 use super::error::RunError;
 use super::gate::Gate;
@@ -18,16 +18,16 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-/// A schedule being run.
+/// A handle to the thread that runs the plan's schedule or scenario.
 pub(super) struct Injection {
     stop: Stop,
     records: oneshot::Receiver<Vec<FaultRecord>>,
-    /// There are no more steps.
+    /// Cancelled when the scenario has no more steps.
     ended: CancellationToken,
 }
 
-/// What the nemesis has on its thread: what it is to do and with what, who sees and hears of it,
-/// and what a scenario needs of the clients.
+/// The state of the nemesis thread: the plan, the fault backends, the recipients of its events, and
+/// the workload controls that a scenario uses.
 pub(super) struct InjectionContext {
     pub(super) plan: Plan,
     pub(super) levers: Levers,
@@ -37,16 +37,17 @@ pub(super) struct InjectionContext {
     pub(super) live: Arc<Live>,
     pub(super) counters: Arc<Counters>,
     pub(super) gate: Gate,
-    /// How long the target may need for what.
+    /// The target's timeouts.
     pub(super) times: Times,
 }
 
 impl InjectionContext {
-    /// Runs the plan's schedule or scenario until it is over, or `stop` is requested.
+    /// Runs the plan's schedule or scenario until it finishes or `stop` is requested.
     fn inject(&self, stop: &Stop, ended: &CancellationToken) -> Vec<FaultRecord> {
         let (plan, fault_states) = (&self.plan, &FaultStates::of(&self.plan.schedule));
         let sink = |event: FaultEvent| {
-            self.live.announce(&event, &fault_states.words(event.fault));
+            self.live
+                .announce(&event, &fault_states.notation(event.fault));
             if event.what == FaultPhase::Installed {
                 fault_states.set(event.fault, FaultState::Installed);
             }
@@ -61,7 +62,7 @@ impl InjectionContext {
             sink: &sink,
             stop,
             seed: plan.seed,
-            // A cluster may need a while to find a leader, and a node to come back.
+            // The target determines how long an election and a restart may take.
             patience: Timeouts {
                 leader: self.times.elect,
                 serving: self.times.serve,
@@ -86,7 +87,7 @@ impl InjectionContext {
 }
 
 impl Injection {
-    /// Begins to run the plan's schedule, counted from now.
+    /// Starts the nemesis thread. The times in the schedule are relative to this call.
     pub(super) fn start(context: InjectionContext) -> Result<Self, RunError> {
         let (stop, ended) = (Stop::new(), CancellationToken::new());
         let (sender, records) = oneshot::channel();
@@ -95,7 +96,7 @@ impl Injection {
             records,
             ended: ended.clone(),
         };
-        // Nobody listens any more only where the run has failed already.
+        // The receiver is dropped only if the run has already failed.
         let inject = move || drop(sender.send(context.inject(&stop, &ended)));
         let name = "nemesis".to_owned();
         let thread = std::thread::Builder::new().name(name.clone()).spawn(inject);
@@ -103,14 +104,15 @@ impl Injection {
         Ok(injection)
     }
 
-    /// Waits until a scenario has no more steps; of a schedule, for ever.
+    /// Waits until the scenario has no more steps. Never completes for a schedule.
     pub(super) async fn ended(&self) {
         self.ended.cancelled().await;
     }
 
-    /// Heals everything that is installed and waits until it is gone.
+    /// Heals all active faults, waits for the thread to finish, and returns the outcome of each
+    /// fault.
     pub(super) async fn heal(self) -> Result<Vec<FaultRecord>, RunError> {
         self.stop.request();
-        self.records.await.map_err(|_| RunError::NemesisGone)
+        self.records.await.map_err(|_| RunError::NemesisPanicked)
     }
 }

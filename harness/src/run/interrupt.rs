@@ -1,5 +1,4 @@
-//! Whoever wants a run to end before its time says so by a signal, and how the run ends tells by
-//! which.
+//! Stops a run early on a signal. The exit code of the run reports which signal it was.
 
 use nix::sys::signal::Signal;
 use std::io;
@@ -7,52 +6,53 @@ use std::sync::{Arc, OnceLock};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-/// Whether a run was asked to end, by which signal. Clones are the same.
+/// A request to stop the run early. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Interrupt {
-    is_asked: CancellationToken,
+    is_requested: CancellationToken,
     signal: Arc<OnceLock<u8>>,
 }
 
 impl Interrupt {
-    /// Asks for an orderly end without a signal: the run cannot go on.
+    /// Requests a graceful stop without a signal, because the run cannot continue.
     pub(super) fn cancel(&self) {
-        self.is_asked.cancel();
+        self.is_requested.cancel();
     }
 
-    /// True once somebody asked.
+    /// Returns true if a stop was requested.
     pub(crate) fn is_asked(&self) -> bool {
-        self.is_asked.is_cancelled()
+        self.is_requested.is_cancelled()
     }
 
-    /// Asks for an orderly end; false where that was asked for before.
+    /// Requests a graceful stop because of `signal`. Returns false if an earlier signal already
+    /// did.
     pub(crate) fn ask(&self, signal: u8) -> bool {
         let is_first = self.signal.set(signal).is_ok();
-        self.is_asked.cancel();
+        self.is_requested.cancel();
         is_first
     }
 
-    /// Waits until somebody asks, if need be for ever.
+    /// Waits until a stop is requested.
     pub(super) async fn requested(&self) {
-        self.is_asked.cancelled().await;
+        self.is_requested.cancelled().await;
     }
 
-    /// The signal that asked for an end, if one did.
+    /// Returns the first signal that requested a stop, if any.
     pub(crate) fn signal(&self) -> Option<u8> {
         self.signal.get().copied()
     }
 }
 
-/// Calls `heard` with each signal that asks for an end, as long as the current runtime lives.
+/// Calls `handler` for each SIGINT, SIGTERM and SIGHUP, for the lifetime of the current runtime.
 ///
 /// # Errors
-/// If nobody can listen.
-pub(crate) fn on_signals(heard: impl Fn(Signal) + Clone + Send + 'static) -> io::Result<()> {
-    for ending in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP] {
-        let (mut signals, heard) = (signal(SignalKind::from_raw(ending as i32))?, heard.clone());
+/// If a signal handler cannot be installed.
+pub(crate) fn on_signals(handler: impl Fn(Signal) + Clone + Send + 'static) -> io::Result<()> {
+    for kind in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP] {
+        let (mut signals, handler) = (signal(SignalKind::from_raw(kind as i32))?, handler.clone());
         tokio::spawn(async move {
             while signals.recv().await.is_some() {
-                heard(ending);
+                handler(kind);
             }
         });
     }

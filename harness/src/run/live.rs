@@ -1,12 +1,14 @@
-//! What a person sees while a run goes on.
+//! The live log, which shows the progress of a run on stderr.
 //!
-//! On a terminal one line that is drawn again and again, with the steps of each fault above it;
-//! elsewhere a plain line every few seconds, so that a log stays readable.
+//! Each event, such as a fault or a crash, gets a permanent line. On a terminal, a status line
+//! below the events is redrawn continuously. Otherwise it is printed every few seconds, which keeps
+//! CI logs readable.
 
 use super::observer::ClusterView;
 use super::recorder::Counters;
 use crate::clock::RunClock;
 use crate::console::say;
+use crate::facts::NodeOutput;
 use crate::printable;
 use indicatif::{ProgressBar, ProgressStyle};
 use ordeal_nemesis::FaultClass;
@@ -15,16 +17,17 @@ use ordeal_nemesis::process::Death;
 use ordeal_nemesis::scenario::{StepEvent, StepStatus};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::fmt::{self, Display};
 use std::io::{IsTerminal, stderr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-const REDRAW: Duration = Duration::from_millis(200);
-const PLAIN_LINE_EVERY: Duration = Duration::from_secs(5);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
+const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The live view of a run.
+/// The live log of one run.
 pub(super) struct Live {
-    /// That of histories: one time stands for one moment, wherever it is told.
+    /// The clock of the history, so that times in the log match those in the run's files.
     clock: RunClock,
     counters: Arc<Counters>,
     cluster: Arc<ClusterView>,
@@ -34,9 +37,9 @@ pub(super) struct Live {
 }
 
 struct LiveState {
-    /// The faults in force, in words, by their id.
+    /// The notation of each active fault, by id.
     faults: BTreeMap<u32, String>,
-    begun: Instant,
+    start: Instant,
     planned: Duration,
     phase: &'static str,
     ended: bool,
@@ -45,14 +48,14 @@ struct LiveState {
 
 impl Live {
     pub(super) fn new(clock: RunClock, counters: Arc<Counters>, cluster: Arc<ClusterView>) -> Self {
-        // It hides itself where stderr is no terminal.
+        // The bar is hidden if stderr is not a terminal.
         let bar = ProgressBar::no_length();
         let style = ProgressStyle::with_template("{spinner} {wide_msg}");
-        bar.set_style(style.expect("the template is well formed"));
+        bar.set_style(style.expect("the template is valid"));
         let now = Instant::now();
         let state = LiveState {
             faults: BTreeMap::new(),
-            begun: now,
+            start: now,
             planned: Duration::ZERO,
             phase: "starting",
             ended: false,
@@ -68,23 +71,23 @@ impl Live {
         }
     }
 
-    /// Begins to show progress; clients will work so long.
+    /// Starts showing the status line. `planned` is the time for which the workers will run.
     pub(super) fn begin(self: &Arc<Self>, planned: Duration) {
         {
             let mut state = self.state.lock();
-            state.begun = Instant::now();
+            state.start = Instant::now();
             state.planned = planned;
             state.phase = "";
         }
-        let every = if self.terminal {
-            REDRAW
+        let interval = if self.terminal {
+            REDRAW_INTERVAL
         } else {
-            PLAIN_LINE_EVERY
+            PLAIN_INTERVAL
         };
         let live = self.clone();
         tokio::spawn(async move {
             loop {
-                tokio::time::sleep(every).await;
+                tokio::time::sleep(interval).await;
                 let Some(line) = live.line() else { return };
                 if live.terminal {
                     live.bar.set_message(line);
@@ -96,7 +99,7 @@ impl Live {
         });
     }
 
-    /// Says which phase the run is in.
+    /// Sets the phase that the status line shows instead of the active faults.
     pub(super) fn phase(&self, phase: &'static str) {
         self.state.lock().phase = phase;
         if self.terminal {
@@ -104,7 +107,7 @@ impl Live {
         }
     }
 
-    /// Tells of a step of a fault.
+    /// Logs a change in the state of a fault. `fault` is its notation.
     pub(super) fn announce(&self, event: &FaultEvent, fault: &str) {
         match event.what {
             FaultPhase::Injecting | FaultPhase::Installed | FaultPhase::Healing => self
@@ -114,98 +117,219 @@ impl Live {
                 .insert(event.fault, fault.to_owned()),
             _ => self.state.lock().faults.remove(&event.fault),
         };
-        let step = match event.what {
-            FaultPhase::Injecting | FaultPhase::Healing => return,
-            FaultPhase::Installed => "installed",
-            FaultPhase::Healed => "healed",
-            FaultPhase::Skipped => "skipped",
-            FaultPhase::NoEffect => "no effect",
-            FaultPhase::Indeterminate => "indeterminate",
-        };
-        // What proved a pause says the opposite of what is true once it is healed.
-        let paused = event.class == FaultClass::Pause && event.what == FaultPhase::Healed;
-        let message = if paused { "" } else { event.message.as_str() };
-        self.print_timed(&format!("{step:<9} {fault:<26} {message}"));
-    }
-
-    /// Tells of a step of a scenario.
-    pub(super) fn announce_step(&self, event: &StepEvent) {
-        let what = match event.what {
-            StepStatus::Begun => return,
-            StepStatus::Met => "met",
-            StepStatus::Missed => "MISSED",
-            StepStatus::Failed => "FAILED",
-        };
-        let (step, text, message) = (event.step, &event.text, &event.message);
-        self.print_timed(&format!("step {step:<3} {what:<6} {text:<40} {message}"));
-    }
-
-    /// Tells of a node that ended without having been told to.
-    pub(super) fn print_death(&self, death: &Death) {
-        let Death { node, status, .. } = death;
-        let words = death.last_words().unwrap_or("it said nothing");
-        let what = "ended on its own";
-        self.print_timed(&format!("DEATH     {node} {what} ({status}): {words}"));
-    }
-
-    /// Tells something that stays to be seen.
-    pub(super) fn print(&self, line: &str) {
-        if self.terminal {
-            self.bar.println(printable::block(line));
-        } else {
-            say(line);
+        if let Some(line) = fault_line(event, fault) {
+            self.print(line);
         }
     }
 
-    /// No more lines.
+    /// Logs the end of a scenario step.
+    pub(super) fn announce_step(&self, event: &StepEvent) {
+        if let Some(line) = step_line(event) {
+            self.print(line);
+        }
+    }
+
+    /// Logs an unexpected node exit.
+    pub(super) fn print_death(&self, death: &Death) {
+        self.print(death_line(death));
+    }
+
+    /// Logs any other event, such as a warning.
+    pub(super) fn log(&self, label: &str, message: impl Display) {
+        self.print(event_line(label, message));
+    }
+
+    /// Removes the status line and stops updating it.
     pub(super) fn end(&self) {
         self.state.lock().ended = true;
         self.bar.finish_and_clear();
     }
 
-    /// A line that stays, after the time of the run.
-    fn print_timed(&self, line: &str) {
-        let at = self.clock.elapsed().as_secs_f64();
-        self.print(&format!("{at:6.1}s  {line}"));
+    /// Prints a permanent line.
+    fn print(&self, line: impl Display) {
+        let line = self.timestamped(line);
+        if self.terminal {
+            self.bar.println(printable::block(&line));
+        } else {
+            say(line);
+        }
     }
 
+    fn timestamped(&self, line: impl Display) -> String {
+        format!("{:6.1} s  {line}", self.clock.elapsed().as_secs_f64())
+    }
+
+    /// Returns the status line, or `None` after [`Live::end`]. Its rates cover the time since the
+    /// previous call.
     fn line(&self) -> Option<String> {
         let mut state = self.state.lock();
         if state.ended {
             return None;
         }
         let (now, counts) = (Instant::now(), self.counters.read());
-        let (before, last) = state.last;
+        let (before, last) = std::mem::replace(&mut state.last, (now, counts));
         let seconds = (now - before).as_secs_f64().max(0.001);
-        state.last = (now, counts);
-        let rate = |place: usize| {
-            #[allow(clippy::cast_precision_loss, reason = "for the eye")]
-            let count = (counts[place] - last[place]) as f64;
-            count / seconds
+        #[allow(clippy::cast_precision_loss, reason = "the rates are for display only")]
+        let rates = [0, 1, 2].map(|index| (counts[index] - last[index]) as f64 / seconds);
+        let status = Status {
+            remaining: state.planned.checked_sub(state.start.elapsed()),
+            rates,
+            leader: self.cluster.leader(),
+            reports_leader: self.cluster.reports_leader(),
+            phase: state.phase,
+            faults: state.faults.values().map(String::as_str).collect(),
         };
-        let leader = match self.cluster.leader() {
-            Some((node, term)) => format!(" │ n{} leads term {term}", node + 1),
-            None if self.cluster.names_leaders() => " │ no leader".to_owned(),
-            None => String::new(),
+        Some(self.timestamped(event_line("status", status)))
+    }
+}
+
+/// The contents of the status line.
+struct Status<'a> {
+    /// The time until the workers stop, or `None` once it has passed.
+    remaining: Option<Duration>,
+    /// The `ok`, `fail` and `info` completions per second.
+    rates: [f64; 3],
+    /// The zero-based index and the term of the leader.
+    leader: Option<(usize, u64)>,
+    reports_leader: bool,
+    /// The name of the current phase. It is empty while the workers run.
+    phase: &'a str,
+    faults: Vec<&'a str>,
+}
+
+impl Display for Status<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(remaining) = self.remaining {
+            write!(f, "{:.0} s left │ ", remaining.as_secs_f64())?;
+        }
+        let [ok, fail, info] = self.rates;
+        write!(f, "{ok:.0} ok/s, {fail:.0} fail/s, {info:.0} info/s │ ")?;
+        match self.leader {
+            Some((index, 0)) => write!(f, "leader n{} │ ", index + 1)?,
+            Some((index, term)) => write!(f, "leader n{} (term {term}) │ ", index + 1)?,
+            None if self.reports_leader => f.write_str("no leader │ ")?,
+            None => {}
+        }
+        match self.phase {
+            "" if self.faults.is_empty() => f.write_str("no active faults"),
+            "" => f.write_str(&self.faults.join(" · ")),
+            phase => f.write_str(phase),
+        }
+    }
+}
+
+fn event_line(label: &str, message: impl Display) -> String {
+    format!("{label:<9}  {message}").trim_end().to_owned()
+}
+
+/// Returns the line for a fault event, or `None` if the event only starts an injection or a heal.
+fn fault_line(event: &FaultEvent, fault: &str) -> Option<String> {
+    let label = match event.what {
+        FaultPhase::Injecting | FaultPhase::Healing => return None,
+        FaultPhase::Installed => "injected",
+        FaultPhase::Healed => "healed",
+        FaultPhase::Skipped => "skipped",
+        FaultPhase::NoEffect => "no effect",
+        FaultPhase::Indeterminate => "unknown",
+    };
+    // The evidence for a pause states that the process is stopped, which is false after the heal.
+    let is_resumed = event.class == FaultClass::Pause && event.what == FaultPhase::Healed;
+    let evidence = if is_resumed { "" } else { &event.message };
+    Some(event_line(label, format!("{fault:<26}  {evidence}")))
+}
+
+/// Returns the line for a step event, or `None` if the event starts a step.
+fn step_line(event: &StepEvent) -> Option<String> {
+    let status = match event.what {
+        StepStatus::Begun => return None,
+        StepStatus::Met => "ok",
+        StepStatus::Missed => "MISSED",
+        StepStatus::Failed => "FAILED",
+    };
+    let message = format!("{status:<6} {:<36}  {}", event.text, event.message);
+    Some(event_line(&format!("step {}", event.step), message))
+}
+
+fn death_line(death: &Death) -> String {
+    let (node, status, output) = (death.node, &death.status, NodeOutput::from(death));
+    event_line(
+        "CRASH",
+        format!("{node} exited unexpectedly ({status}); {output}"),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ordeal_nemesis::Node;
+
+    #[test]
+    fn event_lines() {
+        let mut lines = Vec::new();
+        for (class, fault, what) in [
+            (FaultClass::Partition, "isolate n2", FaultPhase::Injecting),
+            (FaultClass::Partition, "isolate n2", FaultPhase::Installed),
+            (FaultClass::Partition, "isolate n2", FaultPhase::Healed),
+            (FaultClass::Pause, "pause n1", FaultPhase::Healed),
+            (FaultClass::Kill, "kill leader", FaultPhase::Skipped),
+            (FaultClass::Admin, "campaign n3", FaultPhase::NoEffect),
+            (FaultClass::Kill, "kill n1", FaultPhase::Indeterminate),
+        ] {
+            let event = FaultEvent {
+                time_ns: 0,
+                fault: 1,
+                class,
+                what,
+                nodes: Vec::new(),
+                edges: Vec::new(),
+                proof: None,
+                message: "EVIDENCE".into(),
+            };
+            lines.extend(fault_line(&event, fault));
+        }
+        for what in [
+            StepStatus::Begun,
+            StepStatus::Met,
+            StepStatus::Missed,
+            StepStatus::Failed,
+        ] {
+            lines.extend(step_line(&StepEvent {
+                time_ns: 0,
+                step: 3,
+                what,
+                text: "expect leader".into(),
+                message: "OBSERVATION".into(),
+            }));
+        }
+        lines.push(death_line(&Death {
+            node: Node(2),
+            pid: 7,
+            status: "exit status: 2".into(),
+            panic: Some("panic: the log is corrupt".into()),
+            log_tail: vec!["\t/src/main.go:8 +0x1d".into()],
+        }));
+        insta::assert_snapshot!(lines.join("\n"));
+    }
+
+    #[test]
+    fn status_lines() {
+        let line = |remaining: Option<u64>, leader, reports_leader, phase, faults: &[&str]| {
+            let status = Status {
+                remaining: remaining.map(Duration::from_secs),
+                rates: [212.4, 3.0, 0.6],
+                leader,
+                reports_leader,
+                phase,
+                faults: faults.to_vec(),
+            };
+            status.to_string()
         };
-        let faults: Vec<&str> = state.faults.values().map(String::as_str).collect();
-        let doing = match (state.phase, faults.is_empty()) {
-            ("", true) => "no fault".to_owned(),
-            ("", false) => faults.join(" · "),
-            (phase, _) => phase.to_owned(),
-        };
-        let (begun, planned) = (state.begun.elapsed(), state.planned);
-        let of = if begun <= planned {
-            format!(" │ {} of {} s", begun.as_secs(), planned.as_secs())
-        } else {
-            String::new()
-        };
-        Some(format!(
-            "{:6.1}s{of} │ ok {:.0} fail {:.0} info {:.0} /s{leader} │ {doing}",
-            self.clock.elapsed().as_secs_f64(),
-            rate(0),
-            rate(1),
-            rate(2),
-        ))
+        let lines = [
+            line(Some(25), Some((2, 4)), true, "", &[]),
+            line(Some(20), None, true, "", &["isolate n2", "pause n1"]),
+            line(None, Some((0, 0)), true, "recovery", &[]),
+            line(None, None, false, "final reads", &[]),
+        ];
+        insta::assert_snapshot!(lines.join("\n"));
     }
 }

@@ -1,9 +1,9 @@
-//! Do the harness and the nodes get to run? On a machine that is too busy both ask and answer late:
-//! what was not done in time says nothing of the target then.
+//! Measures whether the harness and the nodes get enough CPU time. On an overloaded machine both
+//! requests and responses are late, so a missed deadline shows nothing about the target.
 //!
-//! Two witnesses: the harness's own timers, which are late when it was stopped, or had no time for
-//! them; and the kernel's account of how long each thread was ready to run and waited for a
-//! processor. Other programs that keep all of them busy show in the second one alone.
+//! There are two measurements. The harness's own timers fire late if it is stopped or too busy. The
+//! kernel's scheduler statistics show how long each thread waited for a CPU. Load from other
+//! programs appears only in the second.
 
 use crate::clock::RunClock;
 use crate::evidence::{CpuTime, MachineLoad};
@@ -15,68 +15,69 @@ use tokio::task::{JoinError, JoinHandle, spawn_blocking};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-/// Between two looks at the clock.
-const EVERY: Duration = Duration::from_millis(50);
-/// After so many of them the kernel is asked.
-const LOOKS_PER_ACCOUNT: u32 = 20;
+/// The period of the timer whose delay is measured.
+const TICK: Duration = Duration::from_millis(50);
+/// The number of timer ticks between two samples of the scheduler statistics.
+const TICKS_PER_SAMPLE: u32 = 20;
 
-/// Looks, over and over, until told to stop.
+/// A background task that measures the load until it is stopped.
 pub(super) struct LoadMonitor {
     stop: CancellationToken,
-    looks: JoinHandle<MachineLoad>,
+    task: JoinHandle<MachineLoad>,
 }
 
 impl LoadMonitor {
-    /// Begins to look; among the tasks that ask the cluster, since it is about these.
+    /// Starts measuring. The task shares a runtime with the workers, so it sees the same delays.
     pub(super) fn start(clock: RunClock) -> Self {
         let stop = CancellationToken::new();
-        let looks = tokio::spawn(look(clock, stop.clone()));
-        LoadMonitor { stop, looks }
+        let task = tokio::spawn(measure(clock, stop.clone()));
+        LoadMonitor { stop, task }
     }
 
-    /// What was seen all the while.
+    /// Stops the task and returns its measurements.
     ///
     /// # Errors
-    /// If the task has panicked.
+    /// If the task panicked.
     pub(super) async fn stop(self) -> Result<MachineLoad, JoinError> {
         self.stop.cancel();
-        self.looks.await
+        self.task.await
     }
 }
 
-async fn look(clock: RunClock, stop: CancellationToken) -> MachineLoad {
+async fn measure(clock: RunClock, stop: CancellationToken) -> MachineLoad {
     let (mut load, mut threads) = (MachineLoad::default(), ThreadCpuTimes::default());
-    let mut looks = 0;
+    let mut ticks = 0;
     while !stop.is_cancelled() {
-        let begun = clock.now();
-        sleep(EVERY).await;
-        let slept = Duration::from_nanos(clock.now().0.saturating_sub(begun.0));
-        load.late(begun, slept.saturating_sub(EVERY));
-        looks += 1;
-        if looks % LOOKS_PER_ACCOUNT == 0 {
-            let asked = spawn_blocking(move || {
-                let account = threads.account(Path::new("/proc"));
-                (threads, account)
+        let start = clock.now();
+        sleep(TICK).await;
+        let slept = Duration::from_nanos(clock.now().0.saturating_sub(start.0));
+        load.record_delay(start, slept.saturating_sub(TICK));
+        ticks += 1;
+        if ticks % TICKS_PER_SAMPLE == 0 {
+            let sampling = spawn_blocking(move || {
+                let sample = threads.sample(Path::new("/proc"));
+                (threads, sample)
             });
-            // Only a panic ends it, and then there is nothing to tell.
-            let Ok((known, account)) = asked.await else {
+            // The task fails only by panicking, and then there is no sample to record.
+            let Ok((known, sample)) = sampling.await else {
                 break;
             };
             threads = known;
-            load.account(clock.now(), account);
+            load.record_cpu_time(clock.now(), sample);
         }
     }
     load
 }
 
-/// What the kernel said last of each thread.
+/// The CPU times of each thread at the previous sample.
 #[derive(Debug, Default)]
 struct ThreadCpuTimes(BTreeMap<PathBuf, CpuTime>);
 
 impl ThreadCpuTimes {
-    /// What came to the account of all processes below `proc` since the last time. In a sandbox
-    /// these are the run's own; a kernel that keeps no account has nothing to tell.
-    fn account(&mut self, proc: &Path) -> CpuTime {
+    /// Returns the CPU times that all processes under `proc` accumulated since the previous call.
+    /// In the sandbox, these are the run's own processes. Returns zero if the kernel keeps no
+    /// scheduler statistics.
+    fn sample(&mut self, proc: &Path) -> CpuTime {
         let mut all = CpuTime::default();
         let mut known = BTreeMap::new();
         for process in entries(proc).filter(|path| is_number(path)) {
@@ -96,9 +97,9 @@ impl ThreadCpuTimes {
     }
 }
 
-/// Processes and threads come and go: what cannot be read is gone.
-fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> {
-    let entries = fs::read_dir(folder).into_iter().flatten();
+/// Lists `directory`. Errors are ignored, because processes and threads can exit at any time.
+fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten();
     entries.filter_map(|entry| Some(entry.ok()?.path()))
 }
 
@@ -107,7 +108,7 @@ fn is_number(path: &Path) -> bool {
     name.is_some_and(|name| name.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// Two numbers of nanoseconds: on a processor, and waiting for one.
+/// Parses the first two fields of a `schedstat` file: run time and wait time, in nanoseconds.
 fn parse(schedstat: &str) -> Option<CpuTime> {
     let mut numbers = schedstat.split_whitespace().map(str::parse);
     let mut next = || Some(Duration::from_nanos(numbers.next()?.ok()?));
@@ -118,15 +119,16 @@ fn parse(schedstat: &str) -> Option<CpuTime> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::facts::Overload;
     use ordeal_checker::history::Time;
 
     #[test]
-    fn each_thread_counts_from_where_it_was() {
+    fn samples_cover_the_time_since_the_previous_one() {
         let proc = tempfile::tempdir().unwrap();
         let thread = |thread: &str, text: &str| {
-            let folder = proc.path().join(thread);
-            fs::create_dir_all(&folder).unwrap();
-            fs::write(folder.join("schedstat"), text).unwrap();
+            let directory = proc.path().join(thread);
+            fs::create_dir_all(&directory).unwrap();
+            fs::write(directory.join("schedstat"), text).unwrap();
         };
         thread("7/task/7", "1000 50 3\n");
         thread("7/task/8", "1 1 1\n");
@@ -136,24 +138,27 @@ mod tests {
             ran: Duration::from_nanos(ran),
             waited: Duration::from_nanos(waited),
         };
-        assert_eq!(threads.account(proc.path()), nanos(1001, 51));
+        assert_eq!(threads.sample(proc.path()), nanos(1001, 51));
         thread("7/task/7", "1500 60 4\n");
         thread("9/task/9", "5 5 5\n");
         thread("9/task/10", "no numbers\n");
-        assert_eq!(threads.account(proc.path()), nanos(505, 15));
-        assert_eq!(threads.account(Path::new("/nowhere")), CpuTime::default());
+        assert_eq!(threads.sample(proc.path()), nanos(505, 15));
+        assert_eq!(threads.sample(Path::new("/nowhere")), CpuTime::default());
     }
 
     #[tokio::test]
-    async fn a_harness_that_does_not_get_to_run_knows_it() {
+    async fn blocked_runtime_is_detected_as_overload() {
         let clock = RunClock::start();
         let load_monitor = LoadMonitor::start(clock);
-        sleep(EVERY / 2).await;
-        // Nobody else gets to run on this thread.
+        sleep(TICK / 2).await;
+        // Block the runtime's only thread.
         std::thread::sleep(Duration::from_millis(400));
-        sleep(EVERY).await;
+        sleep(TICK).await;
         let load = load_monitor.stop().await.unwrap();
-        let why = load.too_much(Time(0), clock.now()).unwrap();
-        assert!(why.contains("did not get to run"), "{why}");
+        let overload = load.overload(Time(0), clock.now());
+        assert!(
+            matches!(overload, Some(Overload::TimerDelay { .. })),
+            "{overload:?}"
+        );
     }
 }

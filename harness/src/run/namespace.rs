@@ -1,12 +1,12 @@
-//! Asynchronous work inside a node's network namespace.
+//! Runs asynchronous code inside a node's network namespace.
 
 use ordeal_nemesis::network::Namespace;
 use std::io;
 use std::thread::JoinHandle;
 use tokio::runtime::Builder;
 
-/// Runs `work` on a thread and a runtime of its own: sockets and child processes belong to the
-/// namespace of the thread that makes them.
+/// Runs `work` on a new thread with its own runtime, because sockets and child processes belong to
+/// the namespace of the thread that creates them.
 ///
 /// # Errors
 /// If the runtime or the thread cannot be started.

@@ -1,15 +1,17 @@
-//! Looks at every node from inside its own namespace, where no fault is in the way.
+//! Polls the status of every node from inside its own network namespace, which no partition
+//! affects.
 //!
-//! Tells the nemesis who leads and who serves, and takes down who led when. What it sees is for
-//! aiming and for the eye; no verdict rests on it. Where the plan asks for it, it also plays the
-//! operator of a target whose leaders are promoted from outside ([`ClusterView::is_successor`]).
+//! The nemesis uses the results to find the leader and to wait for restarts, and they are recorded
+//! in `cluster.jsonl`. No check's validity depends on them. If the plan sets `promote_after`, the
+//! observers also perform failovers for targets that do not elect leaders; see
+//! [`ClusterView::is_successor`].
 
 use super::RunSetting;
+use super::deployment::Deployment;
 use super::error::RunError;
 use super::namespace::spawn_inside;
 use super::recorder::{Recorder, Recording};
 use super::recording::Recordings;
-use super::rig::Rig;
 use crate::clock::RunClock;
 use crate::evidence::{ClockReading, Observation};
 use crate::plan::Plan;
@@ -29,83 +31,88 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
-/// Where nobody says who leads, another node stands for the leader after so long.
-const STAND_IN_FOR: Duration = Duration::from_secs(5);
+/// The time for which one node acts as the substitute leader, if the target does not report its
+/// leader.
+const SUBSTITUTE_PERIOD: Duration = Duration::from_secs(5);
 
-/// What every node said of itself last; `None` where it does not answer.
+/// The latest status of every node.
 #[derive(Debug, Default)]
 pub(crate) struct ClusterView {
+    /// Each node's latest status, or `None` if it did not respond.
     views: Mutex<Vec<Option<View>>>,
-    /// When the look at each node began from which its view is.
-    begun: Mutex<Vec<Option<Instant>>>,
-    /// What each said of its wall clock last.
+    /// The start time of the poll that produced each entry of `views`.
+    polled_at: Mutex<Vec<Option<Instant>>>,
+    /// Each node's latest report of its wall clock.
     clock_reports: Mutex<Vec<Option<ClockReport>>>,
-    /// Who stands for the leader, where nobody says who leads.
-    stand_ins: Option<StandIns>,
+    /// Set if the target does not report its leader.
+    substitute: Option<SubstituteLeader>,
 }
 
-/// Nodes that stand for a leader that nobody names: the only primary, or one after another.
+/// Selects the node that faults treat as the leader if the target does not report one: the fixed
+/// primary, or else a random node that changes periodically.
 #[derive(Clone, Copy, Debug)]
-struct StandIns {
+struct SubstituteLeader {
     primary: Option<Node>,
     seed: u64,
     since: Instant,
 }
 
-impl StandIns {
+impl SubstituteLeader {
     fn now(self, nodes: usize) -> Option<usize> {
         if let Some(primary) = self.primary {
             return Some(usize::from(primary.0) - 1);
         }
-        let turn = self.since.elapsed().as_secs() / STAND_IN_FOR.as_secs();
+        let turn = self.since.elapsed().as_secs() / SUBSTITUTE_PERIOD.as_secs();
         let mut rng = seed::derive(self.seed, "stand-in", turn);
         (nodes > 0).then(|| rng.random_range(0..nodes))
     }
 }
 
 impl ClusterView {
-    /// So many nodes, none of which has been looked at.
+    /// Creates a view of `nodes` nodes, none of which has been polled.
     pub(crate) fn new(nodes: u16) -> Self {
         ClusterView {
             views: Mutex::new(vec![None; usize::from(nodes)]),
-            begun: Mutex::new(vec![None; usize::from(nodes)]),
+            polled_at: Mutex::new(vec![None; usize::from(nodes)]),
             clock_reports: Mutex::new(vec![None; usize::from(nodes)]),
-            stand_ins: None,
+            substitute: None,
         }
     }
 
-    /// The nodes of that plan, with stand-ins where the target does not say who leads.
+    /// Creates a view of the nodes of `plan`, with a substitute leader if `target` does not report
+    /// one.
     pub(super) fn of(plan: &Plan, target: &dyn Target) -> Self {
-        let stand_ins = (!target.tells_leader()).then(|| StandIns {
+        let substitute = (!target.tells_leader()).then(|| SubstituteLeader {
             primary: plan.only_primary(),
             seed: plan.seed,
             since: Instant::now(),
         });
         ClusterView {
-            stand_ins,
+            substitute,
             ..ClusterView::new(plan.processes())
         }
     }
 
-    /// Whether nodes say who leads.
-    pub(super) fn names_leaders(&self) -> bool {
-        self.stand_ins.is_none()
+    /// Returns true if the nodes report whether they are the leader.
+    pub(super) fn reports_leader(&self) -> bool {
+        self.substitute.is_none()
     }
 
-    /// The nodes whose defects differ from those asked for, with what they say.
-    pub(crate) fn other_defects(&self, asked: &[String]) -> Option<(Node, Vec<String>)> {
+    /// Returns the first node whose seeded defects differ from `planned`, with the defects that it
+    /// reports.
+    pub(crate) fn find_defect_mismatch(&self, planned: &[String]) -> Option<(Node, Vec<String>)> {
         let views = self.views.lock();
         let set = |defects: &[String]| defects.iter().cloned().collect::<BTreeSet<String>>();
-        views.iter().enumerate().find_map(|(place, view)| {
+        views.iter().enumerate().find_map(|(index, view)| {
             let defects = &view.as_ref()?.defects;
-            (set(defects) != set(asked)).then(|| (node_at(place), defects.clone()))
+            (set(defects) != set(planned)).then(|| (node_at(index), defects.clone()))
         })
     }
 
-    /// Whether an operator would promote this node now: a majority of all nodes have not heard
-    /// who leads them for so long, and of these it has the most. The rule of a sentinel: what the
-    /// old primary thinks of itself does not count.
-    fn is_successor(&self, place: usize, after: Duration) -> bool {
+    /// Returns true if the node at `index` should be promoted: a majority of nodes have not
+    /// received a message from the primary for `after`, and this node has the longest log among
+    /// them. As in Redis Sentinel, the old primary's own view is ignored.
+    fn is_successor(&self, index: usize, after: Duration) -> bool {
         let views = self.views.lock();
         let nodes = views.iter().enumerate();
         let orphans = nodes.filter_map(|(node, view)| {
@@ -115,10 +122,10 @@ impl ClusterView {
         });
         let orphans: Vec<_> = orphans.collect();
         let successor = orphans.iter().max().map(|(_, Reverse(node))| *node);
-        orphans.len() > views.len() / 2 && successor == Some(place)
+        orphans.len() > views.len() / 2 && successor == Some(index)
     }
 
-    /// What that node said of itself last.
+    /// Returns the latest status of `node`, or `None` if it did not respond.
     pub(super) fn view(&self, node: Node) -> Option<View> {
         self.views
             .lock()
@@ -127,23 +134,24 @@ impl ClusterView {
             .flatten()
     }
 
-    /// Whether every view is from a look that began after that moment.
+    /// Returns true if every node's status comes from a poll that started after `moment`.
     pub(super) fn is_from_after(&self, moment: Instant) -> bool {
-        let is_fresh = |begun: &Option<Instant>| begun.is_some_and(|begun| begun > moment);
-        self.begun.lock().iter().all(is_fresh)
+        let is_fresh =
+            |polled_at: &Option<Instant>| polled_at.is_some_and(|polled_at| polled_at > moment);
+        self.polled_at.lock().iter().all(is_fresh)
     }
 
-    fn take(&self, place: usize, begun: Instant, view: Option<View>) {
-        self.views.lock()[place] = view;
-        self.begun.lock()[place] = Some(begun);
+    fn update(&self, index: usize, polled_at: Instant, view: Option<View>) {
+        self.views.lock()[index] = view;
+        self.polled_at.lock()[index] = Some(polled_at);
     }
 
-    /// The leader of the highest term, counted from 0, with that term.
+    /// Returns the zero-based index and the term of the leader with the highest term.
     pub(crate) fn leader(&self) -> Option<(usize, u64)> {
         self.leaders().first().copied()
     }
 
-    /// All who say that they lead, with their terms; the highest first.
+    /// Returns the index and term of every node that claims leadership, highest term first.
     fn leaders(&self) -> Vec<(usize, u64)> {
         let views = self.views.lock();
         let leaders = views.iter().enumerate().filter_map(|(node, view)| {
@@ -164,11 +172,11 @@ impl Observer for ClusterView {
 
     fn leaders(&self) -> Vec<Node> {
         let leaders = ClusterView::leaders(self).into_iter();
-        let leaders = leaders.map(|(place, _)| place);
-        let stand_in = self
-            .stand_ins
+        let leaders = leaders.map(|(index, _)| index);
+        let substitute = self
+            .substitute
             .and_then(|all| all.now(self.views.lock().len()));
-        leaders.chain(stand_in).map(node_at).collect()
+        leaders.chain(substitute).map(node_at).collect()
     }
 
     fn clock_told(&self, node: Node) -> Option<ClockReport> {
@@ -181,36 +189,37 @@ impl Observer for ClusterView {
 
     fn serving(&self, node: Node, pid: u32) -> bool {
         let views = self.views.lock();
-        // A target that does not tell its pid is believed: its predecessor was seen to be gone.
+        // If the target does not report its pid, trust the response: the previous process was seen
+        // to exit.
         let view = views[usize::from(node.0) - 1].as_ref();
         view.is_some_and(|view| view.pid.is_none_or(|serves| serves == pid))
     }
 
     fn serves_since(&self, node: Node, _pid: u32, since: Instant) -> bool {
-        let place = usize::from(node.0) - 1;
-        // The time first: it is taken down after the view, so that this one is no older.
-        let is_fresh = self.begun.lock()[place].is_some_and(|begun| begun > since);
-        is_fresh && self.views.lock()[place].is_some()
+        let index = usize::from(node.0) - 1;
+        // Read the time first. It is stored after the view, so the view is at least as recent.
+        let is_fresh = self.polled_at.lock()[index].is_some_and(|polled_at| polled_at > since);
+        is_fresh && self.views.lock()[index].is_some()
     }
 }
 
-fn node_at(place: usize) -> Node {
-    Node(u16::try_from(place + 1).expect("at most 50 nodes"))
+fn node_at(index: usize) -> Node {
+    Node(u16::try_from(index + 1).expect("at most 50 nodes"))
 }
 
-/// The threads that look at the nodes.
+/// The threads that poll the nodes, one per node.
 pub(super) struct ClusterObservers {
     stop: CancellationToken,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl ClusterObservers {
-    /// Starts looking at every node, from inside its own namespace.
+    /// Starts polling every node.
     ///
     /// # Errors
-    /// If a thread or a client cannot be made.
+    /// If a thread or a status client cannot be created.
     pub(super) fn start(
-        rig: &Rig,
+        deployment: &Deployment,
         setting: &RunSetting,
         plan: &Plan,
         cluster: &Arc<ClusterView>,
@@ -218,23 +227,23 @@ impl ClusterObservers {
     ) -> Result<Self, RunError> {
         let (stop, times) = (CancellationToken::new(), setting.target.times());
         let mut threads = Vec::new();
-        for node in Node::first(rig.network.nodes()) {
-            let place = usize::from(node.0) - 1;
+        for node in Node::first(deployment.network.nodes()) {
+            let index = usize::from(node.0) - 1;
             let probe = setting
                 .target
-                .probe(rig.client_addresses[place], times.look)?;
-            let inside = rig.network.namespace(node);
+                .probe(deployment.client_addresses[index], times.look)?;
+            let inside = deployment.network.namespace(node);
             let readings = recordings.clocks.as_ref().map(Recording::recorder);
             let observer = NodeObserver {
                 node,
                 probe,
                 namespace: inside.clone(),
-                every: times.every,
+                interval: times.every,
                 promote_after: plan.promote_after.map(|after| after.0),
                 cluster: cluster.clone(),
                 clock: setting.clock,
                 lines: recordings.cluster.recorder(),
-                clocks: rig.clocks.clone().zip(readings),
+                clocks: deployment.clocks.clone().zip(readings),
             };
             let (name, stop) = (format!("observer {node}"), stop.clone());
             let thread = spawn_inside(inside, &name, async move || observer.run(&stop).await);
@@ -243,63 +252,68 @@ impl ClusterObservers {
         Ok(ClusterObservers { stop, threads })
     }
 
-    /// Stops looking.
+    /// Stops polling and waits for the threads to exit.
     pub(super) fn stop(self) {
         self.stop.cancel();
         for thread in self.threads {
-            // A panic of an observer only ends its own line of observations.
+            // A panic in an observer only ends the observations of its own node.
             drop(thread.join());
         }
     }
 }
 
-/// Looks at one node, from a thread inside its namespace.
+/// Polls one node from a thread inside its namespace.
 struct NodeObserver {
     node: Node,
     probe: Box<dyn Probe>,
     namespace: Namespace,
-    /// Between two looks.
-    every: Duration,
-    /// When to promote it; never, where the target elects its leaders.
+    /// The delay between two polls.
+    interval: Duration,
+    /// The time without a primary after which a node is promoted, or `None` if the target elects
+    /// its leaders.
     promote_after: Option<Duration>,
     cluster: Arc<ClusterView>,
     clock: RunClock,
     lines: Recorder<Observation>,
-    /// The wall clocks and their record, where faults make them wrong.
+    /// The clock backend and the recorder of its readings, if the plan has clock faults.
     clocks: Option<(Arc<VdsoClocks>, Recorder<ClockReading>)>,
 }
 
 impl NodeObserver {
     async fn run(mut self, stop: &CancellationToken) {
-        let place = usize::from(self.node.0) - 1;
+        let index = usize::from(self.node.0) - 1;
         let (mut last, mut entered) = (None, self.namespace.renewals());
         while !stop.is_cancelled() {
-            // A power loss replaces the namespace. If entering fails, the next look tries again.
+            // A power loss replaces the namespace. If entering it fails, the next poll retries.
             let renewals = self.namespace.renewals();
             if renewals != entered && self.namespace.enter().is_ok() {
                 entered = renewals;
             }
-            let (begun, asked) = (Instant::now(), self.clock.now());
+            let (polled_at, requested_at) = (Instant::now(), self.clock.now());
             let view = self.probe.look().await;
-            self.record_clock(place, asked, view.as_ref().and_then(|view| view.ahead));
-            let seen = view.as_ref().map(|view| (view.role.clone(), view.term));
-            if last.as_ref() != Some(&seen) {
-                let (role, term) = seen.clone().unzip();
+            self.record_clock(
+                index,
+                requested_at,
+                view.as_ref().and_then(|view| view.ahead),
+            );
+            let observed = view.as_ref().map(|view| (view.role.clone(), view.term));
+            if last.as_ref() != Some(&observed) {
+                let (role, term) = observed.clone().unzip();
                 self.record(role.unwrap_or_else(|| "silent".to_owned()), term);
-                last = Some(seen);
+                last = Some(observed);
             }
-            self.cluster.take(place, begun, view);
+            self.cluster.update(index, polled_at, view);
             if let Some(after) = self.promote_after
-                && self.cluster.is_successor(place, after)
+                && self.cluster.is_successor(index, after)
             {
-                // A node that cannot be promoted is asked again at the next look.
+                // A failed promotion is retried after the next poll.
                 let role = match self.probe.promote().await {
                     Ok(epoch) => format!("promoted to epoch {epoch}"),
-                    Err(why) => format!("not promoted: {why}"),
+                    Err(error) => format!("not promoted: {error}"),
                 };
                 self.record(role, None);
             }
-            let _ = tokio::time::timeout(self.every, stop.cancelled()).await;
+            let _ = tokio::time::timeout(self.interval, stop.cancelled()).await;
         }
     }
 
@@ -312,10 +326,11 @@ impl NodeObserver {
         });
     }
 
-    /// Records what the node said of its wall clock, and what stands in its memory now.
-    fn record_clock(&self, place: usize, asked: Time, ahead: Option<ClockOffset>) {
-        self.cluster.clock_reports.lock()[place] = ahead.map(|ahead| ClockReport {
-            asked_ns: asked.0,
+    /// Records the clock offset that the node reported, and the offset currently injected into its
+    /// process.
+    fn record_clock(&self, index: usize, requested_at: Time, ahead: Option<ClockOffset>) {
+        self.cluster.clock_reports.lock()[index] = ahead.map(|ahead| ClockReport {
+            asked_ns: requested_at.0,
             answered_ns: self.clock.now().0,
             ahead_ns: ahead.ns,
             within_ns: ahead.within_ns,
@@ -323,11 +338,11 @@ impl NodeObserver {
         let Some((clocks, lines)) = &self.clocks else {
             return;
         };
-        // What cannot be read is the injector's to tell of; here it is a gap.
+        // The injector reports read errors. Here they only leave a gap in the readings.
         let set = clocks.read(self.node).ok().flatten();
         if set.is_some() || ahead.is_some() {
             lines.record(ClockReading {
-                time: asked,
+                time: requested_at,
                 node: self.node.to_string(),
                 pid: set.map(|reading| reading.pid),
                 set_ns: set.map(|reading| reading.ahead_ns),
@@ -342,7 +357,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_two_leaders_the_one_of_the_higher_term_counts() {
+    fn leader_with_the_highest_term_wins() {
         let cluster = ClusterView::new(3);
         assert_eq!(cluster.leader(), None);
         let view = |leads, term| {
@@ -359,20 +374,20 @@ mod tests {
     }
 
     #[test]
-    fn views_are_fresh_when_the_last_of_them_is() {
+    fn freshness_requires_a_new_poll_of_every_node() {
         let cluster = ClusterView::new(2);
         let moment = Instant::now();
         let later = moment + Duration::from_millis(1);
-        assert!(!cluster.is_from_after(moment), "nobody has looked");
-        cluster.take(0, later, None);
-        cluster.take(1, moment, None);
-        assert!(!cluster.is_from_after(moment), "n2 was looked at before");
-        cluster.take(1, later, None);
+        assert!(!cluster.is_from_after(moment), "no node has been polled");
+        cluster.update(0, later, None);
+        cluster.update(1, moment, None);
+        assert!(!cluster.is_from_after(moment), "the poll of n2 is too old");
+        cluster.update(1, later, None);
         assert!(cluster.is_from_after(moment));
     }
 
     #[test]
-    fn a_node_is_back_when_it_has_answered_since_whichever_process_does() {
+    fn any_response_after_the_kill_counts_as_serving() {
         let cluster = ClusterView::new(1);
         let killed = Instant::now();
         let moment = Duration::from_millis(50);
@@ -387,19 +402,19 @@ mod tests {
             })
         };
         let serves = || cluster.serves_since(Node(1), 7, killed);
-        assert!(!serves(), "nobody has looked");
+        assert!(!serves(), "the node has not been polled");
         for pid in [None, Some(7), Some(8)] {
-            cluster.take(0, before, view(pid));
-            assert!(!serves(), "it may be the one that was killed");
-            cluster.take(0, since, None);
+            cluster.update(0, before, view(pid));
+            assert!(!serves(), "the response may come from the killed process");
+            cluster.update(0, since, None);
             assert!(!serves());
-            cluster.take(0, since, view(pid));
+            cluster.update(0, since, view(pid));
             assert!(serves());
         }
     }
 
     #[test]
-    fn a_majority_without_its_primary_gets_the_one_that_has_the_most() {
+    fn orphaned_majority_promotes_the_longest_log() {
         let cluster = ClusterView::new(3);
         let view = |silent_ms: Option<u64>, last| {
             Some(View {
@@ -411,7 +426,7 @@ mod tests {
                 ..View::default()
             })
         };
-        let is_successor = |place| cluster.is_successor(place, Duration::from_millis(500));
+        let is_successor = |index| cluster.is_successor(index, Duration::from_millis(500));
         *cluster.views.lock() = vec![view(None, 9), view(Some(600), 7), view(Some(700), 8)];
         assert_eq!([0, 1, 2].map(is_successor), [false, false, true]);
         *cluster.views.lock() = vec![None, view(Some(600), 8), view(Some(700), 8)];

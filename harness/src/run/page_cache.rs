@@ -1,23 +1,53 @@
-//! What a cluster may have lost because it trusted its page cache.
+//! Reports a possible cause of a violation: data that a failed fsync left in the page cache only.
 
-use crate::verdict::new_finding;
-use ordeal_checker::finding::Finding;
-use ordeal_checker::verdict::Validity;
-use ordeal_nemesis::injector::{FaultRecord, trusted_caches};
+use crate::facts::{CacheLoss, FailedFsyncs};
+use ordeal_checker::finding::{Finding, Validity};
+use ordeal_nemesis::injector::FaultRecord;
+use ordeal_nemesis::{Ailment, Fault, Node};
+use std::collections::BTreeSet;
 
-/// Beside a violation: who lost power after an fsync had failed, and what that means.
-pub(super) fn finding(found: &[Finding], faults: &[FaultRecord]) -> Option<Finding> {
-    let is_violated = found
+/// Returns a finding if one of `findings` is a violation and a node lost power after a failed
+/// fsync.
+pub(super) fn finding(findings: &[Finding], faults: &[FaultRecord]) -> Option<Finding> {
+    let is_violated = findings
         .iter()
         .any(|finding| finding.validity == Validity::Invalid);
-    let summary = trusted_caches(faults).filter(|_| is_violated)?;
-    Some(new_finding("failed_fsyncs", Validity::Invalid, summary, []))
+    let losses = cache_losses(faults);
+    (is_violated && !losses.is_empty())
+        .then(|| Finding::new("failed_fsyncs", Validity::Invalid, &FailedFsyncs { losses }))
+}
+
+/// Pairs each node on which an fsync failed with its next power loss.
+fn cache_losses(records: &[FaultRecord]) -> Vec<CacheLoss> {
+    let is_fsync_error = |record: &&FaultRecord| match &record.planned.fault {
+        Fault::Disk(fault) => fault.ailment == Ailment::FsyncError,
+        _ => false,
+    };
+    let start = |record: &FaultRecord| record.window_ns.map(|(from, _)| from);
+    let mut losses = Vec::new();
+    for failure in records.iter().filter(is_fsync_error) {
+        let nodes: BTreeSet<Node> = failure.met_by.iter().map(|(node, _)| *node).collect();
+        for node in nodes {
+            let power_loss = records.iter().find(|record| {
+                matches!(record.planned.fault, Fault::PowerLoss(_))
+                    && start(record) > start(failure)
+                    && record.nodes.contains(&node)
+            });
+            losses.extend(power_loss.map(|power_loss| CacheLoss {
+                node,
+                fsync_fault: failure.planned.id,
+                power_loss_fault: power_loss.planned.id,
+            }));
+        }
+    }
+    losses
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_nemesis::{Effect, Node, PlannedFault};
+    use ordeal_nemesis::{Effect, PlannedFault};
+    use serde_json::json;
 
     fn record(id: u32, fault: &str) -> FaultRecord {
         FaultRecord {
@@ -29,23 +59,29 @@ mod tests {
             },
             nodes: vec![Node(2)],
             window_ns: Some((u64::from(id), 9)),
-            effect: Effect::NoEffect("it is looked at by nobody".into()),
+            effect: Effect::NoEffect("unused".into()),
             healed: true,
             met_by: vec![(Node(2), 7)],
         }
     }
 
     #[test]
-    fn a_violation_is_told_with_what_a_failed_fsync_may_have_cost() {
-        let found = |validity| Finding::new("linearizability", validity, &"key 3");
+    fn violation_is_annotated_with_lost_page_caches() {
+        let other = |validity| Finding::new("linearizability", validity, &"");
         let faults = [
             record(1, "disk n2: fsync-error"),
             record(2, "power-loss n2"),
         ];
-        let told = finding(&[found(Validity::Invalid)], &faults).unwrap();
-        assert_eq!(told.validity, Validity::Invalid);
-        assert!(told.details.to_string().contains("page cache"));
-        assert_eq!(finding(&[found(Validity::Valid)], &faults), None);
-        assert_eq!(finding(&[found(Validity::Invalid)], &faults[1..]), None);
+        let annotation = finding(&[other(Validity::Invalid)], &faults).unwrap();
+        assert_eq!(annotation.validity, Validity::Invalid);
+        let losses = json!([{ "node": "n2", "fsync_fault": 1, "power_loss_fault": 2 }]);
+        assert_eq!(annotation.details["losses"], losses);
+        let reversed = [
+            record(1, "power-loss n2"),
+            record(2, "disk n2: fsync-error"),
+        ];
+        assert_eq!(finding(&[other(Validity::Invalid)], &reversed), None);
+        assert_eq!(finding(&[other(Validity::Valid)], &faults), None);
+        assert_eq!(finding(&[other(Validity::Invalid)], &faults[1..]), None);
     }
 }

@@ -1,5 +1,5 @@
-//! Takes down what happens, line by line, as it happens: a killed harness leaves what it has seen,
-//! and one that cannot write raises the alarm at once.
+//! Writes evidence to JSON Lines files as it is produced. If the harness is killed, the files hold
+//! what was recorded until then. A write error raises the run directory's alarm immediately.
 
 use crate::store::{RunFolder, StoreError};
 use ordeal_checker::history::{Event, EventKind};
@@ -15,78 +15,78 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// How long a line may wait in memory.
-const FLUSH_EVERY: Duration = Duration::from_millis(100);
+/// The interval between flushes of buffered lines.
+const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Writes one kind of evidence as JSON lines, on a thread of its own.
+/// A thread that writes values of type `T` to one file.
 ///
-/// [`Recording::finish`] ends it once every [`Recorder`] is dropped, and gives what was kept of the
-/// lines: all of them, unless `K` is something else.
+/// [`Recording::finish`] waits until every [`Recorder`] is dropped, and returns the accumulator
+/// `K`. By default, that is the list of all values.
 pub(crate) struct Recording<T, K = Vec<T>> {
     name: &'static str,
     recorder: Recorder<T>,
     writer: JoinHandle<Option<K>>,
 }
 
-/// A handle that workers write through; cheap to clone, never blocks.
+/// A handle that sends values to a [`Recording`]. It is cheap to clone and never blocks.
 #[derive(Clone)]
 pub(crate) struct Recorder<T> {
     lines: Sender<T>,
 }
 
 impl<T> Recorder<T> {
-    /// Takes down one line.
+    /// Queues one line for writing.
     pub(crate) fn record(&self, line: T) {
-        // The writer stops early only when it cannot write, which it has told already.
+        // The writer exits early only after a write error, which it has already reported.
         let _ = self.lines.send(line);
     }
 }
 
-/// Starts taking down into that file of the run, and keeps each line for the checks, too.
+/// Starts recording to the file `name` in the run directory, and also keeps every line in memory.
 ///
 /// # Errors
-/// If the file cannot be made.
+/// If the file cannot be created.
 pub(crate) fn record<T: Serialize + Send + 'static>(
-    folder: &RunFolder,
+    directory: &RunFolder,
     name: &'static str,
 ) -> Result<Recording<T>, StoreError> {
-    start(folder, name, |_, _| {}, Vec::push)
+    start(directory, name, |_, _| {}, Vec::push)
 }
 
-/// Starts taking down into the run's `history.jsonl`. Events are only counted: nobody has room for
-/// hours of them.
+/// Starts recording to `history.jsonl`. Keeps only the number of events, because the history of a
+/// long run does not fit in memory.
 ///
 /// # Errors
-/// If the file cannot be made.
-pub(crate) fn record_history(folder: &RunFolder) -> Result<Recording<Event, u64>, StoreError> {
+/// If the file cannot be created.
+pub(crate) fn record_history(directory: &RunFolder) -> Result<Recording<Event, u64>, StoreError> {
     let number = |event: &mut Event, index| event.index = index;
-    start(folder, "history.jsonl", number, |count, _| *count += 1)
+    start(directory, "history.jsonl", number, |count, _| *count += 1)
 }
 
-/// Starts taking down into that file of the run. `number` gives each line its place before it is
-/// written, `keep` remembers of it what is wanted afterwards.
+/// Starts recording to the file `name`. `number` assigns each line its index before it is written,
+/// and `keep` adds it to the accumulator afterward.
 fn start<T: Serialize + Send + 'static, K: Default + Send + 'static>(
-    folder: &RunFolder,
+    directory: &RunFolder,
     name: &'static str,
     number: fn(&mut T, u64),
     keep: fn(&mut K, T),
 ) -> Result<Recording<T, K>, StoreError> {
-    let path = folder.file(name);
-    let file = File::create(&path).map_err(folder.fails("make the file", &path))?;
+    let path = directory.file(name);
+    let file = File::create(&path).map_err(directory.fails("create", &path))?;
     let (lines, received) = channel();
-    let told = folder.clone();
+    let directory_handle = directory.clone();
     let writer = move || match write_lines(file, &received, number, keep) {
         Ok(kept) => Some(kept),
         Err(error) => {
-            let why = told.fails("write the evidence to", &told.file(name))(error);
-            told.alarm().raise(why);
+            let error = directory_handle.fails("write", &directory_handle.file(name))(error);
+            directory_handle.alarm().raise(error);
             None
         }
     };
     let writer = std::thread::Builder::new()
         .name("recorder".into())
         .spawn(writer)
-        .map_err(folder.fails("start a thread that writes", &path))?;
+        .map_err(directory.fails("start the thread that writes", &path))?;
     Ok(Recording {
         name,
         recorder: Recorder { lines },
@@ -104,11 +104,11 @@ fn write_lines<T: Serialize, K: Default>(
     let (mut written, mut kept) = (0, K::default());
     let mut flushed = Instant::now();
     loop {
-        if flushed.elapsed() >= FLUSH_EVERY {
+        if flushed.elapsed() >= FLUSH_INTERVAL {
             out.flush()?;
             flushed = Instant::now();
         }
-        match lines.recv_timeout(FLUSH_EVERY) {
+        match lines.recv_timeout(FLUSH_INTERVAL) {
             Ok(mut line) => {
                 number(&mut line, written);
                 written += 1;
@@ -125,35 +125,36 @@ fn write_lines<T: Serialize, K: Default>(
 }
 
 impl<T: Clone, K> Recording<T, K> {
-    /// Another handle to write through.
+    /// Returns a new handle for recording.
     pub(crate) fn recorder(&self) -> Recorder<T> {
         self.recorder.clone()
     }
 
-    /// Waits until everything is on disk, and hands over what was kept. Every handle must be gone.
+    /// Waits until all lines are on disk, and returns the accumulator. Blocks until every
+    /// [`Recorder`] is dropped.
     ///
     /// # Errors
-    /// If anything could not be written; why, the folder's alarm knows.
-    pub(crate) fn finish(self) -> Result<K, NotWhole> {
+    /// If a write failed. The run directory's alarm holds the cause.
+    pub(crate) fn finish(self) -> Result<K, IncompleteFile> {
         drop(self.recorder);
         let kept = self.writer.join().expect("the recorder does not panic");
-        kept.ok_or(NotWhole(self.name))
+        kept.ok_or(IncompleteFile(self.name))
     }
 }
 
-/// The end of this file is missing.
+/// An error that reports a truncated evidence file.
 #[derive(Debug, thiserror::Error)]
-#[error("{0} could not be written to its end")]
-pub(crate) struct NotWhole(&'static str);
+#[error("{0} is incomplete because a write failed")]
+pub(crate) struct IncompleteFile(&'static str);
 
-/// How many operations ended how, so far.
+/// Running counts of operations by outcome.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
-    begun: AtomicU64,
+    invoked: AtomicU64,
     ok: AtomicU64,
     fail: AtomicU64,
     info: AtomicU64,
-    /// How many were ok at each node.
+    /// The number of successful operations on each node.
     ok_at: Mutex<BTreeMap<String, u64>>,
 }
 
@@ -161,7 +162,7 @@ impl Counters {
     /// Counts an invocation or a completion.
     pub(crate) fn count(&self, event: &Event) {
         match event.kind {
-            EventKind::Invoke => &self.begun,
+            EventKind::Invoke => &self.invoked,
             EventKind::Ok => &self.ok,
             EventKind::Fail => &self.fail,
             EventKind::Info => &self.info,
@@ -176,7 +177,7 @@ impl Counters {
         }
     }
 
-    /// How many operations were ok at this node so far.
+    /// Returns the number of successful operations on `node` so far.
     pub(crate) fn ok_at(&self, node: Node) -> u64 {
         self.ok_at
             .lock()
@@ -185,30 +186,31 @@ impl Counters {
             .unwrap_or(0)
     }
 
-    /// How many operations have begun and not ended.
-    pub(crate) fn under_way(&self) -> u64 {
-        // The ended ones first: one that ends in between counts as under way still.
-        let ended: u64 = self.read().iter().sum();
-        self.begun.load(Relaxed).saturating_sub(ended)
+    /// Returns the number of operations in flight.
+    pub(crate) fn in_flight(&self) -> u64 {
+        // Read the completions first, so that an operation that completes between the two reads
+        // counts as in flight.
+        let completed: u64 = self.read().iter().sum();
+        self.invoked.load(Relaxed).saturating_sub(completed)
     }
 
-    /// Ok, fail and info so far.
+    /// Returns the numbers of `ok`, `fail` and `info` completions so far.
     pub(crate) fn read(&self) -> [u64; 3] {
         [&self.ok, &self.fail, &self.info].map(|counter| counter.load(Relaxed))
     }
 }
 
-/// Takes down client events and counts them.
+/// Records and counts the events of all clients.
 #[derive(Clone)]
 pub(crate) struct HistoryRecorder {
     lines: Recorder<Event>,
     pub(super) counters: Arc<Counters>,
-    /// Who wants to see every event at once.
+    /// The live checker, which receives every event immediately.
     pub(super) watch: Option<Sender<Event>>,
 }
 
 impl HistoryRecorder {
-    /// Nothing is counted yet, and nobody watches.
+    /// Creates a recorder without a live checker.
     pub(crate) fn new(lines: Recorder<Event>) -> Self {
         HistoryRecorder {
             lines,
@@ -217,11 +219,10 @@ impl HistoryRecorder {
         }
     }
 
-    /// Takes down one event.
     pub(crate) fn record(&self, event: Event) {
         self.counters.count(&event);
         if let Some(watch) = &self.watch {
-            // The watch may have seen enough.
+            // The live checker exits after the first violation.
             let _ = watch.send(event.clone());
         }
         self.lines.record(event);
@@ -252,18 +253,18 @@ mod tests {
     }
 
     #[test]
-    fn what_was_recorded_is_on_disk_in_order_and_numbered() {
+    fn events_are_written_in_order_and_numbered() {
         let results = tempfile::tempdir().unwrap();
-        let folder = RunFolder::create(results.path(), "x").unwrap();
-        let recording = record_history(&folder).unwrap();
+        let directory = RunFolder::create(results.path(), "x").unwrap();
+        let recording = record_history(&directory).unwrap();
         let recorder = HistoryRecorder::new(recording.recorder());
         recorder.record(event(EventKind::Invoke));
         recorder.record(event(EventKind::Ok));
         assert_eq!(recorder.counters.read(), [1, 0, 0]);
         assert_eq!(recorder.counters.ok_at(Node(1)), 1);
-        assert_eq!(recorder.counters.under_way(), 0);
+        assert_eq!(recorder.counters.in_flight(), 0);
         drop(recorder);
-        let history = crate::store::HistoryFile::of(&folder, recording.finish().unwrap());
+        let history = crate::store::HistoryFile::of(&directory, recording.finish().unwrap());
         assert_eq!(history.len(), 2);
         let read: Vec<Event> = history.events().unwrap().map(Result::unwrap).collect();
         let mut written = [event(EventKind::Invoke), event(EventKind::Ok)];
@@ -272,25 +273,25 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_raises_the_alarm_while_others_still_write() {
+    fn full_disk_raises_the_alarm_immediately() {
         let results = tempfile::tempdir().unwrap();
-        let folder = RunFolder::create(results.path(), "x").unwrap();
-        let recording = record(&folder, "/dev/full").unwrap();
+        let directory = RunFolder::create(results.path(), "x").unwrap();
+        let recording = record(&directory, "/dev/full").unwrap();
         let recorder = recording.recorder();
         recorder.record(event(EventKind::Invoke));
-        let begun = Instant::now();
-        while !folder.alarm().is_raised() {
-            assert!(begun.elapsed() < Duration::from_secs(10), "nobody was told");
+        let start = Instant::now();
+        while !directory.alarm().is_raised() {
+            assert!(
+                start.elapsed() < Duration::from_secs(10),
+                "no alarm was raised"
+            );
             std::thread::yield_now();
         }
         recorder.record(event(EventKind::Ok));
         drop(recorder);
-        assert!(recording.finish().is_err(), "not a shorter history");
-        let why = folder.alarm().take().unwrap();
-        assert!(why.is_full(), "{why}");
-        assert!(
-            why.to_string().contains("/dev/full: No space left"),
-            "{why}"
-        );
+        assert!(recording.finish().is_err(), "truncation must be an error");
+        let error = directory.alarm().take().unwrap();
+        assert!(error.is_full(), "{error}");
+        assert!(error.to_string().contains("/dev/full"), "{error}");
     }
 }

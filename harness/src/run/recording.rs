@@ -1,47 +1,52 @@
-//! The files that a run writes while it goes on, and the evidence that they make.
+//! The set of files that a run writes while it is in progress.
 
-use super::recorder::{NotWhole, Recording, record, record_history};
+use super::recorder::{IncompleteFile, Recording, record, record_history};
 use crate::evidence::{ClockReading, Evidence, FaultLine, Observation, RunRecord};
 use crate::plan::Plan;
 use crate::store::{HistoryFile, RunFolder, StoreError};
 use ordeal_checker::history::Event;
 
-/// The files of a run, while they are written.
+/// The open evidence files of a run.
 pub(super) struct Recordings {
-    folder: RunFolder,
-    /// What clients see.
+    directory: RunFolder,
+    /// `history.jsonl`.
     pub(super) history: Recording<Event, u64>,
-    /// What becomes of faults, and of a scenario's steps.
+    /// `faults.jsonl`, which also holds the steps of a scenario.
     pub(super) faults: Recording<FaultLine>,
-    /// What the nodes say of themselves.
+    /// `cluster.jsonl`.
     pub(super) cluster: Recording<Observation>,
-    /// How wrong their clocks are, where faults make them so.
+    /// `clocks.jsonl`, if the plan has clock faults.
     pub(super) clocks: Option<Recording<ClockReading>>,
 }
 
 impl Recordings {
-    /// Begins to take down a run of that plan.
+    /// Creates the files that a run of `plan` needs.
     ///
     /// # Errors
-    /// If a file cannot be made.
-    pub(super) fn start(folder: &RunFolder, plan: &Plan) -> Result<Self, StoreError> {
-        let clocks = || record(folder, "clocks.jsonl");
+    /// If a file cannot be created.
+    pub(super) fn start(directory: &RunFolder, plan: &Plan) -> Result<Self, StoreError> {
+        let clocks = || record(directory, "clocks.jsonl");
         Ok(Recordings {
-            folder: folder.clone(),
-            history: record_history(folder)?,
-            faults: record(folder, "faults.jsonl")?,
-            cluster: record(folder, "cluster.jsonl")?,
+            directory: directory.clone(),
+            history: record_history(directory)?,
+            faults: record(directory, "faults.jsonl")?,
+            cluster: record(directory, "cluster.jsonl")?,
             clocks: plan.sets_clocks().then(clocks).transpose()?,
         })
     }
 
-    /// All that the run has left, once it is on disk. Every recorder must be gone.
+    /// Waits until all files are on disk, and returns the run's evidence. Every recorder must have
+    /// been dropped.
     ///
     /// # Errors
-    /// If any of it could not be written.
-    pub(super) fn finish(self, plan: Plan, mut record: RunRecord) -> Result<Evidence, NotWhole> {
+    /// If any file could not be written completely.
+    pub(super) fn finish(
+        self,
+        plan: Plan,
+        mut record: RunRecord,
+    ) -> Result<Evidence, IncompleteFile> {
         record.events = self.history.finish()?;
-        let history = HistoryFile::of(&self.folder, record.events);
+        let history = HistoryFile::of(&self.directory, record.events);
         let clocks = self.clocks.map(Recording::finish).transpose()?;
         Ok(Evidence {
             plan,

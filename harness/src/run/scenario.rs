@@ -1,7 +1,7 @@
-//! Runs a scenario: pulls the levers that its script names, and looks whether its conditions hold.
+//! Executes a scenario: injects the faults that its script names, and observes the cluster for its
+//! conditions.
 //!
-//! Everything that is decided is decided in [`Play`]; here are the threads, the clock and the
-//! workers' gate.
+//! [`Play`] makes all decisions. This module supplies the threads, the clock and the workers' gate.
 
 use super::injection::InjectionContext;
 use crate::clock::millis;
@@ -18,14 +18,14 @@ use std::collections::BTreeMap;
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
-/// How often the script is asked what to do next.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+/// The interval at which the script is advanced.
+const STEP_INTERVAL: Duration = Duration::from_millis(10);
 
-/// What became of each fault so far, and what each is in words.
+/// The notation and the current state of each fault, by id.
 pub(super) struct FaultStates(Mutex<BTreeMap<u32, (String, FaultState)>>);
 
 impl FaultStates {
-    /// Knows the words of these faults; those of a scenario come as they are injected.
+    /// Registers the faults of `schedule`. A scenario's faults are added as they are injected.
     pub(super) fn of(schedule: &Schedule) -> Self {
         let states = FaultStates(Mutex::default());
         schedule
@@ -46,13 +46,13 @@ impl FaultStates {
         }
     }
 
-    /// What it is.
-    pub(super) fn words(&self, id: u32) -> String {
-        let words = self.0.lock().get(&id).map(|(words, _)| words.clone());
-        words.unwrap_or_default()
+    /// Returns the notation of fault `id`, or an empty string if it is unknown.
+    pub(super) fn notation(&self, id: u32) -> String {
+        let notation = self.0.lock().get(&id).map(|(notation, _)| notation.clone());
+        notation.unwrap_or_default()
     }
 
-    fn over(&self, record: &FaultRecord) {
+    fn finish(&self, record: &FaultRecord) {
         let proven = record.effect.is_installed();
         let words = match &record.effect {
             Effect::Installed(proof) => proof.to_string(),
@@ -67,16 +67,16 @@ impl FaultStates {
     }
 }
 
-/// What a scenario is played with.
+/// The environment in which a scenario runs.
 pub(super) struct ScenarioRunner<'a> {
     pub(super) context: &'a InjectionContext,
     pub(super) fault_states: &'a FaultStates,
     pub(super) injector: &'a Injector<'a>,
-    /// When it began.
+    /// The time at which the scenario started.
     pub(super) start: Instant,
 }
 
-/// A fault on its thread, and how it is told to heal.
+/// A fault that runs on its own thread until `heal` is requested.
 struct RunningFault<'scope> {
     planned: PlannedFault,
     heal: Stop,
@@ -84,33 +84,33 @@ struct RunningFault<'scope> {
 }
 
 impl ScenarioRunner<'_> {
-    /// Plays the script to its end, or until a stop is requested; then heals everything and lets
-    /// the workers go on. `ended` is called when there are no more steps.
+    /// Runs `script` until it finishes or a stop is requested, then heals all faults and resumes
+    /// the workers. Calls `ended` once there are no more steps.
     pub(super) fn play(&self, script: &Script, ended: impl FnOnce()) -> Vec<FaultRecord> {
         let injector = self.injector;
         let mut play = Play::new(script, injector.nodes, injector.seed);
         let mut records: Vec<FaultRecord> = std::thread::scope(|scope| {
             let mut running = Vec::new();
-            // What was seen before the last step ended says nothing of the next.
+            // A step must not use statuses that were polled before the previous step ended.
             let mut changed = None;
             loop {
                 let is_fresh =
                     changed.is_none_or(|moment| self.context.cluster.is_from_after(moment));
                 if !is_fresh && !injector.stop.is_requested() {
-                    injector.stop.wait_for(LOOK_EVERY);
+                    injector.stop.wait_for(STEP_INTERVAL);
                     continue;
                 }
                 let now_ns = (injector.clock)();
                 let turn = if injector.stop.is_requested() {
-                    play.give_up(now_ns, "the run ended before it was done")
+                    play.give_up(now_ns, "the run ended before the step completed")
                 } else {
-                    play.look(&self.see(), now_ns)
+                    play.look(&self.observe(), now_ns)
                 };
-                let moves = turn
+                let has_advanced = turn
                     .told
                     .iter()
                     .any(|event| event.what != StepStatus::Begun);
-                if moves || !turn.acts.is_empty() {
+                if has_advanced || !turn.acts.is_empty() {
                     changed = Some(Instant::now());
                 }
                 for event in turn.told {
@@ -118,12 +118,12 @@ impl ScenarioRunner<'_> {
                     self.context.lines.record(FaultLine::Step(event));
                 }
                 for act in turn.acts {
-                    self.carry_out(act, scope, &mut running);
+                    self.execute(act, scope, &mut running);
                 }
                 if turn.end.is_some() {
                     break;
                 }
-                injector.stop.wait_for(LOOK_EVERY);
+                injector.stop.wait_for(STEP_INTERVAL);
             }
             running.iter().for_each(|fault| fault.heal.request());
             self.context.gate.open();
@@ -134,7 +134,7 @@ impl ScenarioRunner<'_> {
         records
     }
 
-    fn carry_out<'scope, 'env>(
+    fn execute<'scope, 'env>(
         &'env self,
         act: Act,
         scope: &'scope Scope<'scope, 'env>,
@@ -149,7 +149,7 @@ impl ScenarioRunner<'_> {
                 .for_each(|fault| fault.heal.request()),
             Act::Inject { id, fault, lasts } => {
                 let at_ms = millis(self.start.elapsed());
-                // What nothing heals lasts until the time is up.
+                // A fault without a duration lasts at most until the end of the main phase.
                 let left_ms = self.context.plan.time.as_millis().saturating_sub(at_ms);
                 let for_ms = lasts.map_or(left_ms.max(1), millis);
                 let planned = PlannedFault {
@@ -160,10 +160,10 @@ impl ScenarioRunner<'_> {
                 };
                 self.fault_states.add(&planned);
                 let heal = Stop::new();
-                let (mine, until) = (planned.clone(), heal.clone());
+                let (thread_fault, until) = (planned.clone(), heal.clone());
                 let thread = scope.spawn(move || {
-                    let record = self.injector.inject(&mine, &until);
-                    self.fault_states.over(&record);
+                    let record = self.injector.inject(&thread_fault, &until);
+                    self.fault_states.finish(&record);
                     record
                 });
                 running.push(RunningFault {
@@ -175,7 +175,7 @@ impl ScenarioRunner<'_> {
         }
     }
 
-    fn see(&self) -> Observation {
+    fn observe(&self) -> Observation {
         let processes = self.injector.levers.processes.as_deref();
         let node = |node: Node| {
             let view = self.context.cluster.view(node);
@@ -194,7 +194,7 @@ impl ScenarioRunner<'_> {
             now_ms: millis(self.start.elapsed()),
             leaders: self.context.cluster.leaders(),
             nodes: Node::first(self.injector.nodes).map(node).collect(),
-            under_way: self.context.counters.under_way(),
+            under_way: self.context.counters.in_flight(),
             faults: fault_states
                 .iter()
                 .map(|(id, (_, state))| (*id, state.clone()))
@@ -203,14 +203,15 @@ impl ScenarioRunner<'_> {
     }
 }
 
-/// What became of it, with the time that it really lasted as its plan.
+/// Waits for the fault's thread and returns its record, with the planned duration replaced by the
+/// actual one.
 fn end(fault: RunningFault<'_>) -> FaultRecord {
-    // A lever that panics is caught where it is pulled.
+    // The injector catches panics of the fault backends, so this fallback is a last resort.
     let mut record = fault.thread.join().unwrap_or_else(|_| FaultRecord {
         planned: fault.planned,
         nodes: Vec::new(),
         window_ns: None,
-        effect: Effect::Indeterminate("its thread panicked".to_owned()),
+        effect: Effect::Indeterminate("the fault's thread panicked".to_owned()),
         healed: false,
         met_by: Vec::new(),
     });

@@ -1,26 +1,32 @@
-//! What a scenario's steps came to, as findings.
+//! Turns the outcomes of a scenario's steps into findings.
 //!
-//! A missed step says that the scenario did not come about: thin coverage. A failed expectation
-//! says something about the target: lost progress.
+//! A missed step means that the scenario did not run as written, so it affects coverage. A failed
+//! expectation is a property of the target, so it affects progress.
 
 use crate::evidence::Evidence;
-use crate::verdict::{new_anomaly, new_finding};
-use ordeal_checker::finding::{Anomaly, Finding};
-use ordeal_checker::verdict::Validity;
+use crate::facts::{Expectations, FailedStep, Overload, ScenarioOutcome, ScenarioProgress};
+use ordeal_checker::finding::{Anomaly, Finding, Validity};
+use ordeal_checker::history::Time;
 use ordeal_nemesis::scenario::{Step, StepEvent, StepStatus};
-use serde_json::json;
 
-fn anomalies(steps: &[StepEvent], what: StepStatus, kind: &str) -> Vec<Anomaly> {
-    let told = steps.iter().filter(|event| event.what == what);
-    told.map(|event| {
-        let message = format!("step {} ({}): {}", event.step, event.text, event.message);
-        new_anomaly(kind, message)
-    })
-    .collect()
+/// Returns the steps that ended with `status`.
+fn failed_steps(steps: &[StepEvent], status: StepStatus) -> Vec<FailedStep> {
+    let failed = steps.iter().filter(|event| event.what == status);
+    let failed = failed.map(|event| FailedStep {
+        step: event.step,
+        text: event.text.clone(),
+        observed: event.message.clone(),
+        time: Time(event.time_ns),
+    });
+    failed.collect()
 }
 
-/// Whether every step was done: for the coverage axis.
-pub(super) fn finding(evidence: &Evidence) -> Option<Finding> {
+fn anomalies(kind: &str, steps: &[FailedStep]) -> Vec<Anomaly> {
+    steps.iter().map(|step| Anomaly::new(kind, step)).collect()
+}
+
+/// Checks that every step ran. Returns `None` if the plan has no scenario.
+pub(super) fn check_completion(evidence: &Evidence) -> Option<Finding> {
     let scenario = evidence.plan.scenario.as_ref()?;
     Some(coverage(
         scenario.script.steps.len(),
@@ -30,49 +36,58 @@ pub(super) fn finding(evidence: &Evidence) -> Option<Finding> {
 }
 
 fn coverage(planned: usize, steps: &[StepEvent], interrupted: bool) -> Finding {
-    let is_over = |event: &&StepEvent| matches!(event.what, StepStatus::Met | StepStatus::Failed);
-    let done = steps.iter().filter(is_over).count();
-    let anomalies = anomalies(steps, StepStatus::Missed, "step_missed");
-    let (validity, summary) = match anomalies.first() {
-        None if done == planned => (Validity::Valid, format!("all {planned} steps were done")),
-        None => (
-            Validity::Unknown,
-            format!("{done} of {planned} steps were done"),
-        ),
-        Some(_) if interrupted => (
-            Validity::Unknown,
-            format!("interrupted after {done} of {planned} steps"),
-        ),
-        Some(missed) => (Validity::Invalid, format!("missed {}", missed.details)),
+    let has_run = |event: &&StepEvent| matches!(event.what, StepStatus::Met | StepStatus::Failed);
+    let completed = steps.iter().filter(has_run).count();
+    let missed = failed_steps(steps, StepStatus::Missed);
+    let (validity, outcome) = match missed.first().cloned() {
+        None if completed == planned => (Validity::Valid, ScenarioOutcome::Completed),
+        None => (Validity::Unknown, ScenarioOutcome::Incomplete),
+        Some(_) if interrupted => (Validity::Unknown, ScenarioOutcome::Interrupted),
+        Some(first) => (Validity::Invalid, ScenarioOutcome::StepMissed { first }),
     };
-    let statistics = [("steps", json!(planned)), ("done", json!(done))];
-    let mut finding = new_finding("scenario", validity, summary, statistics);
-    finding.anomalies = anomalies;
+    let facts = ScenarioProgress {
+        steps: planned,
+        completed,
+        outcome,
+    };
+    let mut finding = Finding::new("scenario", validity, &facts);
+    finding.anomalies = anomalies("step_missed", &missed);
+    finding.statistics.insert("steps".into(), planned.into());
+    finding.statistics.insert("done".into(), completed.into());
     finding
 }
 
-/// Whether what was expected held: for the progress axis.
-pub(super) fn expectations(evidence: &Evidence) -> Option<Finding> {
+/// Checks that no `expect` step failed. Returns `None` if the plan has no such step.
+pub(super) fn check_expectations(evidence: &Evidence) -> Option<Finding> {
     let scenario = evidence.plan.scenario.as_ref()?;
     let steps = scenario.script.steps.iter();
     let expected = steps
         .filter(|step| matches!(step, Step::Expect { .. }))
         .count();
-    (expected > 0).then(|| progress(expected, &evidence.steps))
+    let (load, at) = (&evidence.record.machine_load, &evidence.record.phases);
+    let overload = load.overload(at.main, at.stopped);
+    (expected > 0).then(|| progress(expected, &evidence.steps, overload))
 }
 
-fn progress(expected: usize, steps: &[StepEvent]) -> Finding {
-    let anomalies = anomalies(steps, StepStatus::Failed, "expectation_failed");
-    let (validity, summary) = match anomalies.first() {
-        None => (
-            Validity::Valid,
-            format!("no expectation of {expected} failed"),
-        ),
-        Some(first) => (Validity::Invalid, format!("failed: {}", first.details)),
+/// Expectations have deadlines, so an `overload` makes their failure inconclusive.
+fn progress(expected: usize, steps: &[StepEvent], overload: Option<Overload>) -> Finding {
+    let failed = failed_steps(steps, StepStatus::Failed);
+    let (validity, overload) = match overload {
+        _ if failed.is_empty() => (Validity::Valid, None),
+        Some(_) => (Validity::Unknown, overload),
+        None => (Validity::Invalid, None),
     };
-    let statistics = [("expected", json!(expected))];
-    let mut finding = new_finding("expectations", validity, summary, statistics);
-    finding.anomalies = anomalies;
+    let facts = Expectations {
+        expected,
+        failed: failed.len(),
+        first: failed.first().cloned(),
+        overload,
+    };
+    let mut finding = Finding::new("expectations", validity, &facts);
+    finding.anomalies = anomalies("expectation_failed", &failed);
+    finding
+        .statistics
+        .insert("expected".into(), expected.into());
     finding
 }
 
@@ -86,24 +101,26 @@ mod tests {
             step,
             what,
             text: "expect leader".into(),
-            message: "nobody leads".into(),
+            message: "there is no leader".into(),
         }
     }
 
     #[test]
-    fn a_missed_step_is_thin_coverage_and_a_failed_expectation_lost_progress() {
+    fn missed_steps_affect_coverage_and_failures_affect_progress() {
         let met = [event(1, StepStatus::Begun), event(1, StepStatus::Met)];
         assert_eq!(coverage(1, &met, false).validity, Validity::Valid);
         assert_eq!(coverage(2, &met, false).validity, Validity::Unknown);
-        assert_eq!(progress(1, &met).validity, Validity::Valid);
+        let overload = Some(Overload::CpuWait {
+            ran_ms: 1,
+            waited_ms: 9,
+        });
+        assert_eq!(progress(1, &met, overload).validity, Validity::Valid);
         let failed = [event(1, StepStatus::Failed)];
         assert_eq!(coverage(1, &failed, false).validity, Validity::Valid);
-        let told = progress(1, &failed);
-        assert_eq!(told.validity, Validity::Invalid);
-        assert_eq!(
-            told.details.to_string(),
-            "failed: step 1 (expect leader): nobody leads"
-        );
+        let finding = progress(1, &failed, None);
+        assert_eq!(finding.validity, Validity::Invalid);
+        assert_eq!(finding.details["first"]["text"], "expect leader");
+        assert_eq!(progress(1, &failed, overload).validity, Validity::Unknown);
         let missed = [event(1, StepStatus::Missed)];
         assert_eq!(coverage(1, &missed, false).validity, Validity::Invalid);
         assert_eq!(coverage(1, &missed, true).validity, Validity::Unknown);

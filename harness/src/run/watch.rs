@@ -1,38 +1,44 @@
-//! Judges what clients see while the run goes on, and says when a violation is certain.
+//! Checks the history while it is being recorded, and reports the first definite violation.
 
 use super::live::Live;
 use ordeal_checker::history::Event;
-use ordeal_workloads::check::Monitor as Watch;
+use ordeal_workloads::check::Monitor;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use tokio::sync::SetOnce;
 
-/// The first certain violation, in words, for whoever waits for it.
+/// The description of the first definite violation, which tasks can wait for.
 pub(crate) type FirstViolation = Arc<SetOnce<String>>;
 
-/// Watches, on a thread of its own, until the sender is gone or there is nothing more to watch for.
+/// Starts a thread that feeds events to `watch`, and returns the sender for those events. The
+/// thread exits at the first violation or error, or when the sender is dropped.
 ///
 /// # Errors
-/// If no thread can be started.
+/// If the thread cannot be started.
 pub(super) fn watch(
-    mut watch: Box<dyn Watch>,
+    mut watch: Box<dyn Monitor>,
     live: Arc<Live>,
-    found: FirstViolation,
+    first_violation: FirstViolation,
 ) -> io::Result<Sender<Event>> {
     let (sender, events) = channel();
-    let see_all = move || {
-        let mut seen = events.iter().map(|event| watch.observe(&event));
-        match seen.find_map(Result::transpose) {
+    let check_all = move || {
+        let mut results = events.iter().map(|event| watch.observe(&event));
+        match results.find_map(Result::transpose) {
             None => {}
-            Some(Ok(finding)) => drop(found.set(finding.anomalies[0].details.to_string())),
-            Some(Err(error)) => live.print(&format!(
-                "not watched any further, judged at the end: {error}"
-            )),
+            Some(Ok(finding)) => {
+                drop(first_violation.set(finding.anomalies[0].details.to_string()));
+            }
+            Some(Err(error)) => live.log(
+                "warning",
+                format!(
+                    "live checking stopped; the history will be checked after the run: {error}"
+                ),
+            ),
         }
     };
     std::thread::Builder::new()
         .name("watch".into())
-        .spawn(see_all)?;
+        .spawn(check_all)?;
     Ok(sender)
 }

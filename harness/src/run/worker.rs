@@ -1,13 +1,13 @@
-//! One worker: a stream of operations, done one after another by one logical process at a time.
+//! A worker, which performs a stream of operations as one logical process at a time.
 //!
 //! ```text
-//!   process 3 ├─ ok ─┤ ├─ fail ─┤ ├─── info (its node is cut off) ─ ─ ▸
-//!   process 13                          ├─ ok ─┤ ├─ ok ─┤    the same worker goes on
+//!   process 3 ├─ ok ─┤ ├─ fail ─┤ ├─── info (its node is partitioned) ─ ─ ▸
+//!   process 13                          ├─ ok ─┤ ├─ ok ─┤    the same worker continues
 //! ```
 //!
-//! The worker takes the time itself, right before the request and right after the answer, and owns
-//! the deadline: whatever the target does, it moves on. It never asks twice. A read of all that was
-//! ever written takes longer the more that is, and has a deadline of its own.
+//! The worker takes both timestamps itself, immediately before the request and after the response.
+//! It enforces the timeout regardless of what the target does, and it never retries. Reads of the
+//! entire data set grow with the history, so they have a separate timeout.
 
 mod pace;
 
@@ -18,7 +18,7 @@ use crate::clock::RunClock;
 use crate::run::recorder::HistoryRecorder;
 use crate::target::{Client, ClientError, Reply, Target};
 use ordeal_checker::history::{Event, EventKind, Outcome, Process, Time};
-use ordeal_workloads::workload::Generator as Requests;
+use ordeal_workloads::workload::Generator;
 use ordeal_workloads::{Key, Request};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -28,65 +28,63 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-/// What all workers of a run share.
+/// The state that all client sessions of a run share.
 #[derive(Clone)]
 pub(crate) struct WorkerContext {
-    /// What is asked.
+    /// The system under test, which creates the clients.
     pub(crate) target: Arc<dyn Target>,
-    /// Where its nodes are; node 1 first.
+    /// The client address of each node, starting with n1.
     pub(crate) nodes: Vec<SocketAddr>,
-    /// When everything happens.
     pub(crate) clock: RunClock,
-    /// Where it is taken down.
     pub(crate) recorder: HistoryRecorder,
-    /// When a worker gives up on an answer.
     pub(crate) deadlines: Deadlines,
-    /// A retired process is followed by the one this much further on.
+    /// The increment from the id of a process with an indeterminate operation to the id of its
+    /// successor.
     pub(crate) stride: u64,
 }
 
-/// How a run steers its workers. Clones are the same.
+/// The signals with which a run controls its workers. Clones share their state.
 #[derive(Clone, Default)]
 pub(super) struct WorkerControl {
-    /// Closed while a scenario holds the workload.
+    /// Closed while a scenario pauses the workload.
     pub(super) gate: Gate,
-    /// The warm-up is over.
+    /// Cancelled when the warm-up ends.
     pub(super) main_begun: CancellationToken,
-    /// No further operation begins.
+    /// Cancelled when the workers must stop invoking operations.
     pub(super) stop: CancellationToken,
 }
 
-/// After how long nobody waits for an answer any more.
+/// The timeouts of operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Deadlines {
-    /// Of any operation but the following.
-    pub(crate) usual: Duration,
-    /// Of a read whose answer grows with all that was written.
+    /// The timeout of every operation except a read of the entire data set.
+    pub(crate) default: Duration,
+    /// The timeout of a read whose result grows with the number of writes.
     pub(crate) whole_read: Duration,
 }
 
 impl Deadlines {
-    /// That of this request.
+    /// Returns the timeout of `request`.
     pub(crate) fn of(&self, request: &Request) -> Duration {
         if request.is_whole_read() {
             self.whole_read
         } else {
-            self.usual
+            self.default
         }
     }
 }
 
-/// A logical process at work on one node.
+/// A logical process that sends its operations to one node.
 pub(crate) struct ClientSession {
     context: WorkerContext,
     process: Process,
     node: usize,
-    /// With the deadline that it was made for.
+    /// The cached client, and the timeout for which it was created.
     client: Option<(Duration, Box<dyn Client>)>,
 }
 
 impl ClientSession {
-    /// A process that works on that node (counted from 0).
+    /// Creates a session for the node with the zero-based index `node`. It connects lazily.
     pub(crate) fn new(context: WorkerContext, process: Process, node: usize) -> Self {
         ClientSession {
             context,
@@ -96,18 +94,18 @@ impl ClientSession {
         }
     }
 
-    /// Makes its client before there is something to ask: a program takes its time to start.
+    /// Creates the client before the first operation, because starting a client process takes time.
     ///
     /// # Errors
-    /// If none can be made.
+    /// If the client cannot be created.
     pub(super) async fn connect(&mut self) -> Result<(), ClientError> {
-        let deadline = self.context.deadlines.usual;
+        let deadline = self.context.deadlines.default;
         let client = self.client(deadline).await?;
         self.client = Some((deadline, client));
         Ok(())
     }
 
-    /// The one that it has, or another where that waits for another time.
+    /// Takes the cached client if its timeout is `deadline`, and otherwise creates a new one.
     async fn client(&mut self, deadline: Duration) -> Result<Box<dyn Client>, ClientError> {
         match self.client.take() {
             Some((made_for, client)) if made_for == deadline => Ok(client),
@@ -118,10 +116,10 @@ impl ClientSession {
         }
     }
 
-    /// Does one operation and takes it down; what came of it.
+    /// Performs one operation, records it in the history, and returns its outcome.
     ///
     /// # Errors
-    /// If no client can be made: nothing was asked then, and nothing was taken down.
+    /// If a client cannot be created. In that case nothing is sent or recorded.
     pub(crate) async fn invoke(
         &mut self,
         request: &Request,
@@ -132,12 +130,12 @@ impl ClientSession {
         self.record(request, clock.now(), phase, None);
         let reply = timeout(deadline, client.invoke_request(request)).await;
         let at = clock.now();
-        let late = |_| Reply::info("TIMEOUT", format!("no answer within {deadline:?}"));
+        let late = |_| Reply::info("TIMEOUT", format!("no response within {deadline:?}"));
         let reply = reply.unwrap_or_else(late).harmless_if(request.is_read());
         self.record(request, at, phase, Some(&reply));
         match &reply.outcome {
             Outcome::Ok(_) => self.client = Some((deadline, client)),
-            // A connection that failed is not used again: an answer may still be on its way.
+            // Drop the client after a failure, because a response may still be in flight.
             Outcome::Fail(_) => {}
             Outcome::Info(_) => self.process.0 += self.context.stride,
         }
@@ -171,21 +169,21 @@ impl ClientSession {
     }
 }
 
-/// When in a run an operation is done.
+/// The phase of a run in which an operation is invoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RunPhase {
     /// Before the first fault.
     WarmUp,
-    /// While faults come and go.
+    /// While faults are injected and healed.
     Main,
     /// After the last heal, until every node has served.
     Recovery,
-    /// The reads that end a run.
+    /// The final reads.
     Final,
 }
 
 impl RunPhase {
-    /// How it stands in a history; the main phase goes without saying.
+    /// Returns the `phase` field of history events, which is absent in the main phase.
     pub(crate) fn label(self) -> Option<String> {
         let label = match self {
             RunPhase::Main => return None,
@@ -197,21 +195,20 @@ impl RunPhase {
     }
 }
 
-/// What a worker leaves behind.
+/// The results of a worker that the final phase needs.
 pub(super) struct FinishedWorker {
-    /// The keys that it used.
     pub(super) used_keys: BTreeSet<Key>,
-    /// What is to be asked, in this order, once the cluster has recovered.
-    pub(super) to_settle: Vec<Request>,
+    /// The requests to send, in order, after the cluster has recovered, such as lock releases.
+    pub(super) cleanup: Vec<Request>,
 }
 
-/// Does operations until told to stop.
+/// Performs operations until `control.stop` is cancelled.
 ///
 /// # Errors
-/// If no client can be made.
+/// If a client cannot be created.
 pub(super) async fn work(
     mut session: ClientSession,
-    mut requests: Box<dyn Requests>,
+    mut requests: Box<dyn Generator>,
     mut pace: WorkerPace,
     control: WorkerControl,
 ) -> Result<FinishedWorker, ClientError> {
@@ -220,8 +217,8 @@ pub(super) async fn work(
         tokio::select! {
             biased;
             () = control.stop.cancelled() => {
-                let to_settle = requests.final_requests();
-                return Ok(FinishedWorker { used_keys, to_settle });
+                let cleanup = requests.final_requests();
+                return Ok(FinishedWorker { used_keys, cleanup });
             }
             () = async { pace.turn().await; control.gate.pass().await } => {}
         }
@@ -249,14 +246,14 @@ mod tests {
     use ordeal_workloads::{Name, Op};
     use std::net::Ipv4Addr;
 
-    /// Answers whatever it is asked with the milliseconds that its client is given for it.
+    /// A target whose clients respond to every request with their own timeout, in milliseconds.
     struct Timekeeper;
 
     struct DeadlineClient(Duration);
 
     impl Client for DeadlineClient {
         fn invoke<'a>(&'a mut self, _: &'a Op) -> Boxed<'a, Completion> {
-            unreachable!("it is asked in words")
+            unreachable!("the worker calls `invoke_request`")
         }
 
         fn invoke_request<'a>(&'a mut self, _: &'a Request) -> Boxed<'a, Reply> {
@@ -271,7 +268,7 @@ mod tests {
         }
 
         fn summary(&self) -> &str {
-            "it tells how long it is waited for"
+            "responds with the client's timeout"
         }
 
         fn workloads(&self) -> &[Name] {
@@ -283,7 +280,7 @@ mod tests {
         }
 
         fn command(&self, _: &NodeSpec<'_>) -> NodeProgram {
-            unreachable!("it has no nodes")
+            unreachable!("the test starts no nodes")
         }
 
         fn client_address(&self, node: Ipv4Addr) -> SocketAddr {
@@ -299,22 +296,22 @@ mod tests {
         }
 
         fn probe(&self, _: SocketAddr, _: Duration) -> Result<Box<dyn Probe>, ClientError> {
-            unreachable!("nobody looks at it")
+            unreachable!("the test polls no status")
         }
     }
 
     #[tokio::test]
-    async fn a_whole_set_is_read_within_a_deadline_of_its_own() {
+    async fn full_read_uses_its_own_timeout() {
         let results = tempfile::tempdir().unwrap();
-        let folder = RunFolder::create(results.path(), "x").unwrap();
-        let recorder = HistoryRecorder::new(record_history(&folder).unwrap().recorder());
+        let directory = RunFolder::create(results.path(), "x").unwrap();
+        let recorder = HistoryRecorder::new(record_history(&directory).unwrap().recorder());
         let context = WorkerContext {
             target: Arc::new(Timekeeper),
             nodes: vec![(Ipv4Addr::LOCALHOST, 1).into()],
             clock: RunClock::start(),
             recorder,
             deadlines: Deadlines {
-                usual: Duration::from_secs(60),
+                default: Duration::from_secs(60),
                 whole_read: Duration::from_secs(600),
             },
             stride: 1,

@@ -1,11 +1,11 @@
-//! Raised once, when something that belongs into a run's folder cannot be written there.
+//! Signals that a write to the run directory has failed.
 
 use super::StoreError;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
-/// Everybody who writes has it; clones are the same alarm.
+/// A one-time signal that carries the first write error. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Alarm {
     raised: CancellationToken,
@@ -13,26 +13,25 @@ pub(crate) struct Alarm {
 }
 
 impl Alarm {
-    /// Tells what cannot be written. The first one counts: it is why the others cannot, either.
-    pub(crate) fn raise(&self, why: StoreError) {
+    /// Raises the alarm. Only the first error is kept, because later ones have the same cause.
+    pub(crate) fn raise(&self, error: StoreError) {
         let mut first = self.first.lock();
         if !self.raised.is_cancelled() {
-            *first = Some(why);
+            *first = Some(error);
         }
         self.raised.cancel();
     }
 
-    /// Whether it was raised.
     pub(crate) fn is_raised(&self) -> bool {
         self.raised.is_cancelled()
     }
 
-    /// Waits until it is raised, if need be for ever.
+    /// Waits until the alarm is raised.
     pub(crate) async fn wait(&self) {
         self.raised.cancelled().await;
     }
 
-    /// Why it was raised, for the one who reports it.
+    /// Removes and returns the error that raised the alarm.
     pub(crate) fn take(&self) -> Option<StoreError> {
         self.first.lock().take()
     }

@@ -1,34 +1,33 @@
-//! What lies in a folder and how much room it takes, without ever leaving it by a link.
+//! Lists the files under a directory and their disk usage, without following symbolic links.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// A file, a link or whatever else is no folder.
+/// A directory entry that is not a directory, such as a file or a symbolic link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StoredFile {
-    /// Where.
     pub(crate) path: PathBuf,
-    /// How much of the disk it takes, which is not its length.
+    /// The allocated size, which can differ from the length.
     pub(crate) bytes: u64,
     /// Whether it is a regular file.
     pub(crate) is_file: bool,
 }
 
-/// Everything in a folder and those in it; what cannot be looked at is passed over, and a file with
-/// two names is told once.
-pub(crate) fn files(folder: &Path) -> Vec<StoredFile> {
+/// Lists all files under `directory` recursively. Unreadable entries are skipped, and a file with
+/// several hard links is listed once.
+pub(crate) fn files(directory: &Path) -> Vec<StoredFile> {
     let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
-    let mut folders = vec![folder.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
-            // Of a link this is the link's own.
+    let mut pending = vec![directory.to_owned()];
+    while let Some(directory) = pending.pop() {
+        for entry in fs::read_dir(&directory).into_iter().flatten().flatten() {
+            // This does not follow symbolic links.
             let Ok(metadata) = entry.metadata() else {
                 continue;
             };
             if metadata.is_dir() {
-                folders.push(entry.path());
+                pending.push(entry.path());
             } else if seen.insert((metadata.dev(), metadata.ino())) {
                 found.push(StoredFile {
                     path: entry.path(),
@@ -41,7 +40,7 @@ pub(crate) fn files(folder: &Path) -> Vec<StoredFile> {
     found
 }
 
-/// `640 KiB`, `12.5 MiB`.
+/// Formats a size in binary units: `640 KiB`, `12.5 MiB`.
 pub(crate) fn size(bytes: u64) -> String {
     let tenths = |shift: u32| {
         let tenths = (u128::from(bytes) * 10) >> shift;
@@ -60,24 +59,27 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     #[test]
-    fn a_link_is_counted_and_not_followed_and_a_second_name_is_not_counted() {
-        let folder = tempfile::tempdir().unwrap();
-        let (inside, outside) = (folder.path().join("in/deep"), folder.path().join("out"));
+    fn links_are_neither_followed_nor_counted_twice() {
+        let directory = tempfile::tempdir().unwrap();
+        let (inside, outside) = (
+            directory.path().join("in/deep"),
+            directory.path().join("out"),
+        );
         fs::create_dir_all(&inside).unwrap();
         fs::create_dir(&outside).unwrap();
         fs::write(outside.join("large"), vec![1; 100_000]).unwrap();
         fs::write(inside.join("a"), vec![1; 10_000]).unwrap();
         fs::hard_link(inside.join("a"), inside.join("b")).unwrap();
-        symlink(&outside, folder.path().join("in/link")).unwrap();
-        let found = files(&folder.path().join("in"));
+        symlink(&outside, directory.path().join("in/link")).unwrap();
+        let found = files(&directory.path().join("in"));
         assert_eq!(found.len(), 2, "{found:?}");
         let bytes: u64 = found.iter().map(|file| file.bytes).sum();
         assert!((10_000..50_000).contains(&bytes), "{found:?}");
     }
 
     #[test]
-    fn a_size_is_told_in_the_unit_that_fits() {
-        let told = [1, 655_360, 13_107_200, 5 << 30].map(size);
-        assert_eq!(told, ["1 KiB", "640 KiB", "12.5 MiB", "5.0 GiB"]);
+    fn size_uses_the_largest_fitting_unit() {
+        let formatted = [1, 655_360, 13_107_200, 5 << 30].map(size);
+        assert_eq!(formatted, ["1 KiB", "640 KiB", "12.5 MiB", "5.0 GiB"]);
     }
 }

@@ -1,4 +1,4 @@
-//! What clients saw, read back from its file: a long run's does not fit in memory.
+//! Streams a run's history from its file, because the history of a long run does not fit in memory.
 
 use super::RunFolder;
 use crate::printable;
@@ -8,63 +8,50 @@ use std::fs::File;
 use std::io::{self, BufReader};
 use std::path::PathBuf;
 
-/// The run's `history.jsonl`, whole and on disk.
+/// A completely written `history.jsonl`.
 #[derive(Clone, Debug)]
 pub(crate) struct HistoryFile {
     path: PathBuf,
     len: u64,
 }
 
-/// What was written cannot be read back.
+/// A failure to read back a history that a run wrote.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HistoryError {
     /// The file cannot be opened.
-    #[error("cannot read {path} back: {source}")]
-    Open {
-        /// Where it was.
-        path: String,
-        /// Why not.
-        source: io::Error,
-    },
-    /// It is not what was written.
-    #[error("cannot read {path} back: {source}; something else has changed it")]
-    Line {
-        /// Where it is.
-        path: String,
-        /// What is wrong.
-        source: FormatError,
-    },
-    /// It ends too soon.
-    #[error("{path} has {found} events, and {written} were written: something else has changed it")]
+    #[error("cannot read {path}: {source}")]
+    Open { path: String, source: io::Error },
+    /// A line is malformed.
+    #[error("cannot read {path}: {source}; the file was modified after the run wrote it")]
+    Line { path: String, source: FormatError },
+    /// The file has fewer events than the run wrote.
+    #[error("{path} has {found} events, but the run wrote {written}; the file was modified")]
     Short {
-        /// Where it is.
         path: String,
-        /// How many it has.
         found: u64,
-        /// How many it had.
         written: u64,
     },
 }
 
 impl HistoryFile {
-    /// Of that run, with so many events.
-    pub(crate) fn of(folder: &RunFolder, len: u64) -> Self {
+    /// Refers to the history in `directory`, which has `len` events.
+    pub(crate) fn of(directory: &RunFolder, len: u64) -> Self {
         HistoryFile {
-            path: folder.file("history.jsonl"),
+            path: directory.file("history.jsonl"),
             len,
         }
     }
 
-    /// How many events it has.
+    /// Returns the number of events.
     pub(crate) fn len(&self) -> u64 {
         self.len
     }
 
-    /// The events in their order, read anew each time: to the last one that was written, or to the
-    /// first error.
+    /// Opens the file and returns an iterator over its events. The iterator ends after `len` events
+    /// or after the first error.
     ///
     /// # Errors
-    /// If the file is gone.
+    /// If the file cannot be opened.
     pub(crate) fn events(
         &self,
     ) -> Result<impl Iterator<Item = Result<Event, HistoryError>> + use<>, HistoryError> {
@@ -103,41 +90,45 @@ mod tests {
 
     const LINE: &str = r#"{"index":0,"process":1,"type":"invoke","f":"read","time":5}"#;
 
-    fn read(content: &str, len: u64) -> Result<usize, String> {
+    fn read(content: &str, len: u64) -> Result<usize, HistoryError> {
         let results = tempfile::tempdir().unwrap();
-        let folder = RunFolder::create(results.path(), "x").unwrap();
-        std::fs::write(folder.file("history.jsonl"), content).unwrap();
-        let events = HistoryFile::of(&folder, len).events().unwrap();
+        let directory = RunFolder::create(results.path(), "x").unwrap();
+        std::fs::write(directory.file("history.jsonl"), content).unwrap();
+        let events = HistoryFile::of(&directory, len).events().unwrap();
         let all: Result<Vec<Event>, HistoryError> = events.collect();
-        all.map(|all| all.len()).map_err(|error| error.to_string())
+        all.map(|all| all.len())
     }
 
     #[test]
-    fn a_history_that_is_not_what_was_written_is_not_judged() {
+    fn modified_history_is_rejected() {
         let two = format!("{LINE}\n{LINE}\n");
-        assert_eq!(read(&two, 2), Ok(2));
-        assert_eq!(read("", 0), Ok(0));
+        assert_eq!(read(&two, 2).unwrap(), 2);
+        assert_eq!(read("", 0).unwrap(), 0);
         let short = read(&two, 3).unwrap_err();
         assert!(
-            short.contains("history.jsonl has 2 events, and 3 were"),
+            matches!(
+                short,
+                HistoryError::Short {
+                    found: 2,
+                    written: 3,
+                    ..
+                }
+            ),
             "{short}"
         );
-        let odd = read(&format!("{LINE}\n{{}}\n"), 2).unwrap_err();
-        assert!(odd.contains("history.jsonl back: line 2: "), "{odd}");
+        let malformed = read(&format!("{LINE}\n{{}}\n"), 2).unwrap_err();
+        assert!(
+            matches!(malformed, HistoryError::Line { .. }),
+            "{malformed}"
+        );
     }
 
     #[test]
-    fn a_history_that_is_gone_is_an_error_that_names_it() {
+    fn missing_history_is_an_error() {
         let results = tempfile::tempdir().unwrap();
-        let folder = RunFolder::create(results.path(), "x").unwrap();
-        let error = HistoryFile::of(&folder, 1)
-            .events()
-            .err()
-            .unwrap()
-            .to_string();
-        assert!(
-            error.contains("history.jsonl back: No such file"),
-            "{error}"
-        );
+        let directory = RunFolder::create(results.path(), "x").unwrap();
+        let error = HistoryFile::of(&directory, 1).events().err().unwrap();
+        assert!(matches!(error, HistoryError::Open { .. }), "{error}");
+        assert!(error.to_string().contains("history.jsonl"), "{error}");
     }
 }

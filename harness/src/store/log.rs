@@ -1,16 +1,16 @@
-//! The end of a node's log, as much as a person reads: the log may be of any length, and its lines,
-//! too.
+//! Reads excerpts from the end of a log. Both the log and its lines may be arbitrarily long.
 
 use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
-/// As much of a log's end is read.
+/// The maximum number of bytes that are read from the end of a log.
 const BYTES_MAX: u64 = 64 << 10;
-/// As much of a line is shown.
+/// The maximum number of characters that are shown of one line.
 const LINE_MAX: usize = 1000;
 
-/// The last lines of a log; none where it cannot be read.
+/// Returns the last `lines_max` lines of the log at `path`, or an empty string if it cannot be
+/// read.
 pub(crate) fn last_lines(path: &Path, lines_max: usize) -> String {
     let read = || -> io::Result<(Vec<u8>, bool)> {
         let mut file = File::open(path)?;
@@ -24,14 +24,19 @@ pub(crate) fn last_lines(path: &Path, lines_max: usize) -> String {
     excerpt(&bytes, is_cut, lines_max)
 }
 
-/// The last of these lines, the long ones cut; `is_cut` where something stood before them.
+/// Returns the last `lines_max` lines of `bytes`, truncating long ones. `is_cut` is true if `bytes`
+/// does not start at the beginning of the log.
 fn excerpt(bytes: &[u8], is_cut: bool, lines_max: usize) -> String {
-    // A cut may go through a letter.
-    let rest_of_letter = bytes
+    // The cut may fall inside a UTF-8 sequence.
+    let continuation_bytes = bytes
         .iter()
         .take(3)
         .take_while(|byte| **byte & 0xc0 == 0x80);
-    let from = if is_cut { rest_of_letter.count() } else { 0 };
+    let from = if is_cut {
+        continuation_bytes.count()
+    } else {
+        0
+    };
     let text = String::from_utf8_lossy(&bytes[from..]);
     let lines: Vec<&str> = text.lines().collect();
     let first = lines.len().saturating_sub(lines_max);
@@ -56,7 +61,7 @@ fn beginning_of(line: &str) -> String {
     }
 }
 
-/// Of a line whose beginning was not read.
+/// Returns the end of a line whose beginning was not read.
 fn end_of(line: &str) -> String {
     let from = line.char_indices().rev().nth(LINE_MAX - 1);
     format!("…{}", &line[from.map_or(0, |(at, _)| at)..])
@@ -68,28 +73,27 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn a_log_is_read_from_its_end_whatever_its_length() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("log.txt");
+    fn reads_only_the_end_of_a_huge_log() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("log.txt");
         assert_eq!(last_lines(&path, 3), "");
         fs::write(&path, "one\ntwo\n\nfour\n").unwrap();
         assert_eq!(last_lines(&path, 3), "two\n\nfour");
         let mut file = File::options().append(true).open(&path).unwrap();
-        // A hole of a terabyte: whoever reads it does not come back.
+        // Reading this 1 TiB hole would take too long for the test to finish.
         file.set_len(1 << 40).unwrap();
-        io::Write::write_all(&mut file, b"\nlast words\n").unwrap();
-        assert!(last_lines(&path, 1) == "last words");
+        io::Write::write_all(&mut file, b"\nlast line\n").unwrap();
+        assert!(last_lines(&path, 1) == "last line");
     }
 
     #[test]
-    fn a_long_line_is_cut_with_a_mark() {
+    fn long_lines_are_truncated_with_a_marker() {
         let long = "ü".repeat(LINE_MAX + 5);
-        let told = excerpt(format!("a\n{long}\nb").as_bytes(), false, 9);
-        let expected = format!("a\n{}… (5 more characters)\nb", "ü".repeat(LINE_MAX));
-        assert_eq!(told, expected);
-        // The end of a line that began long before.
-        let told = excerpt(&long.as_bytes()[1..], true, 9);
-        assert_eq!(told, format!("…{}", "ü".repeat(LINE_MAX)));
+        let text = excerpt(format!("a\n{long}\nb").as_bytes(), false, 9);
+        insta::assert_snapshot!(text.replace(&"ü".repeat(LINE_MAX), "[LINE_MAX characters]"));
+        // The excerpt starts in the middle of a line and of a character.
+        let text = excerpt(&long.as_bytes()[1..], true, 9);
+        assert_eq!(text, format!("…{}", "ü".repeat(LINE_MAX)));
         assert_eq!(excerpt(b"rt\nend", true, 1), "end");
     }
 }

@@ -1,4 +1,4 @@
-//! Which processes are a run's own, for `ordeal clean`, should the run be killed.
+//! Identifies the processes of a run, so that `ordeal clean` can find them if the run is killed.
 
 use super::{StoreError, fails};
 use serde::{Deserialize, Serialize};
@@ -6,37 +6,38 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _};
 use std::path::Path;
 
-/// The file in a run's folder that says which processes were the run's own.
+/// The name of the file in a run directory that holds its [`RunProcesses`].
 pub(crate) const PROCESSES_FILE: &str = "sandbox.json";
 
-/// The file is short.
+/// The maximum number of bytes that are read from that file.
 const PROCESSES_BYTES_MAX: u64 = 64 << 10;
 
-/// Which processes are a run's own.
+/// The contents of `sandbox.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RunProcesses {
     /// The process that the user started.
     pub(crate) outer: ProcessIdentity,
     /// The sandbox's pid namespace, as the kernel names it: `pid:[4026532001]`.
     pub(crate) pid_namespace: String,
-    /// When the first process in it started.
+    /// The start time of the namespace's init process, in clock ticks since boot.
     pub(crate) init_at: u64,
 }
 
-/// A process, told from a later one with the same number by when it started.
+/// A process id together with its start time, which distinguishes it from a later process with the
+/// same id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ProcessIdentity {
-    /// Its number.
     pub(crate) pid: u32,
-    /// In clock ticks since the machine's start.
+    /// The start time, in clock ticks since boot.
     pub(crate) at: u64,
 }
 
 impl ProcessIdentity {
-    /// The process with this number now, if there is one.
+    /// Returns the identity of process `pid`, or `None` if it does not exist or is a zombie.
     pub(crate) fn of(pid: u32) -> Option<Self> {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-        // After the name, which may hold anything: the state is the 3rd field, the start the 22nd.
+        // The name may contain any character, so split after it. The state is field 3, and the
+        // start time is field 22.
         let (_, fields) = stat.rsplit_once(") ")?;
         let mut fields = fields.split(' ');
         let is_dead = fields.next()? == "Z";
@@ -46,10 +47,10 @@ impl ProcessIdentity {
 }
 
 impl RunProcesses {
-    /// Those of a run whose outer process is known; asked inside its sandbox.
+    /// Identifies the processes of the current run. Call this from inside the sandbox.
     ///
     /// # Errors
-    /// If /proc does not tell.
+    /// If `/proc` cannot be read.
     pub(crate) fn inside(outer: ProcessIdentity) -> Result<Self, StoreError> {
         let link = Path::new("/proc/self/ns/pid");
         let pid_namespace = fs::read_link(link).map_err(fails("read", link))?;
@@ -61,28 +62,29 @@ impl RunProcesses {
         })
     }
 
-    /// Those of the run in that folder, if it has left the file.
+    /// Reads the file in `directory`. Returns `None` if it cannot be opened.
     ///
     /// # Errors
     /// If the file is malformed.
-    pub(crate) fn of(folder: &Path) -> Result<Option<Self>, serde_json::Error> {
-        match File::open(folder.join(PROCESSES_FILE)) {
+    pub(crate) fn of(directory: &Path) -> Result<Option<Self>, serde_json::Error> {
+        match File::open(directory.join(PROCESSES_FILE)) {
             Ok(file) => serde_json::from_reader(file.take(PROCESSES_BYTES_MAX)).map(Some),
             Err(_) => Ok(None),
         }
     }
 }
 
-/// Takes a run's folder, which whoever runs it has as long as it goes on; none if somebody has it.
-/// That holds across namespaces and containers, where numbers of processes say nothing.
+/// Locks `directory` until the returned file is dropped. Returns `None` if another process holds
+/// the lock, as a run in progress does. Unlike a pid, the lock is meaningful across namespaces and
+/// containers.
 ///
 /// # Errors
-/// If there is no such folder.
-pub(crate) fn hold(folder: &Path) -> io::Result<Option<File>> {
-    let file = File::open(folder)?;
+/// If the directory cannot be opened.
+pub(crate) fn hold(directory: &Path) -> io::Result<Option<File>> {
+    let file = File::open(directory)?;
     match file.try_lock() {
         Err(TryLockError::WouldBlock) => Ok(None),
-        // Some file systems know no locks: there the processes have to do.
+        // Some file systems do not support locks. Callers then rely on `sandbox.json` alone.
         Ok(()) | Err(TryLockError::Error(_)) => Ok(Some(file)),
     }
 }

@@ -1,32 +1,33 @@
-//! A folder that goes with whoever made it. Should that be killed, `ordeal clean` finds it.
+//! A temporary directory that is removed on drop. If its process is killed, `ordeal clean` removes
+//! it.
 
-use super::{StoreError, fails, fresh, hold};
+use super::{StoreError, create_unique, fails, hold};
 use nix::unistd::getuid;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// How its name begins.
-const NAME: &str = "ordeal-check-";
+/// The prefix of the directory's name.
+const PREFIX: &str = "ordeal-check-";
 
-/// A folder among the machine's temporary ones, with all that is in it.
+/// A directory under the system's temporary directory, which is removed with its contents on drop.
 pub(crate) struct TemporaryFolder {
     path: PathBuf,
-    /// Held by this process and all that it forks: who finds it free finds it abandoned.
+    /// A lock that this process and its forks hold. An unlocked directory is abandoned.
     _held: Option<File>,
 }
 
 impl TemporaryFolder {
-    /// Makes one.
+    /// Creates and locks a new directory.
     ///
     /// # Errors
-    /// If there is no room for it.
+    /// If the directory cannot be created.
     pub(crate) fn create() -> Result<Self, StoreError> {
-        let path = fresh(
+        let path = create_unique(
             &std::env::temp_dir(),
-            &format!("{NAME}{}", std::process::id()),
+            &format!("{PREFIX}{}", std::process::id()),
         )?;
-        let held = hold(&path).map_err(fails("open the folder", &path))?;
+        let held = hold(&path).map_err(fails("open the directory", &path))?;
         Ok(TemporaryFolder { path, _held: held })
     }
 
@@ -37,17 +38,17 @@ impl TemporaryFolder {
 
 impl Drop for TemporaryFolder {
     fn drop(&mut self) {
-        // It may be gone already; and what cannot be removed now is found by `ordeal clean`.
+        // The directory may already be gone. If removal fails, `ordeal clean` finds it later.
         let _ = fs::remove_dir_all(&self.path);
     }
 }
 
-/// Those of this user that nobody holds any more.
+/// Returns the current user's temporary directories that no process has locked.
 pub(crate) fn abandoned() -> Vec<PathBuf> {
     let entries = fs::read_dir(std::env::temp_dir()).into_iter().flatten();
     let entries = entries.flatten().filter(|entry| {
-        let is_named = entry.file_name().to_string_lossy().starts_with(NAME);
-        // Of a link this is the link's own.
+        let is_named = entry.file_name().to_string_lossy().starts_with(PREFIX);
+        // `DirEntry::metadata` does not follow symbolic links.
         let is_own = |it: fs::Metadata| it.is_dir() && it.uid() == getuid().as_raw();
         is_named && entry.metadata().is_ok_and(is_own)
     });

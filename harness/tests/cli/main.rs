@@ -1,80 +1,85 @@
-//! The binary from the outside: what a person or a script gets to see.
+//! End-to-end tests of the `ordeal` executable, as a user or a script sees it.
 //!
-//! Every test runs the real program; of those that start a cluster a few run at once, because many
-//! clusters on two cores test the scheduler.
+//! Only a few tests that start a cluster run at a time, because more would overload a small
+//! machine.
 
-#![allow(clippy::unwrap_used, reason = "a test says where it failed")]
+#![allow(
+    clippy::unwrap_used,
+    reason = "a panic reports the failing line of a test"
+)]
 
+mod admin_commands;
 mod bad_input;
 mod browser;
 mod campaign;
 mod check;
 mod checked_target;
 mod clean;
+mod disk_space;
 mod documented;
-mod ending;
 mod evidence;
 mod export;
+mod false_positives;
+mod fault_backends;
 mod foreign;
 mod level;
-mod lever;
 mod manual;
 mod mode;
 mod names;
-mod order;
 mod other_tools;
 mod own_client;
 mod own_target;
 mod pasted;
 mod power;
 mod process;
-mod record;
 mod replay;
 mod report;
-mod room;
 mod rootless;
 mod rust_target;
 mod scenario;
 mod serve;
-mod sound;
+mod shutdown;
 mod starter;
+mod stored_results;
 mod systems;
 mod trace;
 mod whole_run;
 
+use serde_json::Value;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::{Condvar, Mutex, PoisonError};
 use tempfile::TempDir;
 
-/// So many clusters run at once: they wait more than they work, but have deadlines.
+/// The number of clusters that may run concurrently. Clusters are mostly idle, but they have
+/// deadlines.
 const CLUSTERS_MAX: usize = 4;
 
-/// How many run, and who waits for one to end.
+/// The number of slots in use, and the condition variable that signals a release.
 static CLUSTERS: (Mutex<usize>, Condvar) = (Mutex::new(0), Condvar::new());
 
-/// Held by who is next: others wait behind it, or a test that needs much room would come last, and
-/// run alone.
+/// Held by the next test in line. Without it, a test that needs many slots would be overtaken until
+/// it ran last and alone.
 static NEXT: Mutex<()> = Mutex::new(());
 
-/// Held by a test while its cluster runs; how many others it keeps away.
+/// A guard that holds this number of cluster slots until it is dropped.
 struct Cluster(usize);
 
-/// Waits until one more cluster can run without harm to the others.
+/// Waits for one free cluster slot.
 fn room_for_a_cluster() -> Cluster {
     room_for(1)
 }
 
-/// The same for a test that has more of them, or as much work as so many.
-fn room_for(places: usize) -> Cluster {
+/// Waits for `slots` free cluster slots, for a test that runs several clusters or a busy one.
+fn room_for(slots: usize) -> Cluster {
     let _next = NEXT.lock().unwrap_or_else(PoisonError::into_inner);
-    // A test that failed with the count in hand has changed it as it should.
+    // The count is still correct if a test panicked while it held the lock.
     let running = CLUSTERS.0.lock().unwrap_or_else(PoisonError::into_inner);
-    let is_full = |running: &mut usize| *running + places > CLUSTERS_MAX;
+    let is_full = |running: &mut usize| *running + slots > CLUSTERS_MAX;
     let running = CLUSTERS.1.wait_while(running, is_full);
-    *running.unwrap_or_else(PoisonError::into_inner) += places;
-    Cluster(places)
+    *running.unwrap_or_else(PoisonError::into_inner) += slots;
+    Cluster(slots)
 }
 
 impl Drop for Cluster {
@@ -84,25 +89,42 @@ impl Drop for Cluster {
     }
 }
 
-/// How often a run is played that a busy machine leaves undecided, as campaigns do.
-const PLAYED_MAX: usize = 3;
+/// The maximum number of attempts at a run that machine overload leaves undecided.
+const ATTEMPTS_MAX: usize = 3;
 
-/// The output of a run that says more than that this machine was too busy for it.
-fn decided(mut play: impl FnMut() -> Output) -> Output {
-    let is_open = |output: &Output| {
-        output.status.code() == Some(2) && stdout(output).contains("this machine was too busy")
-    };
-    let mut output = play();
-    for _ in 1..PLAYED_MAX {
-        if !is_open(&output) {
+/// Calls `run`, which must write to `results`, and repeats it if machine overload left it
+/// undecided.
+fn decided(results: &Results, mut run: impl FnMut() -> Output) -> Output {
+    let mut output = run();
+    for _ in 1..ATTEMPTS_MAX {
+        if output.status.code() != Some(2) || !is_overloaded(results) {
             break;
         }
-        output = play();
+        output = run();
     }
     output
 }
 
-/// A results folder of its own, whose path also marks every process of the run.
+/// Returns true if a finding of the latest run reports that the machine was overloaded.
+fn is_overloaded(results: &Results) -> bool {
+    findings(&results.verdict()).any(|finding| !finding["details"]["overload"].is_null())
+}
+
+/// Returns all findings of `verdict`.
+fn findings(verdict: &Value) -> impl Iterator<Item = &Value> {
+    let categories = ["consistency", "durability", "progress", "coverage", "trace"];
+    let lists = categories.map(|category| verdict[category]["findings"].as_array());
+    lists.into_iter().flatten().flatten()
+}
+
+/// Returns the first finding of `check` in `verdict`.
+fn finding<'a>(verdict: &'a Value, check: &str) -> &'a Value {
+    let finding = findings(verdict).find(|finding| finding["check"] == check);
+    finding.unwrap_or_else(|| panic!("no finding of {check} in {verdict:#}"))
+}
+
+/// A temporary results directory. Its path appears in the command line of every process of the run,
+/// which lets tests find them.
 struct Results(TempDir);
 
 impl Results {
@@ -118,13 +140,37 @@ impl Results {
         self.path().join("runs/latest").join(file)
     }
 
-    /// `ordeal run` with these flags and this results folder. Without a plan that says more,
-    /// clients ask little, so that other clusters run beside it.
+    /// Returns the contents of the latest run's `verdict.json`.
+    fn verdict(&self) -> Value {
+        self.json("verdict.json")
+    }
+
+    /// Parses the JSON file `file` of the latest run.
+    fn json(&self, file: &str) -> Value {
+        let text = std::fs::read_to_string(self.latest(file)).expect(file);
+        serde_json::from_str(&text).unwrap()
+    }
+
+    /// Parses the JSON Lines file `file` of the latest run.
+    fn json_lines(&self, file: &str) -> Vec<Value> {
+        let text = std::fs::read_to_string(self.latest(file)).expect(file);
+        let lines = text.lines().map(|line| serde_json::from_str(line).unwrap());
+        lines.collect()
+    }
+
+    /// Returns true if the latest run confirmed a fault with a proof of this `kind`.
+    fn has_proof(&self, kind: &str) -> bool {
+        let events = self.json_lines("faults.jsonl");
+        events.iter().any(|event| event["proof"]["kind"] == kind)
+    }
+
+    /// Returns an `ordeal run` command with `flags` and this results directory. Unless a plan file
+    /// or `--rate` is given, it uses a low rate, so that other clusters can run concurrently.
     fn command(&self, flags: &[&str]) -> Command {
         let mut command = ordeal(&["run", "--results"]);
         command.arg(self.path()).args(flags);
-        let is_drawn = flags.first().is_none_or(|flag| flag.starts_with("--"));
-        if is_drawn && !flags.contains(&"--rate") {
+        let has_no_plan = flags.first().is_none_or(|flag| flag.starts_with("--"));
+        if has_no_plan && !flags.contains(&"--rate") {
             command.args(["--rate", "100"]);
         }
         command
@@ -135,19 +181,22 @@ impl Results {
     }
 }
 
-/// Says that this test could not look at what it is about, since the machine lacks what goes by
-/// this word; the test has to return then. What `ORDEAL_REQUIRE` names must be there.
+/// Reports that the current test is skipped because the machine lacks the capability `capability`.
+/// The test must then return. Panics if `ORDEAL_REQUIRE` lists the capability.
 ///
-/// libtest knows no test that is ignored while it runs, and counts it as passed. So it is told past
-/// libtest, in its own words, as tests with a runner of ours tell it.
-fn lacks(word: &str, what: &str) {
+/// libtest cannot ignore a test at run time, and counts it as passed. This function therefore
+/// bypasses output capture and prints a line in libtest's format, as the custom test runners do.
+fn lacks(capability: &str, reason: &str) {
     let required = std::env::var("ORDEAL_REQUIRE").unwrap_or_default();
     let mut required = required.split_whitespace();
-    let is_required = required.any(|one| one == word || one == "all");
-    assert!(!is_required, "{word} is required here: {what}");
+    let is_required = required.any(|one| one == capability || one == "all");
+    assert!(
+        !is_required,
+        "ORDEAL_REQUIRE lists {capability}, but it is missing: {reason}"
+    );
     let current = std::thread::current();
     let name = current.name().unwrap_or("a test");
-    let line = format!("\ntest {name} ... ignored, {word}: {what}\n");
+    let line = format!("\ntest {name} ... ignored, {capability}: {reason}\n");
     std::io::stdout().write_all(line.as_bytes()).unwrap();
 }
 
@@ -155,6 +204,11 @@ fn ordeal(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ordeal"));
     command.args(args).env("NO_COLOR", "1");
     command
+}
+
+/// Returns the command's stderr and stdout, for assertion messages.
+fn transcript(output: &Output) -> String {
+    format!("{}\n{}", stderr(output), stdout(output))
 }
 
 fn stderr(output: &Output) -> String {

@@ -1,28 +1,29 @@
-//! The bundled node's weaker modes of replication: what they do not promise is found.
+//! Tests that ordeal detects the anomalies that the bundled node's weaker replication modes allow.
 
-use crate::{CLUSTERS_MAX, Results, ordeal, room_for, room_for_a_cluster, stderr, stdout};
+use crate::{CLUSTERS_MAX, Results, room_for, room_for_a_cluster, stderr, transcript};
+use ordeal::target::Targets;
 use serde_json::Value;
 use std::fs;
 
-/// Runs three nodes in a mode; the exit code, the verdict, and all that was said.
-fn trial(results: &Results, node_flags: &[&str], more: &[&str]) -> (Option<i32>, Value, String) {
+/// Runs three nodes with `node_flags`. Returns the exit code, the verdict and the printed output.
+fn run_mode(results: &Results, node_flags: &[&str], more: &[&str]) -> (Option<i32>, Value, String) {
     let flags = node_flags.iter().map(|flag| format!("--node-flag={flag}"));
     let flags: Vec<String> = flags.collect();
     let mut all: Vec<&str> = flags.iter().map(String::as_str).collect();
     all.extend(["--nodes", "3", "--seed", "1"]);
     all.extend(more);
     let output = results.run(&all);
-    let said = format!("{}\n{}", stderr(&output), stdout(&output));
-    let verdict = fs::read_to_string(results.latest("verdict.json")).expect(&said);
+    let printed = transcript(&output);
+    let verdict = fs::read_to_string(results.latest("verdict.json")).expect(&printed);
     (
         output.status.code(),
         serde_json::from_str(&verdict).unwrap(),
-        said,
+        printed,
     )
 }
 
 #[test]
-fn asynchronous_copies_lose_acknowledged_writes_when_another_node_is_promoted() {
+fn async_replication_loses_writes_on_failover() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let mode = ["--replication=async"];
@@ -36,63 +37,65 @@ fn asynchronous_copies_lose_acknowledged_writes_when_another_node_is_promoted() 
         "--promote-after",
         "300ms",
     ];
-    let (code, verdict, said) = trial(&results, &mode, &more);
-    assert_eq!(code, Some(1), "{said}");
-    assert_eq!(verdict["durability"]["validity"], "invalid", "{said}");
-    let seen = fs::read_to_string(results.latest("cluster.jsonl")).unwrap();
-    assert!(seen.contains("promoted to epoch"), "{seen}");
+    let (code, verdict, printed) = run_mode(&results, &mode, &more);
+    assert_eq!(code, Some(1), "{printed}");
+    assert_eq!(verdict["durability"]["validity"], "invalid", "{printed}");
+    let observations = fs::read_to_string(results.latest("cluster.jsonl")).unwrap();
+    assert!(observations.contains("promoted to epoch"), "{observations}");
 }
 
 const MODES: [&str; 5] = ["raft", "sync", "semisync", "async", "quorum"];
 const TABLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target-node/MODES.md");
 
-/// What becomes of the promises of a workload in a mode, while leaders are cut off and others are
-/// promoted.
-fn tried(mode: &str, workload: &str) -> &'static str {
+/// Runs `workload` in the replication `mode` while leaders are isolated and others are promoted.
+/// Returns the cell for the table in `MODES.md`.
+fn run_cell(mode: &str, workload: &str) -> &'static str {
     let results = Results::new();
     let flag = format!("--node-flag=--replication={mode}");
-    let words = format!(
+    let arguments = format!(
         "{flag} --nodes 3 --seed 1 --rate 100 --time 6s --nemesis isolate-leader --promote-after \
          300ms --workload {workload}"
     );
-    let flags: Vec<&str> = words.split(' ').collect();
+    let flags: Vec<&str> = arguments.split(' ').collect();
     let output = results.run(&flags);
     if output.status.code() == Some(64) {
-        let said = stderr(&output);
-        assert!(said.contains("cannot serve workload"), "{words}: {said}");
+        let printed = stderr(&output);
+        assert!(printed.contains(workload), "{arguments}: {printed}");
         return "refused";
     }
-    let verdict = fs::read_to_string(results.latest("verdict.json")).unwrap();
-    let verdict: Value = serde_json::from_str(&verdict).unwrap();
+    let verdict = results.verdict();
     let axes = ["consistency", "durability"].map(|axis| verdict[axis]["validity"].clone());
-    match axes.iter().any(|validity| validity == "invalid") {
-        true => "**broken**",
-        false if axes.iter().all(|validity| validity == "valid") => "kept",
-        false => "unknown",
+    if axes.iter().any(|validity| validity == "invalid") {
+        "**broken**"
+    } else if axes.iter().all(|validity| validity == "valid") {
+        "kept"
+    } else {
+        "unknown"
     }
 }
 
-/// Writes the table in `target-node/MODES.md` anew, where `ORDEAL_MODES` is set: all of it with
-/// `1`, in some minutes, or the rows of the workloads that it names, one cluster after another.
+/// Regenerates the table in `target-node/MODES.md` if `ORDEAL_MODES` is set. With `1`, it runs
+/// every cell, which takes several minutes. With a comma-separated list of workloads, it runs their
+/// rows, one cluster at a time.
 #[test]
-fn each_mode_keeps_what_theory_says_it_keeps() {
-    let Ok(asked) = std::env::var("ORDEAL_MODES") else {
+fn each_mode_provides_its_expected_guarantees() {
+    let Ok(selection) = std::env::var("ORDEAL_MODES") else {
         return;
     };
     let manual = fs::read_to_string(TABLE).unwrap();
     let (before, rest) = manual.split_once("<!-- tried -->\n").unwrap();
-    let (there, after) = rest.split_once("<!-- end -->").unwrap();
-    let cells = |workload: &str, place: usize, mode: &str| {
+    let (old_table, after) = rest.split_once("<!-- end -->").unwrap();
+    let cells = |workload: &str, column: usize, mode: &str| {
         let row = format!("| `{workload}` | ");
-        if asked == "1" {
+        if selection == "1" {
             let _guard = room_for_a_cluster();
-            return tried(mode, workload).to_owned();
-        } else if asked.split(',').any(|name| name == workload) {
+            return run_cell(mode, workload).to_owned();
+        } else if selection.split(',').any(|name| name == workload) {
             let _guard = room_for(CLUSTERS_MAX);
-            return tried(mode, workload).to_owned();
+            return run_cell(mode, workload).to_owned();
         }
-        let known = there.lines().find_map(|line| line.strip_prefix(&row));
-        let known = known.and_then(|cells| cells.trim_end_matches(" |").split(" | ").nth(place));
+        let known = old_table.lines().find_map(|line| line.strip_prefix(&row));
+        let known = known.and_then(|cells| cells.trim_end_matches(" |").split(" | ").nth(column));
         known.unwrap_or("–").to_owned()
     };
     let workloads = served_workloads();
@@ -101,9 +104,9 @@ fn each_mode_keeps_what_theory_says_it_keeps() {
         let row = |workload: &String| {
             let workload = workload.clone();
             let modes = MODES.into_iter().enumerate();
-            let row = modes.map(|(place, mode)| {
+            let row = modes.map(|(column, mode)| {
                 let workload = workload.clone();
-                scope.spawn(move || cells(&workload, place, mode))
+                scope.spawn(move || cells(&workload, column, mode))
             });
             row.collect::<Vec<_>>()
         };
@@ -122,21 +125,15 @@ fn each_mode_keeps_what_theory_says_it_keeps() {
     let text = head + &rows.collect::<String>();
     let manual = format!("{before}<!-- tried -->\n{text}<!-- end -->{after}");
     fs::write(TABLE, manual).unwrap();
-    for (place, mode) in MODES.into_iter().enumerate() {
-        let is_broken = table.iter().any(|cells| cells[place] == "**broken**");
+    for (column, mode) in MODES.into_iter().enumerate() {
+        let is_broken = table.iter().any(|cells| cells[column] == "**broken**");
         let is_weak = ["semisync", "async"].contains(&mode);
         assert_eq!(is_broken, is_weak, "{mode}:\n{text}");
     }
 }
 
-/// What the bundled node serves.
+/// Returns the names of the workloads that the bundled node supports.
 fn served_workloads() -> Vec<String> {
-    let listed = stdout(&ordeal(&["list"]).output().unwrap());
-    let mut lines = listed.lines().map(str::trim);
-    let served = lines.find_map(|line| {
-        let served = line.strip_prefix("raft ")?.trim();
-        served.starts_with("register, ").then_some(served)
-    });
-    let served = served.expect("the workloads that the bundled node serves");
-    served.split(", ").map(str::to_owned).collect()
+    let workloads = Targets::default().get("raft").unwrap().serves();
+    workloads.iter().map(ToString::to_string).collect()
 }

@@ -1,67 +1,57 @@
-//! Runs whose nodes lose power, on disks that are honest and on disks that are not.
+//! Tests power losses and disk faults, on disks that honor fsync and on disks that do not.
 
-use crate::{Results, room_for_a_cluster, stderr, stdout};
-use serde_json::Value;
+use crate::{Results, findings, room_for_a_cluster, stderr, transcript};
 use std::fs;
 
-fn verdict(results: &Results) -> Value {
-    serde_json::from_str(&fs::read_to_string(results.latest("verdict.json")).unwrap()).unwrap()
-}
-
 #[test]
-fn a_sound_cluster_keeps_what_it_acknowledged_through_power_losses() {
+fn acknowledged_writes_survive_power_losses() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let nemesis = ["--nemesis", "power-loss", "--workload", "set"];
     let output = results.run(&[&nemesis[..], &["--time", "15s", "--seed", "7"]].concat());
-    let said = format!("{}\n{}", stderr(&output), stdout(&output));
-    assert_eq!(output.status.code(), Some(0), "{said}");
-    let verdict = verdict(&results);
-    assert_eq!(verdict["durability"]["validity"], "valid", "{said}");
-    assert!(said.contains("unsynced bytes in"), "{said}");
+    let printed = transcript(&output);
+    assert_eq!(output.status.code(), Some(0), "{printed}");
+    let verdict = results.verdict();
+    assert_eq!(verdict["durability"]["validity"], "valid", "{printed}");
+    assert!(results.has_proof("power-lost"), "{printed}");
     let page = fs::read_to_string(results.latest("report.html")).unwrap();
     assert!(
         page.contains("tint power-loss"),
-        "it tints the timeline in a colour of its own"
+        "the timeline must have a color for power losses"
     );
 }
 
 #[test]
-fn a_disk_that_lies_costs_acknowledged_writes_which_are_named() {
+fn lying_fsync_loses_acknowledged_writes() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let nemesis = ["--nemesis", "lying-fsync", "--workload", "set"];
     let flags = ["--unsurvivable", "--time", "15s", "--seed", "1"];
     let output = results.run(&[&nemesis[..], &flags].concat());
-    let said = format!("{}\n{}", stderr(&output), stdout(&output));
-    assert_eq!(output.status.code(), Some(1), "{said}");
-    assert_eq!(
-        verdict(&results)["durability"]["validity"],
-        "invalid",
-        "{said}"
-    );
-    assert!(said.contains("was acknowledged to p"), "{said}");
+    let printed = transcript(&output);
+    assert_eq!(output.status.code(), Some(1), "{printed}");
+    let verdict = results.verdict();
+    assert_eq!(verdict["durability"]["validity"], "invalid", "{printed}");
+    let lossy = findings(&verdict).find(|finding| finding["counts"]["lost"].as_u64() > Some(0));
+    let lost_write = &lossy.expect(&printed)["anomalies"][0];
+    assert!(lost_write["events"][0].is_u64(), "{lost_write:#}");
     assert!(
         results.latest("nodes/n1/data").exists(),
-        "what was on the disk is kept"
+        "the node data must be kept"
     );
 }
 
 #[test]
-fn more_than_a_cluster_can_survive_has_to_be_asked_for() {
+fn unsurvivable_faults_require_a_flag() {
     let results = Results::new();
     let output = results.run(&["--nemesis", "lying-fsync", "--seed", "1"]);
     assert_eq!(output.status.code(), Some(64));
-    assert!(
-        stderr(&output).contains("the faults may destroy 5 of 5 disks"),
-        "{}",
-        stderr(&output)
-    );
-    assert!(stderr(&output).contains("add --unsurvivable"));
+    let error = stderr(&output);
+    assert!(error.contains("--unsurvivable"), "{error}");
 }
 
 #[test]
-fn ill_disks_need_no_fuse_and_what_does_is_refused_without_it() {
+fn seccomp_supports_disk_faults_but_not_power_loss() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let nemesis = [
@@ -73,22 +63,19 @@ fn ill_disks_need_no_fuse_and_what_does_is_refused_without_it() {
         "set",
     ];
     let output = results.run(&[&nemesis[..], &["--time", "15s", "--seed", "3"]].concat());
-    let said = format!("{}\n{}", stderr(&output), stdout(&output));
-    assert_eq!(output.status.code(), Some(0), "{said}");
-    assert!(said.contains("seccomp: as asked for"), "{said}");
-    assert!(said.contains("requests met it"), "{said}");
-    assert_eq!(
-        verdict(&results)["durability"]["validity"],
-        "valid",
-        "{said}"
-    );
+    let printed = transcript(&output);
+    assert_eq!(output.status.code(), Some(0), "{printed}");
+    let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
+    assert!(plan.contains("disk_used = \"seccomp"), "{plan}");
+    assert!(results.has_proof("disk-met"), "{printed}");
+    let verdict = results.verdict();
+    assert_eq!(verdict["durability"]["validity"], "valid", "{printed}");
 
     let output = results.run(&["--nemesis", "power-loss", "--disk", "seccomp"]);
     assert_eq!(output.status.code(), Some(64));
-    let said = stderr(&output);
+    let printed = stderr(&output);
     assert!(
-        said.contains("power-loss NO   calls that wait for an answer"),
-        "{said}"
+        printed.contains("power-loss") && printed.contains("FUSE"),
+        "{printed}"
     );
-    assert!(said.contains("it takes FUSE"), "{said}");
 }

@@ -1,7 +1,7 @@
-//! What is done to processes, and what they do to themselves.
+//! Tests process faults, recovery from them, and node crashes.
 
-use crate::{Results, room_for_a_cluster, stderr, stdout};
-use serde_json::Value;
+use crate::{Results, finding, room_for_a_cluster, stderr, stdout, transcript};
+use serde_json::json;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
@@ -48,15 +48,14 @@ fault = "restart all"
 "#;
 
 #[test]
-fn whatever_is_done_to_processes_is_proven_and_survived() {
+fn process_faults_are_confirmed_and_survived() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let plan = results.path().join("plan.toml");
     fs::write(&plan, FAULTS).unwrap();
     let output = results.run(&[plan.to_str().unwrap()]);
-    let said = format!("{}\n{}", stderr(&output), stdout(&output));
-    assert_eq!(output.status.code(), Some(0), "{said}");
-    let faults = fs::read_to_string(results.latest("faults.jsonl")).unwrap();
+    let printed = transcript(&output);
+    assert_eq!(output.status.code(), Some(0), "{printed}");
     for kind in [
         "stopped",
         "crash-looped",
@@ -64,8 +63,7 @@ fn whatever_is_done_to_processes_is_proven_and_survived() {
         "slowed",
         "starved",
     ] {
-        let proof = format!(r#""proof":{{"kind":"{kind}""#);
-        assert!(faults.contains(&proof), "no {kind} in\n{faults}");
+        assert!(results.has_proof(kind), "no {kind} proof:\n{printed}");
     }
     let page = fs::read_to_string(results.latest("report.html")).unwrap();
     for class in ["stop", "crash-loop", "kill-starting", "slow-cpu", "memory"] {
@@ -73,7 +71,7 @@ fn whatever_is_done_to_processes_is_proven_and_survived() {
     }
 }
 
-/// One fault whose heal is further from the end of the main phase than the recovery bound is long.
+/// A plan whose only fault is healed more than one recovery bound before the main phase ends.
 const EARLY: &str = r#"
 seed = 1
 nodes = 3
@@ -88,17 +86,16 @@ fault = "packets n1: delay 1ms"
 "#;
 
 #[test]
-fn nodes_that_served_the_clients_after_an_early_heal_have_recovered() {
+fn worker_operations_show_recovery_after_an_early_heal() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let plan = results.path().join("plan.toml");
     fs::write(&plan, EARLY).unwrap();
     let output = results.run(&[plan.to_str().unwrap()]);
-    let said = format!("{}\n{}", stderr(&output), stdout(&output));
-    assert_eq!(output.status.code(), Some(0), "{said}");
-    let verdict = fs::read_to_string(results.latest("verdict.json")).unwrap();
-    let verdict: Value = serde_json::from_str(&verdict).unwrap();
-    let recovery = &verdict["progress"]["findings"][0]["statistics"];
+    let printed = transcript(&output);
+    assert_eq!(output.status.code(), Some(0), "{printed}");
+    let verdict = results.verdict();
+    let recovery = &finding(&verdict, "recovery")["statistics"];
     let served = recovery["served_after_ms"].as_array().unwrap();
     assert_eq!(served.len(), 3);
     for served in served {
@@ -106,7 +103,7 @@ fn nodes_that_served_the_clients_after_an_early_heal_have_recovered() {
     }
 }
 
-/// The bundled node, but n2 panics after a while, as far as anybody can tell.
+/// A wrapper around the bundled node that makes n2 appear to panic after 3 s.
 const PANICS: &str = r#"#!/bin/sh
 case " $* " in
 *" --id=2 "*) ;;
@@ -117,11 +114,11 @@ sleep 3
 echo "thread 'applier' (7) panicked at src/log.rs:3:5:" >&2
 echo "entry 9 is not there" >&2
 echo "stack backtrace:" >&2
-seq 100 >&2
+seq 100 | sed 's/.*/  &: stack_frame/' >&2
 exit 101
 "#;
 
-/// A limit far above what a node uses: it ends nobody.
+/// A plan whose memory limit is far above a node's usage, so that it cannot explain a crash.
 const UNTOUCHED: &str = r#"
 seed = 1
 nodes = 3
@@ -137,7 +134,7 @@ fault = "memory n2: 2000mb"
 "#;
 
 #[test]
-fn a_node_that_panics_is_told_of_at_once_and_is_a_finding_with_the_text_of_its_panic() {
+fn crash_is_reported_with_its_panic_message() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let node = results.path().join("node");
@@ -151,22 +148,22 @@ fn a_node_that_panics_is_told_of_at_once_and_is_a_finding_with_the_text_of_its_p
     fs::write(&plan, UNTOUCHED).unwrap();
     let binary = ["--node-binary", node.to_str().unwrap()];
     let output = results.run(&[&[plan.to_str().unwrap()], &binary[..]].concat());
-    let said = stderr(&output);
-    assert_eq!(output.status.code(), Some(3), "{said}");
-    let words = "thread 'applier' (7) panicked at src/log.rs:3:5: entry 9 is not there";
-    let told = format!("n2 ended on its own (exit status: 101): {words}");
-    let line = said.find(&told).unwrap_or_else(|| panic!("{said}"));
+    let printed = stderr(&output);
+    assert_eq!(output.status.code(), Some(3), "{printed}");
+    let message = "thread 'applier' (7) panicked at src/log.rs:3:5: entry 9 is not there";
     assert!(
-        line < said.find("checking ").unwrap(),
-        "told while it runs: {said}"
+        printed.contains(message),
+        "missing from the live log: {printed}"
     );
-    let verdict = fs::read_to_string(results.latest("verdict.json")).unwrap();
-    let verdict: Value = serde_json::from_str(&verdict).unwrap();
+    let verdict = results.verdict();
     assert_eq!(verdict["progress"]["validity"], "invalid");
-    let findings = verdict["progress"]["findings"].to_string();
-    assert!(findings.contains("unplanned_death"), "{findings}");
-    assert!(
-        findings.contains(&format!("it panicked: {words}")),
-        "{findings}"
-    );
+    for check in ["unplanned_deaths", "recovery"] {
+        let anomaly = &finding(&verdict, check)["anomalies"][0];
+        assert_eq!(anomaly["nodes"], json!(["n2"]), "{anomaly:#}");
+        let output = json!({ "type": "panic", "message": message });
+        assert_eq!(anomaly["details"]["output"], output, "{anomaly:#}");
+    }
+    let report = stdout(&output);
+    assert!(report.contains("src/log.rs:3:5"), "{report}");
+    assert!(!transcript(&output).contains("stack_frame"), "{report}");
 }

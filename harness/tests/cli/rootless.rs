@@ -1,10 +1,11 @@
-//! Everything without root: the real program as a fresh user without any rights.
+//! Tests ordeal as an unprivileged user.
 //!
-//! As root, a test becomes that user, in a mount namespace of its own where `/dev/net/tun` and
-//! `/dev/fuse` have the modes that it is about. Otherwise it stays who it is, with what it has.
+//! If the tests run as root, they switch to an unused uid, in a private mount namespace in which
+//! `/dev/net/tun` and `/dev/fuse` have the permissions under test. Otherwise they run as the
+//! current user, with the existing devices.
 
 use crate::trace::{Machine, processes_with};
-use crate::{Results, room_for_a_cluster, stderr, stdout};
+use crate::{Results, finding, room_for_a_cluster, stderr, stdout, transcript};
 use nix::unistd::geteuid;
 use serde_json::Value;
 use std::fs;
@@ -14,47 +15,52 @@ use std::process::{Command, Output};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// A user whom no machine has.
-const NOBODY: u32 = 23_457;
+/// A uid that is not assigned to any user.
+const UNUSED_UID: u32 = 23_457;
 
-/// Puts devices of this mode, made in a file system of its own, in the place of the machine's.
+/// A script that replaces the two devices with nodes of mode `$2`, created in a private tmpfs at
+/// `$1`, and then runs its remaining arguments.
 const DEVICES: &str = "
     mount --make-rprivate / && mount -t tmpfs -o mode=0755 none \"$1\" &&
     mknod \"$1/tun\" c 10 200 && mknod \"$1/fuse\" c 10 229 && chmod \"$2\" \"$1\"/* &&
     mount --bind \"$1/tun\" /dev/net/tun && mount --bind \"$1/fuse\" /dev/fuse &&
     shift 2 && exec \"$@\"";
 
-/// A user's own copy of the program, which lies where that user may reach it.
+/// The environment of an unprivileged user, with a copy of the executable that this user can run.
 struct Rootless {
-    folder: TempDir,
+    directory: TempDir,
     results: Results,
     devices: &'static str,
 }
 
 impl Rootless {
     fn new(devices: &'static str) -> Self {
-        let (folder, results) = (
+        let (directory, results) = (
             TempDir::with_prefix("ordeal-user-").unwrap(),
             Results::new(),
         );
-        fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
-        fs::create_dir(folder.path().join("devices")).unwrap();
-        fs::copy(env!("CARGO_BIN_EXE_ordeal"), folder.path().join("ordeal")).unwrap();
+        fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o755)).unwrap();
+        fs::create_dir(directory.path().join("devices")).unwrap();
+        fs::copy(
+            env!("CARGO_BIN_EXE_ordeal"),
+            directory.path().join("ordeal"),
+        )
+        .unwrap();
         if geteuid().is_root() {
-            chown(results.path(), Some(NOBODY), Some(NOBODY)).unwrap();
+            chown(results.path(), Some(UNUSED_UID), Some(UNUSED_UID)).unwrap();
         }
         Rootless {
-            folder,
+            directory,
             results,
             devices,
         }
     }
 
     fn binary(&self) -> PathBuf {
-        self.folder.path().join("ordeal")
+        self.directory.path().join("ordeal")
     }
 
-    /// The command as that user.
+    /// Returns a command that runs `program` as the unprivileged user.
     fn command(&self, program: &Path) -> Command {
         if !geteuid().is_root() {
             return Command::new(program);
@@ -62,10 +68,13 @@ impl Rootless {
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-c", DEVICES, "sh"]);
         command
-            .arg(self.folder.path().join("devices"))
+            .arg(self.directory.path().join("devices"))
             .arg(self.devices);
         command.args(["setpriv", "--clear-groups", "--bounding-set=-all"]);
-        command.args([format!("--reuid={NOBODY}"), format!("--regid={NOBODY}")]);
+        command.args([
+            format!("--reuid={UNUSED_UID}"),
+            format!("--regid={UNUSED_UID}"),
+        ]);
         command.arg(program).current_dir(self.results.path());
         command.env("NO_COLOR", "1");
         command
@@ -75,38 +84,38 @@ impl Rootless {
         self.command(&self.binary()).args(args).output().unwrap()
     }
 
-    /// A run that must end with 0 on all axes and leave nothing; what it said.
-    fn run(&self, flags: &[&str]) -> String {
+    /// Runs `ordeal run`, asserts that it is valid and leaves nothing behind, and returns its
+    /// verdict.
+    fn run(&self, flags: &[&str]) -> Value {
         let before = Machine::look();
         let results = self.results.path().to_str().unwrap();
         let output = self.ordeal(&[&["run", "--results", results], flags].concat());
-        let said = format!("{}\n{}", stderr(&output), stdout(&output));
-        assert_eq!(output.status.code(), Some(0), "{said}");
+        let printed = transcript(&output);
+        assert_eq!(output.status.code(), Some(0), "{printed}");
         before.is_clean(self.results.path(), &[].into(), Duration::from_secs(1));
-        assert!(processes_with(&self.binary()).is_empty(), "{said}");
-        let verdict = fs::read_to_string(self.results.latest("verdict.json")).unwrap();
-        let verdict: Value = serde_json::from_str(&verdict).unwrap();
+        assert!(processes_with(&self.binary()).is_empty(), "{printed}");
+        let verdict = self.results.verdict();
         for axis in ["consistency", "durability", "progress", "coverage"] {
-            assert_eq!(verdict[axis]["validity"], "valid", "{said}");
+            assert_eq!(verdict[axis]["validity"], "valid", "{printed}");
         }
-        said
+        verdict
     }
 }
 
 #[test]
-fn a_user_without_any_device_runs_on_packet_sockets() {
+fn switch_works_without_any_device() {
     let _guard = room_for_a_cluster();
     let user = Rootless::new("0600");
-    let said = user.run(&["--time", "10s", "--seed", "6", "--network", "switch"]);
+    let verdict = user.run(&["--time", "10s", "--seed", "6", "--network", "switch"]);
     if geteuid().is_root() {
         let plan = fs::read_to_string(user.results.latest("plan.toml")).unwrap();
         assert!(plan.contains("network_used = \"switch"), "{plan}");
-        assert!(said.contains("proven"), "{said}");
+        assert_eq!(finding(&verdict, "faults")["details"]["type"], "confirmed");
     }
 }
 
 #[test]
-fn a_user_with_the_devices_that_udev_gives_loses_power() {
+fn power_loss_works_with_accessible_devices() {
     let _guard = room_for_a_cluster();
     let user = Rootless::new("0666");
     let flags = [
@@ -117,72 +126,69 @@ fn a_user_with_the_devices_that_udev_gives_loses_power() {
         "--network",
         "switch",
     ];
-    let said = user.run(&[&flags[..], &["--time", "10s", "--seed", "7"]].concat());
-    assert!(said.contains("unsynced bytes in"), "{said}");
+    user.run(&[&flags[..], &["--time", "10s", "--seed", "7"]].concat());
+    assert!(user.results.has_proof("power-lost"));
+}
+
+/// Returns the second column of the first row of `ordeal doctor` that contains `subject`, which
+/// shows whether the subject is available.
+fn status<'a>(table: &'a str, subject: &str) -> &'a str {
+    let mut rows = table.lines().filter(|line| !line.starts_with(' '));
+    let row = rows.find(|row| row.contains(subject)).expect(table);
+    row.split_whitespace().nth(1).expect(table)
 }
 
 #[test]
-fn the_doctor_tells_a_user_each_setting_and_the_command_that_changes_it() {
+fn doctor_shows_settings_and_their_remedies() {
     if !geteuid().is_root() {
         return;
     }
-    let rows = |devices| {
-        let doctor = Rootless::new(devices).ordeal(&["doctor"]);
-        let (table, said) = (stdout(&doctor), stderr(&doctor));
-        assert!(
-            table.contains("sandbox    yes  without root"),
-            "{table}{said}"
-        );
-        assert!(
-            table.contains("setting    yes  user.max_user_namespaces is "),
-            "{table}"
-        );
-        assert!(
-            table.contains("partition  yes  userspace switch"),
-            "{table}"
-        );
-        (table, doctor.status.code())
+    let doctor = |devices| {
+        let output = Rootless::new(devices).ordeal(&["doctor"]);
+        (stdout(&output), output.status.code())
     };
-    let (open, code) = rows("0666");
-    assert!(open.contains("setting    yes  /dev/fuse is 0666"), "{open}");
-    assert!(open.contains("power-loss yes"), "{open}");
+    let (open, code) = doctor("0666");
     assert_eq!(code, Some(0), "{open}");
-    let (closed, _) = rows("0600");
+    let available = status(&open, "sandbox");
+    let (closed, _) = doctor("0600");
+    for table in [&open, &closed] {
+        for subject in ["sandbox", "user.max_user_namespaces", "partition"] {
+            assert_eq!(status(table, subject), available, "{subject}: {table}");
+        }
+    }
+    for subject in ["/dev/net/tun", "/dev/fuse", "power-loss"] {
+        assert_eq!(status(&open, subject), available, "{subject}: {open}");
+        assert_ne!(status(&closed, subject), available, "{subject}: {closed}");
+    }
     for device in ["/dev/net/tun", "/dev/fuse"] {
-        let row = format!("setting    NO   {device} is 0600, not for this user");
-        assert!(closed.contains(&row), "{closed}");
+        let remedy = format!("sudo chmod 0666 {device}");
         assert!(
-            closed.contains(&format!("`sudo chmod 0666 {device}`")),
+            closed.contains(&remedy) && !open.contains(&remedy),
             "{closed}"
         );
     }
-    assert!(closed.contains("power-loss NO"), "{closed}");
 }
 
 #[test]
-fn where_a_limit_forbids_the_sandbox_its_name_and_the_command_are_told() {
+fn namespace_limit_error_includes_the_remedy() {
     if !geteuid().is_root() {
         return;
     }
     let user = Rootless::new("0600");
-    // A user namespace has limits of its own, which its root may set.
+    // A user namespace has its own limits, which its root user can set.
     let forbid = "echo 0 >/proc/sys/user/max_user_namespaces && \
                   exec setpriv --bounding-set=-all --inh-caps=-all \"$@\"";
     for arguments in [&["doctor"][..], &["run", "--seed", "1"]] {
         let mut command = Command::new("unshare");
         command.args(["--user", "--map-root-user", "sh", "-c", forbid, "sh"]);
         let output = command.arg(user.binary()).args(arguments).output().unwrap();
-        let (table, said) = (stdout(&output), stderr(&output));
-        assert_eq!(output.status.code(), Some(70), "{table}{said}");
-        let setting = "user.max_user_namespaces is 0 here; run `sudo sysctl -w \
-                       user.max_user_namespaces=15000`";
-        assert!(said.contains(setting), "{said}");
+        let (table, printed) = (stdout(&output), stderr(&output));
+        assert_eq!(output.status.code(), Some(70), "{table}{printed}");
+        let remedy = "sudo sysctl -w user.max_user_namespaces=15000";
+        assert!(printed.contains(remedy), "{printed}");
         if arguments == ["doctor"] {
-            assert!(table.contains("sandbox    NO"), "{table}");
-            assert!(
-                table.contains("setting    NO   user.max_user_namespaces is 0"),
-                "{table}"
-            );
+            let setting = status(&table, "user.max_user_namespaces");
+            assert_eq!(status(&table, "sandbox"), setting, "{table}");
         }
     }
 }

@@ -1,62 +1,71 @@
-//! Scripted runs: those that come along, one in a file, and those that cannot be.
+//! Tests `ordeal scenario` with built-in scenarios, a scenario file, and invalid input.
 
-use crate::{Results, decided, ordeal, room_for, room_for_a_cluster, stderr, stdout};
+use crate::{
+    Results, decided, finding, ordeal, room_for, room_for_a_cluster, stderr, stdout, transcript,
+};
 use serde_json::Value;
 use std::fs;
 use std::process::Output;
 
-fn play(results: &Results, name: &str, more: &[&str]) -> Output {
+fn run_scenario(results: &Results, name: &str, more: &[&str]) -> Output {
     let mut command = ordeal(&["scenario", name, "--results"]);
     command.arg(results.path()).args(more);
     command.output().unwrap()
 }
 
-fn said(output: &Output) -> String {
-    format!("{}\n{}", stderr(output), stdout(output))
+/// Returns the names of the built-in scenarios in alphabetical order, with their expected exit
+/// codes.
+fn built_in_scenarios() -> Vec<(String, i32)> {
+    let files = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios")).unwrap();
+    let mut scenarios = Vec::new();
+    for file in files {
+        let text = fs::read_to_string(file.unwrap().path()).unwrap();
+        let scenario = &toml::from_str::<Value>(&text).unwrap()["scenario"];
+        let name = scenario["name"].as_str().unwrap().to_owned();
+        let exit = scenario["exit"].as_i64().unwrap_or(0);
+        scenarios.push((name, exit.try_into().unwrap()));
+    }
+    scenarios.sort();
+    scenarios
 }
 
-/// The names, with the exit codes that they announce.
-fn listed() -> Vec<(String, i32)> {
-    let list = stdout(&ordeal(&["list"]).output().unwrap());
-    let scenarios = list.split("scenarios\n").nth(1).unwrap();
-    let lines = scenarios.lines().take_while(|line| !line.is_empty());
-    let scenario = |line: &str| {
-        let name = line.split_whitespace().next().unwrap().to_owned();
-        let (_, exit) = line.rsplit_once("(exit ").unwrap();
-        (name, exit.trim_end_matches(')').parse().unwrap())
-    };
-    lines.map(scenario).collect()
+/// Returns true if a step of the latest run ended with `status`.
+fn has_step(results: &Results, status: &str) -> bool {
+    let events = results.json_lines("faults.jsonl");
+    let mut steps = events.iter().filter(|event| event["step"].is_u64());
+    steps.any(|event| event["what"] == status)
 }
 
-/// Two of them always; all with `ORDEAL_SCENARIOS=all`.
+/// Runs two scenarios by default, and all of them with `ORDEAL_SCENARIOS=all`.
 #[test]
-fn a_scenario_ends_with_the_exit_code_that_it_announces() {
+fn scenarios_exit_with_their_expected_codes() {
     let _guard = room_for_a_cluster();
     let all = std::env::var("ORDEAL_SCENARIOS").is_ok_and(|which| which == "all");
     let few = ["s02-leader-crash", "stale-read"];
-    let scenarios = listed();
+    let scenarios = built_in_scenarios();
     assert!(scenarios.len() >= 10, "{scenarios:?}");
     for (name, exit) in scenarios {
         if !all && !few.contains(&name.as_str()) {
             continue;
         }
         let results = Results::new();
-        let output = play(&results, &name, &["--seed", "1"]);
+        let output = run_scenario(&results, &name, &["--seed", "1"]);
         assert_eq!(
             output.status.code(),
             Some(exit),
             "{name}: {}",
-            said(&output)
+            transcript(&output)
         );
         assert!(
-            !said(&output).contains("MISSED"),
+            !has_step(&results, "missed"),
             "{name}: {}",
-            said(&output)
+            transcript(&output)
         );
     }
 }
 
-/// The manual's table: a scenario, its outcome, its counterpart, and the outcome of that.
+/// Returns the rows of the table in `docs/scenarios.md`: a scenario, its outcome, the change that
+/// makes its counterpart, and the counterpart's outcome.
 fn counterparts() -> Vec<[&'static str; 4]> {
     let lines = include_str!("../../../docs/scenarios.md").lines();
     let lines = lines.skip_while(|line| !line.starts_with("| scenario |"));
@@ -68,14 +77,15 @@ fn counterparts() -> Vec<[&'static str; 4]> {
     rows.collect()
 }
 
-/// Plays a scenario with these flags, or without a defect; what it said, if it ends otherwise.
+/// Runs a scenario with `change`, which adds flags or removes a defect. Returns a description of
+/// the run if its outcome differs from `outcome`.
 fn deviation(name: &str, change: &str, outcome: &str) -> Option<String> {
     let _guard = room_for_a_cluster();
     let results = Results::new();
-    let file = results.path().join("sound.toml");
+    let file = results.path().join("no-defect.toml");
     let mut flags = vec!["--seed=1"];
     let scenario = if let Some(defect) = change.strip_prefix("without `") {
-        let plan = stdout(&play(&results, name, &["--dry-run"]));
+        let plan = stdout(&run_scenario(&results, name, &["--dry-run"]));
         let line = format!("defects = [\"{defect}\"]");
         fs::write(&file, plan.replace(&line, "")).unwrap();
         file.to_str().unwrap()
@@ -83,20 +93,26 @@ fn deviation(name: &str, change: &str, outcome: &str) -> Option<String> {
         flags.extend(change.split_whitespace());
         name
     };
-    let output = play(&results, scenario, &flags);
+    let output = run_scenario(&results, scenario, &flags);
     let is_met = match (outcome.split(':').next().unwrap(), output.status.code()) {
         ("valid", Some(0)) | ("violation", Some(1)) => true,
-        ("expectation fails", Some(2 | 3)) => stderr(&output).contains("FAILED expect"),
+        ("expectation fails", Some(2 | 3)) => has_step(&results, "failed"),
         _ => false,
     };
-    (!is_met).then(|| format!("{name} {change}: not \"{outcome}\"\n{}", said(&output)))
+    (!is_met).then(|| {
+        format!(
+            "{name} {change}: not \"{outcome}\"\n{}",
+            transcript(&output)
+        )
+    })
 }
 
-/// Plays nothing unless `ORDEAL_SCENARIOS` is `all`, or the beginning of a name.
+/// Checks that the table lists every numbered scenario. Runs them only if `ORDEAL_SCENARIOS` is
+/// `all` or a prefix of their names.
 #[test]
-fn a_numbered_scenario_and_its_counterpart_end_as_the_manual_says() {
+fn numbered_scenarios_match_the_documented_outcomes() {
     let table = counterparts();
-    let names = listed().into_iter().map(|(name, _)| name);
+    let names = built_in_scenarios().into_iter().map(|(name, _)| name);
     let numbered: Vec<_> = names
         .filter(|name| name[1..3].parse::<u8>().is_ok())
         .collect();
@@ -105,10 +121,10 @@ fn a_numbered_scenario_and_its_counterpart_end_as_the_manual_says() {
         return;
     };
     let mut deviations = Vec::new();
-    for [name, outcome, counterpart, its_outcome] in table {
+    for [name, outcome, counterpart, counterpart_outcome] in table {
         if which == "all" || name.starts_with(&which) {
             deviations.extend(deviation(name, "", outcome));
-            deviations.extend(deviation(name, counterpart, its_outcome));
+            deviations.extend(deviation(name, counterpart, counterpart_outcome));
         }
     }
     assert!(deviations.is_empty(), "{}", deviations.join("\n"));
@@ -121,7 +137,7 @@ warm_up = "200ms"
 
 [scenario]
 name = "failover"
-summary = "a leader crashes, and stays the leader"
+summary = "wrongly expects a crashed leader to remain the leader"
 exit = 3
 
 [[scenario.step]]
@@ -144,31 +160,26 @@ heal = "crash"
 "#;
 
 #[test]
-fn a_failed_expectation_is_a_finding_and_the_stored_plan_plays_it_again() {
-    // Beside other clusters nodes wait for a processor, and are not blamed for what they miss.
+fn failed_expectation_is_reported_and_reproducible() {
+    // Run alone, because an overloaded machine makes a failed expectation inconclusive.
     let _guard = room_for(crate::CLUSTERS_MAX);
     let results = Results::new();
     let file = results.path().join("failover.toml");
     fs::write(&file, FAILOVER).unwrap();
-    let output = decided(|| play(&results, file.to_str().unwrap(), &["--seed", "5"]));
-    assert_eq!(output.status.code(), Some(3), "{}", said(&output));
-    let verdict = fs::read_to_string(results.latest("verdict.json")).unwrap();
-    let verdict: Value = serde_json::from_str(&verdict).unwrap();
-    let summary = verdict["progress"]["summary"].as_str().unwrap();
-    assert!(
-        summary.contains("failed: step 3 (expect leader is $old"),
-        "{summary}"
-    );
+    let output = decided(&results, || {
+        run_scenario(&results, file.to_str().unwrap(), &["--seed", "5"])
+    });
+    assert_eq!(output.status.code(), Some(3), "{}", transcript(&output));
+    let verdict = results.verdict();
+    let expectations = finding(&verdict, "expectations");
+    assert_eq!(expectations["validity"], "invalid", "{verdict:#}");
+    assert_eq!(expectations["details"]["first"]["step"], 3, "{verdict:#}");
     assert_eq!(verdict["coverage"]["validity"], "valid", "{verdict:#}");
     assert_eq!(verdict["nemesis"], "failover");
 
-    let lines = fs::read_to_string(results.latest("faults.jsonl")).unwrap();
-    let lines: Vec<Value> = lines
-        .lines()
-        .map(|line| serde_json::from_str(line).unwrap())
-        .collect();
-    let of_steps = lines.iter().filter(|line| line["step"].is_u64());
-    let ends: Vec<&str> = of_steps.filter_map(|line| line["what"].as_str()).collect();
+    let lines = results.json_lines("faults.jsonl");
+    let steps = lines.iter().filter(|line| line["step"].is_u64());
+    let ends: Vec<&str> = steps.filter_map(|line| line["what"].as_str()).collect();
     let expected = [
         "begun", "met", "begun", "met", "begun", "failed", "begun", "met", "begun", "met",
     ];
@@ -178,18 +189,18 @@ fn a_failed_expectation_is_a_finding_and_the_stored_plan_plays_it_again() {
         "{lines:#?}"
     );
     let page = fs::read_to_string(results.latest("report.html")).unwrap();
-    assert!(page.contains("kill $old"), "the steps are in the report");
+    assert!(page.contains("kill $old"), "the report must list the steps");
 
     let plan = results.latest("plan.toml");
-    let again = decided(|| results.run(&[plan.to_str().unwrap()]));
-    assert_eq!(again.status.code(), Some(3), "{}", said(&again));
+    let again = decided(&results, || results.run(&[plan.to_str().unwrap()]));
+    assert_eq!(again.status.code(), Some(3), "{}", transcript(&again));
 }
 
 #[test]
-fn a_dry_run_prints_the_whole_scenario_and_starts_nothing() {
+fn dry_run_prints_the_scenario_without_running() {
     let results = Results::new();
-    let output = play(&results, "s02-leader-crash", &["--dry-run", "--seed", "7"]);
-    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+    let output = run_scenario(&results, "s02-leader-crash", &["--dry-run", "--seed", "7"]);
+    assert_eq!(output.status.code(), Some(0), "{}", transcript(&output));
     let text = stdout(&output);
     assert!(
         text.contains("inject = \"kill $old\"") && text.contains("seed = 7"),
@@ -199,63 +210,49 @@ fn a_dry_run_prints_the_whole_scenario_and_starts_nothing() {
 }
 
 #[test]
-fn a_scenario_that_cannot_be_is_refused_with_line_key_and_reason() {
+fn invalid_scenarios_are_rejected() {
     let results = Results::new();
     let file = results.path().join("bad.toml");
-    let refused = |name: &str, words: &str| {
-        let output = play(&results, name, &[]);
-        assert_eq!(output.status.code(), Some(64), "{}", said(&output));
-        assert!(stderr(&output).contains(words), "{}", stderr(&output));
+    let mut messages = String::new();
+    let mut reject = |name: &str| {
+        let output = run_scenario(&results, name, &[]);
+        assert_eq!(output.status.code(), Some(64), "{}", transcript(&output));
+        messages += &stderr(&output).replace(file.to_str().unwrap(), "FILE");
     };
-    for (right, wrong, words) in [
-        (
-            "heal = \"crash\"",
-            "heal = \"crush\"",
-            "line 26: step 5, `heal`: no fault was injected as `crush`",
-        ),
-        (
-            "as = \"crash\"",
-            "as = \"\"",
-            "line 15: step 2: as = \"\" is no name",
-        ),
-        (
-            "within = \"2s\"",
-            "within = \"2x\"",
-            "line 19: step 3: within = \"2x\" is not a length of time",
-        ),
-        (
-            "inject = \"kill $old\"",
-            "inject = \"damage all: wipe\"",
-            "line 15: step 2: ",
-        ),
+    for (right, wrong) in [
+        ("heal = \"crash\"", "heal = \"crush\""),
+        ("as = \"crash\"", "as = \"\""),
+        ("within = \"2s\"", "within = \"2x\""),
+        ("inject = \"kill $old\"", "inject = \"damage all: wipe\""),
     ] {
         fs::write(&file, FAILOVER.replace(right, wrong)).unwrap();
-        refused(file.to_str().unwrap(), words);
+        reject(file.to_str().unwrap());
     }
-    refused("s99-nothing", "there is no scenario \"s99-nothing\"");
+    reject("s99-nothing");
+    insta::assert_snapshot!(messages);
     let plan = results.path().join("plan.toml");
     fs::write(&plan, "nodes = 3\n").unwrap();
-    let output = play(&results, plan.to_str().unwrap(), &[]);
-    assert_eq!(output.status.code(), Some(64), "{}", said(&output));
-    let output = play(&results, "s02-leader-crash", &["--nemesis", "kill"]);
-    assert_eq!(output.status.code(), Some(64), "{}", said(&output));
-    assert!(!results.path().join("runs").exists(), "nothing was started");
+    let output = run_scenario(&results, plan.to_str().unwrap(), &[]);
+    assert_eq!(output.status.code(), Some(64), "{}", transcript(&output));
+    let output = run_scenario(&results, "s02-leader-crash", &["--nemesis", "kill"]);
+    assert_eq!(output.status.code(), Some(64), "{}", transcript(&output));
+    assert!(
+        !results.path().join("runs").exists(),
+        "no run must be started"
+    );
 }
 
 #[test]
-fn who_trusts_its_page_cache_after_a_failed_fsync_is_convicted_in_these_words() {
+fn detects_page_cache_reuse_after_failed_fsync() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let output = results.run(&["--defect", "page_cache_trusted", "--seed", "1"]);
-    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
-    let verdict = fs::read_to_string(results.latest("verdict.json")).unwrap();
-    let verdict: Value = serde_json::from_str(&verdict).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{}", transcript(&output));
+    let verdict = results.verdict();
     let durability = &verdict["durability"];
     assert_eq!(durability["validity"], "invalid", "{verdict:#}");
-    let why = durability["summary"].as_str().unwrap();
-    assert!(why.contains("n2 lost power (fault "), "{why}");
-    assert!(
-        why.contains("in its page cache only, and whoever trusts that"),
-        "{why}"
-    );
+    let mut findings = durability["findings"].as_array().unwrap().iter();
+    let cause = findings.find(|finding| finding["check"] == "failed_fsyncs");
+    let losses = cause.unwrap()["details"]["losses"].as_array().unwrap();
+    assert!(losses.iter().any(|loss| loss["node"] == "n2"), "{losses:?}");
 }

@@ -1,52 +1,45 @@
-//! What the cluster went through: elections, two leaders at once, snapshots, changes of members.
+//! Counts the events that a run caused: elections, overlapping leaders, snapshots and membership
+//! changes.
 //!
-//! It rests on what nodes say of themselves, so it is told and never judged.
+//! The counts depend on the nodes' own status reports, so they never affect the verdict.
 
 use crate::evidence::{Evidence, Observation};
-use crate::verdict::new_finding;
-use ordeal_checker::finding::Finding;
+use crate::facts::ClusterActivity;
+use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, Time};
-use ordeal_checker::verdict::Validity;
 use ordeal_workloads::Kind;
 use ordeal_workloads::catalogue::kind_of;
-use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-/// Nodes are not looked at in the same instant, so an orderly handover may seem to have two leaders
-/// until the next look. This is twice the usual time between looks.
+/// The shortest overlap of two leaders that is counted. Nodes are not polled at the same instant,
+/// so a clean handover can look like an overlap until the next poll. This is twice the default poll
+/// interval.
 const OVERLAP_MIN_NS: u64 = 100_000_000;
 
-/// Statistics of the trace's finding that are told here: key, singular, plural.
-const TRACED: [[&str; 3]; 5] = [
-    ["snapshots", "snapshot", "snapshots"],
-    [
-        "snapshots_installed",
-        "snapshot installed",
-        "snapshots installed",
-    ],
-    [
-        "starts_from_snapshot",
-        "start from a snapshot",
-        "starts from a snapshot",
-    ],
-    ["log_turns", "log turn", "log turns"],
-    ["member_changes", "membership change", "membership changes"],
+/// The statistics that are copied from the trace finding.
+const TRACE_STATISTICS: [&str; 5] = [
+    "snapshots",
+    "snapshots_installed",
+    "starts_from_snapshot",
+    "log_turns",
+    "member_changes",
 ];
 
-/// A time in which a node said at every look that it leads.
+/// A period in which a node reported itself as leader at every status poll.
 struct Leadership<'a> {
     node: &'a str,
-    /// 0 where the target has none.
+    /// The leader's term, or 0 if the target has no terms.
     term: u64,
     during: Range<Time>,
 }
 
-/// Counts while a history is read.
+/// The state of the `activity` check during one pass over the history.
 pub(super) struct Activity<'a> {
     trace: Option<&'a Finding>,
     elections: u64,
-    /// By node, when it led beside a newer leader: in order, and apart from each other.
+    /// For each node, the periods in which it claimed leadership although a newer leader existed.
+    /// The periods are sorted and disjoint.
     overlaps: BTreeMap<&'a str, Vec<Range<Time>>>,
     reads_at_old_leader: u64,
 }
@@ -62,8 +55,9 @@ impl<'a> Activity<'a> {
         }
     }
 
-    /// Takes note of an invocation, in whatever order they come.
-    pub(super) fn see(&mut self, invocation: &Event) {
+    /// Counts `invocation` if it is a read sent to a superseded leader. Events may arrive in any
+    /// order.
+    pub(super) fn record(&mut self, invocation: &Event) {
         let node = invocation.node.as_deref();
         let Some(overlaps) = node.and_then(|node| self.overlaps.get(node)) else {
             return;
@@ -77,73 +71,47 @@ impl<'a> Activity<'a> {
         }
     }
 
-    /// None where no node ever said that it leads.
+    /// Returns the finding, or `None` if no node ever reported itself as leader.
     pub(super) fn finding(&self) -> Option<Finding> {
         if self.elections == 0 {
             return None;
         }
         let overlaps = self.overlaps.values().flatten();
-        let times = overlaps.clone().count() as u64;
-        let mut statistics = vec![
-            ("elections", self.elections),
-            ("two_leaders", times),
-            (
-                "two_leaders_ms",
-                overlaps.map(length_ns).sum::<u64>() / 1_000_000,
-            ),
-            ("reads_at_old_leader", self.reads_at_old_leader),
-        ];
-        let two_leaders = match times {
-            0 => "never two leaders at once".to_owned(),
-            _ => format!(
-                "two leaders at once {} ({} at the older one)",
-                counted(times, "time", "times"),
-                counted(self.reads_at_old_leader, "read", "reads")
-            ),
+        let traced = TRACE_STATISTICS.into_iter().filter_map(|key| {
+            let count = self.trace?.statistics.get(key)?.as_u64()?;
+            Some((key, count))
+        });
+        let facts = ClusterActivity {
+            elections: self.elections,
+            two_leaders: overlaps.clone().count() as u64,
+            two_leaders_ms: overlaps.map(length_ns).sum::<u64>() / 1_000_000,
+            reads_at_old_leader: self.reads_at_old_leader,
+            traced: traced.collect(),
         };
-        let mut words = vec![
-            counted(self.elections, "election", "elections"),
-            two_leaders,
-        ];
-        for [key, one, many] in TRACED {
-            if let Some(count) = self
-                .trace
-                .and_then(|trace| trace.statistics.get(key)?.as_u64())
-            {
-                statistics.push((key, count));
-                words.extend((count > 0).then(|| counted(count, one, many)));
-            }
-        }
-        let statistics = statistics.iter().map(|(key, count)| (*key, json!(count)));
-        let summary = format!("seen: {}", words.join(", "));
-        Some(new_finding(
-            "activity",
-            Validity::Valid,
-            summary,
-            statistics,
-        ))
+        let mut finding = Finding::new("activity", Validity::Valid, &facts);
+        finding.statistics = finding.details.get().expect("the facts are a JSON object");
+        Some(finding)
     }
-}
-
-fn counted(count: u64, one: &str, many: &str) -> String {
-    format!("{count} {}", if count == 1 { one } else { many })
 }
 
 fn length_ns(time: &Range<Time>) -> u64 {
     time.end.0.saturating_sub(time.start.0)
 }
 
-/// In the order in which they began; those that nothing ended last until `end`.
+/// Returns all leaderships, sorted by start time. Those that were never seen to end last until
+/// `end`.
 fn leaderships(cluster: &[Observation], end: Time) -> Vec<Leadership<'_>> {
     let mut next = BTreeMap::new();
     let mut all = Vec::new();
-    for seen in cluster.iter().rev() {
-        let until = next.insert(&seen.node, seen.time).unwrap_or(end);
-        if seen.role == "leader" {
+    for observation in cluster.iter().rev() {
+        let until = next
+            .insert(&observation.node, observation.time)
+            .unwrap_or(end);
+        if observation.role == "leader" {
             all.push(Leadership {
-                node: &seen.node,
-                term: seen.term.unwrap_or_default(),
-                during: seen.time..until,
+                node: &observation.node,
+                term: observation.term.unwrap_or_default(),
+                during: observation.time..until,
             });
         }
     }
@@ -151,17 +119,21 @@ fn leaderships(cluster: &[Observation], end: Time) -> Vec<Leadership<'_>> {
     all
 }
 
-/// A leader that was silent for a while was not elected again. Without terms every change of the
-/// leader counts.
+/// Counts distinct pairs of term and leader, so a leader that was briefly unresponsive counts once.
+/// If the target has no terms, every change of leader counts.
 fn elections(all: &[Leadership<'_>]) -> u64 {
-    let mut leaders: Vec<_> = all.iter().map(|led| (led.term, led.node)).collect();
+    let mut leaders: Vec<_> = all
+        .iter()
+        .map(|leadership| (leadership.term, leadership.node))
+        .collect();
     leaders.dedup();
     let mut known = BTreeSet::new();
     leaders.retain(|&(term, node)| term == 0 || known.insert((term, node)));
     leaders.len() as u64
 }
 
-/// The older of two leaders has the lower term, or else began first.
+/// Returns the periods in which each node was the older of two leaders. The older leader has the
+/// lower term or, if the terms are equal, started first.
 fn overlaps<'a>(all: &[Leadership<'a>]) -> BTreeMap<&'a str, Vec<Range<Time>>> {
     let mut by_node: BTreeMap<_, Vec<Range<Time>>> = BTreeMap::new();
     let mut leading: Vec<&Leadership<'a>> = Vec::new();
@@ -193,10 +165,11 @@ fn overlaps<'a>(all: &[Leadership<'a>]) -> BTreeMap<&'a str, Vec<Range<Time>>> {
 mod tests {
     use super::*;
     use crate::run::coverage::tests::evidence;
+    use serde_json::json;
 
     const MS: u64 = 1_000_000;
 
-    /// A run of 10 s in which this was seen: millisecond, node, role, term.
+    /// Returns a 10 s run with the given status changes: (time in ms, node, role, term).
     fn observed(lines: &[(u64, &str, &str, u64)]) -> Evidence {
         let mut evidence = evidence();
         evidence.record.phases.recovered = Time(10_000 * MS);
@@ -217,13 +190,13 @@ mod tests {
                 "index": 0, "process": 0, "type": "invoke", "f": f, "value": null,
                 "time": ms * MS, "node": node,
             });
-            activity.see(&serde_json::from_str(&event.to_string()).unwrap());
+            activity.record(&serde_json::from_str(&event.to_string()).unwrap());
         }
         activity.finding().unwrap()
     }
 
     #[test]
-    fn only_reads_at_the_older_of_two_leaders_count() {
+    fn counts_only_reads_at_the_older_leader() {
         let evidence = observed(&[
             (0, "n1", "leader", 1),
             (1000, "n2", "leader", 2),
@@ -238,15 +211,14 @@ mod tests {
         ];
         let finding = finding_of(&evidence, &invoked);
         assert_eq!(finding.validity, Validity::Valid);
-        assert_eq!(
-            finding.details.to_string(),
-            "seen: 2 elections, two leaders at once 1 time (1 read at the older one)"
-        );
+        assert_eq!(finding.details["elections"], 2);
+        assert_eq!(finding.details["two_leaders"], 1);
+        assert_eq!(finding.details["reads_at_old_leader"], 1);
         assert_eq!(finding.statistics["two_leaders_ms"], 1000);
     }
 
     #[test]
-    fn a_leader_that_wakes_up_is_the_older_one_and_was_not_elected_again() {
+    fn resumed_leader_overlaps_without_a_new_election() {
         let evidence = observed(&[
             (0, "n1", "leader", 1),
             (500, "n1", "silent", 0),
@@ -262,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_handover_has_one_leader_and_is_an_election_also_without_terms() {
+    fn handover_without_terms_counts_as_an_election() {
         let evidence = observed(&[
             (0, "n1", "leader", 0),
             (1000, "n2", "leader", 0),
@@ -271,10 +243,8 @@ mod tests {
             (3000, "n1", "leader", 0),
         ]);
         let finding = finding_of(&evidence, &[(1020, "n1", "read")]);
-        assert_eq!(
-            finding.details.to_string(),
-            "seen: 3 elections, never two leaders at once"
-        );
+        assert_eq!(finding.details["elections"], 3);
+        assert_eq!(finding.details["two_leaders"], 0);
         assert_eq!(
             Activity::new(&observed(&[(0, "n1", "up", 0)])).finding(),
             None
@@ -282,19 +252,15 @@ mod tests {
     }
 
     #[test]
-    fn what_the_trace_has_counted_is_told() {
+    fn includes_counts_from_the_trace() {
         let mut evidence = observed(&[(0, "n1", "leader", 1)]);
         let counts = [("snapshots", 4), ("log_turns", 0), ("member_changes", 1)];
         let mut trace = finding_of(&evidence, &[]);
-        trace.statistics = counts
-            .map(|(key, count)| (key.to_owned(), json!(count)))
-            .into();
+        trace.statistics = counts.map(|(key, count)| (key.into(), json!(count))).into();
         evidence.record.trace = Some(trace);
         let finding = finding_of(&evidence, &[]);
-        assert_eq!(
-            finding.details.to_string(),
-            "seen: 1 election, never two leaders at once, 4 snapshots, 1 membership change"
-        );
+        assert_eq!(finding.details["snapshots"], 4);
+        assert_eq!(finding.details["member_changes"], 1);
         assert_eq!(finding.statistics["log_turns"], 0);
         assert!(!finding.statistics.contains_key("snapshots_installed"));
     }

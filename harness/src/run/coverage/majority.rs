@@ -1,4 +1,4 @@
-//! When faults were in force, and whether they left a majority that clients could work with.
+//! Finds the periods in which faults were active but left clients with a reachable majority.
 //!
 //! ```text
 //!   kill n1      ├──────────────┤
@@ -10,36 +10,37 @@ use ordeal_nemesis::injector::FaultRecord;
 use ordeal_nemesis::{Edge, Effect, Endpoint, FaultClass, Node, Proof};
 use std::collections::BTreeSet;
 
-/// From when to when, in nanoseconds on the run's clock.
+/// A start and an end time, in nanoseconds on the run's clock.
 pub(super) type IntervalNs = (u64, u64);
 
-/// Who has to hear whom so that clients are served.
+/// The properties of a cluster that determine when it can serve clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ClusterShape {
-    /// How many nodes there are.
     pub(super) nodes: u16,
-    /// The one that has to be among the majority, where no other takes over from it.
+    /// The node that must be part of the majority, if the target has no failover.
     pub(super) primary: Option<Node>,
 }
 
-/// The times, one after the other, in which some proven fault was in force, and all of them
-/// together left a majority. What an unproven one has taken down does not serve either.
+/// Returns, in order, the periods in which a confirmed fault was active and all active faults
+/// together left a majority. Nodes that an unconfirmed fault may have stopped count as down.
 pub(super) fn windows(records: &[FaultRecord], cluster: ClusterShape) -> Vec<IntervalNs> {
-    let begun = disturbing(records);
-    let begun = begun.filter_map(|record| Some((record, record.window_ns?)));
-    let begun: Vec<(&FaultRecord, IntervalNs)> = begun.collect();
-    let ends: BTreeSet<u64> = begun
+    let started = disruptive(records);
+    let started = started.filter_map(|record| Some((record, record.window_ns?)));
+    let started: Vec<(&FaultRecord, IntervalNs)> = started.collect();
+    let boundaries: BTreeSet<u64> = started
         .iter()
         .flat_map(|(_, (from, to))| [*from, *to])
         .collect();
-    let ends: Vec<u64> = ends.into_iter().collect();
+    let boundaries: Vec<u64> = boundaries.into_iter().collect();
     let mut windows: Vec<IntervalNs> = Vec::new();
-    for pair in ends.windows(2) {
+    for pair in boundaries.windows(2) {
         let (from, to) = (pair[0], pair[1]);
-        let in_force = begun.iter().filter(|(_, its)| its.0 <= from && to <= its.1);
-        let in_force: Vec<&FaultRecord> = in_force.map(|(record, _)| *record).collect();
-        let is_proven = in_force.iter().any(|record| record.effect.is_installed());
-        if !is_proven || !leaves_majority(&in_force, cluster) {
+        let active = started
+            .iter()
+            .filter(|(_, window)| window.0 <= from && to <= window.1);
+        let active: Vec<&FaultRecord> = active.map(|(record, _)| *record).collect();
+        let is_confirmed = active.iter().any(|record| record.effect.is_installed());
+        if !is_confirmed || !leaves_majority(&active, cluster) {
             continue;
         }
         match windows.last_mut() {
@@ -50,29 +51,35 @@ pub(super) fn windows(records: &[FaultRecord], cluster: ClusterShape) -> Vec<Int
     windows
 }
 
-/// The records but of how far apart nodes are: no client has to notice that.
-pub(super) fn disturbing(records: &[FaultRecord]) -> impl Iterator<Item = &FaultRecord> {
+/// Returns all faults except simulated network distance, which need not affect clients.
+pub(super) fn disruptive(records: &[FaultRecord]) -> impl Iterator<Item = &FaultRecord> {
     let records = records.iter();
     records.filter(|record| !record.planned.fault.is_distance())
 }
 
-/// The proven faults that were in force at some time.
-pub(super) fn proven(records: &[FaultRecord]) -> impl Iterator<Item = (&FaultRecord, IntervalNs)> {
-    let proven = disturbing(records).filter(|record| record.effect.is_installed());
-    proven.filter_map(|record| Some((record, record.window_ns?)))
+/// Returns the confirmed disruptive faults, each with the period in which it was active.
+pub(super) fn confirmed(
+    records: &[FaultRecord],
+) -> impl Iterator<Item = (&FaultRecord, IntervalNs)> {
+    let confirmed = disruptive(records).filter(|record| record.effect.is_installed());
+    confirmed.filter_map(|record| Some((record, record.window_ns?)))
 }
 
-/// Whether some node is up, hears a majority that is up, itself included, and clients reach one of
-/// these; where only one node can serve, whether that does, and they reach it.
-fn leaves_majority(in_force: &[&FaultRecord], cluster: ClusterShape) -> bool {
+/// Returns true if some running node can exchange messages with a majority of nodes, counting
+/// itself, and clients can reach a node of that majority. If the cluster has a fixed primary, that
+/// node must have the majority and be reachable.
+fn leaves_majority(active: &[&FaultRecord], cluster: ClusterShape) -> bool {
     let ClusterShape { nodes, primary } = cluster;
-    let down: BTreeSet<Node> = in_force
+    let down: BTreeSet<Node> = active
         .iter()
-        .flat_map(|record| takes_down(record))
+        .flat_map(|record| stopped_nodes(record))
         .copied()
         .collect();
-    let cut: BTreeSet<Edge> = in_force.iter().flat_map(|record| cuts(record)).collect();
-    let hear = |one: Endpoint, other: Endpoint| {
+    let cut: BTreeSet<Edge> = active
+        .iter()
+        .flat_map(|record| blocked_edges(record))
+        .collect();
+    let connected = |one: Endpoint, other: Endpoint| {
         let edge = Edge::new(one, other);
         one == other || !cut.contains(&edge) && !cut.contains(&edge.reversed())
     };
@@ -82,19 +89,19 @@ fn leaves_majority(in_force: &[&FaultRecord], cluster: ClusterShape) -> bool {
         .collect();
     let can_serve = |node: &Endpoint| primary.is_none_or(|primary| *node == primary.into());
     up.iter().filter(|hub| can_serve(hub)).any(|hub| {
-        let heard: Vec<Endpoint> = up
+        let peers: Vec<Endpoint> = up
             .iter()
             .copied()
-            .filter(|peer| hear(*hub, *peer))
+            .filter(|peer| connected(*hub, *peer))
             .collect();
-        let mut served = heard.iter().filter(|node| can_serve(node));
-        let is_reached = served.any(|node| hear(Endpoint::Clients, *node));
-        heard.len() > usize::from(nodes) / 2 && is_reached
+        let mut served = peers.iter().filter(|node| can_serve(node));
+        let is_reached = served.any(|node| connected(Endpoint::Clients, *node));
+        peers.len() > usize::from(nodes) / 2 && is_reached
     })
 }
 
-/// The nodes whose processes stand still or may be gone while it is in force.
-fn takes_down(record: &FaultRecord) -> &[Node] {
+/// Returns the nodes whose processes are paused or may have exited while the fault is active.
+fn stopped_nodes(record: &FaultRecord) -> &[Node] {
     let fault = &record.planned.fault;
     if fault.hits_processes() && fault.class() != FaultClass::SlowCpu {
         &record.nodes
@@ -103,8 +110,8 @@ fn takes_down(record: &FaultRecord) -> &[Node] {
     }
 }
 
-/// The directions in which nothing passes.
-fn cuts(record: &FaultRecord) -> impl Iterator<Item = Edge> {
+/// Returns the directed edges on which the fault drops all packets.
+fn blocked_edges(record: &FaultRecord) -> impl Iterator<Item = Edge> {
     let dropped = match &record.effect {
         Effect::Installed(Proof::Cut(dropped) | Proof::AskedAlone { dropped, .. }) => Some(dropped),
         _ => None,
@@ -120,32 +127,35 @@ mod tests {
     use super::super::tests::record;
     use super::*;
 
-    fn of(nodes: u16) -> ClusterShape {
+    fn shape(nodes: u16) -> ClusterShape {
         let primary = None;
         ClusterShape { nodes, primary }
     }
 
     #[test]
-    fn a_time_counts_where_all_faults_together_leave_a_majority() {
+    fn overlapping_faults_are_evaluated_together() {
         let kill = record("kill n1", (10, 30));
         let cut = record("isolate n2", (20, 40));
         let both = [kill, cut];
-        assert_eq!(windows(&both, of(3)), [(10, 20), (30, 40)]);
-        assert_eq!(windows(&both, of(5)), [(10, 40)]);
-        assert_eq!(windows(&[record("kill all", (10, 30))], of(5)), []);
+        assert_eq!(windows(&both, shape(3)), [(10, 20), (30, 40)]);
+        assert_eq!(windows(&both, shape(5)), [(10, 40)]);
+        assert_eq!(windows(&[record("kill all", (10, 30))], shape(5)), []);
     }
 
     #[test]
-    fn a_node_that_an_unproven_fault_took_down_is_none_of_the_majority() {
+    fn unconfirmed_fault_can_remove_the_majority() {
         let cut = record("halves n2 n3 | n1 n4 n5", (10, 40));
-        let mut ill = record("disk n1: write-error", (20, 30));
-        ill.effect = Effect::Indeterminate("n1 did not serve within 10 s".to_owned());
-        assert_eq!(windows(&[ill.clone(), cut], of(5)), [(10, 20), (30, 40)]);
-        assert_eq!(windows(&[ill], of(5)), []);
+        let mut disk = record("disk n1: write-error", (20, 30));
+        disk.effect = Effect::Indeterminate("n1 did not serve within 10 s".to_owned());
+        assert_eq!(
+            windows(&[disk.clone(), cut], shape(5)),
+            [(10, 20), (30, 40)]
+        );
+        assert_eq!(windows(&[disk], shape(5)), []);
     }
 
     #[test]
-    fn a_majority_is_one_that_hears_itself_and_is_reached() {
+    fn majority_must_be_connected_and_reachable() {
         for (fault, count, leaves) in [
             ("halves n1 n2 | n3 n4 n5", 5, true),
             ("bridge n1 n2 | n3 | n4 n5", 5, true),
@@ -159,12 +169,12 @@ mod tests {
             ("slow-cpu all: 20%", 3, true),
             ("clock all: rate 1.05", 3, true),
         ] {
-            let windows = windows(&[record(fault, (1, 2))], of(count));
+            let windows = windows(&[record(fault, (1, 2))], shape(count));
             assert_eq!(!windows.is_empty(), leaves, "{fault} of {count}");
         }
     }
     #[test]
-    fn where_nobody_takes_over_the_primary_is_among_the_majority_and_reached() {
+    fn fixed_primary_must_be_in_the_majority() {
         let primary = Some(Node(1));
         for (fault, leaves) in [
             ("kill n1", false),

@@ -1,73 +1,74 @@
-//! Was the cluster asked as often as was planned? A busy machine, or a target too slow for the
-//! rate, makes a quiet run of what was to be a busy one.
+//! Checks that clients sent requests at the planned rate. An overloaded machine or a slow target
+//! turns a busy run into a quiet one.
 //!
-//! A worker whose operation is stuck in a fault asks nothing meanwhile, and rightly so: what such
-//! an operation takes beyond the usual is no time in which the worker could have asked.
+//! A worker cannot send requests while its operation is blocked by a fault. The time that such an
+//! operation takes beyond the median latency is therefore excluded from the planned time.
 //!
 //! ```text
-//!   worker 3  ├─ ok ─┤  ├─ ok ─┤ ├──── no answer: its node is cut off ────┤ ├─ ok ─┤
-//!             counts            ╰─ as an ok ─╯ does not count               ╰ counts
+//!   worker 3  ├─ ok ─┤  ├─ ok ─┤ ├──── no response: node is partitioned ──┤ ├─ ok ─┤
+//!             counted           ╰─ median ───╯ excluded                     ╰ counted
 //! ```
 //!
-//! Where faults left less than half of what was planned, that is told.
+//! If blocked operations reduce the rate to less than half of the plan, a valid finding reports it.
 
-use super::majority::{IntervalNs, disturbing};
+use super::majority::{IntervalNs, disruptive};
 use super::request::TimedRequest;
 use crate::clock::nanos;
 use crate::evidence::Evidence;
+use crate::facts::{MissedRate, RateCause};
 use crate::latencies::Latencies;
-use crate::verdict::new_finding;
-use ordeal_checker::finding::Finding;
-use ordeal_checker::verdict::Validity;
-use ordeal_nemesis::scenario::{Step, StepWhat, Workload};
+use ordeal_checker::finding::{Finding, Validity};
+use ordeal_nemesis::scenario::{Step, StepStatus, Workload};
 use serde_json::json;
 
-/// Fewer operations a second than this show little of a system.
-const RATE_LEAST: u64 = 30;
+/// The lowest rate, in operations per second, that the check suggests. Lower rates test too little.
+const SUGGESTED_RATE_MIN: u64 = 30;
 
-/// Below this share of the rate it is told.
-const TOLD_BELOW: f64 = 0.75;
-/// Below this share the run is another than was planned.
+/// The fraction of the planned rate below which a finding is reported.
+const REPORTED_BELOW: f64 = 0.75;
+/// The fraction of the planned rate below which the finding is `Unknown`.
 const UNKNOWN_BELOW: f64 = 0.5;
-/// Shortly after a fault is this part of the time in which nodes must have recovered.
-const SOON_PER_BOUND: u32 = 5;
-/// Workers draw how long they wait, so that chance may make half of a few: fewer operations than
-/// this, by plan, say nothing about a rate. Half of a hundred is five standard deviations away.
+/// A fault may still delay operations after its heal, for the recovery bound divided by this value.
+const GRACE_DIVISOR: u32 = 5;
+/// The minimum number of planned operations for the check to apply. Workers wait for random
+/// intervals, so a small sample can miss its rate by chance. Half of 100 operations is five
+/// standard deviations from the mean.
 const PLANNED_MIN: f64 = 100.0;
 
-/// How fast clients asked, counted while their history is read.
+/// The state of the `rate` check during one pass over the history.
 pub(super) struct RequestRate {
     main: IntervalNs,
-    /// When faults may have been in the way.
+    /// The periods in which faults may have delayed operations.
     disturbed: Vec<IntervalNs>,
-    /// Operations that were begun.
+    /// The number of operations invoked in the main phase.
     invocations: u64,
-    /// What those took that were ok and that no fault was in the way of.
+    /// The latencies of successful operations that did not overlap a `disturbed` period.
     undisturbed: Latencies,
-    /// What all took that were ok.
+    /// The latencies of all successful operations.
     ok: Latencies,
-    /// What those took of the main phase that a fault was in the way of.
+    /// The durations, clipped to the main phase, of operations that overlapped a `disturbed`
+    /// period.
     stuck: Latencies,
 }
 
-/// How many operations were begun, and by plan.
+/// The actual and the expected number of invocations.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct AchievedRate {
     invocations: f64,
-    /// In the time that there was.
+    /// The expected number of invocations in the time that workers were not blocked.
     planned: f64,
-    /// What an operation takes that no fault is in the way of.
-    usual_ns: u64,
+    /// The median latency of operations that no fault delayed.
+    median_ns: u64,
 }
 
 impl RequestRate {
     pub(super) fn new(evidence: &Evidence) -> Self {
         let (plan, at) = (&evidence.plan, &evidence.record.phases);
-        // A cluster may need a while until it serves as before; one that needs all the time that
-        // it is given to recover misses the rate.
-        let after = plan.recovery_bound.0 / SOON_PER_BOUND;
+        // Allow the cluster some time to return to normal, but not the entire recovery bound: a
+        // cluster that needs all of it misses the rate.
+        let after = plan.recovery_bound.0 / GRACE_DIVISOR;
         let bound_ns = nanos(after);
-        let faults = disturbing(&evidence.record.faults).filter_map(|record| record.window_ns);
+        let faults = disruptive(&evidence.record.faults).filter_map(|record| record.window_ns);
         let disturbed = faults.map(|(from, to)| (from, to.saturating_add(bound_ns)));
         RequestRate::within((at.main.0, at.stopped.0), disturbed.collect())
     }
@@ -83,9 +84,9 @@ impl RequestRate {
         }
     }
 
-    pub(super) fn see(&mut self, request: &TimedRequest) {
+    pub(super) fn record(&mut self, request: &TimedRequest) {
         let TimedRequest { from, to, .. } = *request;
-        let (begun, stopped) = self.main;
+        let (start, stopped) = self.main;
         let mut disturbed = self.disturbed.iter();
         let is_disturbed = disturbed.any(|window| from < window.1 && window.0 < to);
         if request.is_ok {
@@ -97,91 +98,92 @@ impl RequestRate {
         if request.is_main && from < stopped {
             self.invocations += 1;
             if is_disturbed {
-                let took = to.min(stopped).saturating_sub(from.max(begun));
+                let took = to.min(stopped).saturating_sub(from.max(start));
                 self.stuck.add(took);
             }
         }
     }
 
-    /// `free_ns` is how long each worker was to ask; of `workers` there are so many, with that rate
-    /// together.
-    #[allow(clippy::cast_precision_loss, reason = "operations more or less")]
-    fn reached(&self, free_ns: u64, (workers, rate): (u32, f64)) -> AchievedRate {
-        let usual = self.undisturbed.percentile(50);
-        let usual_ns = usual.or_else(|| self.ok.percentile(50)).unwrap_or(0);
+    /// Compares the invocations with the plan. `free_ns` is the time for which each worker was
+    /// meant to run, and `rate` is the combined rate of all `workers`, in operations per second.
+    #[allow(clippy::cast_precision_loss, reason = "the counts are approximate")]
+    fn achieved(&self, free_ns: u64, (workers, rate): (u32, f64)) -> AchievedRate {
+        let median = self.undisturbed.percentile(50);
+        let median_ns = median.or_else(|| self.ok.percentile(50)).unwrap_or(0);
         let stuck = self.stuck.counts().map(|(took, count)| {
-            let beyond = seconds(took.saturating_sub(usual_ns));
+            let beyond = seconds(took.saturating_sub(median_ns));
             beyond * count as f64
         });
         let free = seconds(free_ns) * f64::from(workers) - stuck.sum::<f64>();
         AchievedRate {
             invocations: self.invocations as f64,
             planned: free.max(0.0) * rate / f64::from(workers),
-            usual_ns,
+            median_ns,
         }
     }
 
-    /// A finding where the rate was missed by far.
+    /// Returns a finding if the achieved rate is far below the planned rate.
     pub(super) fn finding(&self, evidence: &Evidence) -> Option<Finding> {
         let (plan, at) = (&evidence.plan, &evidence.record.phases);
         let main_ns = self.main.1.saturating_sub(self.main.0);
         let free_ns = main_ns.saturating_sub(held_ns(evidence));
-        let reached = self.reached(free_ns, (plan.workers(), f64::from(plan.rate)));
-        let share = reached.invocations / reached.planned;
-        if reached.planned < PLANNED_MIN || share >= TOLD_BELOW {
-            let whole = seconds(free_ns) * f64::from(plan.rate);
-            let of_all = reached.invocations / whole;
-            let is_told = whole >= PLANNED_MIN && of_all < UNKNOWN_BELOW;
-            let why = "workers waited for answers inside faults";
-            return is_told.then(|| missed(plan.rate, of_all, Validity::Valid, why));
+        let achieved = self.achieved(free_ns, (plan.workers(), f64::from(plan.rate)));
+        let share = achieved.invocations / achieved.planned;
+        if achieved.planned < PLANNED_MIN || share >= REPORTED_BELOW {
+            let unadjusted = seconds(free_ns) * f64::from(plan.rate);
+            let share = achieved.invocations / unadjusted;
+            let is_reported = unadjusted >= PLANNED_MIN && share < UNKNOWN_BELOW;
+            let cause = RateCause::BlockedByFaults;
+            return is_reported.then(|| missed(plan.rate, share, Validity::Valid, cause));
         }
-        let rate = plan.rate;
-        let per_second = per_second(rate, share);
-        let busy = evidence.record.machine_load.too_much(at.main, at.stopped);
-        let lower = per_second.max(RATE_LEAST);
-        let why = busy.map(|busy| format!("{busy}; `--rate {lower}` may do"));
-        let why = why.unwrap_or_else(|| {
-            format!(
-                "an answer takes {} ms where no fault is in the way, of a busy machine or a slow \
-                 target; lower `--rate`, or raise `--concurrency`",
-                reached.usual_ns / 1_000_000
-            )
-        });
+        let cause = match evidence.record.machine_load.overload(at.main, at.stopped) {
+            Some(overload) => RateCause::Overloaded {
+                overload,
+                suggested_per_s: per_second(plan.rate, share).max(SUGGESTED_RATE_MIN),
+            },
+            None => RateCause::SlowResponses {
+                median_latency_ms: achieved.median_ns / 1_000_000,
+            },
+        };
         let validity = if share < UNKNOWN_BELOW {
             Validity::Unknown
         } else {
             Validity::Valid
         };
-        Some(missed(rate, share, validity, &why))
+        Some(missed(plan.rate, share, validity, cause))
     }
 }
 
-/// That share of a rate, in whole operations.
+/// Returns the fraction `share` of `rate`, rounded down.
 #[allow(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "a part of a rate"
+    reason = "the result is between 0 and `rate`"
 )]
 fn per_second(rate: u32, share: f64) -> u64 {
     (f64::from(rate) * share) as u64
 }
 
-fn missed(rate: u32, share: f64, validity: Validity, why: &str) -> Finding {
-    let per_second = per_second(rate, share);
-    let summary = format!("only {per_second} of {rate} operations/s were asked for: {why}");
-    let statistics = [
-        ("planned_per_s", json!(rate)),
-        ("asked_per_s", json!(per_second)),
-    ];
-    new_finding("rate", validity, summary, statistics)
+fn missed(rate: u32, share: f64, validity: Validity, cause: RateCause) -> Finding {
+    let facts = MissedRate {
+        planned_per_s: rate,
+        achieved_per_s: per_second(rate, share),
+        cause,
+    };
+    let mut finding = Finding::new("rate", validity, &facts);
+    finding.statistics.extend([
+        ("planned_per_s".into(), json!(rate)),
+        ("asked_per_s".into(), json!(facts.achieved_per_s)),
+    ]);
+    finding
 }
 
-#[allow(clippy::cast_precision_loss, reason = "nanoseconds more or less")]
+#[allow(clippy::cast_precision_loss, reason = "the times are approximate")]
 fn seconds(ns: u64) -> f64 {
     ns as f64 / 1e9
 }
 
-/// How long a scenario held the workload.
+/// Returns the total time for which a scenario paused the workload.
 fn held_ns(evidence: &Evidence) -> u64 {
     let Some(scenario) = &evidence.plan.scenario else {
         return 0;
@@ -190,13 +192,13 @@ fn held_ns(evidence: &Evidence) -> u64 {
     for event in &evidence.steps {
         let step = event.step.checked_sub(1);
         match (
-            step.and_then(|place| scenario.script.steps.get(place)),
+            step.and_then(|index| scenario.script.steps.get(index)),
             event.what,
         ) {
-            (Some(Step::Workload(Workload::Hold)), StepWhat::Begun) => {
+            (Some(Step::Workload(Workload::Hold)), StepStatus::Begun) => {
                 since = since.or(Some(event.time_ns));
             }
-            (Some(Step::Workload(Workload::Resume)), StepWhat::Met) => {
+            (Some(Step::Workload(Workload::Resume)), StepStatus::Met) => {
                 held += since.take().map_or(0, |since: u64| event.time_ns - since);
             }
             _ => {}
@@ -215,7 +217,8 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
-    /// One of two workers, that asks every 10 ms for 1 s and waits for answers so long.
+    /// Returns the requests of a worker that sends one every `every_ms` for 1 s. `took` maps the
+    /// start time of a request to its latency, both in milliseconds.
     fn worker(every_ms: u64, took: impl Fn(u64) -> u64) -> Vec<TimedRequest> {
         let (mut at, mut all) = (0, Vec::new());
         while at < 1000 {
@@ -238,24 +241,24 @@ mod tests {
         let mut request_rate = RequestRate::within(second, disturbed.to_vec());
         requests
             .iter()
-            .for_each(|request| request_rate.see(request));
-        let reached = request_rate.reached(second.1, (2, 200.0));
-        reached.invocations / reached.planned
+            .for_each(|request| request_rate.record(request));
+        let achieved = request_rate.achieved(second.1, (2, 200.0));
+        achieved.invocations / achieved.planned
     }
 
     #[test]
-    fn who_is_stuck_in_a_fault_does_not_miss_the_rate() {
+    fn time_blocked_by_a_fault_is_excluded() {
         let fault = [(200 * MS, 900 * MS)];
-        let sound = worker(10, |_| 2);
-        let cut_off = worker(10, |at| if (200..800).contains(&at) { 300 } else { 2 });
-        let both = [sound.clone(), cut_off.clone()].concat();
+        let healthy = worker(10, |_| 2);
+        let partitioned = worker(10, |at| if (200..800).contains(&at) { 300 } else { 2 });
+        let both = [healthy.clone(), partitioned.clone()].concat();
         assert!(share(&both, &fault) > 0.95, "{}", share(&both, &fault));
-        assert!(share(&both, &[]) < 0.75, "nothing is in its way");
-        assert!(share(&[sound.clone(), sound].concat(), &[]) > 0.95);
+        assert!(share(&both, &[]) < 0.75, "no fault explains the delay");
+        assert!(share(&[healthy.clone(), healthy].concat(), &[]) > 0.95);
     }
 
     #[test]
-    fn answers_too_slow_for_the_rate_miss_it_also_under_faults() {
+    fn slow_responses_miss_the_rate_despite_faults() {
         let slow = [worker(10, |_| 40), worker(10, |_| 40)].concat();
         assert!(share(&slow, &[]) < 0.3);
         let late = [(500 * MS, 900 * MS)];
@@ -263,52 +266,54 @@ mod tests {
     }
 
     #[test]
-    fn a_harness_that_begins_too_little_misses_it_whatever_the_faults_do() {
+    fn starved_harness_misses_the_rate_despite_faults() {
         let starved = [worker(50, |_| 2), worker(50, |_| 2)].concat();
         assert!(share(&starved, &[(0, 1000 * MS)]) < 0.3);
     }
 
     #[test]
-    fn what_faults_left_of_a_rate_is_told_below_half_of_it() {
+    fn rate_halved_by_faults_is_reported_as_valid() {
         let mut evidence = evidence();
         (evidence.plan.concurrency, evidence.plan.rate) = (2, 200);
         let at = &mut evidence.record.phases;
         (at.main, at.stopped) = (Time(0), Time(1000 * MS));
-        let told = |stuck: usize| {
+        let check = |stuck: usize| {
             let mut request_rate = RequestRate::within((0, 1000 * MS), vec![(100 * MS, 1000 * MS)]);
             let workers = (0..2).flat_map(|number| {
                 let is_stuck = |at| at >= 100 && number < stuck;
                 worker(10, |at| if is_stuck(at) { 300 } else { 2 })
             });
-            workers.for_each(|request| request_rate.see(&request));
+            workers.for_each(|request| request_rate.record(&request));
             let finding = request_rate.finding(&evidence)?;
-            Some((finding.validity, finding.details.to_string()))
+            Some((finding.validity, finding.details.fields().clone()))
         };
-        assert_eq!(told(1), None);
-        let summary = "only 26 of 200 operations/s were asked for: workers waited for answers \
-                       inside faults";
-        assert_eq!(told(2), Some((Validity::Valid, summary.to_owned())));
+        assert_eq!(check(1), None);
+        let facts = json!({
+            "type": "blocked_by_faults", "planned_per_s": 200, "achieved_per_s": 26,
+        });
+        assert_eq!(check(2), Some((Validity::Valid, facts)));
     }
 
     #[test]
-    fn a_rate_below_three_quarters_is_told_and_below_half_of_it_nothing_is_known() {
+    fn validity_follows_the_rate_thresholds() {
         let mut evidence = evidence();
         (evidence.plan.concurrency, evidence.plan.rate) = (2, 200);
         let at = &mut evidence.record.phases;
         (at.main, at.stopped) = (Time(0), Time(1000 * MS));
-        let told = |every_ms| {
+        let check = |every_ms| {
             let mut request_rate = RequestRate::within((0, 1000 * MS), Vec::new());
             let both = [worker(every_ms, |_| 2), worker(every_ms, |_| 2)].concat();
-            both.iter().for_each(|request| request_rate.see(request));
+            both.iter().for_each(|request| request_rate.record(request));
             let finding = request_rate.finding(&evidence)?;
-            let summary = finding.details.to_string();
-            let (rate, _) = summary.split_once(" were").unwrap();
-            Some((finding.validity, rate.to_owned()))
+            assert_eq!(finding.details["type"], "slow_responses");
+            Some((
+                finding.validity,
+                finding.details["achieved_per_s"].as_u64()?,
+            ))
         };
-        let only = |rate| format!("only {rate} of 200 operations/s");
-        assert_eq!(told(13), None);
-        assert_eq!(told(14), Some((Validity::Valid, only(144))));
-        assert_eq!(told(19), Some((Validity::Valid, only(106))));
-        assert_eq!(told(21), Some((Validity::Unknown, only(96))));
+        assert_eq!(check(13), None);
+        assert_eq!(check(14), Some((Validity::Valid, 144)));
+        assert_eq!(check(19), Some((Validity::Valid, 106)));
+        assert_eq!(check(21), Some((Validity::Unknown, 96)));
     }
 }

@@ -1,4 +1,4 @@
-//! What coverage wants to know of an operation.
+//! The properties of an operation that the coverage checks use.
 
 use ordeal_checker::history::EventKind;
 use ordeal_workloads::Kind;
@@ -6,52 +6,57 @@ use ordeal_workloads::catalogue::{found_nothing, kind_of};
 use ordeal_workloads::pairing::Operation;
 use target_node::protocol::ErrorCode;
 
-/// What a worker asked for, and how long it was busy with that.
+/// The kind, timing and outcome of one operation.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TimedRequest {
     pub(super) kind: Kind,
-    /// When it was asked for, in nanoseconds on the run's clock.
+    /// The time of the invocation, in nanoseconds on the run's clock.
     pub(super) from: u64,
-    /// When it was over.
+    /// The time of the completion, in nanoseconds on the run's clock.
     pub(super) to: u64,
     pub(super) is_ok: bool,
-    /// Whether the node served, and said no because of what is there.
+    /// Whether a working node rejected the request because of the object's state, such as a held
+    /// lock.
     pub(super) is_declined: bool,
-    /// Whether faults could come already.
+    /// Whether the operation was invoked in the main phase.
     pub(super) is_main: bool,
 }
 
-/// Whether it failed because of what is there, as where another client holds the lock: unless the
-/// failure names another reason.
+/// Returns true if `operation` failed because of the object's state, as when another client holds
+/// the lock. A failure with a connection or node error code does not qualify.
 fn is_declined(operation: &Operation) -> bool {
     let completion = operation.completion.as_ref();
-    let error = completion.and_then(|answer| answer.error.as_ref());
-    let is_of_node = |code: &str| {
+    let error = completion.and_then(|completion| completion.error.as_ref());
+    let is_node_error = |code: &str| {
         code == "NOT_CONNECTED" || serde_json::from_value::<ErrorCode>(code.into()).is_ok()
     };
     ordeal_workloads::Request::may_be_declined(&operation.invocation.f)
         && operation.has_failed()
-        && !error.is_some_and(|error| is_of_node(&error.code))
+        && !error.is_some_and(|error| is_node_error(&error.code))
 }
 
 impl TimedRequest {
-    /// Of an operation; one without an answer lasts until `end`.
+    /// Summarizes `operation`. If it never completed, it is taken to last until `end`.
     pub(super) fn of(operation: &Operation, end: u64) -> Self {
-        let (asked, answer) = (&operation.invocation, &operation.completion);
+        let (invocation, completion) = (&operation.invocation, &operation.completion);
         let success = operation.success();
         TimedRequest {
-            kind: if success.is_some_and(|answer| found_nothing(&answer.f, &answer.value)) {
+            kind: if success
+                .is_some_and(|completion| found_nothing(&completion.f, &completion.value))
+            {
                 Kind::Read
             } else {
-                kind_of(&asked.f, &asked.value)
+                kind_of(&invocation.f, &invocation.value)
             },
-            from: asked.time.0,
-            to: answer.as_ref().map_or(end, |answer| answer.time.0),
-            is_ok: answer
+            from: invocation.time.0,
+            to: completion
                 .as_ref()
-                .is_some_and(|answer| answer.kind == EventKind::Ok),
+                .map_or(end, |completion| completion.time.0),
+            is_ok: completion
+                .as_ref()
+                .is_some_and(|completion| completion.kind == EventKind::Ok),
             is_declined: is_declined(operation),
-            is_main: asked.phase.is_none(),
+            is_main: invocation.phase.is_none(),
         }
     }
 

@@ -1,88 +1,93 @@
-//! Did clients really work while faults were in force? Enough of them, and with every kind of
-//! operation that the workload has: who only reads tests no write. Of several workloads at once
-//! each is asked for: who writes registers tests no lock.
+//! Checks that enough operations succeeded while faults were active.
 //!
-//! Inside a fault that leaves a majority the cluster is to go on, so that is where they must have
-//! succeeded. An outage leaves nobody to serve them: it is judged by what works after it, and so is
-//! a fault that is over before an election can be.
+//! Every kind of operation must succeed, because successful reads show nothing about writes. For
+//! the same reason, every workload of a mix must have successes of its own.
+//!
+//! A cluster should stay available during a fault that leaves a majority, so the successes must
+//! occur during such faults. If all faults are outages, or are too short for an election, the
+//! successes must occur after the first heal instead.
 
-use super::majority::{ClusterShape, IntervalNs, proven, windows};
+use super::majority::{ClusterShape, IntervalNs, confirmed, windows};
 use super::request::TimedRequest;
 use crate::evidence::Evidence;
+use crate::facts::{Period, Service, ServiceOutcome, Shortfall};
 use crate::plan::Plan;
-use crate::run::unhealed::named;
-use crate::verdict::new_finding;
-use ordeal_checker::finding::Finding;
+use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::Time;
-use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::injector::FaultRecord;
-use ordeal_nemesis::scenario::Step;
+use ordeal_nemesis::scenario::{Condition, Step};
 use ordeal_workloads::Kind;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// So many successes a second of the main phase are enough, …
+/// The number of successes required per second of the main phase.
 const OK_PER_SECOND: u64 = 2;
-/// … but no fewer than this, however short the run, …
+/// The number of successes required in a short run.
 const OK_MIN: u64 = 20;
-/// … and no more than one of so many that the plan asks for, …
+/// The requirement is capped at one success per this many planned operations.
 const PLANNED_PER_OK: u64 = 4;
-/// … or that were begun, where it asks for fewer than this: chance decides how many those are, and
-/// whose worker waits in a fault begins none, …
+/// If fewer operations than this are planned, the cap uses the number actually invoked. That number
+/// varies by chance, and a worker that is blocked by a fault invokes nothing.
 const PLANNED_FEW: u64 = 100;
-/// … of which fewer than this mean nothing, whatever was planned.
+/// The number of successes required regardless of the cap.
 const OK_OF_FEW_MIN: u64 = 5;
-/// So many successes while a fault was installed are enough, or half of all that are needed.
+/// The number of successes required during faults, or half of the total requirement if that is
+/// less.
 const OK_DURING_FAULTS: u64 = 10;
-/// So many successes of a kind are enough, however many were asked for.
+/// The number of successes of one kind that is always sufficient.
 const OK_OF_KIND_MAX: u64 = 5;
-/// Where few are asked for, one of so many is enough.
-const ASKED_PER_OK: u64 = 10;
-/// Where the plan asks for fewer operations than this inside faults, chance decides which kinds
-/// they are: a success anywhere shows as much.
+/// Below `OK_OF_KIND_MAX`, one success is required per this many invocations of a kind.
+const INVOKED_PER_OK: u64 = 10;
+/// If fewer operations than this are planned during faults, their kinds are a matter of chance, so
+/// successes anywhere in the main phase count.
 const PLANNED_INSIDE_MIN: u64 = 20;
-/// Faults that leave a majority for less than this are over before a cluster that lost its leader
-/// can have another.
+/// The minimum length of a window with a majority. A shorter one ends before a cluster can replace
+/// its leader.
 const INSIDE_MIN_NS: u64 = 1_000_000_000;
 
-/// Fewer requests of a kind than this in one such time may all have been unlucky.
-const EACH_ASKED_MIN: u64 = 20;
+/// The minimum number of invocations of one kind in a single window for zero successes to be
+/// significant.
+const WINDOW_INVOKED_MIN: u64 = 20;
 
-/// Of several workloads at once, whose request comes next is drawn, whatever the cluster does. One
-/// that was asked for as often as gives it so many successes, at the rate of all, has none of them
-/// by chance in e⁻²⁰ of all runs, which is 2 of a billion.
+/// The number of expected successes at which zero successes of one workload in a mix is
+/// significant. The workload of each request is chosen randomly, independently of the cluster's
+/// state, so the probability of a false alarm is e⁻²⁰, or about 2 in a billion.
 const EXPECTED_MIN: u64 = 20;
 
-/// When operations must have succeeded.
+/// The period in which operations must succeed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum RequiredPeriod {
-    /// Anywhere in the main phase: no fault was proven.
+    /// The entire main phase, because no fault was confirmed.
     Anywhere,
-    /// In these times, in which faults left a majority.
+    /// The windows in which faults left a majority.
     Inside(Vec<IntervalNs>),
-    /// After the first outage.
+    /// The time after the first outage was healed.
     After(u64),
 }
 
-/// When the first proven fault was healed.
+/// Returns the time at which the first confirmed fault was healed.
 fn first_heal(records: &[FaultRecord]) -> Option<u64> {
-    proven(records).map(|(_, (_, to))| to).min()
+    confirmed(records).map(|(_, (_, to))| to).min()
 }
 
-/// Whether a script expects that nobody is served for a while: then it is about a system that does
-/// not go on with a majority.
+/// Returns true if the scenario expects that no node serves clients for some time. Such a scenario
+/// tests a system for which a majority is not enough.
 fn expects_outage(plan: &Plan) -> bool {
     let scripts = plan.scenario.iter().map(|scenario| &scenario.script);
     let mut steps = scripts.flat_map(|script| &script.steps);
     steps.any(|step| match step {
-        Step::Expect { that, .. } => that.to_string() == "no ok",
+        Step::Expect {
+            that: Condition::NoOk(nodes),
+            ..
+        } => nodes.to_string() == "$all",
         _ => false,
     })
 }
 
 impl RequiredPeriod {
-    /// Clients are `stopped` at some time, and are served no more.
+    /// Derives the period from the faults. Windows are clipped at `stopped`, when the clients
+    /// stopped.
     fn of(records: &[FaultRecord], cluster: ClusterShape, stopped: Time) -> Self {
         let Some(first_heal) = first_heal(records) else {
             return RequiredPeriod::Anywhere;
@@ -98,8 +103,8 @@ impl RequiredPeriod {
         }
     }
 
-    /// Where each kind must have succeeded, with clients that ask at that rate.
-    fn of_kinds(&self, rate: u32) -> RequiredPeriod {
+    /// Returns the period in which each kind of operation must succeed, given the planned `rate`.
+    fn kind_period(&self, rate: u32) -> RequiredPeriod {
         let RequiredPeriod::Inside(windows) = self else {
             return self.clone();
         };
@@ -112,9 +117,10 @@ impl RequiredPeriod {
         }
     }
 
-    /// Each time of several that is long enough to be asked for alone: a cluster that goes on
-    /// without some of its nodes does so within the time of an election.
-    fn long_ones(&self, election: Duration) -> impl Iterator<Item = RequiredPeriod> {
+    /// Returns each window that is at least as long as `election`. These are also checked
+    /// individually, because a cluster that tolerates the fault must become available within one
+    /// election.
+    fn long_windows(&self, election: Duration) -> impl Iterator<Item = RequiredPeriod> {
         let windows = match self {
             RequiredPeriod::Inside(windows) => windows.as_slice(),
             RequiredPeriod::Anywhere | RequiredPeriod::After(_) => &[],
@@ -124,52 +130,53 @@ impl RequiredPeriod {
         long.map(|window| RequiredPeriod::Inside(vec![*window]))
     }
 
-    /// What is begun before a fault may have its effect behind it.
-    fn has(&self, request: &TimedRequest) -> bool {
+    /// Returns true if `request` lies entirely within the period. A request that only overlaps a
+    /// fault may have taken effect outside it.
+    fn contains(&self, request: &TimedRequest) -> bool {
         let TimedRequest { from, to, .. } = *request;
         match self {
             RequiredPeriod::Anywhere => true,
             RequiredPeriod::Inside(windows) => {
                 let mut windows = windows.iter();
-                windows.any(|(begun, healed)| *begun <= from && to <= *healed)
+                windows.any(|(invoked, healed)| *invoked <= from && to <= *healed)
             }
             RequiredPeriod::After(healed) => *healed <= from,
         }
     }
 
-    /// Of which faults it is, in words.
-    fn in_words(&self, records: &[FaultRecord]) -> String {
-        let meets = |window: &IntervalNs, (from, to): IntervalNs| from < window.1 && window.0 < to;
+    /// Returns the period together with the faults that define it.
+    fn describe(&self, records: &[FaultRecord]) -> Period {
+        let faults = |is_relevant: &dyn Fn(IntervalNs) -> bool| {
+            let relevant = confirmed(records).filter(|(_, active)| is_relevant(*active));
+            relevant.map(|(record, _)| record.into()).collect()
+        };
         match self {
-            RequiredPeriod::Anywhere => "in the main phase".to_owned(),
-            RequiredPeriod::Inside(windows) => {
-                let inside = proven(records)
-                    .filter(|(_, its)| windows.iter().any(|window| meets(window, *its)))
-                    .map(|(record, _)| record);
-                let faults = named(inside).unwrap_or_default();
-                format!("inside faults that leave a majority: {faults}")
-            }
-            RequiredPeriod::After(healed) => {
-                let first = proven(records).filter(|(_, (_, to))| to == healed);
-                let faults = named(first.map(|(record, _)| record)).unwrap_or_default();
-                format!("after {faults}")
-            }
+            RequiredPeriod::Anywhere => Period::MainPhase,
+            RequiredPeriod::Inside(windows) => Period::DuringFaults {
+                faults: faults(&|(from, to)| {
+                    let mut windows = windows.iter();
+                    windows.any(|window| from < window.1 && window.0 < to)
+                }),
+            },
+            RequiredPeriod::After(healed) => Period::AfterOutage {
+                faults: faults(&|(_, to)| to == *healed),
+            },
         }
     }
 }
 
-/// How many operations must have succeeded in a main phase of such a length and rate, in which so
-/// many were begun.
-fn needed(main_s: u64, rate: u32, begun: u64) -> u64 {
+/// Returns the number of successes required in a main phase of `main_s` seconds with the planned
+/// `rate`, in which `invoked` operations were invoked.
+fn required_successes(main_s: u64, rate: u32, invoked: u64) -> u64 {
     let planned = match main_s.saturating_mul(u64::from(rate)) {
-        few @ ..PLANNED_FEW => few.min(begun),
+        few @ ..PLANNED_FEW => few.min(invoked),
         planned => planned,
     };
     let enough = (OK_PER_SECOND * main_s).max(OK_MIN);
     enough.min(planned / PLANNED_PER_OK).max(OK_OF_FEW_MIN)
 }
 
-/// How many requests were invoked, and how many of them succeeded.
+/// The number of invocations and of successes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct RequestCount {
     invoked: u64,
@@ -183,28 +190,32 @@ impl RequestCount {
     }
 
     fn is_enough(self) -> bool {
-        self.ok >= (self.invoked / ASKED_PER_OK).clamp(1, OK_OF_KIND_MAX)
+        self.ok >= (self.invoked / INVOKED_PER_OK).clamp(1, OK_OF_KIND_MAX)
+    }
+
+    fn shortfall(self, kind: Kind, workload: Option<&'static str>) -> Shortfall {
+        Shortfall {
+            kind,
+            workload,
+            invoked: self.invoked,
+            ok: self.ok,
+        }
     }
 }
 
-/// The kinds of which too few succeeded, in words: `no write of 640`.
-fn lacking(served: &BTreeMap<Kind, RequestCount>) -> Option<String> {
-    let lacking = served.iter().filter(|(_, served)| !served.is_enough());
-    let words: Vec<String> = lacking
-        .map(|(kind, RequestCount { invoked, ok })| match (ok, invoked) {
-            (0, 0) => format!("no {kind} was even asked for"),
-            (0, _) => format!("no {kind} of {invoked} succeeded"),
-            _ => format!("only {ok} of {invoked} {kind}s succeeded"),
-        })
-        .collect();
-    (!words.is_empty()).then(|| words.join(" and "))
+/// Returns the kinds of operation with too few successes.
+fn starved_kinds(served: &BTreeMap<Kind, RequestCount>) -> Vec<Shortfall> {
+    let starved = served.iter().filter(|(_, count)| !count.is_enough());
+    starved
+        .map(|(kind, count)| count.shortfall(*kind, None))
+        .collect()
 }
 
-/// The same of each workload of several.
+/// The counts of a mix, by workload and kind of operation.
 type PartCounts = BTreeMap<(&'static str, Kind), RequestCount>;
 
-/// The workloads of which nothing succeeded, and that is no chance, in words.
-fn unserved_parts(parts: &PartCounts) -> Option<String> {
+/// Returns the workloads of a mix that had no success although chance cannot explain it.
+fn starved_workloads(parts: &PartCounts) -> Vec<Shortfall> {
     let is_unserved = |((_, kind), part): &(&(&str, Kind), &RequestCount)| {
         let of_kind = parts.iter().filter(|((_, other), _)| other == kind);
         let (invoked, ok) = of_kind.fold((0, 0), |(invoked, ok), (_, served)| {
@@ -213,32 +224,31 @@ fn unserved_parts(parts: &PartCounts) -> Option<String> {
         part.ok == 0 && part.invoked * ok >= EXPECTED_MIN * invoked
     };
     let unserved = parts.iter().filter(is_unserved);
-    let words: Vec<String> = unserved
-        .map(|((name, kind), part)| format!("no {kind} of {} in {name} succeeded", part.invoked))
-        .collect();
-    (!words.is_empty()).then(|| words.join(" and "))
+    unserved
+        .map(|((name, kind), count)| count.shortfall(*kind, Some(name)))
+        .collect()
 }
 
-/// What clients did, counted while their history is read.
+/// The state of the `operations` check during one pass over the history.
 pub(super) struct ServiceCoverage<'a> {
     evidence: &'a Evidence,
     period: RequiredPeriod,
-    /// When a proven fault was in force.
+    /// The periods in which a confirmed fault was active.
     faults: Vec<IntervalNs>,
-    /// Where successes of every kind are wanted, …
-    of_kinds: RequiredPeriod,
-    /// … and how many there were.
+    /// The period in which every kind of operation must succeed.
+    kind_period: RequiredPeriod,
+    /// The counts within `kind_period`.
     served: BTreeMap<Kind, RequestCount>,
     parts: PartCounts,
-    /// The same for each long time among several.
-    each: Vec<(RequiredPeriod, BTreeMap<Kind, RequestCount>)>,
-    /// What was begun in the main phase, …
-    begun: u64,
-    /// … what succeeded, …
+    /// Each long window, with its own counts.
+    window_counts: Vec<(RequiredPeriod, BTreeMap<Kind, RequestCount>)>,
+    /// The number of operations invoked in the main phase.
+    invoked: u64,
+    /// The number of those that succeeded.
     ok: u64,
-    /// … while a proven fault was in force, …
+    /// The number of successes while a confirmed fault was active.
     during: u64,
-    /// … and after the first outage.
+    /// The number of successes after the first outage.
     after: u64,
 }
 
@@ -256,18 +266,18 @@ impl<'a> ServiceCoverage<'a> {
             Some(healed) => RequiredPeriod::After(healed),
             None => RequiredPeriod::of(faults, cluster, stopped),
         };
-        let each = period
-            .long_ones(evidence.plan.elects_within())
+        let window_counts = period
+            .long_windows(evidence.plan.elects_within())
             .map(|period| (period, served.clone()));
         ServiceCoverage {
             evidence,
-            each: each.collect(),
-            of_kinds: period.of_kinds(evidence.plan.rate),
+            window_counts: window_counts.collect(),
+            kind_period: period.kind_period(evidence.plan.rate),
             period,
-            faults: proven(faults).map(|(_, its)| its).collect(),
+            faults: confirmed(faults).map(|(_, window)| window).collect(),
             served,
             parts: PartCounts::new(),
-            begun: 0,
+            invoked: 0,
             ok: 0,
             during: 0,
             after: 0,
@@ -278,104 +288,111 @@ impl<'a> ServiceCoverage<'a> {
         self.during
     }
 
-    /// Takes note of a request, and of whose it is where several workloads are at work at once.
-    pub(super) fn see(&mut self, request: &TimedRequest, part: Option<&'static str>) {
+    /// Counts `request`. In a mix, `part` is the name of its workload.
+    pub(super) fn record(&mut self, request: &TimedRequest, part: Option<&'static str>) {
         if !request.is_main {
             return;
         }
-        self.begun += 1;
-        if let Some(part) = part.filter(|_| self.of_kinds.has(request)) {
+        self.invoked += 1;
+        if let Some(part) = part.filter(|_| self.kind_period.contains(request)) {
             let served = self.parts.entry((part, request.kind)).or_default();
             served.record(request.is_ok || request.is_declined);
         }
-        // Nothing was written then, and the node did not fail to.
+        // A declined request wrote nothing, but it is not a failure of the node either.
         if request.is_declined {
             return;
         }
-        count(&mut self.served, &self.of_kinds, request);
-        for (period, served) in &mut self.each {
+        count(&mut self.served, &self.kind_period, request);
+        for (period, served) in &mut self.window_counts {
             count(served, period, request);
         }
         if request.is_ok {
-            let in_force = |(from, to): &IntervalNs| (*from..=*to).contains(&request.to);
+            let is_active = |(from, to): &IntervalNs| (*from..=*to).contains(&request.to);
             let is_after =
                 matches!(self.period, RequiredPeriod::After(healed) if request.to > healed);
             self.ok += 1;
-            self.during += u64::from(self.faults.iter().any(in_force));
+            self.during += u64::from(self.faults.iter().any(is_active));
             self.after += u64::from(is_after);
         }
     }
 
     pub(super) fn finding(self) -> Finding {
-        let (evidence, served) = (self.evidence, &self.served);
-        let (ok, during, after) = (self.ok, self.during, self.after);
-        let at = &evidence.record.phases;
-        let main_s = at.healed.0.saturating_sub(at.main.0) / 1_000_000_000;
-        let needed = needed(main_s, evidence.plan.rate, self.begun);
-        let needed_during = OK_DURING_FAULTS.min(needed / 2);
-        let (tested, summary) = match &self.period {
-            RequiredPeriod::Anywhere => (ok, format!("{ok} operations succeeded")),
-            RequiredPeriod::Inside(_) => (
-                during,
-                format!("{ok} operations succeeded, {during} of them under faults"),
-            ),
-            RequiredPeriod::After(_) => (
-                after,
-                format!("{ok} operations succeeded, {after} of them after an outage"),
-            ),
+        let at = &self.evidence.record.phases;
+        let duration_s = at.healed.0.saturating_sub(at.main.0) / 1_000_000_000;
+        let required = required_successes(duration_s, self.evidence.plan.rate, self.invoked);
+        let required_under_faults = OK_DURING_FAULTS.min(required / 2);
+        let (ok_during_faults, ok_after_outage) = match self.period {
+            RequiredPeriod::Anywhere => (None, None),
+            RequiredPeriod::Inside(_) => (Some(self.during), None),
+            RequiredPeriod::After(_) => (None, Some(self.after)),
         };
-        let (validity, summary) = if ok < needed {
-            let summary =
-                format!("only {ok} operations succeeded in {main_s} s: {needed} are needed");
-            (Validity::Unknown, summary)
-        } else if let Some(lacking) = lacking(served).or_else(|| unserved_parts(&self.parts)) {
-            let period = self.of_kinds.in_words(&evidence.record.faults);
-            (
-                Validity::Unknown,
-                format!("{summary}, but {lacking} {period}"),
-            )
-        } else if let Some((unserved, period)) = unserved(&self.each) {
-            let period = period.in_words(&evidence.record.faults);
-            let summary = format!("{summary}, but {unserved} succeeded {period}");
-            (Validity::Unknown, summary)
-        } else if tested < needed_during {
-            let summary = format!("{summary}: {needed_during} are needed");
-            (Validity::Unknown, summary)
+        let ok_under_faults = ok_during_faults.or(ok_after_outage).unwrap_or(self.ok);
+        let outcome = if self.ok < required {
+            ServiceOutcome::TooFewSuccesses {
+                required,
+                duration_s,
+            }
+        } else if let Some((shortfalls, period)) = self.starvation() {
+            let period = period.describe(&self.evidence.record.faults);
+            ServiceOutcome::Starved { shortfalls, period }
+        } else if ok_under_faults < required_under_faults {
+            let required = required_under_faults;
+            ServiceOutcome::TooFewUnderFaults { required }
         } else {
-            (Validity::Valid, summary)
+            ServiceOutcome::Sufficient
         };
-        let by_kind = served.iter().map(|(kind, RequestCount { invoked, ok })| {
-            let counts = json!({ "asked": invoked, "ok": ok });
-            (format!("{kind}s"), counts)
-        });
-        let statistics = [("ok", json!(ok)), ("ok_during_faults", json!(during))];
-        let mut finding = new_finding("operations", validity, summary, statistics);
-        finding.statistics.extend(by_kind);
+        let validity = match outcome {
+            ServiceOutcome::Sufficient => Validity::Valid,
+            _ => Validity::Unknown,
+        };
+        let facts = Service {
+            ok: self.ok,
+            ok_during_faults,
+            ok_after_outage,
+            outcome,
+        };
+        let mut finding = Finding::new("operations", validity, &facts);
+        let statistics = &mut finding.statistics;
+        statistics.insert("ok".into(), json!(self.ok));
+        statistics.insert("ok_during_faults".into(), json!(self.during));
+        for (kind, count) in &self.served {
+            let counts = json!({ "asked": count.invoked, "ok": count.ok });
+            statistics.insert(format!("{kind}s"), counts);
+        }
         finding
+    }
+
+    /// Returns the first period in which some operations had too few successes, with their counts.
+    fn starvation(&self) -> Option<(Vec<Shortfall>, &RequiredPeriod)> {
+        let overall = [starved_kinds(&self.served), starved_workloads(&self.parts)];
+        match overall.into_iter().find(|starved| !starved.is_empty()) {
+            Some(shortfalls) => Some((shortfalls, &self.kind_period)),
+            None => starved_window(&self.window_counts).map(|(one, window)| (vec![one], window)),
+        }
     }
 }
 
-/// The first long time in which none of many requests of a kind succeeded: successes inside other
-/// faults say nothing of this one.
-fn unserved(
-    each: &[(RequiredPeriod, BTreeMap<Kind, RequestCount>)],
-) -> Option<(String, &RequiredPeriod)> {
-    each.iter().find_map(|(period, served)| {
+/// Returns the first long window in which many operations of one kind were invoked and none
+/// succeeded. Successes during other faults show nothing about this one.
+fn starved_window(
+    window_counts: &[(RequiredPeriod, BTreeMap<Kind, RequestCount>)],
+) -> Option<(Shortfall, &RequiredPeriod)> {
+    window_counts.iter().find_map(|(period, served)| {
         let mut served = served.iter();
-        let (kind, RequestCount { invoked, .. }) =
-            served.find(|(_, served)| served.ok == 0 && served.invoked >= EACH_ASKED_MIN)?;
-        Some((format!("no {kind} of {invoked}"), period))
+        let (kind, count) =
+            served.find(|(_, count)| count.ok == 0 && count.invoked >= WINDOW_INVOKED_MIN)?;
+        Some((count.shortfall(*kind, None), period))
     })
 }
 
-/// Counts a request of the main phase, if it was in that period.
+/// Adds `request` to `served` if it lies within `period`.
 fn count(
     served: &mut BTreeMap<Kind, RequestCount>,
     period: &RequiredPeriod,
     request: &TimedRequest,
 ) {
     if let Some(served) = served.get_mut(&request.kind)
-        && period.has(request)
+        && period.contains(request)
     {
         served.record(request.is_ok);
     }
@@ -396,7 +413,7 @@ mod tests {
     };
 
     #[test]
-    fn a_fault_that_leaves_a_majority_is_judged_inside_and_an_outage_by_what_comes_after() {
+    fn required_period_depends_on_the_majority() {
         let (one, all) = ("kill n1", "kill all");
         let period = |faults: &[(&str, IntervalNs)]| {
             let records = faults
@@ -420,14 +437,14 @@ mod tests {
         );
         let short = [record("kill leader", (SECOND, SECOND + SECOND / 3))];
         let after = RequiredPeriod::After(SECOND + SECOND / 3);
-        let told = RequiredPeriod::of(&short, FIVE, Time(40 * SECOND));
-        assert_eq!(told, after, "no election is that fast");
-        let told = RequiredPeriod::of(&short, FIVE, Time(SECOND));
-        assert_eq!(told, after, "clients had stopped");
+        let actual = RequiredPeriod::of(&short, FIVE, Time(40 * SECOND));
+        assert_eq!(actual, after, "the fault is too short for an election");
+        let actual = RequiredPeriod::of(&short, FIVE, Time(SECOND));
+        assert_eq!(actual, after, "the clients had already stopped");
     }
 
     #[test]
-    fn where_a_script_expects_that_nobody_is_served_a_majority_need_not_serve() {
+    fn expected_outage_moves_the_period_after_the_heal() {
         let period = |script: &str| {
             let mut evidence = evidence();
             let draft = scenario(Path::new(script)).unwrap();
@@ -438,25 +455,33 @@ mod tests {
         };
         let outage = period("s24-full-sync-outage");
         assert_eq!(outage, RequiredPeriod::After(20 * SECOND));
-        // There a minority serves nobody, and the others go on.
+        // This scenario expects no successes at the minority only, so the majority must serve.
         let inside = RequiredPeriod::Inside(vec![(10 * SECOND, 20 * SECOND)]);
         assert_eq!(period("s11-minority-leader"), inside);
     }
 
     #[test]
-    fn who_asks_for_little_needs_little() {
-        let told = [(30, 200), (4, 200), (8, 3), (60, 3), (600, 1), (3, 1)];
-        let all_begun = told.map(|(main_s, rate)| needed(main_s, rate, 6000));
+    fn low_rates_require_fewer_successes() {
+        let actual = [(30, 200), (4, 200), (8, 3), (60, 3), (600, 1), (3, 1)];
+        let all_begun = actual.map(|(main_s, rate)| required_successes(main_s, rate, 6000));
         assert_eq!(all_begun, [60, 20, 6, 45, 150, 5]);
-        let few_begun = told.map(|(main_s, rate)| needed(main_s, rate, 12));
-        assert_eq!(few_begun, [60, 20, 5, 45, 150, 5], "few were planned");
+        let few_begun = actual.map(|(main_s, rate)| required_successes(main_s, rate, 12));
+        assert_eq!(
+            few_begun,
+            [60, 20, 5, 45, 150, 5],
+            "small plans use the invoked count"
+        );
         let inside = RequiredPeriod::Inside(vec![(0, 5 * SECOND), (9 * SECOND, 10 * SECOND)]);
         assert_eq!(
-            inside.of_kinds(3),
+            inside.kind_period(3),
             RequiredPeriod::Anywhere,
-            "18 are planned"
+            "only 18 operations are planned in the windows"
         );
-        assert_eq!(inside.of_kinds(4), inside);
+        assert_eq!(inside.kind_period(4), inside);
+    }
+
+    fn shortfall(kind: Kind, invoked: u64, ok: u64) -> Shortfall {
+        RequestCount { invoked, ok }.shortfall(kind, None)
     }
 
     fn requests(kind: Kind, count: u64, ok: u64, (from, to): IntervalNs) -> Vec<TimedRequest> {
@@ -485,61 +510,56 @@ mod tests {
     }
 
     #[test]
-    fn successes_inside_one_fault_do_not_stand_for_another() {
+    fn each_long_window_needs_its_own_successes() {
         let kinds = BTreeSet::from([Kind::Read, Kind::Write]);
         let second = |at: u64| at * SECOND;
         let windows = [(1, 5), (7, 9), (12, 20)].map(|(from, to)| (second(from), second(to)));
         let period = RequiredPeriod::Inside(windows.to_vec());
-        let told = |ok: [u64; 3], count: u64| {
-            let asked = windows.iter().zip(ok);
-            let asked = asked.flat_map(|(window, ok)| requests(Kind::Write, count, ok, *window));
-            let asked: Vec<TimedRequest> = asked.collect();
-            let each = period.long_ones(Duration::from_secs(3));
-            let each: Vec<_> = each
+        let actual = |ok: [u64; 3], count: u64| {
+            let sent = windows.iter().zip(ok);
+            let sent = sent.flat_map(|(window, ok)| requests(Kind::Write, count, ok, *window));
+            let sent: Vec<TimedRequest> = sent.collect();
+            let window_counts = period.long_windows(Duration::from_secs(3));
+            let window_counts: Vec<_> = window_counts
                 .map(|period| {
-                    let served = served(&asked, &kinds, &period);
+                    let served = served(&sent, &kinds, &period);
                     (period, served)
                 })
                 .collect();
-            unserved(&each).map(|(words, period)| {
-                let period = format!("{period:?}");
-                (words, period.contains("12000000000"))
-            })
+            let (shortfall, period) = starved_window(&window_counts)?;
+            Some((shortfall, period.clone()))
         };
-        assert_eq!(told([1, 0, 1], 50), None, "the second one is short");
-        assert_eq!(told([9, 9, 0], 50), Some(("no write of 50".into(), true)));
-        assert_eq!(told([9, 9, 0], 5), None, "few were asked for");
+        assert_eq!(actual([1, 0, 1], 50), None, "the second window is short");
+        let third = RequiredPeriod::Inside(vec![windows[2]]);
+        let starved = (shortfall(Kind::Write, 50, 0), third);
+        assert_eq!(actual([9, 9, 0], 50), Some(starved));
+        assert_eq!(actual([9, 9, 0], 5), None, "too few were invoked");
     }
 
     #[test]
-    fn every_kind_must_have_succeeded_from_beginning_to_end_inside_a_fault() {
+    fn every_kind_must_succeed_within_a_fault() {
         let kinds = BTreeSet::from([Kind::Read, Kind::Write]);
         let period = RequiredPeriod::Inside(vec![(100, 200)]);
-        let told = |reads: u64, writes: Vec<TimedRequest>| {
+        let actual = |reads: u64, writes: Vec<TimedRequest>| {
             let mut all = requests(Kind::Read, 60, reads, (110, 120));
             all.extend(writes);
-            lacking(&served(&all, &kinds, &period))
+            starved_kinds(&served(&all, &kinds, &period))
         };
         let write = |count, ok, window| requests(Kind::Write, count, ok, window);
-        assert_eq!(told(60, write(60, 5, (130, 140))), None);
-        assert_eq!(
-            told(60, write(7, 1, (130, 140))),
-            None,
-            "few were asked for"
-        );
-        for (writes, words) in [
-            (write(60, 0, (130, 140)), "no write of 60 succeeded"),
-            (write(60, 4, (130, 140)), "only 4 of 60 writes succeeded"),
-            (write(60, 60, (90, 140)), "no write was even asked for"),
-            (write(60, 60, (190, 210)), "no write was even asked for"),
+        assert_eq!(actual(60, write(60, 5, (130, 140))), []);
+        assert_eq!(actual(60, write(7, 1, (130, 140))), [], "few were invoked");
+        for (writes, invoked, ok) in [
+            (write(60, 0, (130, 140)), 60, 0),
+            (write(60, 4, (130, 140)), 60, 4),
+            (write(60, 60, (90, 140)), 0, 0),
+            (write(60, 60, (190, 210)), 0, 0),
         ] {
-            assert_eq!(told(60, writes).as_deref(), Some(words));
+            assert_eq!(actual(60, writes), [shortfall(Kind::Write, invoked, ok)]);
         }
-        let both = told(0, write(60, 0, (130, 140)));
-        let words = "no read of 60 succeeded and no write of 60 succeeded";
-        assert_eq!(both.as_deref(), Some(words));
+        let both = [Kind::Read, Kind::Write].map(|kind| shortfall(kind, 60, 0));
+        assert_eq!(actual(0, write(60, 0, (130, 140))), both);
         let set = BTreeSet::from([Kind::Write]);
         let writes = served(&write(9, 9, (130, 140)), &set, &period);
-        assert_eq!(lacking(&writes), None, "a set is not read all the while");
+        assert_eq!(starved_kinds(&writes), [], "this workload only writes");
     }
 }

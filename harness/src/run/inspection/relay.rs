@@ -1,12 +1,12 @@
-//! Stands between clients and all nodes, and breaks connections when it is told to.
+//! A TCP proxy between the clients and all nodes that breaks connections on request.
 //!
 //! ```text
-//!   a namespace in which the nodes' addresses are its own       the harness's own
+//!   a namespace that owns the nodes' addresses                  the harness's namespace
 //!   client ─────▶ 10.77.0.2:6379 ── relay ───────────────────────▶ 10.77.0.2:6379  n2
 //! ```
 //!
-//! It listens wherever a node does, so that it does not matter how a client learns where to go: by
-//! its command line, or from another node.
+//! The relay listens on every address on which a node listens. It therefore works whether a client
+//! learns an address from its command line or from another node.
 
 use ordeal_nemesis::Node;
 use ordeal_nemesis::network::{Namespace, Network};
@@ -20,48 +20,49 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// Who sends a part of what goes through.
+/// The direction in which data passes through the relay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Direction {
-    /// A client.
+    /// From a client to a node.
     Request,
-    /// A node.
+    /// From a node to a client.
     Response,
 }
 
-/// How a connection is to be disrupted, and when.
+/// The disruption that the relay applies next. A "part" is the data of one read from a socket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Disruption {
-    /// Pass everything on.
+    /// Forward everything.
     #[default]
     Pass,
-    /// After so many more parts of this kind, drop one and close its connection.
+    /// Forward this number of parts in this direction, then drop one and close its connection.
     Cut(Direction, usize),
-    /// After so many more answers, drop one and all after it, and leave the connection open.
+    /// Forward this number of response parts, then drop all further ones but keep the connection
+    /// open.
     Hold(usize),
-    /// It has happened.
+    /// The disruption has been applied.
     Triggered,
 }
 
 #[derive(Debug, Default)]
 struct RelayState {
     disruption: Disruption,
-    /// Nothing more is asked until somebody has seen what came of it.
+    /// Whether requests are held back until the effect of the disrupted one has been observed.
     is_paused: bool,
-    /// What went through since the disruption was asked for.
+    /// The traffic since the disruption was requested.
     connection: BrokenConnection,
 }
 
-/// What came of a cut.
+/// The traffic before and after a disruption.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct BrokenConnection {
-    /// Something of an answer had gone through before.
+    /// Whether any part of a response was forwarded before the disruption.
     pub(super) has_responded: bool,
-    /// Somebody sent something afterwards.
+    /// Whether a client sent data after the disruption.
     pub(super) is_retried: bool,
 }
 
-/// What the relay does with a part.
+/// The relay's handling of one part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RelayAction {
     Forward,
@@ -97,15 +98,17 @@ impl RelayState {
     }
 }
 
-/// Passes on what clients in its namespace and nodes say to each other, as long as it lives.
+/// Forwards traffic between the clients in its namespace and the nodes. It stops accepting
+/// connections when dropped.
 pub(super) struct Relay {
     state: Arc<watch::Sender<RelayState>>,
-    /// Who waits for connections.
+    /// The tasks that accept connections.
     _listeners: JoinSet<()>,
 }
 
 impl Relay {
-    /// Takes connections on these sockets, and makes others to the same addresses.
+    /// Accepts connections on `listeners`, and forwards each to the same address in the current
+    /// namespace.
     pub(super) fn before(listeners: Vec<net::TcpListener>) -> io::Result<Self> {
         let state = Arc::new(watch::Sender::new(RelayState::default()));
         let mut tasks = JoinSet::new();
@@ -115,7 +118,7 @@ impl Relay {
             let node = listener.local_addr()?;
             tasks.spawn(async move {
                 while let Ok((client, _)) = listener.accept().await {
-                    tokio::spawn(pass(client, node, state.clone()));
+                    tokio::spawn(forward(client, node, state.clone()));
                 }
             });
         }
@@ -125,7 +128,7 @@ impl Relay {
         })
     }
 
-    /// Disrupts what comes next, once.
+    /// Arms `disruption`, which is applied once.
     pub(super) fn disrupt(&self, disruption: Disruption) {
         self.state.send_replace(RelayState {
             disruption,
@@ -133,27 +136,29 @@ impl Relay {
         });
     }
 
-    /// Waits until it has come to that. Whoever asks again then waits for [`Self::resume`].
-    pub(super) async fn is_triggered(&self) {
+    /// Waits until the disruption is applied. Further requests are then held until
+    /// [`Self::resume`].
+    pub(super) async fn triggered(&self) {
         let mut states = self.state.subscribe();
         let triggered = states.wait_for(|state| state.disruption == Disruption::Triggered);
-        triggered.await.expect("its sender is here");
+        triggered.await.expect("`self` holds the sender");
     }
 
-    /// Lets requests through again.
+    /// Forwards requests again.
     pub(super) fn resume(&self) {
         self.state.send_modify(|state| state.is_paused = false);
     }
 
-    /// What came of it, if it came to that; from now on everything goes through.
+    /// Resets the relay to forward everything. Returns the traffic around the disruption, if it was
+    /// applied.
     pub(super) fn broken(&self) -> Option<BrokenConnection> {
         let state = self.state.send_replace(RelayState::default());
         (state.disruption == Disruption::Triggered).then_some(state.connection)
     }
 }
 
-/// Passes everything on until the connection is to be cut.
-async fn pass(
+/// Forwards one connection in both directions until it closes or is cut.
+async fn forward(
     mut client: TcpStream,
     node: SocketAddr,
     state: Arc<watch::Sender<RelayState>>,
@@ -162,7 +167,8 @@ async fn pass(
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     let (mut request, mut response) = ([0; 16 << 10], [0; 16 << 10]);
-    // Whether one side has said all, and whether nothing more of the answers comes through.
+    // Whether each side has closed its half of the connection, and whether responses are being
+    // dropped.
     let (mut has_requested, mut has_responded, mut is_held) = (false, false, false);
     while !(has_requested && has_responded) {
         let (direction, count) = tokio::select! {
@@ -185,7 +191,7 @@ async fn pass(
         }
         if direction == Direction::Request {
             let mut states = state.subscribe();
-            // Its sender is here, so that this ends only as it should.
+            // This cannot fail, because `state` is the sender.
             drop(states.wait_for(|state| !state.is_paused).await);
         }
         let mut action = RelayAction::Forward;
@@ -204,50 +210,51 @@ async fn pass(
     Ok(())
 }
 
-/// Where the nodes of this network take connections now.
+/// Returns the TCP addresses on which the nodes of `network` currently listen.
 ///
 /// # Errors
-/// If the kernel does not tell.
-pub(super) fn listening(network: &dyn Network) -> io::Result<BTreeSet<SocketAddr>> {
+/// If the kernel's socket tables cannot be read.
+pub(super) fn listening_addresses(network: &dyn Network) -> io::Result<BTreeSet<SocketAddr>> {
     let mut all = BTreeSet::new();
     for node in Node::first(network.nodes()) {
-        let look = network.namespace(node).spawn("ports", ports)?;
-        let ports = look.join().expect("reading a file does not panic")?;
+        let reader = network.namespace(node).spawn("ports", ports)?;
+        let ports = reader.join().expect("reading a file does not panic")?;
         let address = network.address(node);
         all.extend(ports.iter().map(|port| SocketAddr::from((address, *port))));
     }
     Ok(all)
 }
 
-/// Takes the places of nodes in this namespace.
+/// Binds a listener to each of `addresses` in `namespace`.
 ///
 /// # Errors
-/// If a socket cannot be had.
+/// If an address cannot be bound.
 pub(super) fn listeners(
-    stand_in: &Namespace,
-    places: BTreeSet<SocketAddr>,
+    namespace: &Namespace,
+    addresses: BTreeSet<SocketAddr>,
 ) -> io::Result<Vec<net::TcpListener>> {
-    let bind = move || places.into_iter().map(net::TcpListener::bind).collect();
-    let bound = stand_in.spawn("listeners", bind)?.join();
+    let bind = move || addresses.into_iter().map(net::TcpListener::bind).collect();
+    let bound = namespace.spawn("listeners", bind)?.join();
     bound.expect("opening sockets does not panic")
 }
 
-/// The ports at which somebody listens in this thread's network namespace.
+/// Returns the listening TCP ports in this thread's network namespace.
 fn ports() -> io::Result<BTreeSet<u16>> {
     let mut all = listening_ports(&fs::read_to_string("/proc/thread-self/net/tcp")?);
-    // Not there without IPv6; a JVM listens for both kinds of addresses at once.
-    let second = fs::read_to_string("/proc/thread-self/net/tcp6").unwrap_or_default();
-    all.extend(listening_ports(&second));
+    // This file is absent without IPv6. A JVM accepts IPv4 connections on IPv6 sockets.
+    let ipv6 = fs::read_to_string("/proc/thread-self/net/tcp6").unwrap_or_default();
+    all.extend(listening_ports(&ipv6));
     Ok(all)
 }
 
-/// Those in a table of the kernel's (`proc_pid_net(5)`): number, own address, other one, state, …
+/// Returns the listening ports in a socket table of `proc_pid_net(5)`. Its first columns are the
+/// slot, the local address, the remote address and the state.
 fn listening_ports(table: &str) -> BTreeSet<u16> {
     const LISTEN: &str = "0A";
     let port = |line: &str| {
         let mut fields = line.split_whitespace().skip(1);
-        let (own, _, state) = (fields.next()?, fields.next()?, fields.next()?);
-        let port = u16::from_str_radix(own.rsplit_once(':')?.1, 16).ok()?;
+        let (local, _, state) = (fields.next()?, fields.next()?, fields.next()?);
+        let port = u16::from_str_radix(local.rsplit_once(':')?.1, 16).ok()?;
         (state == LISTEN).then_some(port)
     };
     table.lines().filter_map(port).collect()
@@ -258,7 +265,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_part_is_dropped_at_its_turn_and_what_follows_goes_through() {
+    fn drops_the_selected_part_and_forwards_the_rest() {
         let mut state = RelayState {
             disruption: Disruption::Cut(Direction::Response, 1),
             ..RelayState::default()
@@ -278,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn who_listens_stands_in_the_kernels_table() {
+    fn parses_listening_ports_from_the_socket_table() {
         let table = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when\n\
              \x20  0: 0100007F:1F90 00000000:0000 0A 00000000:00000000 00:00000000\n\
              \x20  1: 0100007F:1F90 0100007F:C350 01 00000000:00000000 00:00000000\n\
@@ -288,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_socket_that_listens_is_found() {
+    fn finds_a_listening_socket() {
         let socket = net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = socket.local_addr().unwrap().port();
         assert!(ports().unwrap().contains(&port));

@@ -1,40 +1,37 @@
-//! Is every acknowledged write still there?
+//! The durability checks, which look for lost acknowledged writes.
 
 use super::{OutcomeCounts, promised};
 use crate::evidence::Evidence;
-use crate::verdict::{AxisVerdict, new_finding};
-use ordeal_checker::finding::Finding;
-use ordeal_checker::verdict::Validity;
+use crate::facts::FinalReads;
+use crate::verdict::AxisVerdict;
+use ordeal_checker::finding::{Finding, Validity};
 
-/// The axis, with what the workload's own checks have found.
+/// Combines the `findings` of the workload's durability checks with the harness's own.
 pub(super) fn axis(
-    mut found: Vec<Finding>,
+    mut findings: Vec<Finding>,
     evidence: &Evidence,
     outcomes: &OutcomeCounts,
 ) -> AxisVerdict {
-    found.extend(final_reads(evidence, outcomes));
-    promised(found, evidence)
+    findings.extend(final_reads(evidence, outcomes));
+    promised(findings, evidence)
 }
 
-/// What the final reads are worth where a fault was still in force while they were asked for: an
-/// answer is one all the same, and who got none knows nothing.
+/// Returns a finding if a fault was still active during the final reads. Reads that succeeded are
+/// still evidence, but if none did, durability is unknown.
 fn final_reads(evidence: &Evidence, outcomes: &OutcomeCounts) -> Option<Finding> {
-    let why = evidence.record.not_asked.as_ref()?;
-    let (answered, unanswered) = (
-        outcomes.final_reads_answered,
-        outcomes.final_reads_unanswered,
-    );
-    let (validity, words) = match answered {
-        0 => (Validity::Unknown, "no final read was answered".to_owned()),
-        _ => (
-            Validity::Valid,
-            format!("{answered} final reads were answered, {unanswered} not"),
-        ),
+    let facts = FinalReads {
+        answered: outcomes.final_reads_answered,
+        unanswered: outcomes.final_reads_unanswered,
+        unhealed: evidence.record.unhealed()?,
     };
-    let summary = format!("{words}, with a fault in force: {why}");
-    let statistics = [
-        ("answered", answered.into()),
-        ("unanswered", unanswered.into()),
-    ];
-    Some(new_finding("final_reads", validity, summary, statistics))
+    let validity = match facts.answered {
+        0 => Validity::Unknown,
+        _ => Validity::Valid,
+    };
+    let mut finding = Finding::new("final_reads", validity, &facts);
+    finding.statistics.extend([
+        ("answered".into(), facts.answered.into()),
+        ("unanswered".into(), facts.unanswered.into()),
+    ]);
+    Some(finding)
 }

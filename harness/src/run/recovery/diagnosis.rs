@@ -1,14 +1,16 @@
-//! What is known of a node that did not recover: what failed there, its lag, and its log.
+//! Collects evidence about a node that did not recover: its last failed operation, its replication
+//! lag and its log.
 
 use crate::evidence::{NodeStatus, RunRecord};
+use crate::facts::{FailedOperation, NodeDiagnosis, NodeOutput, NodeReport, ReplicationLag};
 use ordeal_checker::history::Event;
 use ordeal_workloads::pairing::Operation;
 use std::collections::BTreeMap;
 
-/// Gathers it while a history is read.
+/// The evidence collected during one pass over the history.
 pub(crate) struct Diagnosis<'a> {
     record: &'a RunRecord,
-    /// By node, the completion of the last operation that did not succeed.
+    /// The completion of the last unsuccessful operation on each node.
     failures: BTreeMap<String, Event>,
 }
 
@@ -20,9 +22,9 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    /// Takes note of an operation, in whatever order they come. Those count that recovery is judged
-    /// by: from the last heal on, and before the final reads.
-    pub(crate) fn see(&mut self, operation: &Operation) {
+    /// Records `operation` if it failed between the last heal and the final reads. Operations may
+    /// arrive in any order.
+    pub(crate) fn record(&mut self, operation: &Operation) {
         let invoked = &operation.invocation;
         if invoked.time >= self.record.phases.last_heal
             && !operation.is_final()
@@ -37,57 +39,58 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    /// Of that node, a line for each thing that is known.
-    pub(crate) fn lines(&self, node: &str) -> Vec<String> {
-        let mut lines = Vec::from_iter(self.failures.get(node).map(failure));
+    /// Returns the evidence about `node`.
+    pub(crate) fn diagnose(&self, node: &str) -> NodeDiagnosis {
         let all = &self.record.statuses;
-        if let Some(status) = all.iter().find(|status| status.node == node) {
-            lines.push(standing(status, all));
-            if !status.log_tail.is_empty() {
-                lines.push("its log ended with:".to_owned());
-                lines.extend(status.log_tail.lines().map(|line| format!("  {line}")));
-            }
+        let status = all.iter().find(|status| status.node == node);
+        let last_failure = self.failures.get(node).map(|end| FailedOperation {
+            f: end.f.clone(),
+            key: end.key.clone(),
+            time: end.time,
+            error: end.error.clone(),
+        });
+        NodeDiagnosis {
+            last_failure,
+            status: status.map(|status| report(status, all)),
+            output: status.and_then(output),
         }
-        lines
     }
 }
 
-fn failure(end: &Event) -> String {
-    let key = end.key.as_ref();
-    let key = key.map(|key| format!(" of key {key}")).unwrap_or_default();
-    let error = match &end.error {
-        Some(error) if error.message.is_empty() => format!(": {}", error.code),
-        Some(error) => format!(": {} ({})", error.code, error.message),
-        None => String::new(),
-    };
-    format!(
-        "last failed operation: {}{key} at {}{error}",
-        end.f, end.time
-    )
+/// Returns the node's panic message if it has one, because the last lines of its log are then only
+/// part of a stack trace.
+fn output(status: &NodeStatus) -> Option<NodeOutput> {
+    if let Some(message) = status.panic.clone() {
+        return Some(NodeOutput::Panic { message });
+    }
+    let lines: Vec<String> = status.log_tail.lines().map(str::to_owned).collect();
+    (!lines.is_empty()).then_some(NodeOutput::Tail { lines })
 }
 
-/// What it said of itself, against the node that has applied most.
-fn standing(status: &NodeStatus, all: &[NodeStatus]) -> String {
-    let Some(role) = &status.role else {
-        return "at the end it did not answer its observer".to_owned();
-    };
-    let term = status.term.map(|term| format!(" in term {term}"));
-    let said = format!("at the end it was {role}{}", term.unwrap_or_default());
-    let indexes = |status: &NodeStatus| status.applied.zip(status.last);
-    let Some((applied, last)) = indexes(status) else {
-        return said;
-    };
-    let others = all
+/// Compares `status` with the node in `all` that has applied the most entries.
+fn report(status: &NodeStatus, all: &[NodeStatus]) -> NodeReport {
+    let indexed = all
         .iter()
-        .filter_map(|other| Some((indexes(other)?, &other.node)));
-    let lag = match others.max() {
-        Some(((most, its_last), node)) if most > applied => format!(
-            "{} behind {node} (applied index {most}, last index {its_last})",
-            most - applied
-        ),
-        _ => "no node that answered had applied more".to_owned(),
-    };
-    format!("{said}, applied index {applied}, last index {last}: {lag}")
+        .filter_map(|other| Some((other.applied?, other.last?, &other.node)));
+    let behind = indexed.max().and_then(|(applied, last, node)| {
+        let entries = applied
+            .checked_sub(status.applied?)
+            .filter(|lag| *lag > 0)?;
+        let node = node.clone();
+        Some(ReplicationLag {
+            entries,
+            node,
+            applied,
+            last,
+        })
+    });
+    NodeReport {
+        role: status.role.clone(),
+        term: status.term,
+        applied: status.applied,
+        last: status.last,
+        behind,
+    }
 }
 
 #[cfg(test)]
@@ -101,7 +104,7 @@ mod tests {
             let event = json!({
                 "index": 0, "process": 0, "type": kind, "f": "write", "key": time, "value": null,
                 "time": time, "node": node, "phase": phase,
-                "error": { "code": "NO_LEADER", "message": "nobody leads" },
+                "error": { "code": "NO_LEADER", "message": "there is no leader" },
             });
             serde_json::from_str(&event.to_string()).unwrap()
         };
@@ -112,48 +115,42 @@ mod tests {
     }
 
     #[test]
-    fn the_last_failure_after_the_heal_is_told_also_of_a_run_without_statuses() {
+    fn finds_the_last_failure_after_the_heal() {
         let mut record = RunRecord::begun();
         record.phases.last_heal = Time(10);
         let mut diagnosis = Diagnosis::new(&record);
-        diagnosis.see(&operation("n1", 9, "fail", "warm-up"));
-        diagnosis.see(&operation("n2", 30, "info", "recovery"));
-        diagnosis.see(&operation("n2", 20, "fail", "recovery"));
-        diagnosis.see(&operation("n2", 40, "ok", "recovery"));
-        diagnosis.see(&operation("n2", 50, "fail", "final"));
-        assert!(diagnosis.lines("n1").is_empty());
-        let at = Time(30);
-        assert_eq!(
-            diagnosis.lines("n2"),
-            [format!(
-                "last failed operation: write of key 30 at {at}: NO_LEADER (nobody leads)"
-            )]
-        );
+        diagnosis.record(&operation("n1", 9, "fail", "warm-up"));
+        diagnosis.record(&operation("n2", 30, "info", "recovery"));
+        diagnosis.record(&operation("n2", 20, "fail", "recovery"));
+        diagnosis.record(&operation("n2", 40, "ok", "recovery"));
+        diagnosis.record(&operation("n2", 50, "fail", "final"));
+        assert_eq!(diagnosis.diagnose("n1"), NodeDiagnosis::default());
+        let failure = diagnosis.diagnose("n2").last_failure.unwrap();
+        assert_eq!((failure.time, failure.key), (Time(30), Some(json!(30))));
+        assert_eq!(failure.error.unwrap().code, "NO_LEADER");
     }
 
     #[test]
-    fn a_node_is_held_against_the_furthest_as_far_as_it_tells() {
+    fn reports_lag_and_output_from_statuses() {
         let statuses = json!([
             { "node": "n1", "role": "leader", "term": 2, "applied": 90, "last": 91 },
             { "node": "n2", "role": "candidate", "term": 7, "applied": 40, "last": 42 },
             { "node": "n3", "log_tail": "one\ntwo" },
-            { "node": "n4", "role": "up" },
+            { "node": "n4", "role": "up", "log_tail": "\tmain.go:8", "panic": "panic: corrupt" },
         ]);
         let record = RunRecord {
             statuses: serde_json::from_value(statuses).unwrap(),
             ..RunRecord::begun()
         };
-        let told = |node| Diagnosis::new(&record).lines(node).join("\n");
-        assert!(told("n1").ends_with("no node that answered had applied more"));
-        assert_eq!(
-            told("n2"),
-            "at the end it was candidate in term 7, applied index 40, last index 42: 50 behind n1 \
-             (applied index 90, last index 91)"
-        );
-        assert_eq!(
-            told("n3"),
-            "at the end it did not answer its observer\nits log ended with:\n  one\n  two"
-        );
-        assert_eq!(told("n4"), "at the end it was up");
+        let diagnose = |node| json!(Diagnosis::new(&record).diagnose(node));
+        assert!(diagnose("n1")["status"]["behind"].is_null());
+        let behind = json!({ "entries": 50, "node": "n1", "applied": 90, "last": 91 });
+        let status =
+            json!({ "role": "candidate", "term": 7, "applied": 40, "last": 42, "behind": behind });
+        assert_eq!(diagnose("n2"), json!({ "status": status }));
+        assert!(diagnose("n3")["status"]["role"].is_null());
+        assert_eq!(diagnose("n3")["output"]["lines"], json!(["one", "two"]));
+        let panic = json!({ "type": "panic", "message": "panic: corrupt" });
+        assert_eq!(diagnose("n4")["output"], panic);
     }
 }

@@ -1,4 +1,4 @@
-//! When a worker asks: at a drawn pace, in bursts, and with rests.
+//! The timing of a worker's requests: random gaps, periodic bursts and optional idle periods.
 
 use crate::plan::{Plan, Worker};
 use ordeal_workloads::seed;
@@ -7,106 +7,111 @@ use rand::rngs::ChaCha8Rng;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// Every two seconds all workers ask twice as fast for half a second, …
-const BURSTS: Duration = Duration::from_secs(2);
+/// The interval between the starts of two bursts, which all workers share.
+const BURST_INTERVAL: Duration = Duration::from_secs(2);
+/// The length of a burst.
 const BURST: Duration = Duration::from_millis(500);
 
-/// … and more slowly in between, so that the rate is what it is to be.
-fn hurry(since_first: Duration) -> f64 {
-    if place_in(BURSTS, since_first) < BURST {
+/// Returns the factor on the request rate: double during a burst, and lower between bursts, so that
+/// the mean is the planned rate.
+fn speedup(since_first: Duration) -> f64 {
+    if offset_in(BURST_INTERVAL, since_first) < BURST {
         2.0
     } else {
         2.0 / 3.0
     }
 }
 
-/// Who sprints does so for the first moments of each burst, on top of its share of the rate.
+/// The time at the start of each burst during which a sprinting worker sends requests almost back
+/// to back, in addition to its share of the rate.
 const SPRINT: Duration = Duration::from_millis(50);
-/// Even then so long passes from one question to the next: the load doubles at most.
+/// The gap between the requests of a sprint. It limits sprints to doubling the total load.
 const SPRINT_GAP: Duration = Duration::from_millis(2);
 
-/// How long it waits at most.
+/// Returns the longest time that a sprinting worker may wait before its next request.
 fn until_sprint(since_first: Duration) -> Duration {
-    match place_in(BURSTS, since_first) {
-        place if place < SPRINT => SPRINT_GAP,
-        place => BURSTS - place,
+    match offset_in(BURST_INTERVAL, since_first) {
+        offset if offset < SPRINT => SPRINT_GAP,
+        offset => BURST_INTERVAL - offset,
     }
 }
 
-/// How much of the present round is over.
-fn place_in(round: Duration, since_first: Duration) -> Duration {
-    let place = u64::try_from(since_first.as_nanos() % round.as_nanos());
-    Duration::from_nanos(place.expect("a round has few seconds"))
+/// Returns the offset of `since_first` within a cycle of length `round`.
+fn offset_in(round: Duration, since_first: Duration) -> Duration {
+    let offset = u64::try_from(since_first.as_nanos() % round.as_nanos());
+    Duration::from_nanos(offset.expect("a cycle lasts only seconds"))
 }
 
-/// Who rests asks for two seconds, and three times as often; then for nothing for four. What it
-/// comes back to was written long ago.
-const AT_WORK: Duration = Duration::from_secs(2);
+/// The active period of a resting worker, during which it sends at three times its mean rate.
+const ACTIVE: Duration = Duration::from_secs(2);
+/// The idle period of a resting worker. Afterward it accesses keys that were written long before.
 const REST: Duration = Duration::from_secs(4);
 
-/// How long it has to rest yet.
+/// Returns the remaining idle time of a resting worker.
 fn rest(since_first: Duration) -> Duration {
-    match place_in(AT_WORK + REST, since_first) {
-        place if place < AT_WORK => Duration::ZERO,
-        place => AT_WORK + REST - place,
+    match offset_in(ACTIVE + REST, since_first) {
+        offset if offset < ACTIVE => Duration::ZERO,
+        offset => ACTIVE + REST - offset,
     }
 }
 
-/// How fast one worker asks.
+/// The request schedule of one worker.
 pub(crate) struct WorkerPace {
     rng: ChaCha8Rng,
     mean: Duration,
     next: Instant,
-    /// Since when bursts come, and how much of the first is over by then: the same for all workers.
+    /// The origin of the burst cycle, and the offset within the cycle at that time. The offset is
+    /// the same for all workers.
     bursts: (Instant, Duration),
-    /// When it began to rest now and then, if it does.
+    /// The origin of the rest cycle, if this worker rests.
     rests: Option<Instant>,
-    /// Whether turns that were missed are told.
+    /// Whether the worker skips the requests of the turns that it missed.
     skips: bool,
     sprints: bool,
 }
 
 impl WorkerPace {
-    /// The pace of that worker of a plan.
+    /// Creates the schedule of `worker` in `plan`.
     pub(crate) fn new(plan: &Plan, worker: Worker) -> Self {
         let mean = worker.mean_gap(plan);
         let mut rng = seed::derive(plan.seed, "pace", u64::from(worker.number));
         let first = mean.mul_f64(rng.random_range(0.0..1.0));
         let now = Instant::now();
-        let over = seed::derive(plan.seed, "bursts", 0).random_range(0.0..1.0);
+        let initial_offset = seed::derive(plan.seed, "bursts", 0).random_range(0.0..1.0);
         WorkerPace {
             rng,
             mean,
             next: now + first,
-            bursts: (now, BURSTS.mul_f64(over)),
+            bursts: (now, BURST_INTERVAL.mul_f64(initial_offset)),
             rests: worker.rests().then_some(now),
             skips: worker.skips(),
             sprints: worker.sprints(plan),
         }
     }
 
-    /// Waits for the next turn. Gaps are drawn evenly from nothing to twice the mean, which is
-    /// shorter in bursts; turns that were missed while an operation was stuck are not made up for.
+    /// Waits for the next turn. Gaps are uniformly distributed between zero and twice the mean, and
+    /// are shorter during bursts. Turns that were missed during a slow operation are not made up.
     pub(crate) async fn turn(&mut self) {
         sleep_until(self.next).await;
         let gap = self.mean.mul_f64(self.rng.random_range(0.0..2.0));
-        let (since, over) = self.bursts;
-        let hurry = match self.rests {
-            Some(_) => (AT_WORK + REST).as_secs_f64() / AT_WORK.as_secs_f64(),
-            None => hurry(self.next.saturating_duration_since(since) + over),
+        let (since, initial_offset) = self.bursts;
+        let speedup = match self.rests {
+            Some(_) => (ACTIVE + REST).as_secs_f64() / ACTIVE.as_secs_f64(),
+            None => speedup(self.next.saturating_duration_since(since) + initial_offset),
         };
-        self.next = (self.next + gap.div_f64(hurry)).max(Instant::now());
+        self.next = (self.next + gap.div_f64(speedup)).max(Instant::now());
         if self.sprints {
             self.next = self
                 .next
-                .min(Instant::now() + until_sprint(since.elapsed() + over));
+                .min(Instant::now() + until_sprint(since.elapsed() + initial_offset));
         }
-        if let Some(begun) = self.rests {
-            self.next += rest(self.next.saturating_duration_since(begun));
+        if let Some(origin) = self.rests {
+            self.next += rest(self.next.saturating_duration_since(origin));
         }
     }
 
-    /// How many turns have been missed since the last one, of a worker that leaves them out.
+    /// Returns the number of requests to skip for the turns missed since the last one. It is zero
+    /// unless this worker skips.
     pub(super) fn missed(&self) -> usize {
         let late = Instant::now().saturating_duration_since(self.next);
         if self.skips {
@@ -122,14 +127,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_rests_asks_for_nothing_for_seconds_and_then_goes_on() {
+    fn resting_worker_alternates_activity_and_idleness() {
         let rest = |ms| rest(Duration::from_millis(ms)).as_millis();
         assert_eq!([0, 1_999, 6_000, 7_999].map(rest), [0; 4]);
         assert_eq!([2_000, 5_999, 8_500].map(rest), [4_000, 1, 3_500]);
     }
 
     #[test]
-    fn who_sprints_hardly_waits_when_a_burst_begins_and_misses_none() {
+    fn sprinting_worker_wakes_for_every_burst() {
         let wait = |ms| until_sprint(Duration::from_millis(ms)).as_millis();
         assert_eq!([0, 49, 2_010].map(wait), [2; 3]);
         assert_eq!([50, 1_900, 3_000].map(wait), [1_950, 100, 1_000]);

@@ -1,42 +1,44 @@
-//! What the traces of all nodes prove once a run is over: mistakes that no client had to see.
+//! Audits the traces of the bundled nodes for violations of Raft invariants, including those that
+//! no client observed.
 
-use crate::target::{Auditor, NodeSpec};
-use ordeal_checker::verdict::{Anomaly, Finding, Validity};
-use std::collections::BTreeMap;
+use crate::facts::{InvariantClass, TraceOutcome, TraceSummary, TraceViolation};
+use crate::target::{self, Auditor, NodeSpec};
+use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use std::path::{Path, PathBuf};
-use target_node::trace::audit::{Audit, FINDINGS_MAX, Invariant, TraceError, Traces, Violation};
+use target_node::trace::audit::{FINDINGS_MAX, Invariant, TraceError, Traces, Violation};
 
-/// Where a node writes its trace, in a folder of its own beside its data.
+/// The path of the trace file, relative to the node's directory.
 const FILE: &str = "trace/trace.ndjson";
-/// Who breaks one rule breaks others by it: the first ones tell why.
-const TOLD_MAX: usize = 100;
+/// The maximum number of anomalies in the finding. One violation tends to cause others, so the
+/// first ones are the informative ones.
+const ANOMALIES_MAX: usize = 100;
 
-/// The flag that makes a node write its trace. Other programs may not know it, and only Raft has
-/// rules to be judged by.
+/// Returns the flag that makes `node` write a trace. Returns `None` for a custom binary, which may
+/// not support the flag, for replication modes other than Raft, and if the user passed `--trace`.
 pub(super) fn flag(node: &NodeSpec<'_>) -> Option<String> {
     let is_other = |flag: &String| {
         flag.starts_with("--trace") || flag.starts_with("--replication") && !flag.ends_with("=raft")
     };
-    let is_judged = node.binary.is_none() && !node.flags.iter().any(is_other);
+    let is_audited = node.binary.is_none() && !node.flags.iter().any(is_other);
     let path = node.data_dir.parent()?.join(FILE);
-    is_judged.then(|| format!("--trace={}", path.display()))
+    is_audited.then(|| format!("--trace={}", path.display()))
 }
 
-/// The folder for the trace of that node, in the folder of a run.
+/// Returns the trace directory of node `id` in the run directory `run`.
 pub(super) fn folder(run: &Path, id: usize) -> PathBuf {
     run.join(format!("nodes/n{id}/trace"))
 }
 
-/// Audits the traces of all nodes, while these write them.
+/// An auditor that reads the traces of all nodes incrementally.
 pub(super) struct TraceAuditor {
     paths: Vec<PathBuf>,
     traces: Result<Traces, TraceError>,
-    /// Where somebody wants to know before the end.
-    glance: Option<Traces>,
+    /// A second reader, created on demand, that detects violations before the run ends.
+    early_reader: Option<Traces>,
 }
 
 impl TraceAuditor {
-    /// Of the nodes that have a folder for their trace in that of a run.
+    /// Creates an auditor for all nodes in the run directory `run`.
     pub(super) fn of(run: &Path) -> Option<Self> {
         let nodes = run.join("nodes").read_dir().ok()?.flatten();
         let paths: Vec<PathBuf> = nodes.map(|node| node.path().join(FILE)).collect();
@@ -44,7 +46,7 @@ impl TraceAuditor {
         Some(Self {
             paths,
             traces,
-            glance: None,
+            early_reader: None,
         })
     }
 }
@@ -60,32 +62,44 @@ impl Auditor for TraceAuditor {
 
     fn first_violation(&mut self) -> Option<String> {
         let paths = || self.paths.clone();
-        let glance = self
-            .glance
+        let early_reader = self
+            .early_reader
             .get_or_insert_with(|| Traces::at_first_sight(paths()));
-        glance.read_on().ok()?;
-        let found = glance.first_violation()?;
-        Some(format!("n{} {}", found.node, found.detail))
+        early_reader.read_on().ok()?;
+        let violation = early_reader.first_violation()?;
+        Some(format!("n{} {}", violation.node, violation.detail))
     }
 
-    fn conclude(self: Box<Self>) -> Option<Finding> {
+    fn conclude(self: Box<Self>) -> Option<target::Finding> {
+        self.into_finding().map(Into::into)
+    }
+
+    fn into_finding(self: Box<Self>) -> Option<Finding> {
         let nodes = self.paths.iter().filter(|path| path.is_file()).count();
         if nodes == 0 {
             return None;
         }
         let concluded = self.traces.and_then(Traces::conclude);
-        let judged = match &concluded {
-            Ok((audit, violations, _)) => judged(audit, violations, nodes),
-            Err(error) => Err(error.to_string()),
+        let (validity, outcome) = match &concluded {
+            Ok((_, violations, _)) => classify(violations),
+            Err(error) => {
+                let error = error.to_string();
+                (Validity::Unknown, TraceOutcome::Unreadable { error })
+            }
         };
         let (audit, violations, activity) = concluded.unwrap_or_default();
-        let (validity, summary) = judged.unwrap_or_else(|why| (Validity::Unknown, why));
-        // What is missing could explain whatever comes after it.
-        let told = violations.iter().filter(|_| validity == Validity::Invalid);
-        let anomalies = told.take(TOLD_MAX).map(anomaly).collect();
-        let of_safety = violations.iter().filter(|one| !one.invariant.is_liveness());
-        let figures = [
-            ("safety_violations", of_safety.count() as u64),
+        let liveness = violations.iter().filter(|one| one.invariant.is_liveness());
+        let liveness_violations = liveness.count();
+        let facts = TraceSummary {
+            nodes,
+            elections: audit.leaders,
+            applied: audit.applied,
+            safety_violations: violations.len() - liveness_violations,
+            liveness_violations,
+            outcome,
+        };
+        let statistics = [
+            ("safety_violations", facts.safety_violations as u64),
             ("lines", audit.records),
             ("elections", audit.leaders),
             ("starts", audit.lives),
@@ -98,22 +112,26 @@ impl Auditor for TraceAuditor {
             ("member_changes", activity.member_changes),
             (
                 "log_turns",
-                self.paths.iter().filter_map(|path| log_turns(path)).sum(),
+                self.paths
+                    .iter()
+                    .filter_map(|path| log_rotations(path))
+                    .sum(),
             ),
         ];
-        let figures = figures.map(|(name, count)| (name.to_owned(), count.into()));
-        Some(Finding {
-            check: "trace".into(),
-            validity,
-            summary,
-            anomalies,
-            statistics: BTreeMap::from(figures),
-        })
+        let statistics = statistics.map(|(name, count)| (name.to_owned(), count.into()));
+        let mut finding = Finding::new("trace", validity, &facts);
+        finding.statistics = statistics.into();
+        // If records are missing, they could explain any violation after them.
+        if validity == Validity::Invalid {
+            finding.anomalies = violations.iter().take(ANOMALIES_MAX).map(anomaly).collect();
+        }
+        Some(finding)
     }
 }
 
-/// How often the node of this trace went on in a new file of its log: they are numbered from 1.
-fn log_turns(trace: &Path) -> Option<u64> {
+/// Returns the number of log rotations of the node that wrote `trace`. Log files are numbered from
+/// 1.
+fn log_rotations(trace: &Path) -> Option<u64> {
     let files = trace.ancestors().nth(2)?.join("data/wal").read_dir().ok()?;
     let numbers = files.flatten().filter_map(|file| {
         u64::from_str_radix(file.file_name().to_str()?.strip_suffix(".wal")?, 16).ok()
@@ -121,56 +139,43 @@ fn log_turns(trace: &Path) -> Option<u64> {
     numbers.max()?.checked_sub(1)
 }
 
-/// What the traces prove, or why they prove nothing.
-fn judged(
-    audit: &Audit,
-    violations: &[Violation],
-    nodes: usize,
-) -> Result<(Validity, String), String> {
-    let mut gaps = violations.iter();
-    if let Some(gap) = gaps.find(|found| found.invariant == Invariant::Complete) {
-        return Err(format!(
-            "the trace of n{} is not whole: {}",
-            gap.node, gap.detail
-        ));
+/// Returns the result of an audit that found `violations`.
+fn classify(violations: &[Violation]) -> (Validity, TraceOutcome) {
+    let is_gap = |violation: &&Violation| violation.invariant == Invariant::Complete;
+    if let Some(gap) = violations.iter().find(is_gap).map(describe) {
+        return (Validity::Unknown, TraceOutcome::Incomplete { gap });
     }
-    let Audit {
-        leaders, applied, ..
-    } = *audit;
-    Ok(match violations.first() {
-        None => {
-            let what = format!("{leaders} elections and {applied} applied entries");
-            let summary = format!("{what} of {nodes} nodes break no rule of Raft");
-            (Validity::Valid, summary)
-        }
-        Some(first) => {
-            let count = violations.len();
-            let more = match count {
-                1 => String::new(),
-                FINDINGS_MAX => format!(", the first of at least {FINDINGS_MAX} such findings"),
-                _ => format!(", the first of {count} such findings"),
-            };
-            let summary = format!("n{} {}{more}", first.node, first.detail);
-            (Validity::Invalid, summary)
-        }
-    })
+    let truncated = violations.len() == FINDINGS_MAX;
+    match violations.first().map(describe) {
+        None => (Validity::Valid, TraceOutcome::Clean),
+        Some(first) => (
+            Validity::Invalid,
+            TraceOutcome::Violated { first, truncated },
+        ),
+    }
 }
 
-fn anomaly(found: &Violation) -> Anomaly {
-    let Violation {
-        invariant,
-        node,
-        at: (life, line),
-        detail,
-        ..
-    } = found;
-    Anomaly {
-        kind: invariant.name().to_owned(),
-        key: Some(format!("n{node}")),
-        message: format!("n{node} {detail} (line {line} of the trace of its life {life})"),
-        events: Vec::new(),
-        lines: Vec::new(),
+fn describe(violation: &Violation) -> TraceViolation {
+    let (incarnation, line) = violation.at;
+    TraceViolation {
+        node: format!("n{}", violation.node),
+        invariant: violation.invariant.name(),
+        class: if violation.invariant.is_liveness() {
+            InvariantClass::Liveness
+        } else {
+            InvariantClass::Safety
+        },
+        incarnation,
+        line,
+        detail: violation.detail.clone(),
     }
+}
+
+fn anomaly(violation: &Violation) -> Anomaly {
+    let facts = describe(violation);
+    let mut anomaly = Anomaly::new(facts.invariant, &facts).with_key(facts.node.clone());
+    anomaly.nodes = vec![facts.node];
+    anomaly
 }
 
 #[cfg(test)]
@@ -180,18 +185,18 @@ mod tests {
     use std::fs;
     use target_node::trace::Record;
 
-    /// Of the first moments of a follower.
+    /// The beginning of a follower's trace.
     const TRACE: &str = include_str!("../../fuzz/trace.ndjson");
 
     #[test]
-    fn traces_fuzzed() {
+    fn fuzzed_traces_are_audited_without_panicking() {
         let run = tempfile::tempdir().unwrap();
         fs::create_dir_all(folder(run.path(), 2)).unwrap();
         fuzz("traces", [TRACE.to_owned()], move |text| {
             fs::write(run.path().join("nodes/n2").join(FILE), text).unwrap();
             let auditor = Box::new(TraceAuditor::of(run.path()).unwrap());
-            let finding = auditor.conclude().unwrap();
-            assert!(!finding.summary.is_empty());
+            let finding = auditor.into_finding().unwrap();
+            assert!(finding.details["type"].is_string());
             for line in text.lines() {
                 if let Ok(record) = serde_json::from_str::<Record>(line) {
                     let again = serde_json::to_string(&record).unwrap();

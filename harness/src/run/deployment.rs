@@ -1,13 +1,13 @@
-//! The cluster under trial: its network and its processes.
+//! The cluster under test: its network, processes, disks and clocks.
 
 use super::RunSetting;
 use super::administration::Administration;
 use super::backoff;
 use super::error::RunError;
-use super::guard::of_no_room;
+use super::guard::disk_full_error;
 use super::live::Live;
-use super::unhealed::InForce;
 use crate::evidence::NodeDeath;
+use crate::facts::ActiveFaults;
 use crate::plan::Plan;
 use crate::target::NodeSpec;
 use ordeal_nemesis::Node;
@@ -28,29 +28,30 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a node may take to stop in order before it is killed.
-const STOP_WITHIN: Duration = Duration::from_secs(3);
+/// The time that a node has to stop gracefully before it is killed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Who died when, without having been told to.
+/// The unexpected node exits so far, shared with the threads that wait for the processes.
 type Deaths = Arc<Mutex<Vec<NodeDeath>>>;
 
-/// The cluster under trial.
-pub(super) struct Rig {
+/// A running cluster and the fault backends that act on it.
+pub(super) struct Deployment {
     pub(super) network: Arc<dyn Network>,
     pub(super) processes: Arc<Processes>,
-    /// Under the nodes' data, where the plan has faults that need them.
+    /// The backend for disk faults, if the plan has any.
     disks: Option<Arc<dyn Disks>>,
-    /// Of the nodes, where the plan has faults that make them wrong.
+    /// The backend for clock faults, if the plan has any.
     pub(super) clocks: Option<Arc<VdsoClocks>>,
-    /// Where the target takes orders of an administrator.
+    /// The backend for admin commands, if the target supports any.
     admin: Option<Arc<dyn Admin>>,
     deaths: Deaths,
-    /// Where clients reach each node; node 1 first.
+    /// The client address of each node, starting with n1.
     pub(super) client_addresses: Vec<SocketAddr>,
 }
 
-impl Rig {
-    /// Makes the network and starts every node; `live` tells of every death as it happens.
+impl Deployment {
+    /// Creates the network and starts every node. Unexpected exits are printed to `live` as they
+    /// occur.
     pub(super) fn start(
         plan: &Plan,
         setting: &RunSetting,
@@ -63,24 +64,24 @@ impl Rig {
         let addresses: Vec<Ipv4Addr> = Node::first(plan.processes())
             .map(|node| network.address(node))
             .collect();
-        let begun = setting.target.begin(setting.folder.path(), &addresses);
-        begun.map_err(RunError::Unfit)?;
+        let prepared = setting.target.begin(setting.folder.path(), &addresses);
+        prepared.map_err(RunError::Unfit)?;
         let commands = commands(plan, setting, &addresses)?;
         let clocks = clocks(plan);
         let (disks, prepare) = disks(plan, setting, clocks.as_ref())?;
         let deaths = Deaths::default();
         let (clock, died) = (setting.clock, deaths.clone());
-        let (folder, means) = (setting.folder.clone(), setting.disks);
+        let (directory, disk_backend) = (setting.folder.clone(), setting.disks);
         let on_death = move |death: Death| {
-            if let Some(full) = of_no_room(&death, means, &folder) {
-                folder.alarm().raise(full);
+            if let Some(full) = disk_full_error(&death, disk_backend, &directory) {
+                directory.alarm().raise(full);
             }
             live.print_death(&death);
             let time = clock.now();
             died.lock().push(NodeDeath { time, death });
         };
         let options = SpawnOptions {
-            prepare: backoff::prepared(plan, &network, prepare),
+            prepare: backoff::with_backoff_hook(plan, &network, prepare),
             clocks: clocks.clone(),
         };
         let processes = Processes::fitted(&*network, commands, on_death, &options);
@@ -88,8 +89,8 @@ impl Rig {
         for node in Node::first(plan.processes()) {
             processes.start(node)?;
         }
-        let takes_orders = !setting.target.orders(&plan.node_flags).is_empty();
-        let admin = takes_orders
+        let has_admin_commands = !setting.target.orders(&plan.node_flags).is_empty();
+        let admin = has_admin_commands
             .then(|| Administration {
                 target: setting.target.clone(),
                 network: network.clone(),
@@ -99,7 +100,7 @@ impl Rig {
             .iter()
             .map(|address| setting.target.client_address(*address))
             .collect();
-        Ok(Rig {
+        Ok(Deployment {
             network,
             processes,
             disks,
@@ -110,26 +111,28 @@ impl Rig {
         })
     }
 
-    /// What is to be known of the machine, of the target, and of the means by which faults are
-    /// injected here.
+    /// Returns names and values that describe the machine, the target and the fault backends in
+    /// reports.
     pub(super) fn facts(&self, plan: &Plan, setting: &RunSetting) -> Vec<(String, String)> {
         let target = &setting.target;
         let kernel = fs::read_to_string("/proc/sys/kernel/osrelease");
         let kernel = kernel.map_or("unknown".to_owned(), |text| text.trim().to_owned());
         let backoff = if self.network.bounds_tcp_backoff() {
-            format!("bounded to {} s at every node", backoff::of(plan).as_secs())
+            format!(
+                "at most {} s on every node",
+                backoff::bound_for(plan).as_secs()
+            )
         } else {
-            let why = "old connections may need as long as a cut lasted, which is measured";
-            format!("not bounded: {why}")
+            "unbounded; the delay after each partition is measured".to_owned()
         };
         let disks = match setting.disks {
-            Some(DiskBackend::Fuse) => "ours, served through FUSE",
-            Some(DiskBackend::Seccomp) => "the machine's own, behind a seccomp filter",
-            None => "the machine's own",
+            Some(DiskBackend::Fuse) => "simulated with FUSE",
+            Some(DiskBackend::Seccomp) => "real, with a seccomp filter",
+            None => "real",
         };
         let clocks = match self.clocks {
-            Some(_) => "code of ours in the vdso of each process",
-            None => "the machine's own",
+            Some(_) => "simulated in the vDSO of each process",
+            None => "real",
         };
         let flags = &plan.node_flags;
         let all = [
@@ -139,7 +142,7 @@ impl Rig {
             ("node flags", (!flags.is_empty()).then(|| flags.join(" "))),
             ("network", Some(self.network.mechanism())),
             ("TCP back-off", Some(backoff)),
-            ("processes", Some("signals, held by pidfd".to_owned())),
+            ("processes", Some("signals, sent through pidfds".to_owned())),
             ("disks", Some(disks.to_owned())),
             ("clocks", Some(clocks.to_owned())),
             ("leader", plan.stand_in(target.tells_leader())),
@@ -148,8 +151,8 @@ impl Rig {
         all.into_iter().filter_map(known).collect()
     }
 
-    /// What faults are injected with.
-    pub(super) fn levers(&self) -> Levers {
+    /// Returns the fault backends.
+    pub(super) fn fault_backends(&self) -> Levers {
         Levers {
             processes: Some(self.processes.clone()),
             network: Some(self.network.clone()),
@@ -159,50 +162,50 @@ impl Rig {
         }
     }
 
-    /// What the network has lost that no fault was to take, where there was any: not the target's
-    /// fault, and not the plan's.
-    pub(super) fn unasked_losses(&self) -> Option<(String, String)> {
+    /// Returns a report entry if the network dropped packets that no fault was meant to drop.
+    /// Neither the target nor the plan is responsible for them.
+    pub(super) fn unplanned_packet_loss(&self) -> Option<(String, String)> {
         let lost = self.network.lost_unasked().filter(|lost| *lost > 0)?;
-        let words = format!("{lost} packets by the network itself, on a machine too busy for it");
-        Some(("lost unasked".to_owned(), words))
+        let value = format!("{lost} packets dropped because the machine was overloaded");
+        Some(("unplanned packet loss".to_owned(), value))
     }
 
-    /// The deaths so far.
+    /// Returns the unexpected node exits so far.
     pub(super) fn deaths(&self) -> Vec<NodeDeath> {
         self.deaths.lock().clone()
     }
 
-    /// What the levers say is in force now.
-    pub(super) fn in_force(&self) -> InForce {
-        let are = |is: fn(&State) -> bool| {
+    /// Returns the faults that the backends currently report as active.
+    pub(super) fn active_faults(&self) -> ActiveFaults {
+        let nodes_with = |predicate: fn(&State) -> bool| {
             let nodes = Node::first(self.network.nodes());
             nodes
-                .filter(|node| is(&self.processes.state(*node)))
+                .filter(|node| predicate(&self.processes.state(*node)))
                 .collect()
         };
-        InForce {
-            cuts: self.network.cuts().len(),
-            shapings: self.network.shapings().len(),
-            ailments: self
+        ActiveFaults {
+            partitions: self.network.cuts().len(),
+            packet_faults: self.network.shapings().len(),
+            disk_faults: self
                 .disks
                 .as_ref()
                 .map_or(0, |disks| disks.ailments().len()),
-            wrong: self
+            skewed: self
                 .clocks
                 .as_ref()
                 .map_or(Vec::new(), |clocks| clocks.wrong()),
-            paused: are(|state| matches!(state, State::Paused { .. })),
-            down: are(|state| matches!(state, State::Absent | State::Ended { .. })),
+            paused: nodes_with(|state| matches!(state, State::Paused { .. })),
+            down: nodes_with(|state| matches!(state, State::Absent | State::Ended { .. })),
         }
     }
 
-    /// Stops every node that still runs, all at once; one that does not stop in order is killed.
-    /// Then takes the disks away, and leaves what was on them in the nodes' data directories.
+    /// Stops all nodes concurrently, killing any that do not stop gracefully. Then removes the
+    /// simulated disks and leaves their contents in the nodes' data directories.
     pub(super) fn stop(&self) -> Result<(), RunError> {
         std::thread::scope(|scope| {
             for node in Node::first(self.network.nodes()) {
-                // A node that died has nothing to stop, and its death is already on record.
-                scope.spawn(move || drop(self.processes.stop(node, STOP_WITHIN)));
+                // Stopping fails if the node has already exited, and that exit is recorded.
+                scope.spawn(move || drop(self.processes.stop(node, STOP_TIMEOUT)));
             }
         });
         if let Some(disks) = &self.disks {
@@ -212,23 +215,23 @@ impl Rig {
     }
 }
 
-/// What makes disks ill, and what has to be done to a node's command for it.
+/// The disk fault backend, and the hook that attaches it to a node's command.
 type FaultyDisks = (Option<Arc<dyn Disks>>, Option<Prepare>);
 
-/// The disks under the nodes' data, if the plan has a fault that makes them ill.
+/// Creates the disk fault backend, if the plan has disk faults.
 fn disks(
     plan: &Plan,
     setting: &RunSetting,
     clocks: Option<&Arc<VdsoClocks>>,
 ) -> Result<FaultyDisks, RunError> {
-    let Some(means) = setting.disks else {
+    let Some(disk_backend) = setting.disks else {
         return Ok((None, None));
     };
     let mut paths = BTreeMap::new();
     for node in Node::first(plan.processes()) {
         paths.insert(node, setting.folder.node_data(node)?);
     }
-    Ok(match means {
+    Ok(match disk_backend {
         DiskBackend::Fuse => {
             let disks = FuseDisks::mount(&setting.sandbox, paths, plan.directories)?;
             (Some(Arc::new(disks)), None)
@@ -246,7 +249,8 @@ fn disks(
     })
 }
 
-/// The nodes' clocks, if the plan has a fault that makes them wrong. Nobody else gets code of ours.
+/// Creates the clock fault backend, if the plan has clock faults. Otherwise, no code is injected
+/// into the nodes.
 fn clocks(plan: &Plan) -> Option<Arc<VdsoClocks>> {
     plan.sets_clocks()
         .then(|| Arc::new(VdsoClocks::new(Node::first(plan.processes()))))
@@ -260,8 +264,8 @@ fn commands(
     let cluster = setting.folder.name();
     let mut commands = BTreeMap::new();
     for node in Node::first(plan.processes()) {
-        let folder = setting.folder.node(node)?;
-        let data_dir = folder.join("data");
+        let directory = setting.folder.node(node)?;
+        let data_dir = directory.join("data");
         let program = setting.target.command(&NodeSpec {
             id: node.0,
             addresses,
@@ -277,7 +281,7 @@ fn commands(
             program: program.program,
             args: program.args.into_iter().map(Into::into).collect(),
             env: Vec::new(),
-            cwd: folder,
+            cwd: directory,
             log: setting.folder.node_log(node),
         };
         commands.insert(node, command);

@@ -1,6 +1,6 @@
-//! What nodes are asked after the last heal: whether they serve again, and what they have.
+//! The phases after the last heal: the recovery probe and the final reads.
 
-use super::{Trial, next};
+use super::{Runner, next_probe};
 use crate::clock::{RunClock, nanos};
 use crate::evidence::NodeStatus;
 use crate::run::error::RunError;
@@ -17,17 +17,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Between two attempts of one node to serve.
-const PAUSE: Duration = Duration::from_millis(25);
+/// The delay before a failed request of the recovery probe is retried.
+const PROBE_RETRY_DELAY: Duration = Duration::from_millis(25);
 
-/// Between two attempts of a final read.
-const FINAL_READ_PAUSE: Duration = Duration::from_millis(100);
+/// The delay before a failed final read is retried.
+const FINAL_READ_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// So many lines of a node's log are kept with its status.
+/// The number of log lines stored with a node's status.
 const LOG_LINES: usize = 3;
 
-impl Trial<'_> {
-    /// Asks every node until it serves again, all at once; nobody, where a fault is still in force.
+impl Runner<'_> {
+    /// Probes all nodes concurrently until each serves requests. Skips the probe if a fault is
+    /// still active.
     pub(in crate::run) async fn recover(&mut self) -> Result<(), RunError> {
         if self.record.not_asked.is_none() {
             self.live.phase("recovery");
@@ -39,85 +40,92 @@ impl Trial<'_> {
         Ok(())
     }
 
-    /// How a node stands now: later its log ends with its shutdown.
+    /// Returns the current status of `node`. It is captured before shutdown messages reach the log.
     fn status(&self, node: Node) -> NodeStatus {
         let view = self.cluster.view(node);
         let view = view.as_ref();
+        let log = self.setting.folder.node_log(node);
+        let panic = match self.deployment.processes.state(node) {
+            State::Died(death) => death.panic,
+            _ => None,
+        };
         NodeStatus {
             node: node.to_string(),
             role: view.map(|view| view.role.clone()),
             term: view.map(|view| view.term).filter(|term| *term > 0),
             applied: view.and_then(|view| view.applied),
             last: view.and_then(|view| view.applied.and(Some(view.last))),
-            log_tail: last_lines(&self.setting.folder.node_log(node), LOG_LINES),
+            log_tail: last_lines(&log, LOG_LINES),
+            panic,
         }
     }
 
-    /// When each node served.
+    /// Probes every node, and returns the time at which each served the probe.
     async fn served(&mut self) -> Result<Vec<Option<Time>>, RunError> {
         let clock = self.setting.clock;
-        // From the last heal or from now, whichever is later: every node is asked, however long ago
-        // that heal was.
-        let begun = clock.now().max(self.record.phases.last_heal);
-        let until = Time(begun.0.saturating_add(nanos(self.plan.recovery_bound.0)));
+        // The probe gets the full bound even if the last heal was long ago.
+        let start = clock.now().max(self.record.phases.last_heal);
+        let until = Time(start.0.saturating_add(nanos(self.plan.recovery_bound.0)));
         let (workload, probes) = (self.setting.workload.clone(), self.probes.clone());
-        self.of_every_node(move |mut session, has_died| {
+        self.on_every_node(move |mut session, has_died| {
             let (workload, probes) = (workload.clone(), probes.clone());
             async move {
-                let probe = || workload.probes(next(&probes));
-                let is_over = || has_died() || clock.now() >= until;
-                let served = serves(&mut session, probe, clock, is_over).await;
+                let probe = || workload.probes(next_probe(&probes));
+                let should_give_up = || has_died() || clock.now() >= until;
+                let served = probe_until_served(&mut session, probe, clock, should_give_up).await;
                 (session, served)
             }
         })
         .await
     }
 
-    /// Reads at every node what the workload wants to be read at the end, and settles what its
-    /// workers have left open.
+    /// Sends the workload's final reads to every node, then the cleanup requests that the workers
+    /// left, such as lock releases.
     pub(in crate::run) async fn final_reads(&mut self) -> Result<(), RunError> {
         sleep(self.setting.target.times().settle).await;
         self.live.phase("final reads");
         let reads = Arc::new(self.setting.workload.final_requests(&self.used_keys));
-        // Whoever has answered its reads takes the next: a node that is cut off holds nothing up.
-        let to_settle = Arc::new(Mutex::new(std::mem::take(&mut self.to_settle)));
-        // A cluster that does not serve any more must not hold up its verdict.
+        // The nodes share one cleanup queue, so that an unreachable node does not block it.
+        let cleanup = Arc::new(Mutex::new(std::mem::take(&mut self.cleanup)));
+        // An unavailable cluster must not delay the verdict indefinitely.
         let silence_max = self.plan.recovery_bound.0;
         let end = Instant::now() + silence_max + self.plan.time.0;
-        let is_done = self.of_every_node(move |mut session, has_died| {
-            let (reads, to_settle) = (reads.clone(), to_settle.clone());
+        let is_done = self.on_every_node(move |mut session, has_died| {
+            let (reads, cleanup) = (reads.clone(), cleanup.clone());
             async move {
-                let is_over = |served: Instant| {
+                let should_give_up = |served: Instant| {
                     has_died() || served.elapsed() >= silence_max || Instant::now() >= end
                 };
-                let next_left = || to_settle.lock().pop_front();
-                let mut done = read_all(&mut session, &reads, is_over).await;
+                let next_cleanup = || cleanup.lock().pop_front();
+                let mut done = read_all(&mut session, &reads, should_give_up).await;
                 while let Ok(true) = done
-                    && let Some(requests) = next_left()
+                    && let Some(requests) = next_cleanup()
                 {
-                    done = settle(&mut session, &requests, is_over).await;
+                    done = settle(&mut session, &requests, should_give_up).await;
                 }
                 (session, done)
             }
         });
-        for (place, is_done) in (1..).zip(is_done.await?) {
+        for (number, is_done) in (1..).zip(is_done.await?) {
             if !is_done {
-                let words = format!("n{place} did not answer all final reads: it was given up");
-                self.live.print(&words);
+                let warning =
+                    format!("n{number} did not complete the final reads; skipping the rest");
+                self.live.log("warning", warning);
             }
         }
         Ok(())
     }
 
-    /// Does the same with the harness's own process of every node, all at once, in their order. The
-    /// work can ask whether its node has died, which nobody starts again after the last heal.
-    async fn of_every_node<T, F, W>(&mut self, work: W) -> Result<Vec<T>, RunError>
+    /// Runs `work` concurrently on the probe session of every node, and returns the results in node
+    /// order. The second argument of `work` reports whether the node has exited; nodes are not
+    /// restarted after the last heal.
+    async fn on_every_node<T, F, W>(&mut self, work: W) -> Result<Vec<T>, RunError>
     where
         T: Send + 'static,
         F: Future<Output = (ClientSession, Result<T, ClientError>)> + Send + 'static,
         W: Fn(ClientSession, Box<dyn Fn() -> bool + Send + Sync>) -> F,
     {
-        let processes = &self.rig.processes;
+        let processes = &self.deployment.processes;
         let nodes = Node::first(self.plan.nodes);
         let tasks: Vec<_> = nodes
             .zip(self.probers.drain(..))
@@ -137,64 +145,66 @@ impl Trial<'_> {
     }
 }
 
-/// Asks one node for a write and then a read until both are served, or asking is in vain; when they
-/// were.
+/// Sends a write and then a read until both succeed or `should_give_up` returns true. Returns the
+/// time at which the read succeeded.
 ///
 /// # Errors
-/// If no client can be made.
-async fn serves(
+/// If a client cannot be created.
+async fn probe_until_served(
     session: &mut ClientSession,
     mut probe: impl FnMut() -> [Request; 2],
     clock: RunClock,
-    is_over: impl Fn() -> bool,
+    should_give_up: impl Fn() -> bool,
 ) -> Result<Option<Time>, ClientError> {
     let mut written = false;
-    while !is_over() {
+    while !should_give_up() {
         let [write, read] = probe();
         let op = if written { read } else { write };
         match session.invoke(&op, RunPhase::Recovery).await? {
             Outcome::Ok(_) if written => return Ok(Some(clock.now())),
             Outcome::Ok(_) => written = true,
-            Outcome::Fail(_) | Outcome::Info(_) => sleep(PAUSE).await,
+            Outcome::Fail(_) | Outcome::Info(_) => sleep(PROBE_RETRY_DELAY).await,
         }
     }
     Ok(None)
 }
 
-/// A read that fails is asked again after the others, as another operation, until that is in vain,
-/// by when the node last served; whether all were answered.
+/// Performs all `reads`. A failed read is retried as a new operation after the others, until
+/// `should_give_up` returns true for the time of the last success. Returns true if all reads
+/// succeeded.
 async fn read_all(
     session: &mut ClientSession,
     reads: &[Request],
-    is_over: impl Fn(Instant) -> bool,
+    should_give_up: impl Fn(Instant) -> bool,
 ) -> Result<bool, ClientError> {
     let mut served = Instant::now();
-    let mut left: VecDeque<&Request> = reads.iter().collect();
-    while let Some(read) = left.pop_front() {
+    let mut pending: VecDeque<&Request> = reads.iter().collect();
+    while let Some(read) = pending.pop_front() {
         if session.invoke(read, RunPhase::Final).await?.ok().is_some() {
             served = Instant::now();
             continue;
         }
-        left.push_back(read);
-        sleep(FINAL_READ_PAUSE).await;
-        if is_over(served) {
+        pending.push_back(read);
+        sleep(FINAL_READ_RETRY_DELAY).await;
+        if should_give_up(served) {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-/// So often a lock that surely was not released is released again.
+/// The maximum number of attempts to release a lock. Only definite failures are retried.
 const RELEASES_MAX: usize = 20;
 
-/// Asks for each of what a worker has left open, unless that is in vain; whether all was asked.
-/// Once only, since to be refused is an answer too; but whoever has a lock releases it.
+/// Sends a worker's cleanup `requests` until `should_give_up` returns true for the time of the last
+/// response. Returns true if all were sent. Each is sent once, because a rejection is a valid
+/// result, except that a failed lock release is retried.
 async fn settle(
     session: &mut ClientSession,
     requests: &[Request],
-    is_over: impl Fn(Instant) -> bool,
+    should_give_up: impl Fn(Instant) -> bool,
 ) -> Result<bool, ClientError> {
-    let mut answered = Instant::now();
+    let mut last_response = Instant::now();
     for request in requests {
         let attempts = if request.f == "release" {
             RELEASES_MAX
@@ -202,17 +212,17 @@ async fn settle(
             1
         };
         for _ in 0..attempts {
-            if is_over(answered) {
+            if should_give_up(last_response) {
                 return Ok(false);
             }
             let outcome = session.invoke(request, RunPhase::Final).await?;
             if !outcome.is_info() {
-                answered = Instant::now();
+                last_response = Instant::now();
             }
             if attempts == 1 || !matches!(outcome, Outcome::Fail(_)) {
                 break;
             }
-            sleep(FINAL_READ_PAUSE).await;
+            sleep(FINAL_READ_RETRY_DELAY).await;
         }
     }
     Ok(true)

@@ -1,7 +1,7 @@
-//! A run between its first process and its last: what each phase needs, and what it has found.
+//! The state of a run from the start of its first process to the exit of its last.
 //!
-//! Start and stop are here. Between them come `first_write.rs`, `main_phase.rs` with the warm-up,
-//! and `after_heal.rs` with recovery and the final reads.
+//! This file starts and stops the cluster. The phases in between are in `first_write.rs`,
+//! `main_phase.rs` (including the warm-up) and `after_heal.rs` (recovery and final reads).
 
 mod after_heal;
 mod first_write;
@@ -9,13 +9,13 @@ mod main_phase;
 
 use super::RunSetting;
 use super::audit::Audit;
+use super::deployment::Deployment;
 use super::error::RunError;
 use super::live::Live;
 use super::load_monitor::LoadMonitor;
 use super::observer::{ClusterObservers, ClusterView};
 use super::recorder::{HistoryRecorder, Recorder};
 use super::recording::Recordings;
-use super::rig::Rig;
 use super::watch::watch;
 use super::worker::{ClientSession, Deadlines, FinishedWorker, WorkerContext, WorkerControl};
 use crate::evidence::{FaultLine, RunRecord};
@@ -28,13 +28,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use tokio::task::JoinSet;
 
-/// A run between its first process and its last.
-pub(super) struct Trial<'a> {
+/// A run in progress.
+pub(super) struct Runner<'a> {
     plan: Plan,
     setting: &'a RunSetting,
-    rig: Rig,
+    deployment: Deployment,
     observers: ClusterObservers,
-    /// What they see.
+    /// The latest node statuses from `observers`.
     cluster: Arc<ClusterView>,
     audit: Audit,
     load_monitor: LoadMonitor,
@@ -44,20 +44,20 @@ pub(super) struct Trial<'a> {
     control: WorkerControl,
     workers: JoinSet<Result<FinishedWorker, ClientError>>,
     used_keys: BTreeSet<Key>,
-    /// What workers have left open, each with its node.
-    to_settle: VecDeque<Vec<Request>>,
-    /// The harness's own processes, one for each node, apart from all workers.
+    /// The cleanup requests of each finished worker.
+    cleanup: VecDeque<Vec<Request>>,
+    /// The harness's own client sessions, one per node. Their process ids differ from the workers'.
     probers: Vec<ClientSession>,
     probes: Arc<AtomicU64>,
-    /// How it went so far.
+    /// The record of the run so far.
     record: RunRecord,
 }
 
-impl<'a> Trial<'a> {
-    /// Starts the nodes, and whoever looks at them.
+impl<'a> Runner<'a> {
+    /// Starts the nodes and the tasks that monitor them.
     ///
     /// # Errors
-    /// If anything of it cannot be started.
+    /// If any of them cannot be started.
     pub(super) fn start(
         plan: Plan,
         setting: &'a RunSetting,
@@ -68,28 +68,28 @@ impl<'a> Trial<'a> {
         let cluster = Arc::new(ClusterView::of(&plan, &*setting.target));
         let live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
         let live = Arc::new(live);
-        let rig = Rig::start(&plan, setting, live.clone())?;
+        let deployment = Deployment::start(&plan, setting, live.clone())?;
         let audit = Audit::start(setting, &plan);
         let record = RunRecord {
-            facts: rig.facts(&plan, setting),
+            facts: deployment.facts(&plan, setting),
             rerun: setting.rerun.clone(),
             ..RunRecord::begun()
         };
-        let observers = ClusterObservers::start(&rig, setting, &plan, &cluster, recordings)?;
+        let observers = ClusterObservers::start(&deployment, setting, &plan, &cluster, recordings)?;
         if plan.stop_on_violation
             && let Some(watched) = setting.workload.monitor()
         {
             let events = watch(watched, live.clone(), setting.violation.clone());
             history.watch = Some(events.map_err(RunError::Watch)?);
         }
-        let context = context(&plan, setting, &rig, history);
+        let context = context(&plan, setting, &deployment, history);
         let first = u64::from(plan.workers());
         let prober = |node| ClientSession::new(context.clone(), Process(first + node as u64), node);
-        Ok(Trial {
+        Ok(Runner {
             probers: (0..usize::from(plan.nodes)).map(prober).collect(),
             plan,
             setting,
-            rig,
+            deployment,
             observers,
             cluster,
             audit,
@@ -100,22 +100,22 @@ impl<'a> Trial<'a> {
             control: WorkerControl::default(),
             workers: JoinSet::new(),
             used_keys: BTreeSet::new(),
-            to_settle: VecDeque::new(),
+            cleanup: VecDeque::new(),
             probes: Arc::default(),
             record,
         })
     }
 
-    /// The cluster under trial.
-    pub(super) fn rig(&self) -> &Rig {
-        &self.rig
+    /// Returns the cluster under test.
+    pub(super) fn deployment(&self) -> &Deployment {
+        &self.deployment
     }
 
-    /// Ends every process; gives back the plan, and how the run went. What clients still owe is
-    /// waited for.
+    /// Stops every process and returns the plan and the run record. Waits for outstanding responses
+    /// from client programs.
     ///
     /// # Errors
-    /// If anything cannot be ended, or a client has done what none does.
+    /// If a process cannot be stopped, or a client violated the protocol.
     pub(super) async fn stop(self) -> Result<(Plan, RunRecord), RunError> {
         let setting = self.setting;
         let (plan, mut record, audit) = self.end_processes().await?;
@@ -125,60 +125,60 @@ impl<'a> Trial<'a> {
         Ok((plan, record))
     }
 
-    /// After an error, which it gives back. Who was interrupted leaves the cluster stopped; any
-    /// other error ends the sandbox with all that is in it.
+    /// Cleans up after `error` and returns it, or an error of the cleanup. An interrupted run stops
+    /// its cluster gracefully. After any other error, the processes exit with the sandbox.
     pub(super) async fn abandon(self, error: RunError) -> RunError {
-        let folder = &self.setting.folder;
+        let directory = &self.setting.folder;
         if !matches!(error, RunError::InterruptedEarly) {
             return error;
         }
         if let Err(error) = self.end_processes().await {
             return error;
         }
-        if folder.alarm().is_raised() {
-            // That may give back most of the room.
-            folder.pack_node_data();
+        if directory.alarm().is_raised() {
+            // The disk is full, and punching holes in the nodes' data may free most of it.
+            directory.pack_node_data();
         }
         error
     }
 
-    /// Ends the nodes and all clients.
+    /// Stops the nodes and all clients.
     async fn end_processes(self) -> Result<(Plan, RunRecord, Audit), RunError> {
         self.live.end();
-        let (mut record, rig, observers) = (self.record, self.rig, self.observers);
+        let (mut record, deployment, observers) = (self.record, self.deployment, self.observers);
         record.machine_load = self.load_monitor.stop().await?;
-        record.facts.extend(rig.unasked_losses());
+        record.facts.extend(deployment.unplanned_packet_loss());
         let deaths = tokio::task::spawn_blocking(move || {
             observers.stop();
-            rig.stop().map(|()| rig.deaths())
+            deployment.stop().map(|()| deployment.deaths())
         });
-        // Also those who died while they were stopped.
+        // This includes nodes that crashed during shutdown.
         record.deaths = deaths.await??;
         Ok((self.plan, record, self.audit))
     }
 }
 
-/// What all clients of the run share.
+/// Creates the context that all client sessions of a run share.
 fn context(
     plan: &Plan,
     setting: &RunSetting,
-    rig: &Rig,
+    deployment: &Deployment,
     recorder: HistoryRecorder,
 ) -> WorkerContext {
     WorkerContext {
         target: setting.target.clone(),
-        nodes: rig.client_addresses.clone(),
+        nodes: deployment.client_addresses.clone(),
         clock: setting.clock,
         recorder,
         deadlines: Deadlines {
-            usual: plan.op_timeout.0,
+            default: plan.op_timeout.0,
             whole_read: plan.whole_read_timeout.0,
         },
         stride: plan.process_stride(),
     }
 }
 
-/// The number of the next probe.
-fn next(probes: &AtomicU64) -> u64 {
+/// Returns the sequence number of the next probe.
+fn next_probe(probes: &AtomicU64) -> u64 {
     probes.fetch_add(1, Relaxed) + 1
 }

@@ -1,20 +1,21 @@
-//! While clients work: first undisturbed, then under faults that come and go.
+//! The phases in which the workers run: the warm-up without faults, then the main phase with them.
 
-use super::Trial;
+use super::Runner;
+use crate::facts::Unhealed;
 use crate::run::error::RunError;
 use crate::run::injection::{Injection, InjectionContext};
 use crate::run::recovery::backoff_ms;
-use crate::run::unhealed::left;
+use crate::run::unhealed::has_remaining_fault;
 use crate::run::worker::{ClientSession, FinishedWorker, WorkerPace, work};
 use crate::target::ClientError;
 use ordeal_checker::history::{Process, Time};
 use ordeal_nemesis::injector::FaultRecord;
 use tokio::time::{Instant, sleep, sleep_until};
 
-impl Trial<'_> {
-    /// Starts the clients and lets them work undisturbed; faults may come when it returns.
+impl Runner<'_> {
+    /// Starts the workers and runs them without faults for the warm-up time.
     pub(in crate::run) async fn warm_up(&mut self) -> Result<(), RunError> {
-        let (seed, sessions) = (self.plan.seed, self.connected().await?);
+        let (seed, sessions) = (self.plan.seed, self.connect_workers().await?);
         for (worker, session) in self.plan.each_worker().zip(sessions) {
             let generator = worker.requests(&*self.setting.workload, seed);
             let pace = WorkerPace::new(&self.plan, worker);
@@ -31,18 +32,18 @@ impl Trial<'_> {
         Ok(())
     }
 
-    /// The workers' processes, each with its client. None of the run's time has begun yet: on a
-    /// busy machine so many programs may take several seconds to start.
-    async fn connected(&self) -> Result<Vec<ClientSession>, RunError> {
+    /// Creates a connected session for each worker. This precedes the timed phases, because
+    /// starting many client processes can take several seconds on a busy machine.
+    async fn connect_workers(&self) -> Result<Vec<ClientSession>, RunError> {
         let connecting = self.plan.each_worker().map(|worker| {
             let mut context = self.context.clone();
-            context.deadlines.usual = worker.deadline;
+            context.deadlines.default = worker.deadline;
             let process = Process(u64::from(worker.number));
             let mut session = ClientSession::new(context, process, worker.node);
             let interrupt = self.setting.interrupt.clone();
             tokio::spawn(async move {
                 tokio::select! {
-                    connected = session.connect() => connected?,
+                    result = session.connect() => result?,
                     () = interrupt.requested() => {}
                 }
                 Ok::<_, ClientError>(session)
@@ -55,30 +56,32 @@ impl Trial<'_> {
         Ok(sessions)
     }
 
-    /// Clients and faults until the time is up; then everything is healed and clients stop.
+    /// Injects faults until the main phase ends, then heals them and stops the workers.
     pub(in crate::run) async fn main_phase(&mut self) -> Result<(), RunError> {
         let end = Instant::now() + self.plan.time.0;
         let injection = self.inject()?;
         self.record.interrupted = tokio::select! {
             () = sleep_until(end) => None,
-            // They end when they are told to, or when no client can be made any more.
+            // Before the stop signal, a worker exits only if it cannot create a client.
             Some(ended) = self.workers.join_next() => {
                 self.collect(ended??);
                 None
             }
             () = injection.ended() => None,
             () = self.setting.interrupt.requested() => Some("interrupted by a signal".to_owned()),
-            words = self.setting.violation.wait() => {
-                self.live.print(&format!("certainly violated: {words}"));
-                Some(format!("stopped on a violation: {words}"))
+            violation = self.setting.violation.wait() => {
+                self.live.log("VIOLATION", violation);
+                Some(format!("stopped at the first violation: {violation}"))
             }
         };
         let records = injection.heal().await?;
-        self.record.not_asked = left(&records, &self.rig.in_force());
-        if let Some(why) = &self.record.not_asked {
-            self.live.print(&format!(
-                "{why}: whether the cluster recovers is not asked; judging what there is"
-            ));
+        let active = self.deployment.active_faults();
+        if has_remaining_fault(&records, &active) {
+            let unhealed = Unhealed::new(&records, active);
+            let warning = format!("{unhealed}; skipping the recovery check");
+            self.live.log("warning", warning);
+            self.record.not_asked = Some(unhealed.to_string());
+            self.record.still_active = unhealed.active;
         }
         self.record.phases.stopped = self.setting.clock.now();
         self.control.stop.cancel();
@@ -99,7 +102,7 @@ impl Trial<'_> {
     fn inject(&self) -> Result<Injection, RunError> {
         Injection::start(InjectionContext {
             plan: self.plan.clone(),
-            levers: self.rig.levers(),
+            levers: self.deployment.fault_backends(),
             cluster: self.cluster.clone(),
             clock: self.setting.clock,
             lines: self.faults.clone(),
@@ -112,17 +115,18 @@ impl Trial<'_> {
 
     fn collect(&mut self, worker: FinishedWorker) {
         self.used_keys.extend(worker.used_keys);
-        self.to_settle.push_back(worker.to_settle);
+        self.cleanup.push_back(worker.cleanup);
     }
 }
 
-/// When the last of them was over: of a cut whose end TCP's own back-off outlasted, when old
-/// connections carried data again. That is not the target's fault.
+/// Returns the time at which the last fault stopped having an effect. For a partition, this
+/// includes the TCP backoff that delayed existing connections, which is not the target's
+/// responsibility.
 fn last_heal(records: &[FaultRecord]) -> Option<Time> {
-    let over = records.iter().filter_map(|record| {
+    let ends = records.iter().filter_map(|record| {
         let (_, to) = record.window_ns?;
         let backoff_ns = backoff_ms(record).unwrap_or(0) * 1_000_000;
         Some(Time(to.saturating_add(backoff_ns)))
     });
-    over.max()
+    ends.max()
 }

@@ -1,6 +1,7 @@
-//! When each node served again, told from all that it was asked after the last heal.
+//! Determines from the history when each node served requests again after the last heal.
 
 use crate::clock::nanos;
+use crate::facts::Promptness;
 use crate::plan::Plan;
 use ordeal_checker::history::Time;
 use ordeal_workloads::catalogue::kind_of;
@@ -9,60 +10,60 @@ use ordeal_workloads::{Kind, Request};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{NodeRecovery, Promptness, Recovery};
+use super::{NodeRecovery, Recovery};
 
-/// What is asked shortly before the bound is over may be answered shortly after it.
-const UNDER_WAY: Duration = Duration::from_secs(1);
+/// The latency allowed for a request that is sent within the bound but completes after it.
+const IN_FLIGHT_GRACE: Duration = Duration::from_secs(1);
 
-/// A kind of operation that a node has to serve to be back.
+/// A kind of operation that a node must serve to count as recovered.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ProbedKind<'a> {
-    /// The name of the operation, …
+    /// The name of the operation.
     f: &'a str,
-    /// … and what it does: a transaction may read or write.
+    /// Whether the operation reads or writes. The name does not determine this for transactions.
     kind: Kind,
-    /// How long it may take when it was asked in time.
-    under_way: Duration,
+    /// The latency allowed for a request that is sent within the bound.
+    grace: Duration,
 }
 
 impl<'a> ProbedKind<'a> {
-    /// What the probe asks for: a read of all that was written may take as long as it is waited
-    /// for.
+    /// Describes a request of the probe. A read of the entire data set may take as long as its
+    /// timeout.
     pub(crate) fn of(request: &'a Request, plan: &Plan) -> Self {
         ProbedKind {
             f: request.f,
             kind: request.kind(),
-            under_way: if request.is_whole_read() {
-                plan.whole_read_timeout.0.max(UNDER_WAY)
+            grace: if request.is_whole_read() {
+                plan.whole_read_timeout.0.max(IN_FLIGHT_GRACE)
             } else {
-                UNDER_WAY
+                IN_FLIGHT_GRACE
             },
         }
     }
 }
 
-/// When a node was asked for one kind of operation after the last heal, and when it served.
+/// The requests of one kind that one node received after the last heal.
 #[derive(Clone, Copy, Debug, Default)]
 struct ServiceTimes {
-    /// When it was first asked.
+    /// The time of the first invocation.
     first: Option<Time>,
-    /// When it first served.
+    /// The time of the first successful completion.
     served: Option<Time>,
-    /// Whether that was within the bound.
+    /// Whether a request that was sent within the bound succeeded in time.
     in_time: bool,
-    /// Whether it was asked within the bound and did not serve in time.
+    /// Whether a request that was sent within the bound did not succeed in time.
     unserved: bool,
 }
 
 impl ServiceTimes {
-    fn record(&mut self, from: Time, served: Option<Time>, until: Time, under_way: Duration) {
+    fn record(&mut self, from: Time, served: Option<Time>, until: Time, grace: Duration) {
         let first = self.first.get_or_insert(from);
         *first = from.min(*first);
         if let Some(at) = served {
             let first = self.served.get_or_insert(at);
             *first = at.min(*first);
         }
-        let prompt = |at: Time| at <= until || at.0.saturating_sub(from.0) < nanos(under_way);
+        let prompt = |at: Time| at <= until || at.0.saturating_sub(from.0) < nanos(grace);
         match served {
             _ if from > until => {}
             Some(at) if prompt(at) => self.in_time = true,
@@ -71,25 +72,24 @@ impl ServiceTimes {
     }
 }
 
-/// How each node came back, by whoever asked it: workers while the main phase lasts, and in the
-/// end the probe.
+/// Tracks the recovery of each node, using both the workers' operations and the final probe.
 ///
-/// A node has served when a write and a read that were asked after the last heal are answered: of
-/// the kinds that the probe asks for, in either order. It is late only if it was asked for one of
-/// them within the bound and did not serve that one in time; where nobody asked, nothing can be
-/// said against it, as long as it serves the probe.
-pub(crate) struct RecoveryJudge<'a> {
+/// A node has recovered once it has served a write and a read of the kinds that the probe uses, in
+/// either order, both invoked after the last heal. It is late only if it received one of these
+/// kinds within the bound and did not serve that kind in time. A node that received no such request
+/// passes, provided that it serves the probe.
+pub(crate) struct RecoveryTracker<'a> {
     healed: Time,
     kinds: [ProbedKind<'a>; 2],
     bound: Duration,
-    /// By node, of each kind.
+    /// For each node, one entry per element of `kinds`.
     service_times: BTreeMap<String, [ServiceTimes; 2]>,
 }
 
-impl<'a> RecoveryJudge<'a> {
-    /// Nothing seen yet of what was asked after that heal.
+impl<'a> RecoveryTracker<'a> {
+    /// Creates a tracker for a run whose last heal was at `healed`.
     pub(crate) fn after(healed: Time, kinds: [ProbedKind<'a>; 2], bound: Duration) -> Self {
-        RecoveryJudge {
+        RecoveryTracker {
             healed,
             kinds,
             bound,
@@ -101,10 +101,10 @@ impl<'a> RecoveryJudge<'a> {
         Time(self.healed.0.saturating_add(nanos(self.bound)))
     }
 
-    /// Takes note of an operation, in whatever order they come.
-    pub(crate) fn see(&mut self, operation: &Operation) {
+    /// Records `operation`. Operations may arrive in any order.
+    pub(crate) fn record(&mut self, operation: &Operation) {
         let (invoked, until) = (&operation.invocation, self.until());
-        let (f, does) = (invoked.f.as_str(), kind_of(&invoked.f, &invoked.value));
+        let (f, invoked_kind) = (invoked.f.as_str(), kind_of(&invoked.f, &invoked.value));
         let is_declined = Request::may_be_declined(f) && operation.has_failed();
         let Some(node) = invoked.node.as_ref() else {
             return;
@@ -115,16 +115,17 @@ impl<'a> RecoveryJudge<'a> {
         let served = operation.success().map(|event| event.time);
         let times = self.service_times.entry(node.clone()).or_default();
         for (kind, times) in self.kinds.iter().zip(times) {
-            if kind.f == f && kind.kind == does {
-                times.record(invoked.time, served, until, kind.under_way);
+            if kind.f == f && kind.kind == invoked_kind {
+                times.record(invoked.time, served, until, kind.grace);
             }
         }
     }
 
-    /// How the nodes came back, given when each served the probe.
+    /// Returns the recovery of all nodes. `probed` holds the time at which each served the final
+    /// probe.
     pub(crate) fn finish(self, probed: &[Option<Time>]) -> Recovery {
-        let nodes = (1..).zip(probed).map(|(place, probed)| {
-            let times = self.service_times.get(&format!("n{place}")).copied();
+        let nodes = (1..).zip(probed).map(|(number, probed)| {
+            let times = self.service_times.get(&format!("n{number}")).copied();
             node_recovery(
                 self.healed,
                 *probed,
@@ -153,16 +154,16 @@ fn node_recovery(
         .zip(read.served)
         .map(|(write, read)| write.max(read));
     let promptness = match (probed, both) {
-        (None, Some(_)) => Promptness::Gone,
+        (None, Some(_)) => Promptness::Relapsed,
         (None, None) => Promptness::Never,
-        // What was asked before TCP's own back-off was over may be served all the same.
+        // The probe can succeed even before the last heal, whose time includes TCP's backoff.
         (Some(at), _) if at <= until => Promptness::InTime,
         _ if times.iter().all(|kind| kind.in_time) => Promptness::InTime,
         _ if times.iter().any(|kind| kind.unserved && !kind.in_time) => Promptness::Late,
-        _ => Promptness::Unasked,
+        _ => Promptness::Untested,
     };
     NodeRecovery {
-        asked_after: write.first.into_iter().chain(read.first).min().map(after),
+        requested_after: write.first.into_iter().chain(read.first).min().map(after),
         served_after: both.into_iter().chain(probed).min().map(after),
         promptness,
     }
@@ -176,17 +177,17 @@ mod tests {
     use serde_json::json;
 
     const BOUND: Duration = Duration::from_nanos(1000);
-    const UNDER_WAY_NS: u64 = 1_000_000_000;
+    const GRACE_NS: u64 = 1_000_000_000;
     const KINDS: [ProbedKind<'_>; 2] = [
-        awaited("write", Kind::Write, UNDER_WAY),
-        awaited("read", Kind::Read, UNDER_WAY),
+        probed_kind("write", Kind::Write, IN_FLIGHT_GRACE),
+        probed_kind("read", Kind::Read, IN_FLIGHT_GRACE),
     ];
 
-    const fn awaited(f: &str, kind: Kind, under_way: Duration) -> ProbedKind<'_> {
-        ProbedKind { f, kind, under_way }
+    const fn probed_kind(f: &str, kind: Kind, grace: Duration) -> ProbedKind<'_> {
+        ProbedKind { f, kind, grace }
     }
 
-    /// What one process asks n1: from when to when, and whether it was served.
+    /// Returns the invocation and the completion of a request to n1.
     fn request(process: u64, f: &str, from: u64, to: u64, ok: bool) -> [Event; 2] {
         let event = |kind, time| Event {
             index: 0,
@@ -206,46 +207,48 @@ mod tests {
         [event(EventKind::Invoke, from), event(end, to)]
     }
 
-    /// How n1 came back from a heal at 100.
-    fn back(probed: Option<u64>, events: &[[Event; 2]]) -> NodeRecovery {
+    /// Returns the recovery of n1 after a heal at time 100.
+    fn recovery_of_n1(probed: Option<u64>, events: &[[Event; 2]]) -> NodeRecovery {
         let mut events = events.concat();
         events.sort_by_key(|event| event.time);
         recovery(&[probed.map(Time)], &events, KINDS).nodes[0]
     }
 
-    /// How all came back from a heal at 100.
+    /// Returns the recovery of all nodes after a heal at time 100.
     fn recovery(probed: &[Option<Time>], events: &[Event], kinds: [ProbedKind<'_>; 2]) -> Recovery {
-        let mut judge = RecoveryJudge::after(Time(100), kinds, BOUND);
+        let mut tracker = RecoveryTracker::after(Time(100), kinds, BOUND);
         let mut pairing = Pairing::default();
         for event in events {
-            let over = pairing.see(event.clone());
-            over.iter().for_each(|operation| judge.see(operation));
+            let completed = pairing.see(event.clone());
+            completed
+                .iter()
+                .for_each(|operation| tracker.record(operation));
         }
         pairing
             .into_pending()
-            .for_each(|operation| judge.see(&operation));
-        judge.finish(probed)
+            .for_each(|operation| tracker.record(&operation));
+        tracker.finish(probed)
     }
 
     #[test]
-    fn what_workers_were_served_long_before_the_probe_is_recovery() {
+    fn worker_operations_establish_recovery() {
         let before_the_heal = request(1, "read", 90, 101, true);
         let write = request(2, "write", 105, 107, true);
         let other = request(3, "cas", 105, 108, true);
         let read = request(2, "read", 110, 130, true);
         let all = [before_the_heal, write.clone(), other, read];
-        let n1 = back(Some(5000), &all);
+        let n1 = recovery_of_n1(Some(5000), &all);
         assert_eq!(n1.promptness, Promptness::InTime);
-        assert_eq!(n1.asked_after, Some(Duration::from_nanos(5)));
+        assert_eq!(n1.requested_after, Some(Duration::from_nanos(5)));
         assert_eq!(n1.served_after, Some(Duration::from_nanos(30)));
-        // A write alone is half of it, and nobody has asked for a read.
-        let n1 = back(Some(5000), &[write, request(9, "read", 4900, 5000, true)]);
-        assert_eq!(n1.promptness, Promptness::Unasked);
+        // A write alone is not enough, and no read was sent within the bound.
+        let n1 = recovery_of_n1(Some(5000), &[write, request(9, "read", 4900, 5000, true)]);
+        assert_eq!(n1.promptness, Promptness::Untested);
         assert_eq!(n1.served_after, Some(Duration::from_nanos(4900)));
     }
 
     #[test]
-    fn a_node_is_late_only_where_it_was_asked_in_vain() {
+    fn node_is_late_only_after_an_unserved_request() {
         let probe = || {
             [
                 request(8, "write", 2000, 2001, true),
@@ -253,60 +256,69 @@ mod tests {
             ]
         };
         let [write, read] = probe();
-        assert_eq!(back(Some(2003), &probe()).promptness, Promptness::Unasked);
-        let refused = request(1, "read", 300, 310, false);
-        let late = back(Some(2003), &[refused.clone(), write.clone(), read.clone()]);
+        assert_eq!(
+            recovery_of_n1(Some(2003), &probe()).promptness,
+            Promptness::Untested
+        );
+        let failed = request(1, "read", 300, 310, false);
+        let late = recovery_of_n1(Some(2003), &[failed.clone(), write.clone(), read.clone()]);
         assert_eq!(late.promptness, Promptness::Late);
         assert_eq!(late.served_after, Some(Duration::from_nanos(1903)));
-        // Asked in time and answered after more than a second, with a bound that is over.
-        let slow = request(1, "read", 300, 300 + UNDER_WAY_NS, true);
-        let n1 = back(
-            Some(UNDER_WAY_NS + 900),
-            &[slow, write.clone(), read.clone()],
-        );
+        // The read is sent within the bound, but completes after it and takes a full second.
+        let slow = request(1, "read", 300, 300 + GRACE_NS, true);
+        let n1 = recovery_of_n1(Some(GRACE_NS + 900), &[slow, write.clone(), read.clone()]);
         assert_eq!(n1.promptness, Promptness::Late);
-        // Unless it is one that takes longer the more there is to read.
-        let slow = request(1, "read", 300, 300 + UNDER_WAY_NS, true);
+        // A read of the entire data set is allowed more time.
+        let slow = request(1, "read", 300, 300 + GRACE_NS, true);
         let events = [request(1, "write", 200, 290, true), slow].concat();
-        let kinds = [KINDS[0], awaited("read", Kind::Read, 2 * UNDER_WAY)];
-        let probed = [Some(Time(UNDER_WAY_NS + 900))];
-        let told = recovery(&probed, &events, kinds);
-        assert_eq!(told.nodes[0].promptness, Promptness::InTime);
-        // Nobody ever heard of it again.
+        let kinds = [
+            KINDS[0],
+            probed_kind("read", Kind::Read, 2 * IN_FLIGHT_GRACE),
+        ];
+        let probed = [Some(Time(GRACE_NS + 900))];
+        let actual = recovery(&probed, &events, kinds);
+        assert_eq!(actual.nodes[0].promptness, Promptness::InTime);
+        // The read never completes.
         let [lost, _] = request(1, "read", 300, 0, false);
         let events: Vec<Event> = [vec![lost], probe().concat()].concat();
-        let told = recovery(&[Some(Time(2003))], &events, KINDS);
-        assert_eq!(told.nodes[0].promptness, Promptness::Late);
-        // One that is under way when the bound is over is waited for.
+        let actual = recovery(&[Some(Time(2003))], &events, KINDS);
+        assert_eq!(actual.nodes[0].promptness, Promptness::Late);
+        // A request that is in flight when the bound expires still counts.
         let last = [
             request(1, "write", 1090, 1095, true),
             request(1, "read", 1096, 1110, true),
         ];
-        assert_eq!(back(Some(2003), &last).promptness, Promptness::InTime);
+        assert_eq!(
+            recovery_of_n1(Some(2003), &last).promptness,
+            Promptness::InTime
+        );
     }
 
     #[test]
-    fn a_node_that_stopped_serving_again_is_not_back() {
+    fn node_that_fails_the_probe_has_not_recovered() {
         let worked = [
             request(1, "write", 105, 107, true),
             request(1, "read", 110, 130, true),
         ];
-        assert_eq!(back(None, &worked).promptness, Promptness::Gone);
+        assert_eq!(
+            recovery_of_n1(None, &worked).promptness,
+            Promptness::Relapsed
+        );
         let never = [
             request(1, "write", 105, 107, true),
             request(1, "read", 110, 130, false),
         ];
-        assert_eq!(back(None, &never).promptness, Promptness::Never);
-        assert_eq!(back(None, &never).served_after, None);
+        assert_eq!(recovery_of_n1(None, &never).promptness, Promptness::Never);
+        assert_eq!(recovery_of_n1(None, &never).served_after, None);
     }
 
     #[test]
-    fn what_the_probe_got_before_tcp_had_backed_off_counts() {
+    fn probe_success_during_tcp_backoff_counts() {
         let early = [
             request(1, "write", 50, 60, true),
             request(1, "read", 61, 70, true),
         ];
-        let n1 = back(Some(70), &early);
+        let n1 = recovery_of_n1(Some(70), &early);
         assert_eq!(n1.promptness, Promptness::InTime);
         assert_eq!(n1.served_after, Some(Duration::ZERO));
     }

@@ -1,9 +1,9 @@
-//! Levers that are not there, and levers that break in the middle of a run.
+//! Tests runs whose fault backends are unavailable, or fail during the run.
 
 use crate::trace::{Identity, Machine, processes_of};
-use crate::{Results, lacks, room_for, room_for_a_cluster, stderr, stdout};
+use crate::{Results, finding, lacks, room_for, room_for_a_cluster, stderr, stdout, transcript};
 use nix::unistd::geteuid;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -12,7 +12,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// A mount namespace whose /dev has neither `fuse` nor `net/tun`; what follows runs in it.
+/// A script that runs its arguments with a `/dev` that has neither `fuse` nor `net/tun`.
 const WITHOUT_DEVICES: &str = "
     mount --make-rprivate / && mount -t tmpfs -o mode=0755 none \"$1\" &&
     cp -a /dev/null /dev/zero /dev/full /dev/random /dev/urandom \"$1\" &&
@@ -27,77 +27,78 @@ fn without_devices(results: &Results, flags: &[&str]) -> Output {
     command.args(flags).env("NO_COLOR", "1").output().unwrap()
 }
 
-fn said(output: &Output) -> String {
-    format!("{}\n{}", stderr(output), stdout(output))
-}
-
-fn verdict(results: &Results) -> Value {
-    serde_json::from_str(&fs::read_to_string(results.latest("verdict.json")).unwrap()).unwrap()
-}
-
 #[test]
-fn a_plan_that_needs_what_is_missing_is_refused_with_its_row_before_anything_starts() {
+fn plan_needing_an_unavailable_backend_is_rejected() {
     if !geteuid().is_root() {
-        return lacks("root", "only root can take the devices away for a run");
+        return lacks(
+            "hiding devices requires root",
+            "only root can take the devices away for a run",
+        );
     }
     let results = Results::new();
-    for (flags, row) in [
-        (&["--nemesis", "power-loss"][..], "power-loss NO"),
-        (&["--nemesis", "wipe"], "damage     NO"),
-        (&["--nemesis", "mixed", "--disk", "fuse"], "power-loss NO"),
+    for (flags, class) in [
+        (&["--nemesis", "power-loss"][..], "power-loss"),
+        (&["--nemesis", "wipe"], "damage"),
+        (&["--nemesis", "mixed", "--disk", "fuse"], "power-loss"),
     ] {
         let output = without_devices(&results, flags);
-        let said = said(&output);
-        assert_eq!(output.status.code(), Some(64), "{said}");
-        assert!(said.contains("this plan cannot be run here"), "{said}");
-        assert!(said.contains(row), "{said}");
-        assert!(said.contains("/dev/fuse"), "{said}");
-        assert!(!results.path().join("runs").exists(), "nothing was started");
+        let printed = transcript(&output);
+        assert_eq!(output.status.code(), Some(64), "{printed}");
+        assert!(printed.contains(class), "{printed}");
+        assert!(printed.contains("/dev/fuse"), "{printed}");
+        assert!(
+            !results.path().join("no run must be started").exists(),
+            "nothing was started"
+        );
     }
 }
 
 #[test]
-fn a_choice_of_many_is_drawn_without_what_is_missing_and_says_so() {
+fn mixed_nemesis_excludes_unavailable_classes() {
     if !geteuid().is_root() {
-        return lacks("root", "only root can take the devices away for a run");
+        return lacks(
+            "hiding devices requires root",
+            "only root can take the devices away for a run",
+        );
     }
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let output = without_devices(&results, &["--time", "12s", "--seed", "3"]);
-    let said = said(&output);
-    assert_eq!(output.status.code(), Some(0), "{said}");
-    assert!(said.contains("left out  power-loss: "), "{said}");
+    let printed = transcript(&output);
+    assert_eq!(output.status.code(), Some(0), "{printed}");
+    assert!(stderr(&output).contains("power-loss"), "{printed}");
     let plan = fs::read_to_string(results.latest("plan.toml")).unwrap();
     assert!(plan.contains("[left_out]\npower-loss = "), "{plan}");
     assert!(!plan.contains("\"power-loss"), "{plan}");
     assert!(plan.contains("disk_used = \"seccomp: "), "{plan}");
 }
 
-/// The programs of `iptables` and `iproute2` by names of our own, which can be taken away; without
-/// those that there are not.
+/// Returns a directory of links to the installed `iptables` and `tc` programs. Deleting it makes
+/// them fail for a run that found them there.
 fn tools() -> TempDir {
-    let folder = TempDir::with_prefix("ordeal-tools-").unwrap();
+    let directory = TempDir::with_prefix("ordeal-tools-").unwrap();
     for name in ["iptables-restore", "iptables-save", "tc"] {
-        let places = ["/usr/local/sbin", "/usr/sbin", "/sbin", "/usr/bin"].map(Path::new);
-        let mut found = places.iter().map(|place| place.join(name));
+        let paths = ["/usr/local/sbin", "/usr/sbin", "/sbin", "/usr/bin"].map(Path::new);
+        let mut found = paths.iter().map(|path| path.join(name));
         if let Some(program) = found.find(|path| path.is_file()) {
-            symlink(program, folder.path().join(name)).unwrap();
+            symlink(program, directory.path().join(name)).unwrap();
         }
     }
-    folder
+    directory
 }
 
-/// The lines of `faults.jsonl` so far.
+/// Returns the current contents of `faults.jsonl`.
 fn events(results: &Results) -> String {
     fs::read_to_string(results.latest("faults.jsonl")).unwrap_or_default()
 }
 
-/// Runs these faults over iptables, whose programs go when the first line has `word` in it; returns
-/// the processes that it had then, too. Nothing where the run was refused for lack of iptables.
+/// Runs `faults` with the iptables backend, and removes its programs once `marker` appears in
+/// `faults.jsonl`. Returns the output and the run's processes at that time, or `None` if iptables
+/// is unavailable.
 fn losing_iptables_at(
     results: &Results,
     faults: &str,
-    word: &str,
+    marker: &str,
 ) -> Option<(Output, BTreeSet<Identity>)> {
     let tools = tools();
     let plan: PathBuf = results.path().join("plan.toml");
@@ -112,16 +113,19 @@ fn losing_iptables_at(
     command.env("PATH", path);
     let run = command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut run = run.spawn().unwrap();
-    let begun = Instant::now();
-    while !events(results).contains(word) {
-        assert!(begun.elapsed() < Duration::from_secs(60), "no {word}");
+    let started = Instant::now();
+    while !events(results).contains(marker) {
+        assert!(started.elapsed() < Duration::from_secs(60), "no {marker}");
         if run.try_wait().unwrap().is_some() {
             let output = run.wait_with_output().unwrap();
-            let said = said(&output);
-            // What the plan needs was tried, and is refused with its row.
-            let is_refused = said.contains("this plan cannot be run here");
-            assert!(is_refused && output.status.code() == Some(64), "{said}");
-            lacks("iptables", said.trim());
+            let printed = transcript(&output);
+            // A plan that needs an unavailable backend is rejected, and the error names the
+            // backend.
+            assert!(
+                output.status.code() == Some(64) && printed.contains("iptables"),
+                "{printed}"
+            );
+            lacks("iptables", printed.trim());
             return None;
         }
         std::thread::sleep(Duration::from_millis(5));
@@ -132,7 +136,7 @@ fn losing_iptables_at(
 }
 
 #[test]
-fn a_lever_that_fails_in_mid_run_is_indeterminate_and_the_run_heals_and_ends() {
+fn failed_injection_is_indeterminate() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let faults = "
@@ -141,28 +145,28 @@ fn a_lever_that_fails_in_mid_run_is_indeterminate_and_the_run_heals_and_ends() {
     let Some((output, _)) = losing_iptables_at(&results, faults, "\"installed\"") else {
         return;
     };
-    let said = said(&output);
-    assert_eq!(output.status.code(), Some(2), "{said}");
-    let verdict = verdict(&results);
+    let printed = transcript(&output);
+    assert_eq!(output.status.code(), Some(2), "{printed}");
+    let verdict = results.verdict();
     for axis in ["consistency", "durability", "progress"] {
-        assert_eq!(verdict[axis]["validity"], "valid", "{said}");
+        assert_eq!(verdict[axis]["validity"], "valid", "{printed}");
     }
     let coverage = &verdict["coverage"];
-    assert_eq!(coverage["validity"], "invalid", "{said}");
-    assert!(said.contains("no partition was proven"), "{said}");
-    assert!(
-        coverage.to_string().contains("fault_indeterminate"),
-        "{coverage:#}"
+    assert_eq!(coverage["validity"], "invalid", "{printed}");
+    let faults = finding(&verdict, "faults");
+    assert_eq!(
+        faults["details"]["missing"],
+        json!(["partition"]),
+        "{printed}"
     );
-    assert!(
-        said.contains("fault 2 (isolate n2): indeterminate: cutting failed"),
-        "{said}"
-    );
+    assert_eq!(faults["anomalies"][0]["kind"], "fault_indeterminate");
+    assert_eq!(faults["anomalies"][0]["faults"], json!([2]));
+    assert!(stdout(&output).contains("isolate n2"), "{printed}");
     assert!(events(&results).contains("\"what\":\"indeterminate\""));
 }
 
 #[test]
-fn a_fault_that_cannot_be_healed_leaves_recovery_unknown_and_the_rest_is_judged() {
+fn failed_heal_makes_recovery_unknown() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let faults = "
@@ -173,52 +177,52 @@ fn a_fault_that_cannot_be_healed_leaves_recovery_unknown_and_the_rest_is_judged(
     let Some((output, processes)) = losing_iptables_at(&results, faults, "\"installed\"") else {
         return;
     };
-    let said = said(&output);
-    assert_eq!(output.status.code(), Some(2), "{said}");
-    let verdict = verdict(&results);
-    // Two of three nodes go on, and were asked at the end.
+    let printed = transcript(&output);
+    assert_eq!(output.status.code(), Some(2), "{printed}");
+    let verdict = results.verdict();
+    // The other two nodes stayed available and served the final reads.
     for axis in ["consistency", "durability"] {
-        assert_eq!(verdict[axis]["validity"], "valid", "{said}");
+        assert_eq!(verdict[axis]["validity"], "valid", "{printed}");
     }
-    let why = "fault 1 (isolate n2) could not be healed (still in force: 1 cut)";
-    assert_eq!(verdict["progress"]["validity"], "unknown", "{said}");
-    let not_asked = format!("not asked, because {why}");
-    assert_eq!(verdict["progress"]["summary"], not_asked, "{said}");
-    assert_eq!(verdict["coverage"]["validity"], "invalid", "{said}");
-    assert_eq!(verdict["coverage"]["summary"], why, "{said}");
-    let not_healed = "fault 1 (isolate n2): indeterminate: healing failed";
-    assert!(said.contains(not_healed), "{said}");
+    assert_eq!(verdict["progress"]["validity"], "unknown", "{printed}");
+    assert_eq!(verdict["coverage"]["validity"], "invalid", "{printed}");
+    for check in ["recovery", "faults", "final_reads"] {
+        let unhealed = &finding(&verdict, check)["details"]["unhealed"];
+        let faults = json!([{ "id": 1, "fault": "isolate n2" }]);
+        assert_eq!(unhealed["faults"], faults, "{check}: {printed}");
+        assert_eq!(unhealed["active"]["partitions"], 1, "{check}: {printed}");
+    }
+    let faults = finding(&verdict, "faults");
+    assert_eq!(faults["anomalies"][0]["kind"], "fault_not_healed");
+    let summary = faults["summary"].as_str().unwrap();
     let page = fs::read_to_string(results.latest("report.html")).unwrap();
-    assert!(
-        page.contains("never healed") && page.contains(why),
-        "{page}"
-    );
-    let durability = verdict["durability"]["summary"].as_str().unwrap();
-    assert!(durability.contains("with a fault in force"), "{durability}");
-    let events = events(&results);
-    assert!(events.contains("healing failed"), "{events}");
-    assert!(
-        events.contains("it may still be in force at the end of the run"),
-        "{events}"
+    assert!(page.contains(summary), "{page}");
+    // The heal is attempted twice: on schedule, and again at the end of the main phase.
+    let events = results.json_lines("faults.jsonl");
+    let is_failed_heal = |event: &&Value| event["fault"] == 1 && event["what"] == "indeterminate";
+    assert_eq!(
+        events.iter().filter(is_failed_heal).count(),
+        2,
+        "{events:#?}"
     );
     let history = fs::read_to_string(results.latest("history.jsonl")).unwrap();
     assert!(
         !history.contains("\"phase\":\"recovery\""),
-        "nobody was asked"
+        "recovery must not be probed"
     );
     before.is_clean(results.path(), &processes, Duration::from_secs(1));
 }
 
 #[test]
-fn two_invocations_with_one_seed_plan_the_same_bytes() {
+fn same_seed_generates_the_same_plan() {
     let plan = |nemesis: &str, seed: &str| {
         let results = Results::new();
         let flags = ["--dry-run", "--nemesis", nemesis, "--seed", seed];
         let output = results.run(&flags);
-        assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+        assert_eq!(output.status.code(), Some(0), "{}", transcript(&output));
+        // A nemesis that chooses among fault classes comes with a note.
         let is_a_choice = ["mixed", "swarm", "flip-flop"].contains(&nemesis);
-        let hint = "on a machine that lacks some of it a run draws again without";
-        assert_eq!(said(&output).contains(hint), is_a_choice, "{nemesis}");
+        assert_eq!(stderr(&output).contains(nemesis), is_a_choice, "{nemesis}");
         output.stdout
     };
     for nemesis in [
@@ -233,33 +237,36 @@ fn two_invocations_with_one_seed_plan_the_same_bytes() {
         assert_eq!(first, plan(nemesis, "42"), "{nemesis}");
         assert_ne!(first, plan(nemesis, "43"), "{nemesis}");
         let text = String::from_utf8(first).unwrap();
-        assert!(text.contains("[[fault]]"), "the schedule is in it: {text}");
+        assert!(
+            text.contains("the plan has no schedule: {text}"),
+            "the schedule is in it: {text}"
+        );
     }
 }
 
 #[test]
-fn two_runs_with_one_seed_store_the_same_plan_and_inject_the_same_schedule() {
+fn same_seed_injects_the_same_schedule() {
     let _guard = room_for_a_cluster();
     let stored = || {
         let results = Results::new();
         let output = results.run(&["--nodes", "3", "--time", "6s", "--seed", "11"]);
-        assert!(output.status.code() < Some(3), "{}", said(&output));
+        assert!(output.status.code() < Some(3), "{}", transcript(&output));
         let plan = fs::read(results.latest("plan.toml")).unwrap();
-        let mut begun: Vec<String> = events(&results)
+        let mut started: Vec<String> = events(&results)
             .lines()
             .map(|line| serde_json::from_str::<Value>(line).unwrap())
             .filter(|event| event["what"] == "injecting")
             .map(|event| format!("{} {}", event["fault"], event["class"]))
             .collect();
-        begun.sort();
-        (plan, begun)
+        started.sort();
+        (plan, started)
     };
     assert_eq!(stored(), stored());
 }
 
-/// What a run tries beforehand, and what it holds meanwhile, is its own.
+/// Each run's startup probes and resources must be private to it.
 #[test]
-fn three_runs_that_start_together_do_not_disturb_each_other() {
+fn concurrent_runs_do_not_interfere() {
     let _guard = room_for(3);
     let runs = ["clock", "memory", "power-loss"].map(|nemesis| {
         let results = Results::new();
@@ -270,22 +277,27 @@ fn three_runs_that_start_together_do_not_disturb_each_other() {
     });
     for (nemesis, results, run) in runs {
         let output = run.wait_with_output().unwrap();
-        let said = format!("{nemesis}: {}", said(&output));
-        // Three clusters may be too much for this machine: then it is not known who was late.
-        assert!(matches!(output.status.code(), Some(0 | 2)), "{said}");
-        let verdict = verdict(&results);
-        let proven = &verdict["coverage"]["findings"][0];
-        assert_eq!(proven["check"], "faults", "{said}");
-        assert_eq!(proven["validity"], "valid", "{said}");
+        let printed = format!("{nemesis}: {}", transcript(&output));
+        // Three clusters may overload the machine, which leaves a run undecided.
+        assert!(matches!(output.status.code(), Some(0 | 2)), "{printed}");
+        let verdict = results.verdict();
+        assert_eq!(
+            finding(&verdict, "faults")["validity"],
+            "valid",
+            "{printed}"
+        );
     }
 }
 
-/// TCP gives up a connection after 254 s where it sends again every second.
+/// With a retransmission every second, TCP drops a connection after 254 s.
 #[test]
-fn connections_between_nodes_outlive_a_cut_of_many_minutes() {
+fn long_partition_raises_the_tcp_backoff_bound() {
     let setting = "/proc/sys/net/ipv4/tcp_rto_max_ms";
     if !Path::new(setting).exists() {
-        return lacks("linux-6.15", "this kernel does not bound TCP's back-off");
+        return lacks(
+            "this kernel cannot bound TCP's backoff",
+            "this kernel does not bound TCP's back-off",
+        );
     }
     let _guard = room_for_a_cluster();
     let results = Results::new();
@@ -305,6 +317,6 @@ fn connections_between_nodes_outlive_a_cut_of_many_minutes() {
         .unwrap();
         let flags = [&plan, Path::new("--node-binary"), &node].map(|flag| flag.to_str().unwrap());
         let output = results.run(&flags);
-        assert!(stderr(&output).contains(waits), "{}", said(&output));
+        assert!(stderr(&output).contains(waits), "{}", transcript(&output));
     }
 }

@@ -1,8 +1,8 @@
-//! Orders of an administrator to the real node: what came of each, by what the nodes themselves say
-//! to who asks them over HTTP, from inside their namespaces and past every cut.
+//! Tests admin commands against the bundled node. The test verifies their effects independently, by
+//! polling each node's HTTP status from inside its namespace, which no partition affects.
 
 use crate::trace::processes_with;
-use crate::{Results, room_for_a_cluster, stderr, stdout};
+use crate::{Results, room_for_a_cluster, transcript};
 use nix::unistd::geteuid;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -60,9 +60,9 @@ for_ms = 1200
 fault = "shrink n2 n3: isolated"
 "#;
 
-/// Asks a node for its status over and over, from when it listens until it is gone: a line with the
-/// time, then headers and the status.
-const ASK: &str = r#"
+/// A script that polls a node's status from the time it listens until it exits. For each poll, it
+/// prints a line with the time, then the HTTP response.
+const POLL: &str = r#"
     until (exec 3<>/dev/tcp/10.77.0.$1/8000) 2>/dev/null; do sleep 0.02; kill -0 $2 || exit; done
     while exec 3<>/dev/tcp/10.77.0.$1/8000; do
         echo "at $EPOCHREALTIME"
@@ -70,22 +70,22 @@ const ASK: &str = r#"
         cat <&3; echo; exec 3>&-; sleep 0.03
     done 2>/dev/null"#;
 
-/// Somebody who asks each of four nodes.
-struct Asking(Vec<Child>);
+/// The processes that poll the four nodes.
+struct Pollers(Vec<Child>);
 
-impl Asking {
-    /// From when all run.
+impl Pollers {
+    /// Waits for each node's process and starts polling it.
     fn start(results: &Results) -> Self {
-        let begun = Instant::now();
-        let ask = |id: u16| {
+        let start = Instant::now();
+        let spawn_poller = |id: u16| {
             let pid = loop {
                 let mut pids = processes_with(results.path()).into_iter();
                 if let Some(pid) = pids.find(|pid| is_node(*pid, id)) {
                     break pid;
                 }
                 assert!(
-                    begun.elapsed() < Duration::from_secs(30),
-                    "there is no n{id}"
+                    start.elapsed() < Duration::from_secs(30),
+                    "n{id} did not start"
                 );
                 std::thread::sleep(Duration::from_millis(5));
             };
@@ -94,21 +94,26 @@ impl Asking {
             if !geteuid().is_root() {
                 command.args(["--user", "--preserve-credentials"]);
             }
-            command.args(["bash", "-c", ASK, "ask", &id.to_string(), &pid.to_string()]);
-            let told = File::create(results.path().join(format!("n{id}.told"))).unwrap();
-            command.stdin(Stdio::null()).stdout(told).spawn().unwrap()
+            command.args(["bash", "-c", POLL, "ask", &id.to_string(), &pid.to_string()]);
+            let statuses = File::create(results.path().join(format!("n{id}.status"))).unwrap();
+            command
+                .stdin(Stdio::null())
+                .stdout(statuses)
+                .spawn()
+                .unwrap()
         };
-        Self((1..=4).map(ask).collect())
+        Self((1..=4).map(spawn_poller).collect())
     }
 
-    /// All that was told, in the order of the times at which it was asked for.
+    /// Waits for the pollers to exit. Returns each node id and status, ordered by the time of the
+    /// poll.
     fn end(mut self, results: &Results) -> Vec<(u16, Value)> {
         for child in &mut self.0 {
             child.wait().unwrap();
         }
         let mut all = Vec::new();
         for id in 1..=4 {
-            let text = fs::read_to_string(results.path().join(format!("n{id}.told"))).unwrap();
+            let text = fs::read_to_string(results.path().join(format!("n{id}.status"))).unwrap();
             let mut at = "";
             for line in text.lines() {
                 match line.strip_prefix("at ") {
@@ -128,7 +133,7 @@ impl Asking {
     }
 }
 
-/// Whether this is the node's own process: its program and these words, not whoever starts it.
+/// Returns true if `pid` is the process of node `id` itself, as opposed to the harness.
 fn is_node(pid: u32, id: u16) -> bool {
     let read = fs::read(Path::new("/proc").join(pid.to_string()).join("cmdline"));
     let line = String::from_utf8(read.unwrap_or_default()).unwrap_or_default();
@@ -148,7 +153,7 @@ fn voters(status: &Value) -> String {
     voters.map(ToString::to_string).collect::<Vec<_>>().concat()
 }
 
-/// Whether its configuration is the only one, and committed.
+/// Returns true if the node's configuration is committed and is not a joint configuration.
 fn is_settled(status: &Value) -> bool {
     let outgoing = status["outgoing"]
         .as_array()
@@ -156,7 +161,7 @@ fn is_settled(status: &Value) -> bool {
     !outgoing && number(status, "members_index") <= number(status, "commit")
 }
 
-/// What comes one after the other, without repetitions.
+/// Collects `all`, removing consecutive duplicates.
 fn sequence<T: PartialEq>(all: impl Iterator<Item = T>) -> Vec<T> {
     let mut all: Vec<T> = all.collect();
     all.dedup();
@@ -164,7 +169,7 @@ fn sequence<T: PartialEq>(all: impl Iterator<Item = T>) -> Vec<T> {
 }
 
 #[test]
-fn what_an_administrator_orders_is_seen_at_the_nodes_themselves() {
+fn admin_commands_take_effect_on_the_nodes() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let plan = results.path().join("plan.toml");
@@ -175,46 +180,49 @@ fn what_an_administrator_orders_is_seen_at_the_nodes_themselves() {
         .stderr(Stdio::piped())
         .spawn();
     let run = run.unwrap();
-    let asking = Asking::start(&results);
+    let pollers = Pollers::start(&results);
     let output = run.wait_with_output().unwrap();
-    let told = asking.end(&results);
-    let said = format!("{}\n{}", stderr(&output), stdout(&output));
-    assert_eq!(output.status.code(), Some(0), "{said}");
-    members_came_and_went(&told, &said);
-    the_leader_handed_over(&told, &said);
-    logs_were_cut(&told, &said);
-    the_isolated_leader_took_the_order(&told, &said);
+    let statuses = pollers.end(&results);
+    let printed = transcript(&output);
+    assert_eq!(output.status.code(), Some(0), "{printed}");
+    assert_membership_changes(&statuses, &printed);
+    assert_leadership_transfer(&statuses, &printed);
+    assert_log_compaction(&statuses, &printed);
+    assert_uncommitted_change_is_discarded(&statuses, &printed);
 }
 
-/// Those that a leader told as committed, one after the other.
-fn members_came_and_went(told: &[(u16, Value)], said: &str) {
-    let committed = told
+/// Asserts the sequence of configurations that leaders reported as committed.
+fn assert_membership_changes(statuses: &[(u16, Value)], printed: &str) {
+    let committed = statuses
         .iter()
         .filter(|(_, status)| is_leader(status) && is_settled(status));
     let seen = sequence(committed.map(|(_, status)| voters(status)));
     assert_eq!(
         seen,
         ["123", "1234", "123", "13", "123", "124", "123"],
-        "{said}"
+        "{printed}"
     );
 }
 
-/// Before members changed for the first time: another one leads, in a later term.
-fn the_leader_handed_over(told: &[(u16, Value)], said: &str) {
-    let grown = told.iter().position(|(_, status)| voters(status) == "1234");
-    let before = told[..grown.unwrap()].iter();
+/// Asserts that another node became leader in a later term before the first membership change.
+fn assert_leadership_transfer(statuses: &[(u16, Value)], printed: &str) {
+    let grown = statuses
+        .iter()
+        .position(|(_, status)| voters(status) == "1234");
+    let before = statuses[..grown.unwrap()].iter();
     let leads = before.filter(|(_, status)| is_leader(status));
     let seen = sequence(leads.map(|(id, status)| (number(status, "term"), *id)));
-    let [(term, leader), (later, heir)] = seen[..] else {
-        panic!("{seen:?}\n{said}")
+    let [(term, leader), (later, successor)] = seen[..] else {
+        panic!("{seen:?}\n{printed}")
     };
-    assert!(later > term && heir != leader, "{seen:?}\n{said}");
+    assert!(later > term && successor != leader, "{seen:?}\n{printed}");
 }
 
-/// n1 took a snapshot, and kept some of the log that it stands for; then everybody dropped that.
-fn logs_were_cut(told: &[(u16, Value)], said: &str) {
+/// Asserts that n1 took a snapshot while keeping its log, and that all nodes then compacted their
+/// logs.
+fn assert_log_compaction(statuses: &[(u16, Value)], printed: &str) {
     let mut logs: BTreeMap<u16, Vec<&str>> = BTreeMap::new();
-    for (id, status) in told.iter().filter(|(id, _)| *id != 4) {
+    for (id, status) in statuses.iter().filter(|(id, _)| *id != 4) {
         let (snapshot, first) = (number(status, "snapshot"), number(status, "first"));
         let log = match (snapshot, first) {
             (0, 1) => "whole",
@@ -227,41 +235,45 @@ fn logs_were_cut(told: &[(u16, Value)], said: &str) {
     for (id, seen) in logs {
         let mut seen = sequence(seen.into_iter());
         if id != 1 {
-            // Between its two orders somebody may have looked.
+            // Compaction takes a snapshot first, and a poll may fall between the two commands.
             seen.retain(|log| *log != "snapshot");
         }
         let expected = match id {
             1 => &["whole", "snapshot", "cut"][..],
             _ => &["whole", "cut"],
         };
-        assert_eq!(seen, expected, "n{id}\n{said}");
+        assert_eq!(seen, expected, "n{id}\n{printed}");
     }
 }
 
-/// It had other voters in its log than it could commit, and forgot them when it was heard again.
-fn the_isolated_leader_took_the_order(told: &[(u16, Value)], said: &str) {
-    let took = |(_, status): &&(u16, Value)| {
+/// Asserts that the isolated leader appended a configuration that it could not commit, and
+/// discarded it after the partition healed.
+fn assert_uncommitted_change_is_discarded(statuses: &[(u16, Value)], printed: &str) {
+    let has_pending_change = |(_, status): &&(u16, Value)| {
         is_leader(status) && !is_settled(status) && voters(status) != "123"
     };
-    let cut = told
+    let position = statuses
         .iter()
-        .rposition(|(id, status)| took(&&(*id, status.clone())));
-    let cut = cut.expect(said);
-    let (leader, taken) = &told[cut];
-    let compacted = told[..cut].iter().rfind(|(id, _)| id == leader).unwrap();
+        .rposition(|(id, status)| has_pending_change(&&(*id, status.clone())));
+    let position = position.expect(printed);
+    let (leader, pending) = &statuses[position];
+    let compacted = statuses[..position]
+        .iter()
+        .rfind(|(id, _)| id == leader)
+        .unwrap();
     assert!(
         number(&compacted.1, "first") > 1,
-        "after the logs were cut: {taken}"
+        "the change must follow the compaction: {pending}"
     );
-    let mut after = told[cut..].iter().rev();
+    let mut after = statuses[position..].iter().rev();
     let (_, last) = after.find(|(id, _)| id == leader).unwrap();
     assert_eq!(
         (voters(last), is_settled(last)),
         ("123".to_owned(), true),
-        "{said}"
+        "{printed}"
     );
     assert!(
-        number(last, "term") > number(taken, "term"),
-        "{last}\n{said}"
+        number(last, "term") > number(pending, "term"),
+        "{last}\n{printed}"
     );
 }

@@ -1,4 +1,4 @@
-//! However a run ends, it leaves nothing behind.
+//! Tests that a run leaves no processes or system state behind, however it ends.
 
 use crate::trace::{Machine, processes_of};
 use crate::{Results, lacks, room_for_a_cluster, stderr};
@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Starts a run and waits until a fault is installed: everything there can be is there.
+/// Starts a run and waits until a fault is active, so that all of its resources exist.
 fn run_with_a_fault_installed(results: &Results) -> Child {
     let mut child = results
         .command(&["--time", "60s", "--seed", "4"])
@@ -19,19 +19,19 @@ fn run_with_a_fault_installed(results: &Results) -> Child {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let begun = Instant::now();
+    let start = Instant::now();
     loop {
         let faults = fs::read_to_string(results.latest("faults.jsonl")).unwrap_or_default();
         if faults.contains("\"installed\"") {
             return child;
         }
-        let ended = child.try_wait().unwrap();
+        let status = child.try_wait().unwrap();
         assert!(
-            ended.is_none(),
-            "the run ended before a fault came: {ended:?}"
+            status.is_none(),
+            "the run exited before the first fault: {status:?}"
         );
         assert!(
-            begun.elapsed() < Duration::from_secs(30),
+            start.elapsed() < Duration::from_secs(30),
             "no fault was installed in 30 s"
         );
         std::thread::sleep(Duration::from_millis(20));
@@ -42,7 +42,7 @@ fn signal(pid: u32, signal: Signal) {
     kill(Pid::from_raw(i32::try_from(pid).unwrap()), signal).unwrap();
 }
 
-/// The processes below one, as the kernel has them.
+/// Returns the child processes of `pid`.
 fn children(pid: u32) -> Vec<u32> {
     let path = format!("/proc/{pid}/task/{pid}/children");
     let text = fs::read_to_string(path).unwrap_or_default();
@@ -52,74 +52,71 @@ fn children(pid: u32) -> Vec<u32> {
 }
 
 #[test]
-fn sigkill_of_the_harness_in_mid_run_leaves_nothing_within_a_second() {
+fn sigkill_cleans_up_within_a_second() {
     let _guard = room_for_a_cluster();
-    // The process that the user started, the sandbox's init, and the harness itself.
+    // Kill, in turn, the process that the user started, the sandbox's init, and the harness.
     for generation in 0..3 {
         let (results, before) = (Results::new(), Machine::look());
         let mut child = run_with_a_fault_installed(&results);
         let processes = processes_of(results.path());
         assert!(
             processes.len() >= 8,
-            "three of ours and five nodes: {processes:?}"
+            "expected three ordeal processes and five nodes: {processes:?}"
         );
         let mut victim = child.id();
         for _ in 0..generation {
             victim = *children(victim)
                 .first()
-                .expect("outer, init and harness are a chain");
+                .expect("the outer process is the parent of init, and init of the harness");
         }
         signal(victim, Signal::SIGKILL);
         let killed = Instant::now();
         let status = child.wait().unwrap();
-        assert!(
-            !status.success(),
-            "a killed run must not look like a good one"
-        );
-        let patience = Duration::from_secs(1).saturating_sub(killed.elapsed());
-        before.is_clean(results.path(), &processes, patience);
+        assert!(!status.success(), "a killed run must not exit with 0");
+        let timeout = Duration::from_secs(1).saturating_sub(killed.elapsed());
+        before.is_clean(results.path(), &processes, timeout);
         assert!(results.latest("plan.toml").exists() && results.latest("history.jsonl").exists());
     }
 }
 
 #[test]
-fn a_signal_ends_a_run_in_order_and_with_its_own_code() {
+fn signal_stops_gracefully_with_its_exit_code() {
     let _guard = room_for_a_cluster();
-    for (ending, code) in [(Signal::SIGINT, 130), (Signal::SIGTERM, 143)] {
-        ends_in_order(ending, code);
+    for (stop_signal, code) in [(Signal::SIGINT, 130), (Signal::SIGTERM, 143)] {
+        assert_graceful_shutdown(stop_signal, code);
     }
 }
 
-fn ends_in_order(ending: Signal, code: i32) {
+fn assert_graceful_shutdown(stop_signal: Signal, code: i32) {
     let (results, before) = (Results::new(), Machine::look());
     let mut child = run_with_a_fault_installed(&results);
     let processes = processes_of(results.path());
-    signal(child.id(), ending);
-    let begun = Instant::now();
+    signal(child.id(), stop_signal);
+    let start = Instant::now();
     let status = child.wait().unwrap();
     assert!(
-        begun.elapsed() < Duration::from_secs(25),
-        "it took {:?} to end",
-        begun.elapsed()
+        start.elapsed() < Duration::from_secs(25),
+        "shutdown took {:?}",
+        start.elapsed()
     );
-    let mut said = String::new();
+    let mut printed = String::new();
     child
         .stdout
         .take()
         .unwrap()
-        .read_to_string(&mut said)
+        .read_to_string(&mut printed)
         .unwrap();
-    // Nothing is violated, whatever had not come yet.
-    assert_eq!(status.code(), Some(code), "{status}: {said}");
-    assert!(said.contains(&format!("(exit {code})")), "{said}");
-    assert!(said.contains("interrupted"), "{said}");
-    let verdict = fs::read_to_string(results.latest("verdict.json")).unwrap();
-    assert!(verdict.contains("interrupted by a signal"), "{verdict}");
+    // The run found no violation, so the signal determines the exit code.
+    assert_eq!(status.code(), Some(code), "{status}: {printed}");
+    assert!(printed.contains(&code.to_string()), "{printed}");
+    let verdict = results.verdict();
+    assert_eq!(verdict["signal"], stop_signal as i32, "{verdict:#}");
+    assert!(verdict["interrupted"].is_string(), "{verdict:#}");
     assert!(results.latest("report.html").exists());
     before.is_clean(results.path(), &processes, Duration::from_secs(1));
 }
 
-/// A program that is no node: nothing ever serves.
+/// Creates a node executable that never serves requests.
 fn sleeper(results: &Results) -> PathBuf {
     let program = results.path().join("sleeper");
     fs::write(&program, "#!/bin/sh\necho asleep\nexec sleep 120\n").unwrap();
@@ -128,23 +125,23 @@ fn sleeper(results: &Results) -> PathBuf {
 }
 
 #[test]
-fn ctrl_c_before_the_cluster_serves_is_no_failure_of_the_harness() {
+fn interrupt_during_startup_is_not_a_harness_failure() {
     let _guard = room_for_a_cluster();
-    for kept in [false, true] {
+    for keep_data in [false, true] {
         let (results, before) = (Results::new(), Machine::look());
         let program = sleeper(&results);
         let mut command = results.command(&["--nodes", "3"]);
         command.arg("--node-binary").arg(program);
-        if kept {
+        if keep_data {
             command.arg("--keep-data");
         }
         let child = command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = child.spawn().unwrap();
-        let begun = Instant::now();
+        let start = Instant::now();
         let log = || fs::read_to_string(results.latest("nodes/n3/log.txt")).unwrap_or_default();
         while !log().contains("asleep") {
             assert!(
-                begun.elapsed() < Duration::from_secs(15),
+                start.elapsed() < Duration::from_secs(15),
                 "no node was started"
             );
             std::thread::sleep(Duration::from_millis(20));
@@ -152,28 +149,27 @@ fn ctrl_c_before_the_cluster_serves_is_no_failure_of_the_harness() {
         let processes = processes_of(results.path());
         signal(child.id(), Signal::SIGINT);
         let output = child.wait_with_output().unwrap();
-        let said = stderr(&output);
-        assert_eq!(output.status.code(), Some(130), "{said}");
-        assert!(
-            said.contains("interrupted before the cluster served"),
-            "{said}"
-        );
-        assert!(!said.contains("the harness failed"), "{said}");
+        let printed = stderr(&output);
+        assert_eq!(output.status.code(), Some(130), "{printed}");
+        // The run's header comes first. The last two lines report the interruption.
+        let lines: Vec<&str> = printed.lines().collect();
+        let last_lines = lines[lines.len() - 2..].join("\n");
+        insta::allow_duplicates!(insta::assert_snapshot!(last_lines));
         assert!(!results.latest("verdict.json").exists());
         before.is_clean(results.path(), &processes, Duration::from_secs(1));
         let data = results.latest("nodes/n1/data");
-        assert_eq!(data.exists(), kept, "{said}");
+        assert_eq!(data.exists(), keep_data, "{printed}");
     }
 }
 
-/// Ctrl-C on a terminal goes to the shell too, which goes on with its loop unless what it waits for
-/// was killed by that signal.
+/// On a terminal, Ctrl-C also reaches the shell. The shell leaves its loop only if the child was
+/// killed by SIGINT.
 #[test]
-fn ctrl_c_on_a_terminal_ends_a_loop_over_seeds() {
+fn ctrl_c_ends_a_shell_loop() {
     let _guard = room_for_a_cluster();
     let results = Results::new();
     let program = sleeper(&results);
-    // `script` gives the loop a terminal of its own, and passes on what is typed.
+    // `script` runs the loop on a pseudo-terminal and forwards its own stdin to it.
     let line = format!(
         "for seed in 1 2 3; do {} run --nodes 3 --node-binary {} --results {} --seed $seed; \
          echo \"seed $seed ended with $?\"; done; echo the loop went on",
@@ -192,26 +188,24 @@ fn ctrl_c_on_a_terminal_ends_a_loop_over_seeds() {
         Ok(script) => script,
         Err(error) => return lacks("terminal", &format!("`script`: {error}")),
     };
-    let begun = Instant::now();
+    let start = Instant::now();
     let log = || fs::read_to_string(results.latest("nodes/n3/log.txt")).unwrap_or_default();
     while !log().contains("asleep") {
-        let elapsed = begun.elapsed();
+        let elapsed = start.elapsed();
         assert!(elapsed < Duration::from_secs(15), "no node was started");
         std::thread::sleep(Duration::from_millis(20));
     }
     let mut keys = script.stdin.take().unwrap();
     keys.write_all(b"\x03").unwrap();
-    let mut said = String::new();
+    let mut printed = String::new();
     let mut screen = script.stdout.take().unwrap();
-    screen.read_to_string(&mut said).unwrap();
+    screen.read_to_string(&mut printed).unwrap();
     drop(keys);
     script.wait().unwrap();
-    assert!(
-        said.contains("interrupted before the cluster served"),
-        "{said}"
-    );
-    assert!(
-        !said.contains("seed 2") && !said.contains("the loop went on"),
-        "{said}"
-    );
+    let runs = fs::read_dir(results.path().join("runs")).unwrap();
+    let runs = runs.filter(|run| run.as_ref().unwrap().file_name() != "latest");
+    assert_eq!(runs.count(), 1, "{printed}");
+    // The harness removes the node data if it handled the signal.
+    assert!(!results.latest("nodes/n1/data").exists(), "{printed}");
+    assert!(!printed.contains("the loop went on"), "{printed}");
 }

@@ -1,0 +1,178 @@
+//! The facts of the coverage checks, which establish that a run exercised the system as planned.
+
+use super::{FailedStep, FaultRef, Overload, Unhealed};
+use ordeal_nemesis::{Effect, FaultClass};
+use ordeal_workloads::Kind;
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+/// The result of the `faults` check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct FaultCoverage {
+    pub(crate) classes: BTreeMap<FaultClass, ClassCount>,
+    #[serde(flatten)]
+    pub(crate) outcome: FaultOutcome,
+}
+
+/// The number of planned and confirmed faults of one class.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct ClassCount {
+    pub(crate) planned: usize,
+    pub(crate) confirmed: usize,
+}
+
+/// Whether the planned faults took effect and were healed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub(crate) enum FaultOutcome {
+    NonePlanned,
+    /// Every required class has at least one confirmed fault.
+    Confirmed,
+    /// The classes in `missing` have no confirmed fault.
+    Unconfirmed {
+        missing: Vec<FaultClass>,
+    },
+    /// The run was interrupted before the classes in `missing` had a confirmed fault.
+    Interrupted {
+        missing: Vec<FaultClass>,
+    },
+    NotHealed {
+        unhealed: Unhealed,
+    },
+}
+
+/// A fault that was not confirmed, or was not healed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct UnconfirmedFault {
+    #[serde(flatten)]
+    pub(crate) fault: FaultRef,
+    pub(crate) effect: Effect,
+    pub(crate) healed: bool,
+}
+
+/// The result of the `operations` check. All counts cover the main phase only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Service {
+    /// The number of successful operations.
+    pub(crate) ok: u64,
+    /// The number of those that completed while a confirmed fault was active. It is `None` unless
+    /// some fault left a majority available.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) ok_during_faults: Option<u64>,
+    /// The number of those that completed after the first heal. It is `None` unless the check
+    /// treats the faults as outages, during which no operation has to succeed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) ok_after_outage: Option<u64>,
+    #[serde(flatten)]
+    pub(crate) outcome: ServiceOutcome,
+}
+
+/// Whether enough operations succeeded for a run to be meaningful.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub(crate) enum ServiceOutcome {
+    Sufficient,
+    /// Fewer than `required` operations succeeded in a main phase of `duration_s` seconds.
+    TooFewSuccesses {
+        required: u64,
+        duration_s: u64,
+    },
+    /// Too few operations of some kind succeeded during `period`.
+    Starved {
+        shortfalls: Vec<Shortfall>,
+        period: Period,
+    },
+    /// Fewer than `required` operations succeeded during faults, or after an outage.
+    TooFewUnderFaults {
+        required: u64,
+    },
+}
+
+/// A kind of operation with too few successes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Shortfall {
+    pub(crate) kind: Kind,
+    /// The affected workload, if the counts cover one workload of a mix.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) workload: Option<&'static str>,
+    pub(crate) invoked: u64,
+    pub(crate) ok: u64,
+}
+
+/// The part of a run in which operations had to succeed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub(crate) enum Period {
+    MainPhase,
+    /// While `faults` were active and left a majority available.
+    DuringFaults {
+        faults: Vec<FaultRef>,
+    },
+    /// After `faults` were healed.
+    AfterOutage {
+        faults: Vec<FaultRef>,
+    },
+}
+
+/// The result of the `rate` check, which is reported only if clients fell short of the planned
+/// rate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct MissedRate {
+    pub(crate) planned_per_s: u32,
+    pub(crate) achieved_per_s: u64,
+    #[serde(flatten)]
+    pub(crate) cause: RateCause,
+}
+
+/// The reason that clients fell short of the planned request rate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub(crate) enum RateCause {
+    /// Clients waited for responses during faults, which is expected.
+    BlockedByFaults,
+    Overloaded {
+        overload: Overload,
+        suggested_per_s: u64,
+    },
+    /// Responses were too slow for the rate, even outside faults.
+    SlowResponses { median_latency_ms: u64 },
+}
+
+/// The result of the `activity` check: the leader changes and other events that a run caused.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct ClusterActivity {
+    pub(crate) elections: u64,
+    /// The number of periods in which a node claimed leadership although a newer leader existed.
+    pub(crate) two_leaders: u64,
+    /// The total length of those periods.
+    pub(crate) two_leaders_ms: u64,
+    /// The number of reads sent to the older leader during those periods.
+    pub(crate) reads_at_old_leader: u64,
+    /// Counts copied from the statistics of the trace check, by their keys.
+    #[serde(flatten)]
+    pub(crate) traced: BTreeMap<&'static str, u64>,
+}
+
+/// The result of the `scenario` check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct ScenarioProgress {
+    pub(crate) steps: usize,
+    /// The number of steps that ran to their end, including expectations that failed.
+    pub(crate) completed: usize,
+    #[serde(flatten)]
+    pub(crate) outcome: ScenarioOutcome,
+}
+
+/// Whether a scenario ran all of its steps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub(crate) enum ScenarioOutcome {
+    Completed,
+    /// Some steps did not run, but none was recorded as missed.
+    Incomplete,
+    /// A step was missed in a run that was interrupted.
+    Interrupted,
+    StepMissed {
+        first: FailedStep,
+    },
+}

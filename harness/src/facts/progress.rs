@@ -1,0 +1,195 @@
+//! The facts of the progress checks: recovery, node crashes and scenario expectations.
+
+use super::{FailedStep, Overload, Unhealed};
+use ordeal_checker::history::{EventError, Time};
+use ordeal_nemesis::Node;
+use ordeal_nemesis::process::Death;
+use serde::Serialize;
+use serde_json::Value;
+
+/// The result of the `recovery` check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct RecoverySummary {
+    /// The number of nodes that were probed.
+    pub(crate) nodes: usize,
+    pub(crate) bound_ms: u64,
+    #[serde(flatten)]
+    pub(crate) outcome: RecoveryOutcome,
+    /// The nodes that served the final probe but were not sent both a write and a read within the
+    /// bound.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) untested: Vec<Node>,
+    /// The longest time that TCP's retransmission backoff outlasted a partition, if measured.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) tcp_backoff_ms: Option<u64>,
+    /// The overload that makes a missed bound inconclusive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) overload: Option<Overload>,
+}
+
+/// Whether the nodes served requests again after the last heal.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub(crate) enum RecoveryOutcome {
+    /// The slowest node recovered `within_ms` after the last heal.
+    Recovered { within_ms: u64 },
+    /// The nodes in `failed` missed the bound.
+    NotRecovered { failed: Vec<Node> },
+    /// The nodes in `failed` did not recover, and probing stopped early because a process exited.
+    ProcessExited { failed: Vec<Node> },
+    /// No node was probed, because a fault was still active.
+    Skipped { unhealed: Unhealed },
+}
+
+/// Whether one node met the recovery bound.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Promptness {
+    /// The node served a write and a read within the bound.
+    InTime,
+    /// The node served the final probe, but was not sent both kinds of request within the bound.
+    Untested,
+    /// The node received requests within the bound, but served them only after it.
+    Late,
+    /// The node served requests after the last heal, but not the final probe.
+    Relapsed,
+    /// The node never served both a write and a read.
+    Never,
+    /// The node's process exited, so probing stopped before the bound expired.
+    Exited,
+}
+
+impl Promptness {
+    /// Returns true if the node did not serve the final probe.
+    pub(crate) fn is_unavailable(self) -> bool {
+        matches!(self, Self::Relapsed | Self::Never | Self::Exited)
+    }
+
+    /// Returns true if the node violated the recovery bound.
+    pub(crate) fn is_violation(self) -> bool {
+        self == Self::Late || self.is_unavailable()
+    }
+}
+
+/// A node that did not recover in time.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub(crate) struct NoRecovery {
+    pub(crate) node: Node,
+    #[serde(rename = "type")]
+    pub(crate) promptness: Promptness,
+    pub(crate) bound_ms: u64,
+    /// The time from the last heal until the node had served a write and a read, if it did.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) served_after_ms: Option<u64>,
+    #[serde(flatten)]
+    pub(crate) diagnosis: NodeDiagnosis,
+}
+
+/// Evidence that may explain why a node did not recover. It does not affect the verdict.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub(crate) struct NodeDiagnosis {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) last_failure: Option<FailedOperation>,
+    /// The node's last status. It is `None` if the run did not record statuses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) status: Option<NodeReport>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) output: Option<NodeOutput>,
+}
+
+/// An operation that failed or timed out.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub(crate) struct FailedOperation {
+    pub(crate) f: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) key: Option<Value>,
+    /// The time of the completion.
+    pub(crate) time: Time,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) error: Option<EventError>,
+}
+
+/// The state that a node reported in its last status poll.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct NodeReport {
+    /// The node's role, or `None` if it did not respond.
+    pub(crate) role: Option<String>,
+    pub(crate) term: Option<u64>,
+    /// The highest log index that the node has applied.
+    pub(crate) applied: Option<u64>,
+    /// The highest log index that the node stores.
+    pub(crate) last: Option<u64>,
+    /// The most advanced node, if it has applied more entries than this one.
+    pub(crate) behind: Option<ReplicationLag>,
+}
+
+/// The position of the most advanced node, relative to a node that lags behind it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct ReplicationLag {
+    /// The difference between the applied indexes of the two nodes.
+    pub(crate) entries: u64,
+    /// The most advanced node. `applied` and `last` are its indexes.
+    pub(crate) node: String,
+    pub(crate) applied: u64,
+    pub(crate) last: u64,
+}
+
+/// The part of a node's log that is most likely to explain its failure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub(crate) enum NodeOutput {
+    /// The message of a panic or an uncaught exception, without its stack trace.
+    Panic {
+        message: String,
+    },
+    /// The last line that mentions an error or, failing that, the last line.
+    Line {
+        line: String,
+    },
+    /// The last few lines.
+    Tail {
+        lines: Vec<String>,
+    },
+    Empty,
+}
+
+impl From<&Death> for NodeOutput {
+    fn from(death: &Death) -> Self {
+        match (death.panic.clone(), death.last_words()) {
+            (Some(message), _) => NodeOutput::Panic { message },
+            (None, Some(line)) => NodeOutput::Line { line: line.into() },
+            (None, None) => NodeOutput::Empty,
+        }
+    }
+}
+
+/// The result of the `unplanned_deaths` check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Crashes {
+    /// The node of each crash, in order of time.
+    pub(crate) nodes: Vec<Node>,
+}
+
+/// A node process that exited without being stopped by the harness.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct NodeCrash {
+    pub(crate) node: Node,
+    pub(crate) time: Time,
+    /// The exit status, such as `exit status: 101` or `signal: 6 (SIGABRT)`.
+    pub(crate) status: String,
+    pub(crate) output: NodeOutput,
+}
+
+/// The result of the `expectations` check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Expectations {
+    /// The number of `expect` steps in the scenario.
+    pub(crate) expected: usize,
+    pub(crate) failed: usize,
+    /// The first expectation that failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) first: Option<FailedStep>,
+    /// The overload that makes a failed expectation inconclusive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) overload: Option<Overload>,
+}

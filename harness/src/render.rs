@@ -1,0 +1,141 @@
+//! The wording of the harness's own findings: `Display` for the types in [`crate::facts`].
+//!
+//! No other code may depend on this wording. The first line of an anomaly stands alone, because
+//! reports use it as the headline of a violation.
+
+mod coverage;
+mod progress;
+#[cfg(test)]
+mod tests;
+mod trace;
+
+use crate::facts::{CacheLoss, FailedFsyncs, FailedStep, FaultRef, FinalReads, Overload, Unhealed};
+use ordeal_checker::history::Time;
+use ordeal_checker::render::{counted, grouped};
+use std::fmt::{self, Display};
+
+/// The maximum number of faults that a message lists by name.
+const LISTED_FAULTS_MAX: usize = 3;
+
+/// Joins `items` with commas.
+fn list(items: impl IntoIterator<Item = impl Display>) -> String {
+    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    items.join(", ")
+}
+
+/// Lists the first few of `faults` and counts the rest.
+fn fault_list(faults: &[FaultRef]) -> String {
+    let listed = list(faults.iter().take(LISTED_FAULTS_MAX));
+    match faults.len().saturating_sub(LISTED_FAULTS_MAX) {
+        0 => listed,
+        more => format!("{listed} and {more} more"),
+    }
+}
+
+/// Formats a duration that is given in milliseconds: `57 ms`, `1.2 s`, `15 s`.
+fn duration(ms: u64) -> String {
+    if ms < 1000 {
+        return format!("{ms} ms");
+    }
+    let seconds = format!("{}.{:02}", ms / 1000, ms % 1000 / 10);
+    format!("{} s", seconds.trim_end_matches('0').trim_end_matches('.'))
+}
+
+/// Formats a time on the run's clock: `6.02 s`.
+fn timestamp(time: Time) -> String {
+    let hundredths = time.0 / 10_000_000;
+    format!("{}.{:02} s", hundredths / 100, hundredths % 100)
+}
+
+impl Display for FaultRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "fault {} ({})", self.id, self.fault)
+    }
+}
+
+impl Display for Overload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the machine was overloaded ")?;
+        match *self {
+            Overload::TimerDelay { late_ms, period_ms } => {
+                let (late, period) = (duration(late_ms), duration(period_ms));
+                write!(f, "(the harness was stalled for {late} of {period})")
+            }
+            Overload::CpuWait { ran_ms, waited_ms } => {
+                let (ran, waited) = (duration(ran_ms), duration(waited_ms));
+                write!(f, "(threads ran for {ran} and waited {waited} for a CPU)")
+            }
+        }
+    }
+}
+
+impl Display for Unhealed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.faults.is_empty() {
+            f.write_str("an unidentified fault remained after healing")?;
+        } else {
+            write!(f, "{} could not be healed", fault_list(&self.faults))?;
+        }
+        let active = &self.active;
+        let mut remaining = Vec::new();
+        for (count, noun) in [
+            (active.partitions, "partition"),
+            (active.packet_faults, "packet fault"),
+            (active.disk_faults, "disk fault"),
+        ] {
+            remaining.extend((count > 0).then(|| counted(count, noun)));
+        }
+        for (nodes, state) in [
+            (&active.skewed, "with a skewed clock"),
+            (&active.paused, "paused"),
+            (&active.down, "down"),
+        ] {
+            remaining.extend(nodes.iter().map(|node| format!("{node} {state}")));
+        }
+        if !remaining.is_empty() {
+            write!(f, " (remaining: {})", list(remaining))?;
+        }
+        Ok(())
+    }
+}
+
+impl Display for FailedStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (step, time) = (self.step, timestamp(self.time));
+        write!(f, "step {step} ({}) failed at {time}", self.text)?;
+        if !self.observed.is_empty() {
+            write!(f, ": {}", self.observed)?;
+        }
+        Ok(())
+    }
+}
+
+impl Display for FinalReads {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let total = counted(self.answered + self.unanswered, "final read");
+        let answered = grouped(self.answered);
+        write!(f, "{answered} of {total} succeeded; {}", self.unhealed)
+    }
+}
+
+impl Display for FailedFsyncs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "possible cause: {}. After a failed fsync, data can remain readable in the page cache \
+             without being on disk; a node that relies on it acknowledges writes that a power \
+             loss destroys",
+            list(&self.losses)
+        )
+    }
+}
+
+impl Display for CacheLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} lost power (fault {}) after a failed fsync (fault {})",
+            self.node, self.power_loss_fault, self.fsync_fault
+        )
+    }
+}

@@ -1,0 +1,163 @@
+//! The wording of the coverage findings.
+
+use super::{duration, fault_list, list};
+use crate::facts::{
+    ClusterActivity, FaultCoverage, FaultOutcome, MissedRate, Period, RateCause, ScenarioOutcome,
+    ScenarioProgress, Service, ServiceOutcome, Shortfall, UnconfirmedFault,
+};
+use ordeal_checker::render::{counted, grouped};
+use ordeal_nemesis::Effect;
+use std::fmt::{self, Display};
+
+impl Display for FaultCoverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.outcome {
+            FaultOutcome::NonePlanned => f.write_str("no faults were planned"),
+            FaultOutcome::Confirmed => {
+                let confirmed: usize = self.classes.values().map(|count| count.confirmed).sum();
+                let planned: usize = self.classes.values().map(|count| count.planned).sum();
+                let classes = self
+                    .classes
+                    .iter()
+                    .map(|(class, count)| format!("{class} {}/{}", count.confirmed, count.planned));
+                let planned = counted(planned, "fault");
+                write!(f, "{confirmed} of {planned} confirmed: {}", list(classes))
+            }
+            FaultOutcome::Unconfirmed { missing } => {
+                let missing: Vec<_> = missing.iter().map(ToString::to_string).collect();
+                write!(f, "no {} fault was confirmed", missing.join(" or "))
+            }
+            FaultOutcome::Interrupted { missing } => write!(
+                f,
+                "the run ended before these fault classes were confirmed: {}",
+                list(missing)
+            ),
+            FaultOutcome::NotHealed { unhealed } => unhealed.fmt(f),
+        }
+    }
+}
+
+impl Display for UnconfirmedFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (outcome, evidence): (_, &dyn Display) = match &self.effect {
+            Effect::Installed(proof) => ("took effect", proof),
+            Effect::Skipped(reason) => ("was skipped", reason),
+            Effect::NoEffect(reason) => ("had no effect", reason),
+            Effect::Indeterminate(reason) => ("has an unknown outcome", reason),
+        };
+        write!(f, "{} {outcome}", self.fault)?;
+        if !self.healed {
+            f.write_str(" and could not be healed")?;
+        }
+        write!(f, ": {evidence}")
+    }
+}
+
+impl Display for Service {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let successes = format!("{} succeeded", counted(self.ok, "operation"));
+        let share = match (self.ok_during_faults, self.ok_after_outage) {
+            (Some(count), _) => format!(", {} of them during faults", grouped(count)),
+            (_, Some(count)) => format!(", {} of them after an outage", grouped(count)),
+            (None, None) => String::new(),
+        };
+        match &self.outcome {
+            ServiceOutcome::Sufficient => write!(f, "{successes}{share}"),
+            ServiceOutcome::TooFewSuccesses {
+                required,
+                duration_s,
+            } => write!(
+                f,
+                "{successes} in {duration_s} s; at least {required} are required"
+            ),
+            ServiceOutcome::Starved { shortfalls, period } => {
+                write!(f, "{} {period}", list(shortfalls))
+            }
+            ServiceOutcome::TooFewUnderFaults { required } => {
+                write!(f, "{successes}{share}; at least {required} are required")
+            }
+        }
+    }
+}
+
+impl Display for Shortfall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let noun = match self.workload {
+            Some(workload) => format!("{workload} {}", self.kind),
+            None => self.kind.to_string(),
+        };
+        match self.invoked {
+            0 => write!(f, "no {noun} was attempted"),
+            invoked => write!(f, "{} of {} succeeded", self.ok, counted(invoked, &noun)),
+        }
+    }
+}
+
+impl Display for Period {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Period::MainPhase => f.write_str("in the main phase"),
+            Period::DuringFaults { faults } => {
+                let faults = fault_list(faults);
+                write!(f, "during {faults}, although a majority was available")
+            }
+            Period::AfterOutage { faults } => write!(f, "after {}", fault_list(faults)),
+        }
+    }
+}
+
+impl Display for MissedRate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (achieved, planned) = (grouped(self.achieved_per_s), grouped(self.planned_per_s));
+        write!(f, "clients sent {achieved} of {planned} operations/s: ")?;
+        match self.cause {
+            RateCause::BlockedByFaults => f.write_str("they were blocked by faults"),
+            RateCause::Overloaded {
+                overload,
+                suggested_per_s,
+            } => write!(f, "{overload}; try `--rate {suggested_per_s}`"),
+            RateCause::SlowResponses { median_latency_ms } => write!(
+                f,
+                "the median latency without faults was {}; lower `--rate` or raise \
+                 `--concurrency`",
+                duration(median_latency_ms)
+            ),
+        }
+    }
+}
+
+impl Display for ClusterActivity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&counted(self.elections, "election"))?;
+        if self.two_leaders > 0 {
+            let periods = counted(self.two_leaders, "period");
+            let reads = counted(self.reads_at_old_leader, "read");
+            write!(f, ", {periods} with two leaders ({reads} at the old one)")?;
+        }
+        for (key, noun) in [
+            ("snapshots", "snapshot"),
+            ("snapshots_installed", "snapshot transfer"),
+            ("starts_from_snapshot", "snapshot restore"),
+            ("log_turns", "log rotation"),
+            ("member_changes", "membership change"),
+        ] {
+            if let Some(count @ 1..) = self.traced.get(key) {
+                write!(f, ", {}", counted(count, noun))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Display for ScenarioProgress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (completed, steps) = (self.completed, counted(self.steps, "step"));
+        match &self.outcome {
+            ScenarioOutcome::Completed | ScenarioOutcome::Incomplete => {
+                write!(f, "{completed} of {steps} completed")
+            }
+            ScenarioOutcome::Interrupted => write!(f, "interrupted after {completed} of {steps}"),
+            ScenarioOutcome::StepMissed { first } => first.fmt(f),
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! The startup phase, which ends with the first acknowledged write. It establishes that the cluster
+//! works before any fault is injected.
+
+use super::{Runner, next_probe};
+use crate::evidence::NodeDeath;
+use crate::facts::NodeOutput;
+use crate::run::error::RunError;
+use crate::run::worker::RunPhase;
+use ordeal_checker::history::Outcome;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The delay between two attempts to find a leader or to write.
+const RETRY_DELAY: Duration = Duration::from_millis(5);
+/// The delay between two attempts to set up the cluster.
+const SETUP_RETRY_DELAY: Duration = Duration::from_millis(200);
+
+impl Runner<'_> {
+    /// Sets up the cluster and waits for the first acknowledged write.
+    pub(in crate::run) async fn first_write(&mut self) -> Result<(), RunError> {
+        let (start, within) = (Instant::now(), self.setting.target.times().start);
+        self.set_up(start, within).await?;
+        let mut last = "no node reported itself as leader".to_owned();
+        if self.plan.system.is_some() {
+            last += "; the client's stderr is in clients.log";
+        }
+        for attempt in 0.. {
+            self.check_startup()?;
+            if start.elapsed() >= within {
+                break;
+            }
+            let leader = if self.setting.target.tells_leader() {
+                self.cluster.leader().map(|(leader, _)| leader)
+            } else {
+                Some(attempt % self.probers.len())
+            };
+            let Some(node) = leader else {
+                sleep(RETRY_DELAY).await;
+                continue;
+            };
+            let [write, _] = self.setting.workload.probes(next_probe(&self.probes));
+            let outcome = self.probers[node].invoke(&write, RunPhase::WarmUp).await?;
+            let (Outcome::Fail(error) | Outcome::Info(error)) = outcome else {
+                self.check_defects()?;
+                self.record.phases.first_write = self.setting.clock.now();
+                return Ok(());
+            };
+            last = format!("{write} failed on n{}: {}", node + 1, error.0);
+            sleep(RETRY_DELAY).await;
+        }
+        let logs = self.logs();
+        Err(RunError::NeverServed { within, last, logs })
+    }
+
+    /// Sends the setup request to each node in turn until one succeeds.
+    async fn set_up(&self, start: Instant, within: Duration) -> Result<(), RunError> {
+        let (target, deadline) = (&self.setting.target, self.plan.op_timeout.0);
+        for node in self.context.nodes.iter().cycle() {
+            self.check_startup()?;
+            let Err(last) = target.set_up(*node, deadline).await else {
+                break;
+            };
+            if start.elapsed() >= within {
+                let logs = self.logs();
+                return Err(RunError::NotSetUp { within, last, logs });
+            }
+            sleep(SETUP_RETRY_DELAY).await;
+        }
+        Ok(())
+    }
+
+    fn logs(&self) -> String {
+        self.setting.folder.file("nodes").display().to_string()
+    }
+
+    /// Returns an error if a node has exited or the run was interrupted.
+    fn check_startup(&self) -> Result<(), RunError> {
+        self.check_no_exit()?;
+        if self.setting.interrupt.is_asked() {
+            Err(RunError::InterruptedEarly)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn check_no_exit(&self) -> Result<(), RunError> {
+        let Some(NodeDeath { death, .. }) = self.deployment.deaths().into_iter().next() else {
+            return Ok(());
+        };
+        let log = self.setting.folder.node_log(death.node);
+        let output = NodeOutput::from(&death);
+        Err(RunError::DiedAtStart {
+            node: death.node,
+            log: format!("{output}; see {}", log.display()),
+            status: death.status,
+        })
+    }
+
+    /// Returns an error if a node's seeded defects differ from the plan's, so that a run cannot
+    /// silently test the wrong configuration.
+    fn check_defects(&self) -> Result<(), RunError> {
+        match self.cluster.find_defect_mismatch(&self.plan.defects) {
+            None => Ok(()),
+            Some((node, reported)) => Err(RunError::Defects {
+                node,
+                reported: reported.join(", "),
+                planned: self.plan.defects.join(", "),
+            }),
+        }
+    }
+}

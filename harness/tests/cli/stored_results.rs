@@ -1,0 +1,73 @@
+//! Tests the contents of `results/`: stored violations are still detected, and stored plans are
+//! still valid.
+
+use crate::{ordeal, stderr, stdout};
+use serde_json::Value;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// Returns the entries of `results/NAME`, which must not be empty.
+fn entries_of(name: &str) -> Vec<PathBuf> {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../results")
+        .join(name);
+    let entries = fs::read_dir(&directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let entries: Vec<PathBuf> = entries.collect();
+    assert!(!entries.is_empty(), "{}", directory.display());
+    entries
+}
+
+/// Returns true if `current` reproduces `stored`: it has the same check and validity, and an
+/// anomaly of the same kind and key for each stored one. Later versions may report more.
+fn reproduces(current: &Value, stored: &Value) -> bool {
+    let anomalies = |finding: &Value| -> Vec<[Value; 2]> {
+        let anomalies = finding["anomalies"].as_array().unwrap().iter();
+        let identify = |anomaly: &Value| ["kind", "key"].map(|key| anomaly[key].clone());
+        anomalies.map(identify).collect()
+    };
+    let found = anomalies(current);
+    current["check"] == stored["check"]
+        && current["validity"] == stored["validity"]
+        && anomalies(stored).iter().all(|one| found.contains(one))
+}
+
+#[test]
+fn stored_findings_are_reproduced() {
+    for directory in entries_of("findings") {
+        let path = directory.display().to_string();
+        let page = fs::read_to_string(directory.join("README.md")).expect(&path);
+        assert!(page.contains("ordeal run"), "{path} has no command");
+        let stored = fs::read_to_string(directory.join("verdict.json")).expect(&path);
+        let stored: Value = serde_json::from_str(&stored).unwrap();
+        let output = ordeal(&["check", "--json", &path]).output().unwrap();
+        let checked: Value = serde_json::from_str(&stdout(&output))
+            .unwrap_or_else(|_| panic!("{path}: {}", stderr(&output)));
+        let checked = checked[0]["findings"].as_array().unwrap();
+        for axis in ["consistency", "durability"] {
+            for finding in stored[axis]["findings"].as_array().unwrap() {
+                assert!(
+                    checked.iter().any(|current| reproduces(current, finding)),
+                    "{path}: {} was not reproduced",
+                    finding["check"]
+                );
+            }
+        }
+        let is_violated = checked.iter().any(|one| one["validity"] == "invalid");
+        let code = if is_violated { 1 } else { 0 };
+        assert_eq!(output.status.code(), Some(code), "{path}");
+    }
+}
+
+#[test]
+fn stored_plans_are_valid() {
+    let finding_plans = entries_of("findings")
+        .into_iter()
+        .map(|directory| directory.join("plan.toml"));
+    for plan in entries_of("plans").into_iter().chain(finding_plans) {
+        let mut command = ordeal(&["run", "--dry-run"]);
+        let output = command.arg(&plan).output().unwrap();
+        assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+    }
+}
