@@ -1,7 +1,32 @@
 //! Checks a history file, or a stream of events, against a built-in model.
+//!
+//! [`check_file`] detects the format and the model if they are unambiguous. [`CheckOptions`] can
+//! set them, as well as the consistency level, the initial values and the search budget. To check
+//! events that are not in a file, use a [`Checker`].
+//!
+//! ```
+//! use std::path::Path;
+//!
+//! use ordeal_checker::check::{CheckOptions, ModelName, check_file};
+//! use ordeal_checker::finding::Validity;
+//!
+//! let file = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/histories/stale-read.edn");
+//! let result = check_file(Path::new(file), &CheckOptions::default())?;
+//! assert_eq!(result.model, ModelName::Register); // detected from the operations
+//! assert_eq!(result.finding.validity, Validity::Invalid);
+//! assert_eq!(result.finding.anomalies[0].lines, [5, 3, 1]); // the read, then the two writes
+//! # Ok::<(), ordeal_checker::check::CheckError>(())
+//! ```
+//!
+//! # Memory
+//!
+//! Events are streamed, and each operation is stored in a few bytes, grouped by key. A key is
+//! decoded only while it is being checked, and only its anomaly and explanation are kept. A large
+//! file therefore needs a fraction of its size in memory, unless most of its operations are on one
+//! key. `benches/README.md` has measurements.
 
 pub use crate::judge::file::check_file;
 pub use crate::judge::{
     CheckError, CheckOptions, CheckResult, Checker, EventError, FileError, FileResult, Initial,
-    Level, ModelName, ParseInitialError, UnsupportedOptions,
+    Level, ModelName, Note, ParseInitialError, UnsupportedOptions,
 };

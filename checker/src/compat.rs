@@ -2,6 +2,7 @@
 
 mod finding;
 pub(crate) mod judge;
+pub(crate) mod linearizability;
 pub(crate) mod lost_write;
 mod subject;
 pub(crate) mod transaction;

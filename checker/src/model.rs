@@ -1,38 +1,39 @@
-//! A sequential object: what one client alone would see.
+//! Sequential specifications: how an object behaves when it runs one operation at a time.
 //!
-//! A history is right if there is an order of its operations, one after another, that the object
-//! could have gone through. The model says what the object could do; the search finds the order.
+//! A history is linearizable if the object could have run its operations in some order that
+//! respects real time. The model defines which steps are possible, and the search looks for the
+//! order.
 //!
-//! Nil is a value like any other: a read that came back empty is an observation, and is checked.
-//! Without that a cluster that lost everything would look linearizable.
+//! Nil is an ordinary value: a read that returns nothing is checked like any other read. Otherwise
+//! a cluster that lost all of its data would appear to be linearizable.
 //!
-//! # What is there
+//! # Built-in models
 //!
-//! | model | asked | seen |
+//! | Model | Operations | Results |
 //! |---|---|---|
-//! | [`CasRegister`] | read, write, compare-and-set | the value, nil at first; whether it swapped |
-//! | [`Registers`] | transactions on several registers | what each read saw, nil at first |
-//! | [`AppendString`] | get, put, append | the whole string, empty at first |
-//! | [`Set`] | add, remove, contains, read it whole | whether it is in; all that is |
-//! | [`FifoQueue`], [`Stack`] | put, take | what came out, or that nothing was there |
+//! | [`CasRegister`] | read, write, compare-and-set | the value (initially nil); whether it swapped |
+//! | [`Registers`] | transactions on several registers | the value of each read (initially nil) |
+//! | [`AppendString`] | get, put, append | the whole string (initially empty) |
+//! | [`Set`] | add, remove, contains, read | membership; all elements |
+//! | [`FifoQueue`], [`Stack`] | put, take | the removed element, or nil |
 //! | [`Counter`] | add, read | the sum |
-//! | [`Mutex`], [`FencedLock`], [`ReentrantLock`] | acquire, release | done; the token |
-//! | [`BinarySemaphore`] | acquire, release by anybody | done |
-//! | [`VersionedRegister`] | read, write, compare-and-set | the same, with its version |
+//! | [`Mutex`], [`FencedLock`], [`ReentrantLock`] | acquire, release | the fencing token, if any |
+//! | [`BinarySemaphore`] | acquire, release by any client | none |
+//! | [`VersionedRegister`] | read, write, compare-and-set | as for a register, plus the version |
 //!
-//! [`PerKey`] makes a family of objects of one, each under its key, and [`Model::key`] splits the
-//! search: keys are judged on their own, and in parallel.
+//! [`PerKey`] turns a model of one object into a model with one object per key. [`Model::key`]
+//! partitions the history, and the partitions are checked independently and in parallel.
 //!
-//! # One of one's own
+//! # Writing a model
 //!
-//! Three functions make a model. [`Model::step`] is the heart: what an operation makes of a state,
-//! or `None` where it cannot have had that result there. Where the result is unknown (`None`),
-//! whatever the object would have answered is right.
+//! A model needs three methods. The main one is [`Model::step`], which returns the state after an
+//! operation, or `None` if the operation cannot have the given result in that state. If the result
+//! is `None`, the operation is indeterminate and any result is acceptable.
 //!
 //! ```
 //! use ordeal_checker::model::Model;
 //!
-//! /// Hands out 0, 1, 2, …, each number once.
+//! /// Issues 0, 1, 2, …, each number exactly once.
 //! struct Sequencer;
 //!
 //! impl Model for Sequencer {
@@ -51,19 +52,18 @@
 //! }
 //!
 //! assert_eq!(Sequencer.step(&4, &(), Some(&4)), Some(5));
-//! assert_eq!(Sequencer.step(&4, &(), Some(&3)), None); // 3 was given before
-//! assert_eq!(Sequencer.step(&4, &(), None), Some(5)); // whatever its client never heard
+//! assert_eq!(Sequencer.step(&4, &(), Some(&3)), None); // 3 was already issued
+//! assert_eq!(Sequencer.step(&4, &(), None), Some(5)); // the client got no response
 //! ```
 //!
-//! [`Model::is_read`] and [`Model::as_register`] and its like make the search faster, `describe_*`
-//! its answer readable. An object that may do one of several things is a [`Nondeterministic`] in
-//! [`AnyOf`]: `examples/custom_model.rs` has one of either kind.
-//!
-//! *Before: [`history`](crate::history) · [contents](crate) · next: the search that joins the two,
-//! [`linearizability`](crate::linearizability).*
+//! Optional methods such as [`Model::is_read`] and [`Model::as_register`] speed up the search, and
+//! the `describe` methods make explanations readable. If an operation can have several effects,
+//! implement [`Nondeterministic`] and wrap it in [`AnyOf`]. `examples/custom_model.rs` shows both
+//! kinds of model.
 
 mod append;
 mod counter;
+mod describe;
 mod keyed;
 mod lock;
 mod nondeterministic;
@@ -76,6 +76,7 @@ mod versioned;
 
 pub use append::{AppendOp, AppendRet, AppendString};
 pub use counter::{Counter, CounterOp, CounterRet, CounterStep};
+pub(crate) use describe::{Describe, WithNames};
 pub use keyed::{Keyed, PerKey};
 pub use lock::{FencedLock, LockOp, LockRet, Mutex, ReentrantLock};
 pub use nondeterministic::{AnyOf, Nondeterministic};
@@ -89,46 +90,50 @@ pub use versioned::{VersionedOp, VersionedRegister, VersionedRet};
 use std::fmt;
 use std::hash::Hash;
 
-/// Something that is in an object only after some operation left it there: a value in a register,
-/// an element of a set, an item of a queue. Two numbers name it, of which the first is the part of
-/// the object, where it has several.
+/// A dependency of an operation on a value that only another operation can have stored, such as a
+/// register's value, a set's element or a queue's item.
+///
+/// The first number identifies the part of the object, or is 0 if it has only one. The second is
+/// the value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
-    /// This operation can have left it.
+    /// The operation may have stored the value.
     Left(i64, i64),
-    /// This operation's result is possible only where another one has left it before.
+    /// The operation's result is possible only if another operation stored the value earlier.
     Seen(i64, i64),
-    /// What this operation leaves, it leaves only where another one has left that before.
+    /// The operation stores its own values only if another operation stored this value earlier.
     Needed(i64, i64),
 }
 
-/// Gives a state, or one in the place of many that come to the same.
+/// A function that maps each state to a representative of its equivalence class. See
+/// [`Model::fold`].
 pub type Folding<'a, S> = Box<dyn Fn(S) -> S + Sync + 'a>;
 
 /// A sequential specification.
 ///
-/// Only [`Model::init`], [`Model::step`] and [`Model::key`] are needed; the rest makes the search
-/// faster ([`Model::is_read`]) or its answer readable (`describe_*`).
+/// Only [`Model::init`], [`Model::step`] and [`Model::key`] are required. The other methods speed
+/// up the search or make explanations readable.
 pub trait Model: Sync {
-    /// What can be asked.
+    /// An operation, including its arguments.
     type Op: Eq + Hash + fmt::Debug + Sync;
-    /// What can come back.
+    /// The result of an operation.
     type Ret: Eq + Hash + fmt::Debug + Sync;
-    /// What the object remembers of one key.
+    /// The state of one key.
     type State: Clone + Eq + Hash + fmt::Debug + Send + Sync;
-    /// The independent part of the object that an operation goes to; `()` where it is one whole.
+    /// The key of an independent part of the object, or `()` if the object cannot be partitioned.
     ///
-    /// A history is linearizable exactly if it is so key by key (Herlihy and Wing 1990, section
-    /// 3.1), and a search over one key is exponentially smaller than one over all.
+    /// A history is linearizable if and only if the history of each key is (Herlihy and Wing 1990,
+    /// section 3.1), and the search space of one key is exponentially smaller than that of all
+    /// keys.
     type Key: Clone + Ord + fmt::Debug + Send + Sync;
 
-    /// The object before anything was done to it.
+    /// Returns the initial state.
     fn init(&self) -> Self::State;
 
-    /// What `op` makes of `state`, or `None` where it cannot have had that result there.
+    /// Returns the state after applying `op` to `state`, or `None` if `op` cannot return `ret` in
+    /// that state.
     ///
-    /// `ret` is `None` where nobody knows the result: then whatever the object would have
-    /// answered is right.
+    /// `ret` is `None` if the operation is indeterminate. Any result is then acceptable.
     fn step(
         &self,
         state: &Self::State,
@@ -136,80 +141,87 @@ pub trait Model: Sync {
         ret: Option<&Self::Ret>,
     ) -> Option<Self::State>;
 
-    /// Where the operation goes.
+    /// Returns the key that `op` applies to.
     fn key(&self, op: &Self::Op) -> Self::Key;
 
-    /// True where this operation with this result changes no state whatever.
+    /// Returns true if `op` with the result `ret` never changes the state.
     ///
-    /// Such an operation may be put into the order as soon as it fits, without trying anything
-    /// else: no later operation can tell. With `ret` as `None`: true whatever the result, so that
-    /// an operation of unknown outcome says nothing and is left out. When in doubt, `false`.
+    /// The search adds such an operation to the order as soon as it is possible, without trying
+    /// alternatives, because no later operation can observe it. If `ret` is `None`, return true
+    /// only if that holds for every result; the indeterminate operation is then dropped. Returning
+    /// false is always safe.
     fn is_read(&self, op: &Self::Op, ret: Option<&Self::Ret>) -> bool {
         let _ = (op, ret);
         false
     }
 
-    /// The operation as one on a register that begins with nil, where it is one: then histories
-    /// whose written values are all distinct are decided in near-linear time.
+    /// Returns the equivalent operation on a register that is initially nil, if there is one.
+    ///
+    /// This enables a near-linear algorithm for histories in which all written values are distinct.
     fn as_register(&self, op: &Self::Op, ret: Option<&Self::Ret>) -> Option<RegisterStep> {
         let _ = (op, ret);
         None
     }
 
-    /// The operation as one on a first-in first-out queue that is empty at first, where it is one:
-    /// then histories whose values are all distinct are decided in near-linear time. `None` for an
-    /// operation of unknown result that may have taken any value.
+    /// Returns the equivalent operation on an initially empty FIFO queue, if there is one.
+    ///
+    /// This enables a near-linear algorithm for histories in which all values are distinct. Return
+    /// `None` for an indeterminate dequeue, which may have removed any value.
     fn as_queue(&self, op: &Self::Op, ret: Option<&Self::Ret>) -> Option<QueueStep> {
         let _ = (op, ret);
         None
     }
 
-    /// The operation as one on a set that is empty at first, where it is one: then histories in
-    /// which no element is added twice or removed twice are decided in near-linear time. `None`
-    /// for a question of unknown result.
+    /// Returns the equivalent operation on an initially empty set, if there is one.
+    ///
+    /// This enables a near-linear algorithm for histories in which no element is added twice or
+    /// removed twice. Return `None` for an indeterminate read or membership test.
     fn as_set<'a>(&self, op: &'a Self::Op, ret: Option<&'a Self::Ret>) -> Option<SetStep<'a>> {
         let _ = (op, ret);
         None
     }
 
-    /// The operation as one on a counter that is zero at first, where it is one: then an order is
-    /// looked for read by read, by the sums. `None` for a read of unknown result.
+    /// Returns the equivalent operation on a counter that starts at zero, if there is one.
+    ///
+    /// This enables a search that advances from read to read by comparing sums. Return `None` for
+    /// an indeterminate read.
     fn as_counter(&self, op: &Self::Op, ret: Option<&Self::Ret>) -> Option<CounterStep> {
         let _ = (op, ret);
         None
     }
 
-    /// Says which [marks](Mark) this operation leaves, and which its result shows to have been
-    /// left.
+    /// Calls `emit` with each [`Mark`] that the operation stores or depends on.
     ///
-    /// Where only one operation can have left a mark that was seen, it certainly happened, and did
-    /// so before whoever saw it returned. Who says [`Mark::Seen`] anywhere must say [`Mark::Left`]
-    /// of every operation that can leave it, whatever its result, known or not. Saying nothing is
-    /// always right.
-    fn marks(&self, op: &Self::Op, ret: Option<&Self::Ret>, say: &mut dyn FnMut(Mark)) {
-        let _ = (op, ret, say);
+    /// If only one operation can have stored a value that was seen, then it took effect, and did so
+    /// before the operation that saw the value completed. A model that emits [`Mark::Seen`] for a
+    /// value must emit [`Mark::Left`] for every operation that can store it, whatever its result,
+    /// including indeterminate operations. Emitting nothing is always safe.
+    fn marks(&self, op: &Self::Op, ret: Option<&Self::Ret>, emit: &mut dyn FnMut(Mark)) {
+        let _ = (op, ret, emit);
     }
 
-    /// How many bytes a state takes beyond its own size: its text, its elements. The search counts
-    /// them against its budget.
+    /// Returns the number of heap bytes that `state` owns. They count toward the search's memory
+    /// budget.
     fn state_bytes(&self, state: &Self::State) -> usize {
         let _ = state;
         0
     }
 
-    /// `state`, or one state in the place of many that come to the same.
+    /// Maps `state` to a representative of the states that are equivalent to it.
     ///
-    /// Two states come to the same if no result that is known in `all` can tell them apart, now or
-    /// after whatever operations of `all`. Those of unknown result are in it too. With this,
-    /// violations of objects with very many states can be explained: most of what might have
-    /// happened makes no difference.
+    /// `all` lists every operation, including indeterminate ones. Two states are equivalent if no
+    /// known result in `all` can distinguish them, now or after any sequence of those operations.
+    /// Merging such states makes it feasible to explain violations of objects with very large state
+    /// spaces.
     fn fold(&self, state: Self::State, all: &[(&Self::Op, Option<&Self::Ret>)]) -> Self::State {
         let _ = all;
         state
     }
 
-    /// [`Model::fold`] for many states: what of `all` matters is looked up once. With this, objects
-    /// with very many states are searched sooner, too. `None` where that gains nothing.
+    /// Returns a function that does the work of [`Model::fold`] but scans `all` only once, or
+    /// `None` if that has no benefit.
+    ///
+    /// Unlike `fold`, this function is also used during the search itself.
     fn folding<'a>(
         &'a self,
         all: &mut dyn Iterator<Item = (&'a Self::Op, Option<&'a Self::Ret>)>,
@@ -218,17 +230,19 @@ pub trait Model: Sync {
         None
     }
 
-    /// False where an operation of unknown result, that may have happened at any time or never,
-    /// cannot help to explain these results: any order that has it, and others of unknown result,
-    /// is one without it, and perhaps without some of those. Violations are then explained sooner.
-    /// When in doubt, `true`.
+    /// Returns false if `op`, as an indeterminate operation that may take effect at any time or
+    /// never, cannot help to explain the results in `known`.
+    ///
+    /// That is the case if every valid order that contains `op` remains valid when `op`, and
+    /// possibly other indeterminate operations, are removed. This speeds up explanations. Returning
+    /// true is always safe.
     fn helps(&self, op: &Self::Op, known: &[(&Self::Op, &Self::Ret)]) -> bool {
         let _ = (op, known);
         true
     }
 
-    /// An operation and its result, in words: `read → 3`. Those of one whose result is not known
-    /// end in `(result unknown)` or `→ ?`, which is left out where the question alone is told.
+    /// Describes an operation and its result, for example `read → 3`. `ret` is `None` if the
+    /// operation is indeterminate.
     fn describe(&self, op: &Self::Op, ret: Option<&Self::Ret>) -> String {
         match ret {
             Some(ret) => format!("{op:?} → {ret:?}"),
@@ -236,14 +250,32 @@ pub trait Model: Sync {
         }
     }
 
-    /// A state, in words that complete "the object holds …".
+    /// Describes an operation without any result, for example `write 3`.
+    ///
+    /// The default is the output of [`Model::describe`] for an indeterminate operation, without a
+    /// trailing `(result unknown)` or `→ ?`.
+    fn describe_invocation(&self, op: &Self::Op) -> String {
+        let description = self.describe(op, None);
+        let suffixes = [" (result unknown)", " → ?"];
+        let invocation = suffixes
+            .iter()
+            .find_map(|suffix| description.strip_suffix(suffix));
+        invocation.unwrap_or(&description).to_owned()
+    }
+
+    /// Describes a state, as a phrase that completes "the state is …".
     fn describe_state(&self, state: &Self::State) -> String {
         format!("{state:?}")
     }
 
-    /// What the object would have done in this state where it was asked for `op`, and not `ret` as
-    /// it was seen, in words that complete "there it would …": `return 2`. `None` where only the
-    /// state is told.
+    /// Describes an element of a set that [`Model::as_set`] returned.
+    fn describe_element(&self, element: i64) -> String {
+        element.to_string()
+    }
+
+    /// Describes what `op` would do in `state` instead of returning `ret`, as a phrase that
+    /// completes "it would …", for example `return 2`. If this returns `None`, explanations show
+    /// the state.
     fn describe_instead(
         &self,
         state: &Self::State,
@@ -254,17 +286,9 @@ pub trait Model: Sync {
         None
     }
 
-    /// A key, in words; `None` where there is only one.
+    /// Describes a key, or returns `None` if the object has only one.
     fn describe_key(&self, key: &Self::Key) -> Option<String> {
-        let words = format!("{key:?}");
-        (words != "()").then_some(words)
+        let description = format!("{key:?}");
+        (description != "()").then_some(description)
     }
-}
-
-/// What is asked, in words, without a result.
-pub(crate) fn describe_op<M: Model>(model: &M, op: &M::Op) -> String {
-    let what = model.describe(op, None);
-    let ends = [" (result unknown)", " → ?"];
-    let asked = ends.iter().find_map(|end| what.strip_suffix(end));
-    asked.unwrap_or(&what).to_owned()
 }

@@ -4,7 +4,11 @@
 //! may depend on the wording.
 
 mod checks;
+mod explanation;
+mod file;
+mod linearizability;
 mod lost_write;
+mod model;
 mod transaction;
 
 use std::fmt::Display;

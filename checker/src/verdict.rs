@@ -1,23 +1,21 @@
-//! What can be said about a history: findings, each with its evidence, merged by the worst.
+//! The three possible results of a check, and the evidence that comes with each.
 //!
-//! # Three answers, each with evidence
-//!
-//! | answer | evidence | who can check it |
+//! | Result | Evidence | How to confirm it |
 //! |---|---|---|
 //! | valid | an order of the operations ([`Decision::Valid`]) | replay it through the model |
 //! | invalid | operations that contradict each other ([`Contradiction`]) | try all their orders |
-//! | unknown | the longest order that was found ([`Prefix`]) | give it more budget |
+//! | unknown | the longest order that was found ([`Prefix`]) | retry with a larger budget |
 //!
-//! Unknown is neither of the others, and never counts as a pass: [`Validity`] is ordered, the worst
-//! of several is their `max`, and it does not turn into a `bool`.
+//! Unknown never counts as a pass. [`Validity`] is ordered, and results are merged by the worst.
 //!
-//! # Why it is invalid
+//! # Minimal contradictions
 //!
-//! Of a violation a minimal set of operations is told: they are *enough* to show it, whatever the
-//! others did and when, and each is *needed*: forget any one of them, and some order explains the
-//! rest ([`Contradiction::is_minimal`] says where that was too long to find). They are then ordered
-//! as far as that goes, which shows what the object held and whom it contradicts. All that is there
-//! as data, in words and as a drawing:
+//! A violation is reported with a set of operations that is *sufficient*: it has no valid order,
+//! regardless of the timing and results of the other operations. If [`Contradiction::is_minimal`]
+//! is true, each operation in it is also *necessary*: ignoring any one of them allows a valid
+//! order. The longest valid order of the set shows the state of the object, and the operation that
+//! contradicts that state. This is available as data, as a [finding](crate::finding), and as text
+//! with a diagram:
 //!
 //! ```
 //! # use ordeal_checker::budget::Budget;
@@ -34,20 +32,13 @@
 //! let verdict = check(&CasRegister, &history.finish(), &Budget::default());
 //!
 //! let Decision::Invalid(contradiction) = &verdict.keys[0].decision else {
-//!     panic!("the 1 was overwritten, twice");
+//!     panic!("1 was overwritten before the read began");
 //! };
 //! assert!(contradiction.is_minimal && contradiction.minimal.len() < 4);
-//! let words = verdict.explain().expect("a violation has an explanation");
-//! assert!(words.contains("p2's read → 1"), "{words}");
-//! assert_eq!(verdict.finding().anomalies[0].kind, "nonlinearizable");
+//! println!("{}", verdict.explain().expect("a violation has an explanation"));
+//! assert_eq!(verdict.to_finding().anomalies[0].kind, "nonlinearizable");
 //! # Ok::<(), MalformedHistory>(())
 //! ```
-//!
-//! [`Finding`] is the form that every check here gives, to be stored and merged: an answer, a
-//! sentence that stands alone, and [anomalies](Anomaly) that name their events.
-//!
-//! *Before: [`linearizability`](crate::linearizability) · [contents](crate) · next: where no search
-//! is needed, [`transaction`](crate::transaction).*
 //!
 //! [`Decision::Valid`]: crate::linearizability::Decision::Valid
 //! [`Contradiction`]: crate::linearizability::Contradiction
@@ -56,9 +47,3 @@
 
 pub use crate::compat::{Anomaly, Finding};
 pub use crate::finding::Validity;
-
-/// `1 key`, `2 keys`.
-pub(crate) fn counted(count: usize, noun: &str) -> String {
-    let plural = if count == 1 { "" } else { "s" };
-    format!("{count} {noun}{plural}")
-}

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::Finding;
 use crate::budget::Budget;
-use crate::check::{self, CheckOptions, Checker, FileResult, ModelName};
+use crate::check::{self, CheckOptions, Checker, FileResult, Initial, ModelName};
 use crate::format::Format;
 use crate::history::Event;
 use crate::judge::file::check_file_with;
@@ -177,5 +177,12 @@ impl Judge {
             finding: result.finding.into(),
             explanation: result.explanation,
         }
+    }
+}
+
+impl Initial {
+    /// The former name of [`Initial::is_unspecified`].
+    pub fn is_unsaid(&self) -> bool {
+        self.is_unspecified()
     }
 }

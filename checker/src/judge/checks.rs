@@ -65,10 +65,9 @@ impl Checker {
     /// With [`Scope::Durability`], lost elements have the kind `lost_write`.
     pub fn total_queue(scope: Scope) -> Self {
         let checker = Checker::new(ModelName::TotalQueue, &CheckOptions::default());
-        Checker {
-            sink: CheckSink::boxed(move || Box::new(TotalQueue::new(scope))),
-            ..checker.expect("every model supports the default options")
-        }
+        let mut checker = checker.expect("every model supports the default options");
+        checker.sink = CheckSink::boxed(move || Box::new(TotalQueue::new(scope)));
+        checker
     }
 }
 

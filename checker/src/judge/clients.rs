@@ -1,57 +1,60 @@
-//! What each client is doing, in its own order, whatever its clock says of that.
+//! Tracks the order of each client's own events, which holds even if its clock is wrong.
 //!
 //! ```text
-//!   line    1   2   3   4       p1 did these one after the other: its clock was set back, and no
-//!   time   10  20   5  15       time of the file tells any more what was before what
+//!   line    1   2   3   4       p1 logged these events in sequence. Its clock went back, so the
+//!   time   10  20   5  15       times in the file no longer show which event came first.
 //! ```
 //!
-//! A client goes on after an operation of unknown outcome under a new number ([`Process::LIFE`]),
-//! and is the same client: what it does next comes after all that it has heard the end of.
+//! After an indeterminate operation, a client continues under a new process number (see
+//! [`Process::LIFE`]). It is still the same client, so its next operation comes after all those
+//! that it has seen complete.
 
 use std::collections::BTreeMap;
 
 use super::EventError;
 use crate::history::{Event, EventKind, MalformedHistory, Process, Processes, Time};
 
-/// Refuses what no client can do, and only notes what no clock should say.
+/// The state of every client. It rejects impossible sequences of events, and records clock problems
+/// without rejecting them.
 #[derive(Debug, Default)]
 pub(super) struct ClientStates {
     processes: Processes,
-    /// When those of unknown outcome were last heard of.
+    /// The time of the last event of each process that ended with an indeterminate operation.
     retired: BTreeMap<Process, Time>,
-    /// Some client asked again at the very time of its last answer.
+    /// True if some client invoked an operation at the same time as its previous completion.
     is_coarse: bool,
     lines: LineOrder,
     set_back: Option<SetBack>,
 }
 
-/// The clock of a client was earlier than it had been.
+/// Evidence that a client's clock went back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SetBack {
     pub(super) process: Process,
-    /// The first event that shows it.
+    /// The line of the first event that is earlier than its client's previous event.
     pub(super) line: usize,
-    /// The most that any client's was.
+    /// The largest step back of any client's clock, in nanoseconds.
     pub(super) by: u64,
 }
 
-/// What the times say of the order of the lines.
+/// Evidence from the times on whether the lines are in chronological order.
 #[derive(Debug, Default)]
 struct LineOrder {
     last: Option<(Process, Time)>,
     latest: Time,
-    /// By how much at most an event is earlier than one before it.
+    /// The largest amount by which an event is earlier than one on a previous line, in nanoseconds.
     back: u64,
-    /// Something was over after another client had been heard of since it began.
+    /// True if some completion directly follows an event of another client.
     is_interleaved: bool,
-    /// An event is earlier than that of another client before it, and its own clock was not set
-    /// back just then.
+    /// True if some event is earlier than the previous line's event of another client, although its
+    /// own clock did not go back.
     is_shuffled: bool,
 }
 
 impl LineOrder {
-    /// The next event; `is_set_back` where it is earlier than one of its own client.
-    fn see(&mut self, process: Process, at: Time, is_end: bool, is_set_back: bool) {
+    /// Records the next event. `is_set_back` is true if it is earlier than its client's previous
+    /// event.
+    fn record(&mut self, process: Process, at: Time, is_end: bool, is_set_back: bool) {
         if let Some((last, time)) = self.last.replace((process, at))
             && last != process
         {
@@ -64,22 +67,24 @@ impl LineOrder {
 }
 
 impl ClientStates {
-    /// Somebody asks for an operation.
+    /// Records an invocation. Fails if the process cannot invoke an operation now.
     pub(super) fn invoke(&mut self, line: usize, event: &Event) -> Result<(), EventError> {
         let (process, at) = (event.process, event.time);
         let before = match self.processes.idle_since(process) {
             Some(since) => Some(since),
-            None => self.life_before(process).map(|last| self.retired[&last]),
+            None => self
+                .previous_number(process)
+                .map(|last| self.retired[&last]),
         };
         self.is_coarse |= before == Some(at);
         let at_least = before.map_or(at, |since| since.max(at));
         let state = self.processes.invoke(process, at_least, 0);
         state.map_err(|source| EventError::Malformed { line, source })?;
-        self.follow((line, process, at), at_least, false);
+        self.track_clock((line, process, at), at_least, false);
         Ok(())
     }
 
-    /// Somebody hears what became of its operation.
+    /// Records a completion. Fails if the process has no operation in flight.
     pub(super) fn complete(&mut self, line: usize, event: &Event) -> Result<(), EventError> {
         let (process, at, is_info) = (event.process, event.time, event.kind == EventKind::Info);
         let (state, at_least) = match self.processes.complete(process, at, is_info) {
@@ -92,12 +97,17 @@ impl ClientStates {
         if is_info {
             self.retired.insert(process, at_least);
         }
-        self.follow((line, process, at), at_least, true);
+        self.track_clock((line, process, at), at_least, true);
         Ok(())
     }
 
-    fn follow(&mut self, (line, process, at): (usize, Process, Time), least: Time, is_end: bool) {
-        self.lines.see(process, at, is_end, at < least);
+    fn track_clock(
+        &mut self,
+        (line, process, at): (usize, Process, Time),
+        least: Time,
+        is_end: bool,
+    ) {
+        self.lines.record(process, at, is_end, at < least);
         if at < least {
             let by = least.0 - at.0;
             let first = SetBack { process, line, by };
@@ -106,38 +116,42 @@ impl ClientStates {
         }
     }
 
-    /// Under which number this client did the operation of unknown outcome after which it is this.
-    fn life_before(&self, process: Process) -> Option<Process> {
+    /// Returns the number that the client of `process` had before its last indeterminate operation.
+    fn previous_number(&self, process: Process) -> Option<Process> {
         let before = Process(process.0.checked_sub(Process::LIFE)?);
         self.retired.contains_key(&before).then_some(before)
     }
 
-    /// The number that this client had at first.
+    /// Returns the original number of the client that runs as `process`.
     pub(super) fn client(&self, mut process: Process) -> Process {
-        while let Some(before) = self.life_before(process) {
+        while let Some(before) = self.previous_number(process) {
             process = before;
         }
         process
     }
 
-    /// True where that is no number that a file's client gets in a later life.
-    pub(super) fn is_own_number(&self, process: Process) -> bool {
-        process.0 < Process::LIFE || self.life_before(process).is_some()
+    /// Returns false if the file itself uses a number in the range that is reserved for clients
+    /// that continue after an indeterminate operation.
+    pub(super) fn is_unambiguous(&self, process: Process) -> bool {
+        process.0 < Process::LIFE || self.previous_number(process).is_some()
     }
 
-    /// True where times do not tell the order of what one client did.
+    /// Returns true if the clock is too coarse to order the operations of a single client.
     pub(super) fn is_coarse(&self) -> bool {
         self.is_coarse
     }
 
-    /// Where a clock was set back, if one was.
+    /// Returns the evidence that a clock went back, if there is any.
     pub(super) fn set_back(&self) -> Option<SetBack> {
         self.set_back
     }
 
-    /// False where something speaks against it that the lines are in the order in which things
-    /// happened, in a file in which a clock was set back: that no two clients' lines lie between
-    /// each other, or that they are further apart than by what that clock was set back.
+    /// Returns false if the lines of a file in which a clock went back appear not to be in
+    /// chronological order.
+    ///
+    /// That is the case if times decrease from one client's line to another's, and either the
+    /// clients' operations never interleave, or the decrease is more than twice the clock's step
+    /// back.
     pub(super) fn are_lines_in_order(&self) -> bool {
         let by = self.set_back.map_or(0, |set_back| set_back.by);
         let is_explained = self.lines.back / 2 <= by;

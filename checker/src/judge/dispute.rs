@@ -1,69 +1,86 @@
-//! Where a file says two things of the order of its events, and one of them has to be wrong.
+//! Decides the result of a file whose order of events is uncertain.
 //!
 //! ```text
-//!   :index  0   1   2   3        by :index the read came after the write, by the times before it:
-//!   time    50  60  10  20       only a verdict that both give is one
+//!   :index  0   1   2   3      The index and the times give opposite orders. A result counts
+//!   time    50  60  10  20     only if both orders produce it.
 //!
-//!   time    10  20  5   15       of one client: its clock was set back, so that the lines count.
-//!                                They may be in another order than that in which things happened
+//!   time    10  20  5   15     One client's clock went back, so line order is used instead. The
+//!                              lines may not be in the order in which the events happened.
 //! ```
 
-use super::CheckResult;
-use crate::finding::Details;
-use crate::verdict::Validity;
+use serde_json::Value;
 
-/// The verdict by `:index` where that by the times is the same.
-pub(super) fn agreed(by_index: CheckResult, by_times: CheckResult) -> CheckResult {
-    let [index, times] = [&by_index, &by_times].map(|judged| judged.finding.validity);
-    if index == times {
+use super::CheckResult;
+use super::facts::{Conditional, Order, Undecided};
+use crate::finding::{Details, Validity};
+
+/// Returns `by_index` if both orders give the same result, and otherwise an unknown result with the
+/// anomalies of the worse one.
+pub(super) fn agreed(by_index: CheckResult, by_time: CheckResult) -> CheckResult {
+    let [index, time] = [&by_index, &by_time].map(|result| result.finding.validity);
+    if index == time {
         return by_index;
     }
-    let why = format!(
-        "{index} by :index, {times} by the times, and those contradict each other: leave out the \
-         times, or number the events as they happened"
-    );
-    if index > times {
-        undecided(by_index, "By :index ", &why)
+    let reason = Undecided::ConflictingOrders {
+        by_index: index,
+        by_time: time,
+    };
+    if index > time {
+        make_conditional(by_index, Order::Index, &reason)
     } else {
-        undecided(by_times, "By the times ", &why)
+        make_conditional(by_time, Order::Time, &reason)
     }
 }
 
-/// The verdict in the order of the lines, where that order is not sure. What is wrong without any
-/// time is certain; what is right is believed where nothing speaks against the lines.
+/// Qualifies `result`, which was computed in line order because a clock went back.
+///
+/// A valid result stands if `is_in_order` is true. A violation stands only if `without_time`, which
+/// checks the history without real-time constraints, returns one too. Otherwise the result is
+/// unknown.
 pub(super) fn by_lines(
-    judged: CheckResult,
+    result: CheckResult,
     is_in_order: bool,
     without_time: impl FnOnce(&CheckResult) -> Option<CheckResult>,
 ) -> CheckResult {
-    let validity = judged.finding.validity;
-    match validity {
-        Validity::Unknown => return judged,
-        Validity::Valid if is_in_order => return judged,
+    let by_line = result.finding.validity;
+    match by_line {
+        Validity::Unknown => return result,
+        Validity::Valid if is_in_order => return result,
         Validity::Valid => {}
         Validity::Invalid => {
-            if let Some(certain) = without_time(&judged) {
+            if let Some(certain) = without_time(&result) {
                 return certain;
             }
         }
     }
-    let why = format!(
-        "{validity} in the order of the lines, and nothing shows that things happened in that: \
-         number the events by :index, or leave out the times where they did"
-    );
-    undecided(judged, "In the order of the lines ", &why)
+    make_conditional(
+        result,
+        Order::Line,
+        &Undecided::UnreliableLineOrder { by_line },
+    )
 }
 
-/// The same as what may be so: in one of the orders that the file says.
-fn undecided(mut judged: CheckResult, by: &str, why: &str) -> CheckResult {
-    judged.finding.validity = Validity::Unknown;
-    judged.finding.details = Details::opaque(format!("undecided: {why}"));
-    for anomaly in &mut judged.finding.anomalies {
-        anomaly.details = Details::opaque(format!("{by}{}", anomaly.details));
+/// Makes `result` unknown, and marks its evidence as valid only in `assumed_order`.
+fn make_conditional(
+    mut result: CheckResult,
+    assumed_order: Order,
+    reason: &Undecided,
+) -> CheckResult {
+    reason.apply_to(&mut result.finding);
+    for anomaly in &mut result.finding.anomalies {
+        anomaly.details = Details::new(&Conditional {
+            assumed_order,
+            fields: anomaly.details.fields(),
+            content: &anomaly.details,
+        });
     }
-    if let Some(explanation) = &mut judged.explanation {
-        let by = by.trim_end();
-        explanation.insert_str(0, &format!("{by}:\n"));
-    }
-    judged
+    result.explanation = result.explanation.map(|content| {
+        let conditional = Conditional {
+            assumed_order,
+            fields: &Value::Null,
+            content: &content,
+        };
+        format!("{conditional:#}")
+    });
+    result
 }

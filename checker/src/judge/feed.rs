@@ -1,26 +1,23 @@
-//! The events of a file on their way to its judge.
+//! Passes a file's events to its checker, repairing the order of events that have equal times.
 //!
 //! ```text
-//!   line  time   p1                 a file that was sorted by times of milliseconds: line 2 can
-//!   1     5      invoke a           only come after line 3, and both were at that very moment
-//!   2     6      invoke b  ◀─┐
+//!   line  time   p1                 This file was sorted by a millisecond clock. Lines 2 and 3
+//!   1     5      invoke a           have the same time, and line 2 is possible only after
+//!   2     6      invoke b  ◀─┐      line 3, so it is deferred.
 //!   3     6      ok a       ─┘
 //! ```
 
 use super::clock::{EventOrder, FileClock};
-use super::{CheckResult, Checker, EventError, verdict_text};
+use super::facts::Note;
+use super::{CheckResult, Checker, EventError};
 use crate::budget::Budget;
 use crate::format::{FormatError, Stamp};
 use crate::history::{Event, EventKind, MalformedHistory, Time};
 
-/// So many events of a file are looked at first.
+/// The number of events that are buffered at the start of a file to detect its model.
 pub(super) const LOOK_AHEAD: usize = 10_000;
 
-/// Where only answers are there.
-const NO_INVOCATIONS: &str = "no event says when a transaction began: those of different clients \
-                              have no order in time";
-
-/// An event, the line that it ends on, and what it says of its place.
+/// An event, the line on which it ends, and whether the file gave it a time and an index.
 #[derive(Clone)]
 pub(super) struct StampedEvent {
     pub(super) line: usize,
@@ -28,20 +25,19 @@ pub(super) struct StampedEvent {
     pub(super) stamp: Stamp,
 }
 
-/// A file on its way through the judge.
+/// A checker, and the state needed to feed it the events of a file.
 pub(super) struct EventFeed {
-    judge: Checker,
-    /// There are answers alone, as in Elle's examples: whole transactions, of which nobody says
-    /// when they began.
+    checker: Checker,
+    /// True if the file has only the completions of transactions, like Elle's examples.
     has_no_invocations: bool,
     clock: FileClock,
-    /// Events of one moment that their clients can only have seen after others of that moment, and
-    /// what is wrong with each where those do not come.
-    early: Vec<(StampedEvent, EventError)>,
+    /// Events that must wait for another event of their client with the same time, each with the
+    /// error to report if that event never arrives.
+    deferred: Vec<(StampedEvent, EventError)>,
 }
 
-/// True of what a client can have done, only later.
-fn is_early(error: &EventError) -> bool {
+/// Returns true if the rejected event could become valid after another event of its process.
+fn may_be_premature(error: &EventError) -> bool {
     use MalformedHistory::{NotOpen, StillOpen};
     let EventError::Malformed { source, .. } = error else {
         return false;
@@ -50,101 +46,101 @@ fn is_early(error: &EventError) -> bool {
 }
 
 impl EventFeed {
-    pub(super) fn new(judge: Checker, has_no_invocations: bool) -> Self {
+    pub(super) fn new(checker: Checker, has_no_invocations: bool) -> Self {
         EventFeed {
-            judge,
+            checker,
             has_no_invocations,
             clock: FileClock::default(),
-            early: Vec::new(),
+            deferred: Vec::new(),
         }
     }
 
-    pub(super) fn see(&mut self, stamped: &StampedEvent) -> Result<(), EventError> {
-        // Events without a time come in the order of their indices; who finds too late that they do
-        // not cannot put them in order any more.
+    /// Passes the next event to the checker, or defers it.
+    pub(super) fn push(&mut self, stamped: &StampedEvent) -> Result<(), EventError> {
+        // Events without a time are ordered by index, but only the look-ahead buffer can be sorted.
         let Stamp { index, is_timed } = stamped.stamp;
         if !is_timed && self.clock.events() >= LOOK_AHEAD && self.clock.goes_back(index) {
-            let what = "has no time, and a lower :index than the event before it: sort the file \
-                        by :index";
-            return Err(FormatError::new(stamped.line, what).into());
+            let message = "the event has no time, and its :index is lower than the previous one; sort the \
+                 file by :index";
+            return Err(FormatError::new(stamped.line, message).into());
         }
-        self.clock.see(stamped.line, &stamped.event, stamped.stamp);
+        self.clock
+            .record(stamped.line, &stamped.event, stamped.stamp);
         if self.has_no_invocations {
-            return self.answer_alone(stamped);
+            return self.record_completion_only(stamped);
         }
         let (process, time) = (stamped.event.process, stamped.event.time);
         if self
-            .early
+            .deferred
             .first()
-            .is_some_and(|(early, _)| early.event.time != time)
+            .is_some_and(|(deferred, _)| deferred.event.time != time)
         {
-            self.end_moment()?;
+            self.reject_deferred()?;
         }
-        self.judge_in_turn(self.early.len(), stamped)?;
-        // What of the same client had to wait for that.
-        let is_next = |(one, _): &(StampedEvent, _)| one.event.process == process;
-        while let Some(at) = self.early.iter().position(is_next) {
-            let ((one, _), left) = (self.early.remove(at), self.early.len());
-            self.judge_in_turn(at, &one)?;
-            if self.early.len() > left {
+        self.record_or_defer(self.deferred.len(), stamped)?;
+        // Retry the deferred events of the same process.
+        let is_next = |(next, _): &(StampedEvent, _)| next.event.process == process;
+        while let Some(at) = self.deferred.iter().position(is_next) {
+            let ((next, _), left) = (self.deferred.remove(at), self.deferred.len());
+            self.record_or_defer(at, &next)?;
+            if self.deferred.len() > left {
                 break;
             }
         }
         Ok(())
     }
 
-    /// Shows an event to the judge, or else puts it there among those that have to wait.
-    fn judge_in_turn(&mut self, at: usize, stamped: &StampedEvent) -> Result<(), EventError> {
-        match self.judge.record(stamped.line, &stamped.event) {
-            Err(refusal) if stamped.stamp.is_timed && is_early(&refusal) => {
-                self.early.insert(at, (stamped.clone(), refusal));
+    /// Passes an event to the checker, or inserts it among the deferred events at the index `at`.
+    fn record_or_defer(&mut self, at: usize, stamped: &StampedEvent) -> Result<(), EventError> {
+        match self.checker.record(stamped.line, &stamped.event) {
+            Err(error) if stamped.stamp.is_timed && may_be_premature(&error) => {
+                self.deferred.insert(at, (stamped.clone(), error));
                 Ok(())
             }
-            seen => seen,
+            result => result,
         }
     }
 
-    /// A moment is over: nothing of it may have to wait any more.
-    fn end_moment(&mut self) -> Result<(), EventError> {
-        match std::mem::take(&mut self.early).into_iter().next() {
-            Some((_, refusal)) => Err(refusal),
+    /// Fails if an event is still deferred when time advances.
+    fn reject_deferred(&mut self) -> Result<(), EventError> {
+        match std::mem::take(&mut self.deferred).into_iter().next() {
+            Some((_, error)) => Err(error),
             None => Ok(()),
         }
     }
 
-    /// A transaction that began whenever it did.
-    fn answer_alone(&mut self, stamped: &StampedEvent) -> Result<(), EventError> {
+    /// Records a completion that has no invocation. All such events get the same time, so that
+    /// different clients are concurrent.
+    fn record_completion_only(&mut self, stamped: &StampedEvent) -> Result<(), EventError> {
         let mut event = stamped.event.clone();
         event.time = Time(0);
         let kind = std::mem::replace(&mut event.kind, EventKind::Invoke);
-        self.judge.record(stamped.line, &event)?;
+        self.checker.record(stamped.line, &event)?;
         event.kind = kind;
-        self.judge.record(stamped.line, &event)
+        self.checker.record(stamped.line, &event)
     }
 
-    /// The verdict, and what else has to be known.
+    /// Checks the history. `names` are the client names, in the order of their process numbers.
     pub(super) fn finish(
         mut self,
         budget: &Budget,
         names: &[String],
-    ) -> Result<(CheckResult, Vec<String>), EventError> {
-        self.end_moment()?;
-        let file = &mut self.judge.file;
-        let note = self.clock.note(file.clients.set_back());
-        let mut notes = Vec::from_iter(note.map(|note| verdict_text::named(&note, names)));
+    ) -> Result<(CheckResult, Vec<Note>), EventError> {
+        self.reject_deferred()?;
+        let file = &mut self.checker.file;
         file.names = names.to_vec();
-        (file.order, file.source.is_still) = (self.clock.order(), self.clock.is_still());
+        let mut notes = Vec::from_iter(self.clock.note(file.clients.set_back(), file.names()));
+        (file.order, file.source.is_still) = (self.clock.order(), self.clock.is_unusable());
         if self.has_no_invocations {
             (file.order, file.source.is_still) = (EventOrder::Times, true);
-            notes = vec![NO_INVOCATIONS.to_owned()];
+            notes = vec![Note::NoInvocations];
         }
-        let unused_keys = self.judge.sink.unused_keys(&file.initial);
+        let unused_keys = self.checker.sink.unused_keys(&file.initial);
         if !unused_keys.is_empty() {
-            let names = unused_keys.join(", ");
-            notes.push(format!("--initial names what no operation is on: {names}"));
+            notes.push(Note::UnusedInitialKeys(unused_keys));
         }
-        let mut judged = self.judge.finish(budget);
-        judged.events = self.clock.events();
-        Ok((judged, notes))
+        let mut result = self.checker.finish(budget);
+        result.events = self.clock.events();
+        Ok((result, notes))
     }
 }

@@ -1,31 +1,56 @@
-//! One file, from its first byte to its verdict.
+//! Opens a history file, detects its format and model, and checks it.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::BufReader;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use super::facts::{Note, Undecided};
 use super::feed::{EventFeed, LOOK_AHEAD, StampedEvent};
-use super::guess::{alike, guess, no_guess};
-use super::keys::{KeyDetection, ObjectKeys, under_key};
-use super::model_name::{Method, ModelName, Payload};
-use super::question::{CheckError, CheckOptions, FileResult};
-use super::{Checker, EventError, FileError};
-use crate::finding::Details;
+use super::guess::similar_models;
+use super::keys::ObjectKeys;
+use super::look_ahead::{LookAhead, next_event};
+use super::operations::OperationCollector;
+use super::{CheckError, CheckOptions, Checker, EventError, FileError, ModelName};
+use crate::finding::{Finding, Names, Validity};
 use crate::format::{Format, FormatError, Reading};
-use crate::history::{Event, EventKind, Process, Time};
-use crate::indirect::SortIndirectly;
-use crate::verdict::Validity;
+use crate::history::EventKind;
 
-/// Reads and judges one file.
+/// The result of [`check_file`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct FileResult {
+    /// The path of the file.
+    pub path: PathBuf,
+    /// The format that the file was read in.
+    pub format: Format,
+    /// The model that the history was checked against.
+    pub model: ModelName,
+    /// The number of events in the history.
+    pub events: usize,
+    /// The number of the last line, if it was truncated and therefore ignored.
+    pub torn: Option<usize>,
+    /// The result of the check.
+    pub finding: Finding,
+    /// A plain-text explanation of each linearizability violation, with a diagram.
+    pub explanation: Option<String>,
+    /// Remarks on how the file was interpreted.
+    pub notes: Vec<Note>,
+}
+
+/// Checks the history file at `path`.
 ///
-/// Of a console log whose last line may be cut off, that line is left out; where it would be a
-/// violation as it stands, the history is undecided.
+/// If the last line of a console log may be truncated, it is ignored. If that line would be a
+/// violation as written, the result is unknown.
+///
+/// To fill in [`Anomaly::operations`](crate::finding::Anomaly::operations) without holding every
+/// event in memory, a file of 10,000 events or more is read a second time if it has anomalies. A
+/// pipe cannot be read twice, so the field may then be empty.
 ///
 /// # Errors
-/// If it cannot be read, is not a history, what it is cannot be told, or that is not judged so.
-pub fn check_file(path: &Path, question: &CheckOptions) -> Result<FileResult, CheckError> {
-    check_file_with(path, question, Some)
+/// If the file cannot be read or is not a valid history, if its format or model cannot be detected,
+/// or if the model does not support `options`.
+pub fn check_file(path: &Path, options: &CheckOptions) -> Result<FileResult, CheckError> {
+    check_file_with(path, options, Some)
 }
 
 /// Maps the detected model to the model to check with, or to `None` to reject it.
@@ -34,299 +59,211 @@ type ModelFilter = fn(ModelName) -> Option<ModelName>;
 /// Checks the file at `path` like [`check_file`], passing the detected model through `filter`.
 pub(crate) fn check_file_with(
     path: &Path,
-    question: &CheckOptions,
+    options: &CheckOptions,
     filter: ModelFilter,
 ) -> Result<FileResult, CheckError> {
-    let answer = judge_lines(path, question, filter, open(path, question.format)?)?;
-    match answer.torn {
-        // A pipe can be read only once.
-        Some(line) if answer.format == Format::Console && path.is_file() => {
-            let mut lines = open(path, question.format)?;
-            lines.take_unended();
-            let whole = judge_lines(path, question, filter, lines);
-            Ok(doubted(answer, line, whole.ok().as_ref()))
-        }
-        _ => Ok(answer),
-    }
-}
-
-/// The answer without that last line, where one with all of it is known, too.
-fn doubted(mut answer: FileResult, line: usize, whole: Option<&FileResult>) -> FileResult {
-    let is_violation = |answer: &FileResult| answer.finding.validity == Validity::Invalid;
-    if whole.is_some_and(is_violation) && !is_violation(&answer) {
-        answer.finding.validity = Validity::Unknown;
-        answer.finding.details = Details::opaque(format!(
-            "line {line}, the last, decides: as it stands it is a violation, but it may be cut \
-             off; if it is whole, end it with a newline"
-        ));
-    }
-    answer
-}
-
-fn judge_lines(
-    path: &Path,
-    question: &CheckOptions,
-    filter: ModelFilter,
-    mut lines: Reading,
-) -> Result<FileResult, CheckError> {
-    let unread = |source| FileError::Format {
-        path: path.to_owned(),
-        source,
+    let input = Input {
+        path,
+        options,
+        filter,
     };
-    let mut ahead = LookAhead::default();
-    ahead.read(&mut lines, LOOK_AHEAD).map_err(unread)?;
-    let model = ahead.model(question, &mut lines).map_err(unread)?;
-    let model = model.and_then(filter);
-    if ahead.events.is_empty() {
-        return Err(nothing(path, lines).into());
+    let mut result = input.check(input.open()?)?;
+    let is_violation = |result: &FileResult| result.finding.validity == Validity::Invalid;
+    // A pipe can be read only once.
+    let can_reread = result.format == Format::Console && path.is_file();
+    if let Some(line) = result.torn.filter(|_| can_reread && !is_violation(&result)) {
+        let mut lines = input.open()?;
+        lines.take_unended();
+        if input.check(lines).as_ref().is_ok_and(is_violation) {
+            Undecided::TruncatedLastLine { line }.apply_to(&mut result.finding);
+        }
     }
-    let is_moot = model.is_none() && ahead.is_unread();
-    // As which of the two makes no difference.
-    let model = model.or(is_moot.then_some(ModelName::Set));
-    let model = model.ok_or_else(|| ahead.unknown_model(path))?;
-    let has_keys = ahead.has_keys(model, &mut lines).map_err(unread)?;
-    ahead.arrange(&mut lines).map_err(unread)?;
-    if model == ModelName::TotalQueue {
-        ahead.arrange_by_time(&mut lines).map_err(unread)?;
-    }
-    let judge = Checker::new(model, question).map_err(|source| CheckError::Unsupported {
-        path: path.to_owned(),
-        source,
-    })?;
-    let has_no_invocations =
-        model.has_steps() && ahead.all().all(|event| event.kind != EventKind::Invoke);
-    let keys = ObjectKeys::new(has_keys);
-    let mut feed = EventFeed::new(Checker { keys, ..judge }, has_no_invocations);
-    let hint = question.model.is_none().then_some(model);
-    let doubt = hint.and_then(|model| ahead.doubt(model));
-    let unjudged = |error| match error {
-        EventError::Foreign(source) => unread(hinted(source, hint)),
-        EventError::Malformed { line, source } => FileError::Malformed {
-            path: path.to_owned(),
-            line,
+    Ok(result)
+}
+
+/// A file to check, and the options to check it with.
+struct Input<'a> {
+    path: &'a Path,
+    options: &'a CheckOptions,
+    filter: ModelFilter,
+}
+
+/// The conventions of a file, as detected from its start.
+#[derive(Clone, Copy)]
+struct Layout {
+    model: ModelName,
+    /// True if the file has only adds, so that `model` is an arbitrary choice.
+    has_only_adds: bool,
+    /// True if a value `[a b]` is a key and its value.
+    has_keys: bool,
+    /// True if the file records only the completions of transactions.
+    has_no_invocations: bool,
+    /// The number of events that were buffered, and sorted if necessary.
+    buffered: usize,
+}
+
+impl Input<'_> {
+    fn open(&self) -> Result<Reading, FileError> {
+        let io = |source| FileError::Io {
+            path: self.path.to_owned(),
             source,
-        },
-    };
-    for stamped in &std::mem::take(&mut ahead.events) {
-        feed.see(stamped).map_err(unjudged)?;
-    }
-    while let Some(stamped) = &next(&mut lines).map_err(unread)? {
-        feed.see(stamped).map_err(unjudged)?;
-    }
-    let finished = feed.finish(&question.budget, lines.names());
-    let (mut judged, mut notes) = finished.map_err(unjudged)?;
-    if judged.finding.validity == Validity::Invalid {
-        notes.extend(doubt.map(str::to_owned));
-    }
-    if is_moot {
-        judged.finding.validity = Validity::Unknown;
-        judged.finding.details = Details::opaque(UNREAD.to_owned());
-    }
-    Ok(FileResult {
-        path: path.to_owned(),
-        format: lines.format(),
-        model,
-        events: judged.events,
-        torn: lines.torn(),
-        finding: judged.finding,
-        explanation: judged.explanation,
-        notes,
-    })
-}
-
-fn open(path: &Path, format: Option<Format>) -> Result<Reading, FileError> {
-    let io = |source| FileError::Io {
-        path: path.to_owned(),
-        source,
-    };
-    let input = BufReader::with_capacity(1 << 16, File::open(path).map_err(io)?);
-    let reading = Reading::open(input, format).map_err(io)?;
-    reading.ok_or_else(|| FileError::UnknownFormat(path.to_owned()))
-}
-
-/// Why a file without events has none.
-fn nothing(path: &Path, lines: Reading) -> FileError {
-    let (path, format) = (path.to_owned(), lines.format());
-    match lines.into_torn() {
-        Some(source) => FileError::Format { path, source },
-        None => FileError::Empty(path, format),
-    }
-}
-
-/// Where only something was added, and nobody looked.
-const UNREAD: &str = "nothing was read: whatever was added, nothing shows that it is there, nor \
-                      whether it is a set or a counter (--model says which)";
-
-/// What the judge says of a file that may be of something else.
-fn hinted(mut error: FormatError, guessed: Option<ModelName>) -> FormatError {
-    if let Some(model) = guessed {
-        let others = match alike(model) {
-            [] => ModelName::ALL.iter().map(|(_, other)| *other).collect(),
-            alike => alike.to_vec(),
         };
-        let others = others.iter().filter(|other| **other != model);
-        let others: Vec<String> = others.map(ModelName::to_string).collect();
-        error.what += &format!(
-            "; it was taken for a history of {model} by the names of its operations: if it is \
-             none, say --model with one of {}",
-            others.join(", ")
-        );
+        let input = BufReader::with_capacity(1 << 16, File::open(self.path).map_err(io)?);
+        let reading = Reading::open(input, self.options.format).map_err(io)?;
+        reading.ok_or_else(|| FileError::UnknownFormat(self.path.to_owned()))
     }
-    error
-}
 
-#[inline(always)] // an event is 200 bytes, which each return would copy
-fn next(lines: &mut Reading) -> Result<Option<StampedEvent>, FormatError> {
-    let Some(line) = lines.next() else {
-        return Ok(None);
-    };
-    let (line, event) = line?;
-    let stamp = lines.stamp();
-    Ok(Some(StampedEvent { line, event, stamp }))
-}
+    fn format_error(&self, source: FormatError) -> FileError {
+        let path = self.path.to_owned();
+        FileError::Format { path, source }
+    }
 
-/// So many more are looked at where the first do not tell the model.
-const LOOK_AHEAD_MAX: usize = 128 * LOOK_AHEAD;
-
-/// The beginning of a file, or all of it.
-#[derive(Default)]
-struct LookAhead {
-    events: Vec<StampedEvent>,
-    is_all: bool,
-}
-
-impl LookAhead {
-    /// Until there are so many.
-    fn read(&mut self, lines: &mut Reading, count: usize) -> Result<(), FormatError> {
-        self.events.reserve(count.min(256));
-        while self.events.len() < count && !self.is_all {
-            match next(lines)? {
-                Some(stamped) => self.events.push(stamped),
-                None => self.is_all = true,
+    fn event_error(&self, error: EventError, model: ModelName) -> FileError {
+        match error {
+            EventError::Foreign(source) if self.options.model.is_none() => {
+                self.format_error(suggest_models(source, model))
+            }
+            EventError::Foreign(source) => self.format_error(source),
+            EventError::Malformed { line, source } => {
+                let path = self.path.to_owned();
+                FileError::Malformed { path, line, source }
             }
         }
-        Ok(())
     }
 
-    fn all(&self) -> impl Iterator<Item = &Event> {
-        self.events.iter().map(|stamped| &stamped.event)
-    }
-
-    /// The model that was asked for, or else guessed, if the question admits it.
-    fn model(
-        &mut self,
-        question: &CheckOptions,
-        lines: &mut Reading,
-    ) -> Result<Option<ModelName>, FormatError> {
-        match question.model {
-            Some(model) => Ok(Some(model)),
-            // What is read in the end may tell, as of a set or a counter.
-            None => self.read_until(lines, |ahead| guess(ahead.all())),
+    fn check(&self, mut lines: Reading) -> Result<FileResult, CheckError> {
+        let (path, options) = (self.path.to_owned(), self.options);
+        let mut ahead = LookAhead::default();
+        let read = ahead.read(&mut lines, LOOK_AHEAD);
+        read.map_err(|source| self.format_error(source))?;
+        if ahead.events.is_empty() {
+            let format = lines.format();
+            let torn = lines.into_torn().map(|source| self.format_error(source));
+            return Err(torn.unwrap_or(FileError::Empty(path, format)).into());
         }
-    }
-
-    /// Reads on, twice as far each time, until these events tell that, or no more are looked at.
-    fn read_until<T>(
-        &mut self,
-        lines: &mut Reading,
-        tell: fn(&Self) -> Option<T>,
-    ) -> Result<Option<T>, FormatError> {
-        loop {
-            let (told, count) = (tell(self), self.events.len());
-            if told.is_some() || self.is_all || count >= LOOK_AHEAD_MAX {
-                return Ok(told);
-            }
-            self.read(lines, 2 * count)?;
+        let layout = self.detect_layout(&mut ahead, &mut lines);
+        let layout = layout.map_err(|source| self.format_error(source))?;
+        let layout = layout.ok_or_else(|| ahead.unknown_model(self.path))?;
+        let model = layout.model;
+        let mut checker = Checker::new(model, options).map_err(|source| {
+            let path = path.clone();
+            CheckError::Unsupported { path, source }
+        })?;
+        checker.keys = ObjectKeys::new(layout.has_keys);
+        let mut feed = EventFeed::new(checker, layout.has_no_invocations);
+        let alternative = ahead.alternative(model).filter(|_| options.model.is_none());
+        let rejected = |error| self.event_error(error, model);
+        for stamped in &ahead.events {
+            feed.push(stamped).map_err(rejected)?;
         }
-    }
-
-    /// True where something was added, and nothing was read.
-    fn is_unread(&self) -> bool {
-        let is_add = |event: &Event| event.f == "add";
-        let is_unread = |event: &Event| {
-            event.f == "read" && (event.kind != EventKind::Ok || under_key(event, true).is_null())
-        };
-        self.is_all && self.all().any(is_add) && self.all().all(|one| is_add(one) || is_unread(one))
-    }
-
-    fn unknown_model(&self, path: &Path) -> FileError {
-        let names: BTreeSet<&str> = self.all().map(|event| event.f.as_str()).collect();
-        FileError::UnknownModel {
-            path: path.to_owned(),
-            why: no_guess(&names),
-            operations: Vec::from_iter(names).join(", "),
+        // Keep the events of a small file, and free a larger buffer before the search.
+        let is_small = ahead.is_complete && layout.buffered < LOOK_AHEAD;
+        let kept = Some(ahead.events).filter(|_| is_small);
+        while let Some(stamped) = &next_event(&mut lines).map_err(|e| self.format_error(e))? {
+            feed.push(stamped).map_err(rejected)?;
         }
-    }
-
-    /// True where `[a b]` is a key and its value, and not a value: see [`KeyDetection`].
-    fn has_keys(&mut self, model: ModelName, lines: &mut Reading) -> Result<bool, FormatError> {
-        let is_typed = model.method() == Method::Search && model.payload() == Payload::Typed;
-        if model.has_steps() || is_typed {
-            return Ok(true);
+        let finished = feed.finish(&options.budget, lines.names());
+        let (mut result, mut notes) = finished.map_err(rejected)?;
+        if result.finding.validity == Validity::Invalid {
+            notes.extend(alternative.map(|alternative| Note::AmbiguousModel {
+                detected: model,
+                alternative,
+            }));
         }
-        let told = self.read_until(lines, |ahead| KeyDetection::of(ahead.all()).are_there())?;
-        Ok(told.unwrap_or(true))
-    }
-
-    /// What the names of operations leave open, where a violation may come from that.
-    fn doubt(&self, guessed: ModelName) -> Option<&'static str> {
-        Some(match guessed {
-            ModelName::Mutex => {
-                "taken for a lock that its holder cannot take again: if it can, say --model \
-                 reentrant-lock"
-            }
-            ModelName::Queue => {
-                "taken for a first-in first-out queue: if it promises no order, say --model \
-                 total-queue"
-            }
-            ModelName::Bank if self.all().all(|event| event.f != "transfer") => {
-                "taken for accounts whose total stays, since each read gives numbers by name: if \
-                 it is one value, say --model register"
-            }
-            _ => return None,
+        if layout.has_only_adds {
+            Undecided::NoReads.apply_to(&mut result.finding);
+        }
+        self.attach_operations(&mut result.finding, layout, kept, lines.names());
+        Ok(FileResult {
+            path,
+            format: lines.format(),
+            model,
+            events: result.events,
+            torn: lines.torn(),
+            finding: result.finding,
+            explanation: result.explanation,
+            notes,
         })
     }
 
-    /// Puts them in the order of their indices, where the file has them in another. Where two
-    /// events have one index it is not that of the history.
-    fn arrange(&mut self, lines: &mut Reading) -> Result<(), FormatError> {
-        let index = |stamped: &StampedEvent| stamped.stamp.index;
-        if self.events.is_sorted_by_key(index) {
-            return Ok(());
+    /// Detects the conventions of the file and sorts `ahead`. Returns `None` if the model is
+    /// unknown.
+    fn detect_layout(
+        &self,
+        ahead: &mut LookAhead,
+        lines: &mut Reading,
+    ) -> Result<Option<Layout>, FormatError> {
+        let model = match self.options.model {
+            Some(model) => Some(model),
+            None => ahead.detect_model(lines)?.and_then(self.filter),
+        };
+        let has_only_adds = model.is_none() && ahead.has_only_adds();
+        // Without reads, a set and a counter give the same result.
+        let Some(model) = model.or(has_only_adds.then_some(ModelName::Set)) else {
+            return Ok(None);
+        };
+        let has_keys = ahead.has_keys(model, lines)?;
+        ahead.sort_by_index(lines)?;
+        if model == ModelName::TotalQueue {
+            ahead.sort_by_time(lines)?;
         }
-        self.read(lines, LOOK_AHEAD_MAX)?;
-        let all: BTreeSet<u64> = self.events.iter().filter_map(index).collect();
-        let is_whole = self.is_all && all.len() == self.events.len();
-        if !is_whole {
-            return Ok(());
-        }
-        self.events.sort_indirectly(index);
-        for (place, stamped) in (0..).zip(&mut self.events) {
-            if !stamped.stamp.is_timed {
-                stamped.event.time = Time(place);
-            }
-        }
-        Ok(())
+        let is_completion = |kind| kind != EventKind::Invoke;
+        Ok(Some(Layout {
+            model,
+            has_only_adds,
+            has_keys,
+            has_no_invocations: model.has_steps() && ahead.all().all(|e| is_completion(e.kind)),
+            buffered: ahead.events.len(),
+        }))
     }
 
-    /// The same by their times, where no index says another order, for what is judged as it comes.
-    /// Where a clock was set back it stays as it is.
-    fn arrange_by_time(&mut self, lines: &mut Reading) -> Result<(), FormatError> {
-        let time = |stamped: &StampedEvent| stamped.event.time;
-        let has_index = |stamped: &StampedEvent| stamped.stamp.index.is_some();
-        if self.events.is_sorted_by_key(time) || self.events.iter().any(has_index) {
-            return Ok(());
-        }
-        self.read(lines, LOOK_AHEAD_MAX)?;
-        let mut latest: BTreeMap<Process, Time> = BTreeMap::new();
-        let keeps_order = |Event { process, time, .. }: &Event| {
-            latest
-                .insert(*process, *time)
-                .is_none_or(|before| before <= *time)
+    /// Fills in the operations of the first anomalies, from `kept` or by reading the file again.
+    fn attach_operations(
+        &self,
+        finding: &mut Finding,
+        layout: Layout,
+        kept: Option<Vec<StampedEvent>>,
+        clients: &[String],
+    ) {
+        let names = Names {
+            values: &[],
+            clients,
         };
-        if self.is_all && self.all().all(keeps_order) {
-            self.events.sort_indirectly(time);
+        let keys = ObjectKeys::new(layout.has_keys);
+        let Some(collector) = OperationCollector::new(&finding.anomalies, layout.model, keys)
+        else {
+            return;
+        };
+        let (has_invocations, anomalies) = (!layout.has_no_invocations, &mut finding.anomalies);
+        if let Some(events) = kept {
+            collector.collect(events.into_iter(), has_invocations, names, anomalies);
+        } else if let Some(events) = self.reread(layout) {
+            collector.collect(events, has_invocations, names, anomalies);
         }
-        Ok(())
     }
+
+    /// Reads the file again, with each process's events in the same order as the first time.
+    fn reread(&self, layout: Layout) -> Option<impl Iterator<Item = StampedEvent>> {
+        let mut lines = self.path.is_file().then(|| self.open())?.ok()?;
+        let mut ahead = LookAhead::default();
+        ahead.read(&mut lines, layout.buffered).ok()?;
+        ahead.sort_by_index(&mut lines).ok()?;
+        let rest = std::iter::from_fn(move || next_event(&mut lines).ok()?);
+        Some(ahead.events.into_iter().chain(rest))
+    }
+}
+
+/// Adds the names of other models to an error that may be caused by misdetecting the model.
+fn suggest_models(mut error: FormatError, detected: ModelName) -> FormatError {
+    let mut others = match similar_models(detected) {
+        [] => ModelName::ALL.iter().map(|(_, other)| *other).collect(),
+        similar => similar.to_vec(),
+    };
+    others.retain(|other| *other != detected);
+    let others = Vec::from_iter(others.iter().map(ModelName::to_string)).join(", ");
+    error.what += &format!(
+        "; the model was detected as {detected}; if that is wrong, pass --model with one of: \
+         {others}"
+    );
+    error
 }

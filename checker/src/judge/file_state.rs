@@ -1,4 +1,4 @@
-//! What is asked of a file, and what is known of it apart from its operations.
+//! The state that the sinks of all models share.
 
 use super::clients::ClientStates;
 use super::clock::EventOrder;
@@ -8,18 +8,19 @@ use super::source::SourceFile;
 use super::values::Values;
 use crate::finding::Names;
 
-/// What the sinks of all models have in common: the judge keeps it, and lends it to its sink.
+/// The options of a check, and everything that is known about a history except its operations. The
+/// checker owns it and lends it to its sink.
 pub(super) struct FileState {
     pub(super) level: Option<Level>,
-    /// A key in words, where there are several.
-    pub(super) words: fn(&str) -> Option<String>,
+    /// Formats a key for findings, or returns `None` to hide it.
+    pub(super) format_key: fn(&str) -> Option<String>,
     pub(super) initial: Initial,
     pub(super) values: Values,
     pub(super) clients: ClientStates,
     pub(super) source: SourceFile,
-    /// What orders events; known once all are read.
+    /// The source of the order of events. Set after the last event.
     pub(super) order: EventOrder,
-    /// The names of the clients that have one, in the order of their numbers; known then, too.
+    /// The client names, in the order of their process numbers. Set after the last event.
     pub(super) names: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! What a history is of, told from the names of its operations.
+//! Detects the model of a history from its function names and values.
 
 use std::collections::BTreeSet;
 
@@ -11,15 +11,15 @@ use super::reading::token_of;
 use crate::format::steps::{are_under_key, is_steps};
 use crate::history::{Event, EventKind};
 
-/// Every name of an operation that some model has.
+/// The function names of all models.
 const KNOWN: [&str; 20] = [
     "acquire", "add", "append", "cas", "contains", "dequeue", "drain", "enqueue", "generate",
     "get", "pop", "push", "put", "read", "read-set", "release", "remove", "transfer", "txn",
     "write",
 ];
 
-/// Models whose operations have the same names.
-const ALIKE: [&[ModelName]; 6] = [
+/// Groups of models that share function names.
+const SIMILAR: [&[ModelName]; 6] = [
     &[ModelName::Register, ModelName::VersionedRegister],
     &[ModelName::Set, ModelName::Counter],
     &[ModelName::Queue, ModelName::TotalQueue],
@@ -38,13 +38,14 @@ const ALIKE: [&[ModelName]; 6] = [
     ],
 ];
 
-/// The models that are told from this one by more than the names of operations, and itself.
-pub(super) fn alike(model: ModelName) -> &'static [ModelName] {
-    let mut all = ALIKE.into_iter();
+/// Returns the group of models that share function names with `model`, including `model`, or an
+/// empty slice if there is none.
+pub(super) fn similar_models(model: ModelName) -> &'static [ModelName] {
+    let mut all = SIMILAR.into_iter();
     all.find(|models| models.contains(&model)).unwrap_or(&[])
 }
 
-/// What these events are of, if it can be told from the names of their operations.
+/// Returns the model that `events` fit, or `None` if they fit none or are ambiguous.
 pub(crate) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<ModelName> {
     let mut names = FxHashSet::default();
     let (mut reads, mut keys) = (Vec::new(), KeyDetection::default());
@@ -66,23 +67,25 @@ pub(crate) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<Model
         if event.f == "read" && event.kind == EventKind::Ok {
             reads.push(event);
         }
-        keys.see(event);
+        keys.record(event);
         has_versions |= event.f == "write" && is_versioned(&event.value);
         if event.f == "acquire" && event.kind == EventKind::Ok {
             acquired.push(event);
         }
     }
     let is_transaction = names.remove("txn");
-    let has_keys = keys.are_there().unwrap_or(true);
-    let said = |event: &&'e Event| under_key(event, has_keys);
-    let gives_tokens = acquired.iter().any(|event| token_of(said(event)).is_some());
-    let reads_many = reads.iter().map(said).any(Value::is_array);
-    let adds_many = reads.iter().map(said).any(Value::is_i64);
-    let reads_accounts = !reads.is_empty() && reads.iter().map(said).all(are_accounts);
+    let has_keys = keys.has_keys().unwrap_or(true);
+    let value_of = |event: &&'e Event| under_key(event, has_keys);
+    let gives_tokens = acquired
+        .iter()
+        .any(|event| token_of(value_of(event)).is_some());
+    let reads_list = reads.iter().map(value_of).any(Value::is_array);
+    let reads_integer = reads.iter().map(value_of).any(Value::is_i64);
+    let reads_accounts = !reads.is_empty() && reads.iter().map(value_of).all(are_accounts);
     let only = |allowed: &[&str]| names.iter().all(|name| allowed.contains(name));
     let has = |name: &str| names.contains(name);
     Some(match () {
-        // One without an answer may have no steps to tell it by.
+        // An event without a result may have no steps, and then appears as a plain read or write.
         () if is_transaction && !only(&["read", "write"]) => return None,
         () if is_transaction && steps.contains("append") => ModelName::ListAppend,
         () if is_transaction && (steps.contains("w") || steps.contains("write")) => {
@@ -94,8 +97,8 @@ pub(crate) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<Model
         {
             ModelName::Set
         }
-        () if only(&["add", "read"]) && has("add") && reads_many => ModelName::Set,
-        () if only(&["add", "read"]) && has("add") && adds_many => ModelName::Counter,
+        () if only(&["add", "read"]) && has("add") && reads_list => ModelName::Set,
+        () if only(&["add", "read"]) && has("add") && reads_integer => ModelName::Counter,
         () if only(&["get", "put", "append"]) && !names.is_empty() => ModelName::Kv,
         () if only(&["enqueue", "dequeue", "drain"]) && has("drain") => ModelName::TotalQueue,
         () if only(&["transfer", "read"]) && has("transfer") => ModelName::Bank,
@@ -111,35 +114,35 @@ pub(crate) fn guess<'e>(events: impl Iterator<Item = &'e Event>) -> Option<Model
     })
 }
 
-/// True for `{1 10, 2 0}`: what is on each account.
+/// Returns true if `value` maps accounts to balances, like `{1 10, 2 0}`.
 fn are_accounts(value: &Value) -> bool {
     let accounts = value.as_object().filter(|accounts| !accounts.is_empty());
     accounts.is_some_and(|accounts| accounts.values().all(Value::is_i64))
 }
 
-/// True for `[nil 3]`, a value whose version is still to come, also under a key.
+/// Returns true if `value` is a versioned write such as `[nil 3]`, with or without a key.
 fn is_versioned(value: &Value) -> bool {
-    let is_open = |value: &Value| match value.as_array().map(Vec::as_slice) {
+    let lacks_version = |value: &Value| match value.as_array().map(Vec::as_slice) {
         Some([version, value]) => version.is_null() && !value.is_null(),
         _ => false,
     };
-    is_open(value) || value.get(1).is_some_and(is_open)
+    lacks_version(value) || value.get(1).is_some_and(lacks_version)
 }
 
-/// Why [`guess`] could not tell.
-pub(super) fn no_guess(names: &BTreeSet<&str>) -> String {
-    let mut foreign = Vec::from_iter(names.iter().copied());
-    foreign.retain(|name| !KNOWN.contains(name));
+/// Returns a message that explains why [`guess`] found no model for the function names `names`.
+pub(super) fn failure_reason(names: &BTreeSet<&str>) -> String {
+    let mut unknown = Vec::from_iter(names.iter().copied());
+    unknown.retain(|name| !KNOWN.contains(name));
     let only = |allowed: &[&str]| names.iter().all(|name| allowed.contains(name));
-    match foreign.as_slice() {
-        _ if names.is_empty() => "there are none".to_owned(),
+    match unknown.as_slice() {
+        _ if names.is_empty() => "the history has no operations".to_owned(),
         [] if only(&["add", "read"]) => {
-            "a set and a counter both have them, and no read shows which it is".to_owned()
+            "they fit both a set and a counter, and no read result distinguishes the two".to_owned()
         }
         [] if only(&["txn", "read", "write"]) => {
-            "they only read, as on lists (list-append) and on registers (rw-register)".to_owned()
+            "read-only transactions fit both list-append and rw-register".to_owned()
         }
-        [] => "no model has all of them".to_owned(),
-        foreign => format!("no model has {}", foreign.join(" or ")),
+        [] => "no single model supports all of them".to_owned(),
+        unknown => format!("no model supports {}", unknown.join(" or ")),
     }
 }

@@ -1,13 +1,14 @@
-//! What objects hold before the first operation.
+//! The values of objects before the first operation.
 //!
-//! A first value is told to the search as operations that were over before all others: a register
-//! that begins with 0 is one to which 0 was written. So every algorithm knows it, and so does an
-//! explanation.
+//! The search sees an initial value as operations that completed before all others. For example, a
+//! register that starts at 0 begins with a write of 0. Algorithms and explanations therefore need
+//! no special case.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
+use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
 use super::model_name::{InitialMap, ModelName};
@@ -17,8 +18,10 @@ use crate::format::edn;
 use crate::history::Process;
 use crate::transaction::{Elements, InitialContents, Kind};
 
-/// The first value of an object, or of each object under a key. A map says it by key; where a value
-/// is a map itself, that of an object without a key stands under `""`.
+/// The initial values of the objects in a history, parsed from JSON or EDN.
+///
+/// A map gives a value for each key, and any other value applies to all keys. To give an object
+/// without a key a map as its value, put that map under the key `""`.
 ///
 /// ```
 /// use ordeal_checker::check::Initial;
@@ -31,17 +34,17 @@ use crate::transaction::{Elements, InitialContents, Kind};
 /// ```
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Initial {
-    /// Nothing where nobody said. Objects that a map does not name begin as their model does.
+    /// The value, or `None` if unspecified. Keys that a map omits have the model's default.
     value: Option<Value>,
-    /// A map is the value of the one object that there is, and not of several by their keys.
-    is_whole: bool,
+    /// True if a map describes the parts of one object, instead of one object per key.
+    is_single_object: bool,
 }
 
-/// A text that is no value.
+/// An error from parsing an [`Initial`] that is neither valid JSON nor valid EDN.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{text:?} is not a first value: write a value (0, nil, \"text\", [1 2]), or a map from keys to \
-     values ({{x 0, y 1}}): {why}"
+    "invalid initial value {text:?}: {why}; expected a value such as 0, nil, \"text\" or [1 2], \
+     or a map from keys to values such as {{x 0, y 1}}"
 )]
 pub struct ParseInitialError {
     text: String,
@@ -51,7 +54,7 @@ pub struct ParseInitialError {
 impl FromStr for Initial {
     type Err = ParseInitialError;
 
-    /// Reads JSON or EDN.
+    /// Parses `text` as JSON, or else as EDN.
     fn from_str(text: &str) -> Result<Self, ParseInitialError> {
         let value = match serde_json::from_str(text) {
             Ok(value) => value,
@@ -65,76 +68,85 @@ impl FromStr for Initial {
 }
 
 impl Initial {
-    /// True where nobody said what objects hold at first.
-    pub fn is_unsaid(&self) -> bool {
+    /// Returns true if no initial value was specified.
+    pub fn is_unspecified(&self) -> bool {
         self.value.is_none()
     }
 
-    /// The same as that model takes it: with a number for each value that is none.
+    /// Serializes the value as it was specified, or as null.
+    pub(super) fn serialize_value<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.value.serialize(serializer)
+    }
+
+    /// Returns a copy for `model`, with non-integer values interned in `values`.
     pub(super) fn for_model(&self, model: ModelName, values: &mut Values) -> Initial {
         let mut initial = Initial {
             value: self.value.clone(),
-            is_whole: model.initial_map() == InitialMap::Parts,
+            is_single_object: model.initial_map() == InitialMap::Parts,
         };
         let is_map = initial.value.as_ref().is_some_and(Value::is_object);
         if is_map || model != ModelName::Registers {
-            initial.change_each(|value| values.number_initial(model, value));
+            initial.change_each(|value| values.intern_initial(model, value));
         }
         initial
     }
 
-    /// Another value for the same model.
+    /// Returns a copy whose value is `value`.
     pub(super) fn with(&self, value: Value) -> Initial {
         Initial {
             value: Some(value),
-            is_whole: self.is_whole,
+            is_single_object: self.is_single_object,
         }
     }
 
-    /// The same of a value for each of these keys; `is_all` where there are no others.
+    /// Returns a copy with the given value for each key. If `is_all` is true, the history has no
+    /// other keys, so equal values can be merged into one.
     pub(super) fn with_keys(&self, values: BTreeMap<String, Value>, is_all: bool) -> Initial {
         let mut each = values.values();
         let first = each.next().cloned().unwrap_or_default();
-        // Any other map would be read as one by key.
-        let is_plain = self.is_whole || !first.is_object();
+        // A map that applied to all keys would be misread as a map by key.
+        let is_plain = self.is_single_object || !first.is_object();
         if is_all && is_plain && each.all(|value| *value == first) {
             return self.with(first);
         }
         let named = values.into_iter().map(|(key, value)| {
-            let word = serde_json::from_str::<String>(&key);
-            (word.unwrap_or(key), value)
+            let unquoted = serde_json::from_str::<String>(&key);
+            (unquoted.unwrap_or(key), value)
         });
         self.with(Value::Object(named.collect()))
     }
 
-    /// The values by key, where they are given so.
+    /// Returns the values by key, if they were specified that way.
     fn by_key(&self) -> Option<&Map<String, Value>> {
-        self.value.as_ref()?.as_object().filter(|_| !self.is_whole)
+        self.value
+            .as_ref()?
+            .as_object()
+            .filter(|_| !self.is_single_object)
     }
 
-    /// What the object under that key holds, where that is something. The key is told as a judge
-    /// tells it: a word that could be taken for a number is in quotes.
+    /// Returns the initial value of `key`, or `None` for the model's default. `key` is in display
+    /// form, in which a string that looks like a number is quoted.
     pub(super) fn of(&self, key: &str) -> Option<&Value> {
         let value = match self.by_key() {
             Some(map) => map.get(key).or_else(|| {
-                let word: String = serde_json::from_str(key).ok()?;
-                map.get(&word)
+                let unquoted: String = serde_json::from_str(key).ok()?;
+                map.get(&unquoted)
             }),
             None => self.value.as_ref(),
         };
-        value.filter(is_something)
+        value.filter(is_non_default)
     }
 
-    /// All that some object begins with.
+    /// Returns all initial values other than the model's default.
     pub(super) fn values(&self) -> impl Iterator<Item = &Value> {
         let all = match self.by_key() {
             Some(map) => Vec::from_iter(map.values()),
             None => Vec::from_iter(&self.value),
         };
-        all.into_iter().filter(is_something)
+        all.into_iter().filter(is_non_default)
     }
 
-    /// Changes the value, or each of a map.
+    /// Applies `change` to the value, or to each value of a map.
     fn change_each(&mut self, change: impl FnMut(&mut Value)) {
         match &mut self.value {
             Some(Value::Object(map)) => map.values_mut().for_each(change),
@@ -142,22 +154,22 @@ impl Initial {
         }
     }
 
-    /// Whoever holds a lock has a number in the place of a name: that of the client with that name,
-    /// or the next, with which it is one more.
-    pub(super) fn number_clients(&mut self, names: &mut Vec<String>) {
+    /// Replaces the name of each initial lock holder with its process number. A name that is not in
+    /// `names` is parsed as a number, or else added to `names`.
+    pub(super) fn resolve_holders(&mut self, names: &mut Vec<String>) {
         let mut number = |holder: &mut Value| {
             let Value::String(name) = holder else {
                 return;
             };
-            let rank = names.iter().position(|known| known == name);
-            let number = match (rank, name.parse()) {
+            let index = names.iter().position(|known| known == name);
+            let number = match (index, name.parse()) {
                 (None, Ok(number)) => number,
-                (rank, _) => {
-                    let rank = rank.unwrap_or_else(|| {
+                (index, _) => {
+                    let index = index.unwrap_or_else(|| {
                         names.push(name.clone());
                         names.len() - 1
                     });
-                    Process::NAMED + rank as u64
+                    Process::NAMED + index as u64
                 }
             };
             *holder = Value::from(number);
@@ -168,22 +180,25 @@ impl Initial {
         });
     }
 
-    /// What lists or registers of transactions hold. Of those that are not named nothing is said.
+    /// Converts the values to the initial contents of transactional lists or registers. Objects
+    /// that a map omits remain unspecified.
     pub(super) fn initial_contents(&self, kind: Kind) -> Result<InitialContents, InputError> {
         let mut contents = InitialContents::default();
         match &self.value {
             None => {}
             Some(Value::Object(map)) => {
                 for (name, value) in map {
-                    contents.named.insert(name.clone(), held(kind, value)?);
+                    contents
+                        .named
+                        .insert(name.clone(), elements_of(kind, value)?);
                 }
             }
-            Some(value) => contents.others = Some(held(kind, value)?),
+            Some(value) => contents.others = Some(elements_of(kind, value)?),
         }
         Ok(contents)
     }
 
-    /// The keys that are named, and are none of these.
+    /// Returns the keys that have an initial value but are not in `known`.
     pub(super) fn unused_keys<'k>(&self, known: impl Iterator<Item = &'k String>) -> Vec<String> {
         let Some(map) = self.by_key() else {
             return Vec::new();
@@ -198,7 +213,7 @@ impl Initial {
     }
 }
 
-/// As a command line takes it.
+/// Formats the value as an argument of `--initial`.
 impl fmt::Display for Initial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.value {
@@ -208,36 +223,39 @@ impl fmt::Display for Initial {
     }
 }
 
-/// False for nil and for an empty map, with which an object begins as its model does.
-fn is_something(value: &&Value) -> bool {
+/// Returns false for nil and for an empty map, which both select the model's default.
+fn is_non_default(value: &&Value) -> bool {
     !value.is_null() && !value.as_object().is_some_and(Map::is_empty)
 }
 
+/// Parses an initial value that must be an integer.
+///
+/// Errors in this module omit the value, because it may be interned. The caller shows the original.
 pub(super) fn integer(value: &Value) -> Result<i64, InputError> {
     let integer = value.as_i64();
-    integer.ok_or_else(|| format!("begins with an integer or nil, not {value}"))
+    integer.ok_or_else(|| "expected an integer or nil".to_owned())
 }
 
-/// What a list or a register of transactions holds that begins with that value.
-fn held(kind: Kind, value: &Value) -> Result<Elements, InputError> {
+/// Converts the initial value of a transactional list or register to its elements.
+fn elements_of(kind: Kind, value: &Value) -> Result<Elements, InputError> {
     match (kind, value) {
         (_, Value::Null) => Ok(Elements::default()),
         (Kind::RwRegister, value) => Ok(Elements::from_iter([integer(value)?])),
         (Kind::ListAppend, value) => {
             let elements = integers(value)?;
-            let different: BTreeSet<&i64> = elements.iter().collect();
-            if different.len() == elements.len() {
+            let distinct: BTreeSet<&i64> = elements.iter().collect();
+            if distinct.len() == elements.len() {
                 Ok(elements.into_iter().collect())
             } else {
-                Err(format!("begins with different elements, not {value}"))
+                Err("the elements of a list must be distinct".to_owned())
             }
         }
     }
 }
 
-/// Each of these, one after the other.
+/// Parses an initial value that must be a list of integers.
 pub(super) fn integers(value: &Value) -> Result<Vec<i64>, InputError> {
     let list = value.as_array();
-    let list = list.ok_or_else(|| format!("begins with a list ([1 2]), not {value}"))?;
+    let list = list.ok_or("expected a list such as [1 2]")?;
     list.iter().map(integer).collect()
 }

@@ -1,12 +1,13 @@
-//! Is `[a b]` a value, or a key and the value under it?
+//! Decides whether a value `[a b]` is a list, or a key and its value.
 //!
 //! ```text
-//!   write [7 3] · read [7 nil]     keys: a question with nothing to say names what it is about
-//!   write [7 3] · read nil         values: what one of them does without is no key
+//!   write [7 3] · read [7 nil]     keyed: a read has no argument, so 7 must be a key
+//!   write [7 3] · read nil         not keyed: the read has no key, so [7 3] is a value
 //! ```
 //!
-//! One event does not tell, and the others of its file do: Jepsen's `independent` gives a key to
-//! each of them. Where nothing tells, `[a b]` is taken for a key with a value.
+//! A single event is ambiguous, but the whole file usually is not, because Jepsen's `independent`
+//! gives every operation a key. If the file is ambiguous too, `[a b]` is read as a key and its
+//! value.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -18,77 +19,77 @@ use super::reading::name_of;
 use crate::format::steps::are_under_key;
 use crate::history::{Event, EventKind, Process};
 
-/// What the questions of a history say of that, so far.
+/// The evidence so far on whether a history's values contain keys.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct KeyDetection {
-    /// Somebody asks what is under a key.
-    is_asked: bool,
-    /// Somebody names none.
-    is_missing: bool,
+    /// True if some invocation certainly has a key.
+    has_keyed: bool,
+    /// True if some invocation certainly has no key.
+    has_unkeyed: bool,
 }
 
-/// Operations that are asked without a value.
-const BARE: [&str; 9] = [
+/// The functions that take no argument.
+const NO_ARGUMENT: [&str; 9] = [
     "acquire", "dequeue", "drain", "generate", "get", "pop", "read", "read-set", "release",
 ];
 
 impl KeyDetection {
-    /// Of these events.
+    /// Collects the evidence in `events`.
     pub(super) fn of<'e>(events: impl Iterator<Item = &'e Event>) -> Self {
         let mut keys = KeyDetection::default();
-        events.for_each(|event| keys.see(event));
+        events.for_each(|event| keys.record(event));
         keys
     }
 
-    /// Takes note of an event that is no transaction.
-    pub(super) fn see(&mut self, event: &Event) {
+    /// Records an event that is not a transaction.
+    pub(super) fn record(&mut self, event: &Event) {
         if event.kind != EventKind::Invoke {
             return;
         }
-        let is_bare = BARE.contains(&event.f.as_str());
+        let has_no_argument = NO_ARGUMENT.contains(&event.f.as_str());
         let pair = match event.value.as_array().map(Vec::as_slice) {
-            // It stands in a field of its own, and may do without in other events.
+            // The key has its own field in this event, but may be part of the value in others.
             _ if event.key.is_some() => {
-                self.is_asked = true;
+                self.has_keyed = true;
                 return;
             }
             Some([_, second]) => second,
-            Some([_]) if is_bare => {
-                self.is_asked = true;
+            Some([_]) if has_no_argument => {
+                self.has_keyed = true;
                 return;
             }
             _ => {
-                self.is_missing = true;
+                self.has_unkeyed = true;
                 return;
             }
         };
         match event.f.as_str() {
-            _ if is_bare => self.is_asked |= pair.is_null(),
-            // `[expected new]`, or `[key [expected new]]`.
-            "cas" => self.is_missing |= !pair.is_array(),
+            _ if has_no_argument => self.has_keyed |= pair.is_null(),
+            // Distinguish `[expected new]` from `[key [expected new]]`.
+            "cas" => self.has_unkeyed |= !pair.is_array(),
             _ => {}
         }
     }
 
-    /// True where `[a b]` has a key; nothing where that is still open.
-    pub(super) fn are_there(self) -> Option<bool> {
-        let is_known = self.is_asked || self.is_missing;
-        is_known.then_some(self.is_asked)
+    /// Returns whether `[a b]` is a key and its value, or `None` if there is no evidence yet.
+    pub(super) fn has_keys(self) -> Option<bool> {
+        let is_known = self.has_keyed || self.has_unkeyed;
+        is_known.then_some(self.has_keyed)
     }
 }
 
-/// Where operations name what they are on: beside their values, or in `[key value]`, as with
-/// Jepsen's `independent`. Models only know the former.
+/// Moves keys from values of the form `[key value]`, which Jepsen's `independent` writes, to
+/// `Event::key`, where the models expect them.
 #[derive(Debug)]
 pub(super) struct ObjectKeys {
-    /// `[a b]` is a key and a value.
+    /// True if `[a b]` is a key and its value.
     are_in_values: bool,
-    /// What each process asks about, until it has an answer.
+    /// The key of each process's operation in flight.
     in_flight: BTreeMap<Process, Value>,
 }
 
-/// Operations whose answer is what was asked, or nothing.
-const CHANGES: [&str; 7] = ["add", "append", "enqueue", "push", "put", "remove", "write"];
+/// The functions whose completion repeats the argument or is nil.
+const WRITES: [&str; 7] = ["add", "append", "enqueue", "push", "put", "remove", "write"];
 
 impl ObjectKeys {
     pub(super) fn new(are_in_values: bool) -> Self {
@@ -98,7 +99,7 @@ impl ObjectKeys {
         }
     }
 
-    /// Puts the key of an event beside its value.
+    /// Moves the key of `event` out of its value, if it is there.
     pub(super) fn lift(&self, model: ModelName, event: &mut Cow<'_, Event>) {
         if !self.has_key_in_value(model, event) {
             return;
@@ -124,15 +125,16 @@ impl ObjectKeys {
         let is_versioned = model == ModelName::VersionedRegister;
         match (event.kind, self.in_flight.get(&event.process)) {
             (EventKind::Invoke, _) => true,
-            (_, Some(asked)) if asked == key => true,
-            // Another key than was asked for, which is refused; or a list.
+            (_, Some(invoked)) if invoked == key => true,
+            // The first element is either a different key, which is rejected later, or part of a
+            // list.
             (EventKind::Ok, Some(_)) => !is_versioned && !key.is_array(),
-            (EventKind::Ok, None) => !is_versioned && CHANGES.contains(&event.f.as_str()),
+            (EventKind::Ok, None) => !is_versioned && WRITES.contains(&event.f.as_str()),
             _ => false,
         }
     }
 
-    /// True for `[key []]`, and for `[key nil]`, which answers a transaction under that key.
+    /// Returns true for `[key []]`, and for `[key nil]` if it completes a transaction on that key.
     fn has_no_steps(&self, event: &Event) -> bool {
         match event.value.as_array().map(Vec::as_slice) {
             Some([_, Value::Array(steps)]) => steps.is_empty(),
@@ -141,11 +143,11 @@ impl ObjectKeys {
         }
     }
 
-    /// A transaction under a key is on objects of that key: `x` under `1` is `1/x`, and no other
-    /// key has it.
+    /// Prefixes the object names in a keyed transaction with its key, so that different keys share
+    /// no objects. For example, `x` under the key `1` becomes `1/x`.
     pub(super) fn qualify_names(&self, event: &mut Cow<'_, Event>) {
-        let asked = || self.in_flight.get(&event.process);
-        let Some(key) = event.key.as_ref().or_else(asked).map(name_of) else {
+        let invoked = || self.in_flight.get(&event.process);
+        let Some(key) = event.key.as_ref().or_else(invoked).map(name_of) else {
             return;
         };
         let key = key.replace('\\', r"\\").replace('/', r"\/");
@@ -157,8 +159,8 @@ impl ObjectKeys {
         }
     }
 
-    /// Takes note of an event that was lifted, and is part of the history.
-    pub(super) fn follow(&mut self, event: &Event) {
+    /// Updates the keys in flight for an event that was lifted and accepted.
+    pub(super) fn track(&mut self, event: &Event) {
         match &event.key {
             Some(key) if event.kind == EventKind::Invoke => {
                 self.in_flight.insert(event.process, key.clone());
@@ -170,27 +172,27 @@ impl ObjectKeys {
     }
 }
 
-/// What may be a key in the value of an event.
+/// Returns the part of the event's value that could be a key.
 fn key_in_value(model: ModelName, event: &Event) -> Option<&Value> {
-    let (f, is_answer) = (event.f.as_str(), event.kind != EventKind::Invoke);
+    let (f, is_completion) = (event.f.as_str(), event.kind != EventKind::Invoke);
     let (key, value) = match event.value.as_array()?.as_slice() {
-        [key] if !is_answer && BARE.contains(&f) => return Some(key),
+        [key] if !is_completion && NO_ARGUMENT.contains(&f) => return Some(key),
         [key, value] => (key, value),
         _ => return None,
     };
-    let says_whether = is_answer && value.is_boolean();
+    let is_boolean_result = is_completion && value.is_boolean();
     let is_key = match (model, f) {
-        // `[version value]`, and of a cas `[version [expected new]]`.
+        // An unkeyed value is `[version value]`, or `[version [expected new]]` for a cas.
         (ModelName::VersionedRegister, _) => {
-            let told = value.as_array().filter(|pair| pair.len() == 2);
-            let is_told = told.is_some_and(|pair| {
-                f != "cas" || pair[1].is_array() || is_answer && pair[1].is_boolean()
+            let pair = value.as_array().filter(|pair| pair.len() == 2);
+            let is_versioned_pair = pair.is_some_and(|pair| {
+                f != "cas" || pair[1].is_array() || is_completion && pair[1].is_boolean()
             });
-            !key.is_null() && (is_told || value.is_null()) || says_whether
+            !key.is_null() && (is_versioned_pair || value.is_null()) || is_boolean_result
         }
-        (_, "cas") => value.is_array() || says_whether,
-        // What is in there may be two elements.
-        (ModelName::Set, "read" | "read-set") | (_, "drain") if is_answer => {
+        (_, "cas") => value.is_array() || is_boolean_result,
+        // The result of a read or a drain may itself be a list of two elements.
+        (ModelName::Set, "read" | "read-set") | (_, "drain") if is_completion => {
             value.is_array() || value.is_null()
         }
         _ => true,
@@ -198,7 +200,8 @@ fn key_in_value(model: ModelName, event: &Event) -> Option<&Value> {
     is_key.then_some(key)
 }
 
-/// The value of `[key value]`, where there is a key and it stands there.
+/// Returns the value of `event` without its key. `has_keys` is true if `[a b]` is a key and its
+/// value.
 pub(super) fn under_key(event: &Event, has_keys: bool) -> &Value {
     match event.value.as_array().map(Vec::as_slice) {
         Some([_, value]) if has_keys && event.key.is_none() => value,

@@ -1,25 +1,26 @@
-//! How strict a history is judged.
+//! The consistency levels that a history can be checked for.
 
 use std::fmt;
 
 use super::model_name::{Method, ModelName};
 use crate::transaction;
 
-/// What must hold of a history, where that is not the strictest that there is.
+/// A consistency model or isolation level to check a history for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Level {
-    /// An isolation level, of transactions.
+    /// An isolation level, for transactional models.
     Isolation(transaction::Level),
-    /// Of objects: one order that time allows, in which each operation gives what it gave.
+    /// Linearizability: the operations have a valid order that respects real time.
     Linearizable,
-    /// Of objects: one order in which each client did one thing after another.
+    /// Sequential consistency: the operations have a valid order that respects the order of each
+    /// client.
     Sequential,
 }
 
 impl Level {
-    /// All, with the names that a command line takes: those of objects first, and of each kind the
-    /// strictest.
+    /// All levels with their command-line names: first those for objects, then the isolation
+    /// levels, each from strongest to weakest.
     pub const ALL: &'static [(&'static str, Level)] = &{
         const ISOLATION: [(&str, transaction::Level); 7] = transaction::Level::ALL;
         let mut all = [("linearizable", Level::Linearizable); 2 + ISOLATION.len()];
@@ -33,7 +34,7 @@ impl Level {
         all
     };
 
-    /// True where histories of that model are judged at it.
+    /// Returns true if `model` can be checked at this level.
     pub fn fits(self, model: ModelName) -> bool {
         let strict = Level::Isolation(transaction::Level::StrictSerializable);
         match (model.method(), self) {
@@ -48,16 +49,5 @@ impl fmt::Display for Level {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = Level::ALL.iter().find(|(_, level)| level == self);
         f.pad(name.map_or("?", |(name, _)| name))
-    }
-}
-
-/// The names of the levels at which it is judged.
-pub(super) fn levels_of(model: ModelName) -> String {
-    let names = Level::ALL.iter().filter(|(_, level)| level.fits(model));
-    let names: Vec<&str> = names.map(|(name, _)| *name).collect();
-    if names.is_empty() {
-        "it has no levels, so leave --level out".to_owned()
-    } else {
-        format!("say {}", names.join(", "))
     }
 }

@@ -1,43 +1,43 @@
-//! What a history can be judged as.
+//! The table of built-in models.
 
 use std::fmt;
 
-/// How the histories of a model are judged.
+/// The way in which a model's histories are checked.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Method {
-    /// An order of all operations is searched for: `judge/models/`.
+    /// A search for a valid order of all operations, with the models in `models/`.
     Search,
-    /// Dependencies between transactions are followed.
+    /// An analysis of the dependencies between transactions.
     Dependencies,
-    /// One kind of anomaly is looked for: `judge/checks/`.
+    /// A test for specific anomalies, in `checks/`.
     Check,
 }
 
-/// What stands in the value of an event.
+/// The type of an event's value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Payload {
-    /// What the model says: an integer, a string, `[version value]`.
+    /// A type that the model defines, such as an integer, a string, or `[version value]`.
     Typed,
-    /// Any value; those that are no integers get a number (`judge/values.rs`).
+    /// Any JSON value. Values other than integers are interned (see `values.rs`).
     Any,
-    /// The steps of a transaction, with any values.
+    /// The steps of a transaction, which may contain any values.
     Steps,
 }
 
-/// What a map of first values names.
+/// The meaning of the keys in a map of initial values.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum InitialMap {
-    /// Several objects, by their keys.
+    /// Each key identifies an independent object.
     Keys,
-    /// The parts of one object, as the accounts of a bank.
+    /// Each key identifies a part of one object, such as an account in a bank.
     Parts,
 }
 
-/// Makes [`ModelName`] of rows: what it is by which names of operations, and then its variant, its
-/// name, [`Method`], [`Payload`] and [`InitialMap`].
+/// Defines [`ModelName`] from a table. Each row has a one-line summary, the variant, the
+/// command-line name, and the model's [`Method`], [`Payload`] and [`InitialMap`].
 macro_rules! models {
     ($(#[doc = $about:literal] $id:ident $name:literal $method:ident $value:ident $map:ident)*) => {
-        /// A model by its name: what a file can be judged as.
+        /// A built-in model that a history can be checked against.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[non_exhaustive]
         pub enum ModelName {
@@ -45,10 +45,10 @@ macro_rules! models {
         }
 
         impl ModelName {
-            /// All, with the names that a command line takes.
+            /// All models, with their command-line names.
             pub const ALL: &'static [(&'static str, ModelName)] = &[$(($name, Self::$id)),*];
 
-            /// What is judged, and by which names of operations it is known, in one line.
+            /// Returns a one-line description of the model and its functions.
             pub fn summary(self) -> &'static str {
                 [$($about),*][self as usize].trim_start()
             }
@@ -69,53 +69,53 @@ macro_rules! models {
 }
 
 models! {
-    /// registers with compare-and-set: read, write, cas
+    /// a register with compare-and-set: read, write, cas
     Register "register" Search Any Keys
-    /// strings under keys: get, put, append
+    /// a string per key: get, put, append
     Kv "kv" Search Typed Keys
-    /// sets: add, remove, contains, and read of the whole
+    /// a set: add, remove, contains, read
     Set "set" Search Any Keys
-    /// a first-in first-out queue: enqueue, dequeue
+    /// a FIFO queue: enqueue, dequeue
     Queue "queue" Search Any Keys
-    /// a last-in first-out stack: push, pop
+    /// a stack: push, pop
     Stack "stack" Search Any Keys
     /// a counter: add, read
     Counter "counter" Search Typed Keys
-    /// a lock that whoever releases it frees: acquire, release
+    /// a lock that any client can release: acquire, release
     Mutex "mutex" Search Typed Keys
-    /// a lock with tokens: acquire, which returns one, and release
+    /// a lock with fencing tokens: acquire (returns a token), release
     FencedLock "fenced-lock" Search Typed Keys
-    /// few transactions on registers of any values: txn of w and r
+    /// short histories of register transactions, with repeated values: txn of w and r
     Registers "registers" Search Steps Parts
     /// transactions on lists: txn of append and r
     ListAppend "list-append" Dependencies Steps Keys
     /// transactions on registers: txn of w and r
     RwRegister "rw-register" Dependencies Steps Keys
-    /// registers that tell [version value]: read, write, cas
+    /// a register that returns [version value]: read, write, cas
     VersionedRegister "versioned-register" Search Typed Keys
-    /// a lock that its holder can take again: acquire, release
+    /// a lock that its holder can acquire again: acquire, release
     ReentrantLock "reentrant-lock" Search Typed Keys
-    /// accounts whose total stays: transfer, and read of all
+    /// accounts with a constant total: transfer, read
     Bank "bank" Check Typed Parts
-    /// writes that all see in one order: txn of one w, or of many r
+    /// writes that all readers see in the same order: txn of one w or of several r
     LongFork "long-fork" Check Steps Parts
-    /// a queue in any order: enqueue, dequeue, and drain in the end
+    /// an unordered queue: enqueue, dequeue, and a final drain
     TotalQueue "total-queue" Check Typed Keys
-    /// ids that are given once: generate
+    /// an ID generator that never repeats an ID: generate
     UniqueIds "unique-ids" Check Typed Parts
     /// a lock that only its holder may release: acquire, release
     OwnerAwareMutex "owner-aware-mutex" Search Typed Keys
-    /// accounts that may be in debt, whose total stays: transfer, and read of all
+    /// accounts with a constant total that may be overdrawn: transfer, read
     OverdraftBank "overdraft-bank" Check Typed Parts
 }
 
 impl ModelName {
-    /// All names, for a sentence.
+    /// Returns the command-line names of all models, separated by commas.
     pub(super) fn names() -> String {
         Vec::from_iter(Self::ALL.iter().map(|(name, _)| *name)).join(", ")
     }
 
-    /// True where each operation has steps.
+    /// Returns true if the model's operations are transactions.
     pub(super) fn has_steps(self) -> bool {
         self.payload() == Payload::Steps
     }

@@ -1,5 +1,4 @@
-//! What a [`Model`] needs to judge files: how its operations are read from events, and how its
-//! objects get a first value. One file for each kind of object.
+//! Adapts each [`Model`] to files: parses its operations from events, and sets up initial values.
 
 mod append;
 mod counter;
@@ -14,77 +13,116 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::file_state::FileState;
 use super::reading::InputError;
 use crate::history::{Event, Operation};
-use crate::model::Model;
+use crate::model::{Describe, Model};
 
-/// So many first values are tried.
-const TRIED_MAX: usize = 12;
+/// The maximum number of candidate initial values.
+const CANDIDATES_MAX: usize = 12;
 
-/// An operation or a result that can be packed.
+/// An operation or a result that can be stored in compact form.
 pub(super) trait Packable: Clone + Serialize + DeserializeOwned + Send {}
 impl<T: Clone + Serialize + DeserializeOwned + Send> Packable for T {}
 
-/// Operations that leave an object as it is at first, with their results.
+/// The operations, with their results, that give an object its initial value.
 pub(super) type Setup<M> = Vec<(<M as Model>::Op, <M as Model>::Ret)>;
 
-/// A model that files are judged by.
+/// The reason that an event is not a valid operation of a model.
+pub(super) enum ParseError {
+    /// The event's value does not have the form that this text describes.
+    Expected(&'static str),
+    /// Any other problem. The message must not include a value that may be interned.
+    Other(InputError),
+}
+
+impl From<InputError> for ParseError {
+    fn from(message: InputError) -> Self {
+        ParseError::Other(message)
+    }
+}
+
+impl ParseError {
+    /// Creates the error for a function that is not one of the names in `supported`.
+    fn unknown_function(supported: &str) -> Self {
+        ParseError::Other(format!("unknown function; this model supports {supported}"))
+    }
+
+    /// Returns the message for this error in `event`, showing its value as the file has it.
+    pub(super) fn message(self, file: &FileState, event: &Event) -> InputError {
+        match self {
+            ParseError::Expected(form) => {
+                let mut value = event.value.clone();
+                file.values.restore(&mut value);
+                format!("expected {form}, found {value}")
+            }
+            ParseError::Other(message) => message,
+        }
+    }
+}
+
+/// A model that can check history files.
 pub(super) trait FileModel:
-    Model<Op: Packable, Ret: Packable> + Send + Sized + 'static
+    Describe<Op: Packable, Ret: Packable> + Send + Sized + 'static
 {
-    /// The number of a process says whose lock it is, in all its lives: one that is too large to be
-    /// a process's own has to be that of a later life.
+    /// True if the process number identifies the holder of a lock. Numbers in the range that is
+    /// reserved for clients that continue after an indeterminate operation are then rejected.
     const HAS_OWNERS: bool = false;
 
-    /// The operation of an invocation.
-    fn op(event: &Event) -> Result<Self::Op, InputError>;
+    /// Parses the operation of an invocation.
+    fn op(event: &Event) -> Result<Self::Op, ParseError>;
 
-    /// Its result, from its completion.
-    fn ret(op: &Self::Op, event: &Event) -> Result<Self::Ret, InputError>;
+    /// Parses the result of `op` from its completion.
+    fn ret(op: &Self::Op, event: &Event) -> Result<Self::Ret, ParseError>;
 
-    /// What was done to an object that begins with that value.
+    /// Returns the operations that give an object the initial value `value`.
     fn setup(value: &Value) -> Result<Setup<Self>, InputError>;
 
-    /// First values that may explain a violation: what these operations saw before anybody can have
-    /// changed it.
+    /// Returns initial values that might explain a violation, inferred from results that no
+    /// operation in `all` can have caused.
     fn candidates(all: &[Operation<Self::Op, Self::Ret>]) -> Vec<Value>;
 
-    /// The result, where the invocation names a key and the completion does not.
-    fn ret_without_key(op: &Self::Op, event: &Event) -> Result<Self::Ret, InputError> {
+    /// Parses the result of `op` if its invocation has a key and its completion does not.
+    fn ret_without_key(op: &Self::Op, event: &Event) -> Result<Self::Ret, ParseError> {
         Self::ret(op, event)
     }
 
-    /// True for a completion that does not tell the result: nobody knows what it was.
+    /// Returns true if an `ok` completion has no usable result, so that it counts as indeterminate.
     fn lacks_result(_: &Event) -> bool {
         false
     }
 
-    /// What no object answers, whatever was done to it.
-    fn flaw(_: &Event) -> Option<String> {
-        None
+    /// Returns the elements that a read of a set returned more than once.
+    fn duplicate_elements(_: &Event) -> Vec<i64> {
+        Vec::new()
     }
 }
 
-/// What is known of operations that began before any change was over.
+/// Returns the operations, with their results, that were invoked before any operation that
+/// satisfies `is_change` completed.
 fn early<O, R>(
     all: &[Operation<O, R>],
     is_change: fn(&O) -> bool,
 ) -> impl Iterator<Item = (&O, &R)> {
-    let changes = all.iter().filter(move |one| is_change(one.op()));
-    let over = changes.filter_map(Operation::returned).min();
+    let changes = all
+        .iter()
+        .filter(move |operation| is_change(operation.op()));
+    let first_completion = changes.filter_map(Operation::returned).min();
     let early = all.iter();
-    let early = early.take_while(move |one| over.is_none_or(|over| one.invoked() <= over));
-    early.filter_map(|one| Some((one.op(), one.outcome().ok()?)))
+    let early = early.take_while(move |operation| {
+        first_completion.is_none_or(|first_completion| operation.invoked() <= first_completion)
+    });
+    early.filter_map(|operation| Some((operation.op(), operation.outcome().ok()?)))
 }
 
-/// Each once, and not too many.
+/// Returns the first [`CANDIDATES_MAX`] distinct values.
 fn distinct<V: Into<Value>>(values: impl Iterator<Item = V>) -> Vec<Value> {
     let mut all: Vec<Value> = Vec::new();
     for value in values.map(Into::into) {
         if !all.contains(&value) {
             all.push(value);
         }
-        if all.len() == TRIED_MAX {
+        if all.len() == CANDIDATES_MAX {
             break;
         }
     }

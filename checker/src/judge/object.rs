@@ -1,4 +1,4 @@
-//! The operations on an object, or on one under each key, packed as they come; and the verdict.
+//! The sink for models that are checked by searching for an order. It stores operations by key.
 
 mod case;
 mod failed;
@@ -11,74 +11,69 @@ use std::hash::BuildHasher;
 
 use rustc_hash::FxBuildHasher;
 
+use super::facts::DuplicateElements;
 use super::file_state::FileState;
 use super::initial::Initial;
-use super::models::FileModel;
+use super::models::{FileModel, ParseError};
 use super::reading::{ANOTHER_KEY, InputError, event_error, key_of};
 use super::source::SourcePosition;
 use super::{CheckResult, EventError, EventSink};
 use crate::budget::Budget;
+use crate::finding::Anomaly;
 use crate::history::{Event, EventKind, Process};
 use crate::indirect::IndirectMap;
-use crate::model::{Model, describe_op};
-use crate::verdict::Anomaly;
+use crate::linearizability::facts::CitedOperation;
+use crate::model::{Model, WithNames};
 use failed::FailedOperations;
 use packed::{Invocation, PackedOperations};
 use record::ObjectRecord;
 
-/// An invocation that has no completion yet.
+/// The maximum number of duplicate elements to report for one read.
+const DUPLICATES_MAX: usize = 3;
+
+/// An invocation that has not completed yet.
 struct Pending<O> {
-    function: FunctionHash,
+    /// A hash of the function name, which avoids copying the string.
+    function: u64,
     key: String,
     invocation: Invocation<O>,
 }
 
-/// The name of an operation, in few bytes.
-type FunctionHash = u64;
-
-fn function_hash(event: &Event) -> FunctionHash {
+fn function_hash(event: &Event) -> u64 {
     FxBuildHasher.hash_one(&event.f)
 }
 
-/// What was read so far.
+/// A read that returned some elements more than once, which is wrong in any order.
+struct DuplicateRead<O> {
+    key: String,
+    invocation: Invocation<O>,
+    completion: SourcePosition,
+    /// The first [`DUPLICATES_MAX`] duplicated elements.
+    elements: Vec<i64>,
+    /// The total number of duplicated elements.
+    count: usize,
+}
+
+/// The operations of a history that have been read so far.
 pub(super) struct ObjectSink<M: Model> {
     model: M,
     keys: IndirectMap<String, PackedOperations<M::Op, M::Ret>>,
     failed: FailedOperations<M>,
-    /// What each process waits for.
-    open: IndirectMap<Process, Pending<M::Op>>,
-    /// What no object answers.
-    flaws: Vec<Anomaly>,
+    pending: IndirectMap<Process, Pending<M::Op>>,
+    duplicate_reads: Vec<DuplicateRead<M::Op>>,
 }
 
 impl<M: FileModel> EventSink for ObjectSink<M> {
     fn see(&mut self, file: &mut FileState, line: usize, event: &Event) -> Result<(), EventError> {
-        let process = event.process;
-        let refused = |what: InputError| event_error(line, event, &what);
         if event.kind == EventKind::Invoke {
-            let op = M::op(event).map_err(refused)?;
-            if M::HAS_OWNERS && !file.clients.is_own_number(process) {
-                let (number, limit) = (process.0, Process::LIFE);
-                let what = format!(
-                    "its process has the number {number}, and the clients of a lock are told apart \
-                     by numbers below {limit}"
-                );
-                return Err(refused(what).into());
-            }
-            file.clients.invoke(line, event)?;
-            let at = file.source.read(line, event);
-            *self.open.slot(process) = Some(Pending {
-                function: function_hash(event),
-                key: key_of(event),
-                invocation: Invocation { process, op, at },
-            });
-            return Ok(());
+            return self.invoke(file, line, event);
         }
-        let pending = self.open.remove(&process);
+        let pending = self.pending.remove(&event.process);
         let ret = match &pending {
-            Some(pending) => self.result(file, pending, event).map_err(refused)?,
-            None => None,
+            Some(pending) => self.parse_result(file, pending, event),
+            None => Ok(None),
         };
+        let ret = ret.map_err(|error| event_error(line, event, &error.message(file, event)))?;
         file.clients.complete(line, event)?;
         let at = file.source.read(line, event);
         let Some(pending) = pending else {
@@ -86,15 +81,13 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
         };
         match event.kind {
             EventKind::Ok => {
-                if let Some(what) = M::flaw(event) {
-                    self.add_flaw(file, &pending, at, &what);
-                }
-                self.pack(pending, ret.map(|ret| (at, ret)).as_ref());
+                self.record_duplicates(&pending, event, at);
+                self.store(pending, ret.map(|ret| (at, ret)).as_ref());
             }
-            EventKind::Info => self.pack(pending, None),
+            EventKind::Info => self.store(pending, None),
             _ if self.model.is_read(&pending.invocation.op, None) => {}
-            // What did not happen may be what was seen.
-            _ => self.failed.note(pending.key, &pending.invocation, at),
+            // Keep a failed write, in case a later read shows that it took effect.
+            _ => self.failed.push(pending.key, &pending.invocation, at),
         }
         Ok(())
     }
@@ -110,72 +103,104 @@ impl<M: FileModel> EventSink for ObjectSink<M> {
         initial.unused_keys(self.keys.keys())
     }
 
-    /// What is open still stays so.
     fn finish(mut self: Box<Self>, file: &mut FileState, budget: &Budget) -> CheckResult {
-        for (_, pending) in self.open.take_all() {
-            self.pack(pending, None);
+        // Operations that never completed are indeterminate.
+        for (_, pending) in self.pending.take_all() {
+            self.store(pending, None);
         }
         if M::HAS_OWNERS {
-            file.initial.number_clients(&mut file.names);
+            file.initial.resolve_holders(&mut file.names);
         }
         file.source.is_still |= file.clients.set_back().is_some();
+        let reads = self.duplicate_reads.iter();
+        let duplicates = reads.map(|read| self.anomaly(file, read)).collect();
         let record = ObjectRecord {
             keys: self.keys.take_all(),
-            model: self.model,
+            model: WithNames {
+                model: &self.model,
+                names: file.names(),
+            },
             failed: self.failed,
             file,
         };
-        record.judged(self.flaws, budget)
+        record.check(duplicates, budget)
     }
 }
 
 impl<M: FileModel> ObjectSink<M> {
-    /// Of one object in all, or of one under each key; nothing read of it yet.
+    /// Creates an empty sink with one instance of `model` for each key.
     pub(super) fn boxed(model: M) -> Box<dyn EventSink> {
         Box::new(ObjectSink {
             model,
             keys: IndirectMap::new(),
             failed: FailedOperations::default(),
-            open: IndirectMap::new(),
-            flaws: Vec::new(),
+            pending: IndirectMap::new(),
+            duplicate_reads: Vec::new(),
         })
     }
 
-    /// The result in a completion, if it has one.
-    fn result(
+    fn invoke(
+        &mut self,
+        file: &mut FileState,
+        line: usize,
+        event: &Event,
+    ) -> Result<(), EventError> {
+        let process = event.process;
+        let op = M::op(event);
+        let op = op.map_err(|error| event_error(line, event, &error.message(file, event)))?;
+        if M::HAS_OWNERS && !file.clients.is_unambiguous(process) {
+            let (number, limit) = (process.0, Process::LIFE);
+            let message = format!("lock models need process numbers below {limit}, found {number}");
+            return Err(event_error(line, event, &message).into());
+        }
+        file.clients.invoke(line, event)?;
+        let at = file.source.read(line, event);
+        *self.pending.slot(process) = Some(Pending {
+            function: function_hash(event),
+            key: key_of(event),
+            invocation: Invocation { process, op, at },
+        });
+        Ok(())
+    }
+
+    /// Checks that the completion `event` matches `pending`, and returns its result if it has one.
+    fn parse_result(
         &self,
         file: &FileState,
-        asked: &Pending<M::Op>,
+        pending: &Pending<M::Op>,
         event: &Event,
-    ) -> Result<Option<M::Ret>, InputError> {
-        if asked.function != function_hash(event) {
-            return Err("answers what its process did not ask".to_owned());
+    ) -> Result<Option<M::Ret>, ParseError> {
+        let op = &pending.invocation.op;
+        let describe = |op| self.model.invocation(op, file.names());
+        if pending.function != function_hash(event) {
+            return Err(format!("the process's pending invocation is `{}`", describe(op)).into());
         }
-        if event.key.is_some() && asked.key != key_of(event) {
-            return Err(ANOTHER_KEY.to_owned());
+        if event.key.is_some() && pending.key != key_of(event) {
+            return Err(ANOTHER_KEY.to_owned().into());
         }
         if event.kind != EventKind::Ok || M::lacks_result(event) {
             return Ok(None);
         }
-        // A completion need not repeat the invocation, and may have a result in its place.
-        let op = &asked.invocation.op;
+        // A completion may omit the arguments or replace them with a result. If it does repeat
+        // them, they must match.
         if !event.value.is_null()
-            && let Ok(again) = M::op(event)
-            && again != *op
+            && let Ok(repeated) = M::op(event)
+            && repeated != *op
         {
-            let [again, op] = [&again, op].map(|op| describe_op(&self.model, op));
-            let what = format!("answers {again}, and {op} was asked");
-            return Err(file.values.restored_text(what));
+            let (repeated, op) = (self.model.invocation(&repeated, file.names()), describe(op));
+            return Err(
+                format!("the completion is `{repeated}`, but the invocation is `{op}`").into(),
+            );
         }
-        if event.key.is_none() && !asked.key.is_empty() {
+        if event.key.is_none() && !pending.key.is_empty() {
             M::ret_without_key(op, event).map(Some)
         } else {
             M::ret(op, event).map(Some)
         }
     }
 
-    fn pack(&mut self, pending: Pending<M::Op>, end: Option<&(SourcePosition, M::Ret)>) {
-        // Nobody knows its answer, and it changed nothing.
+    fn store(&mut self, pending: Pending<M::Op>, end: Option<&(SourcePosition, M::Ret)>) {
+        // An indeterminate read has no result and no effect.
         if end.is_none() && self.model.is_read(&pending.invocation.op, None) {
             return;
         }
@@ -183,22 +208,32 @@ impl<M: FileModel> ObjectSink<M> {
         packed.push(&pending.invocation, end);
     }
 
-    fn add_flaw(
-        &mut self,
-        file: &FileState,
-        pending: &Pending<M::Op>,
-        at: SourcePosition,
-        what: &str,
-    ) {
-        let invocation = &pending.invocation;
-        let span = file.source.span(&invocation.span(at));
-        let op = describe_op(&self.model, &invocation.op);
-        self.flaws.push(Anomaly {
-            kind: "duplicate-element".to_owned(),
-            key: (file.words)(&pending.key).filter(|key| !key.is_empty()),
-            message: format!("{}'s {op} ({span}) {what}.", invocation.process),
-            events: vec![invocation.at.index],
-            lines: vec![invocation.at.line],
-        });
+    fn record_duplicates(&mut self, pending: &Pending<M::Op>, event: &Event, at: SourcePosition) {
+        let elements = M::duplicate_elements(event);
+        if !elements.is_empty() {
+            self.duplicate_reads.push(DuplicateRead {
+                key: pending.key.clone(),
+                invocation: pending.invocation.clone(),
+                completion: at,
+                count: elements.len(),
+                elements: elements.iter().take(DUPLICATES_MAX).copied().collect(),
+            });
+        }
+    }
+
+    fn anomaly(&self, file: &FileState, read: &DuplicateRead<M::Op>) -> Anomaly {
+        let (invocation, names) = (&read.invocation, file.names());
+        let description = self.model.invocation(&invocation.op, names);
+        let location = file.source.location(&invocation.span(read.completion));
+        let facts = DuplicateElements {
+            read: CitedOperation::new(names, invocation.process, description, location),
+            elements: read.elements.iter().map(|e| names.value(*e)).collect(),
+            count: read.count,
+        };
+        let mut anomaly = Anomaly::new("duplicate-element", &facts)
+            .with_key((file.format_key)(&read.key).filter(|key| !key.is_empty()))
+            .with_events([invocation.at.index]);
+        anomaly.lines = vec![invocation.at.line];
+        anomaly
     }
 }

@@ -1,43 +1,43 @@
-//! The parts of an event that all models read alike: keys, integers, lists.
+//! Parsing that all models share: keys, integers and lists.
 
 use serde_json::Value;
 
 use crate::format::FormatError;
 use crate::history::Event;
 
-/// What is wrong with an event, in words.
+/// A message that describes an invalid event or initial value.
 pub(super) type InputError = String;
 
-pub(super) const ANOTHER_KEY: &str = "answers for another key than was asked for";
+pub(super) const ANOTHER_KEY: &str = "the completion has a different key than its invocation";
 
-/// The same, with where and of what.
-pub(super) fn event_error(line: usize, event: &Event, what: &str) -> FormatError {
-    FormatError::new(line, format!("{} {}: {what}", event.process, event.f))
+/// Creates the error for an invalid `event` on `line`.
+pub(super) fn event_error(line: usize, event: &Event, message: &str) -> FormatError {
+    FormatError::new(line, format!("invalid {}: {message}", event.f))
 }
 
-/// The key, or nothing.
+/// Returns the display form of the event's key, or an empty string if it has none.
 pub(super) fn key_of(event: &Event) -> String {
     event.key.as_ref().map_or(String::new(), name_of)
 }
 
-/// A key in words. One that could be taken for something else is in quotes: `"1"` and `1` are two
-/// keys. (A keyword is the word that it is.)
+/// Returns the display form of a key. An ambiguous string is quoted, because `"1"` and `1` are
+/// different keys. An EDN keyword is the same key as the string of its name.
 pub(super) fn name_of(key: &Value) -> String {
     match key {
-        Value::String(word) if !is_taken_for_other(word) => word.clone(),
+        Value::String(text) if !needs_quotes(text) => text.clone(),
         other => other.to_string(),
     }
 }
 
-/// Nothing at all, what a number, a list or the like would be written as, or no single line.
-fn is_taken_for_other(word: &str) -> bool {
-    if word.contains(char::is_control) {
+/// Returns true if `text` is empty, contains a control character, or parses as a JSON value.
+fn needs_quotes(text: &str) -> bool {
+    if text.contains(char::is_control) {
         return true;
     }
     let is_suspect = |first: &u8| !first.is_ascii_alphabetic() || b"tfn".contains(first);
-    match word.as_bytes().first() {
+    match text.as_bytes().first() {
         None => true,
-        Some(first) => is_suspect(first) && serde_json::from_str::<Value>(word).is_ok(),
+        Some(first) => is_suspect(first) && serde_json::from_str::<Value>(text).is_ok(),
     }
 }
 
@@ -55,7 +55,7 @@ pub(super) fn integer_or_nil(value: &Value) -> Result<Option<i64>, InputError> {
     }
 }
 
-/// What is in there: nothing where that is nil.
+/// Returns the elements of a list. Nil is an empty list.
 pub(super) fn list_or_nil(value: &Value) -> Result<&[Value], InputError> {
     match value {
         Value::Null => Ok(&[]),
@@ -64,8 +64,8 @@ pub(super) fn list_or_nil(value: &Value) -> Result<&[Value], InputError> {
     }
 }
 
-/// The fencing token of an answer. Hazelcast's tests have it beside who got it:
-/// `{:client "a", :fence 7}`.
+/// Returns the fencing token in a completion's value, which is either an integer or a map like that
+/// of Jepsen's Hazelcast tests: `{:client "a", :fence 7}`.
 pub(super) fn token_of(value: &Value) -> Option<i64> {
     value.get("fence").unwrap_or(value).as_i64()
 }

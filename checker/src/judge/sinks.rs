@@ -1,19 +1,39 @@
-//! Where the events of each model go.
+//! Selects the sink that stores and checks the events of each model.
 
-use super::EventSink;
 use super::checks::{Bank, CheckSink, LongFork, TotalQueue, UniqueIds};
+use super::file_state::FileState;
+use super::initial::Initial;
 use super::level::Level;
 use super::model_name::ModelName;
 use super::object::ObjectSink;
-use super::question::UnsupportedOptions;
+use super::reading::InputError;
 use super::transactions::Transactions;
+use super::{CheckResult, EventError, UnsupportedOptions};
+use crate::budget::Budget;
+use crate::history::Event;
 use crate::model::{
     AppendString, BinarySemaphore, CasRegister, Counter, FencedLock, FifoQueue, Mutex,
     ReentrantLock, Registers, Set, Stack, VersionedRegister,
 };
 use crate::transaction::{self, Kind};
 
-/// Nothing read of it yet.
+/// Stores the events of one model, and checks them at the end.
+pub(super) trait EventSink: Send {
+    /// Validates the initial values. Called once, before any event.
+    fn begin_with(&mut self, initial: &Initial) -> Result<(), InputError>;
+
+    /// Stores `event`, which ends on `line`. Its key is already separate from its value, and its
+    /// values are interned.
+    fn see(&mut self, file: &mut FileState, line: usize, event: &Event) -> Result<(), EventError>;
+
+    /// Returns the keys that have an initial value but no operations.
+    fn unused_keys(&self, initial: &Initial) -> Vec<String>;
+
+    /// Checks the stored events.
+    fn finish(self: Box<Self>, file: &mut FileState, budget: &Budget) -> CheckResult;
+}
+
+/// Creates an empty sink that checks `model` at `level`, or by default at its strictest level.
 pub(super) fn sink_for(
     model: ModelName,
     level: Option<Level>,

@@ -1,22 +1,24 @@
-//! Where in its file an operation stands, so that a reader finds it there.
+//! Tracks the position of each event in its file, so that findings can point to it.
 
+use crate::finding::Anomaly;
 use crate::history::{Event, Time};
-use crate::verdict::Anomaly;
+use crate::linearizability::facts::{FileSpan, Location, Moment};
 
-/// What is known of a file after reading it: how its events are best named.
+/// The properties of a file that determine how findings refer to its events.
 #[derive(Debug, Default)]
 pub(super) struct SourceFile {
     events: u64,
     last_line: u64,
-    /// True where the file tells the time, and not only the order.
+    /// True if some event's time differs from its index, which stands in for a missing time.
     has_times: bool,
-    /// True where no two events share a line.
+    /// True if no two events share a line.
     has_lines: bool,
-    /// What it says of times is no clock.
+    /// True if the times are unusable, for example because they are all equal.
     pub(super) is_still: bool,
 }
 
-/// Where an operation was read, and when it was. What was before all others stands nowhere.
+/// The positions of an invocation and its completion. The default value represents an operation
+/// that sets up an initial value and is not in the file.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct SourceSpan {
     pub(super) begin: SourcePosition,
@@ -24,26 +26,25 @@ pub(super) struct SourceSpan {
 }
 
 impl SourceSpan {
-    /// True of what was before all others.
-    fn is_first(&self) -> bool {
+    fn is_setup(&self) -> bool {
         self.begin.event == 0
     }
 }
 
-/// Where an event was read, and when it was.
+/// The position and time of an event.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct SourcePosition {
-    /// The line that it ends on, counted from one.
+    /// The line on which the event ends, starting at 1.
     pub(super) line: u64,
-    /// Its rank in the file, counted from one.
+    /// The number of the event in the order of reading, starting at 1.
     pub(super) event: u64,
-    /// What it says of itself.
+    /// The event's own `Event::index`.
     pub(super) index: u64,
     pub(super) time: Time,
 }
 
 impl SourceFile {
-    /// Takes note of an event of the file, which ends on that line.
+    /// Counts `event`, which ends on `line`, and returns its position.
     pub(super) fn read(&mut self, line: usize, event: &Event) -> SourcePosition {
         let line = line as u64;
         self.has_times |= event.time.0 != event.index;
@@ -63,50 +64,52 @@ impl SourceFile {
         self.has_lines
     }
 
+    /// Returns true if the file has usable times.
     pub(super) fn has_clock(&self) -> bool {
         self.has_times && !self.is_still
     }
 
     pub(super) fn events(&self) -> usize {
-        usize::try_from(self.events).expect("they were read one by one")
+        usize::try_from(self.events).expect("the number of events fits in usize")
     }
 
-    /// `12.340000 s`, when something returned; without a clock `line 9`, where it did.
-    pub(super) fn moment(&self, span: &SourceSpan) -> String {
-        match span.end {
-            Some(end) if self.has_clock() => end.time.to_string(),
-            Some(end) if self.has_lines => format!("line {}", end.line),
-            Some(end) => format!("event {}", end.event),
-            None => "the end".to_owned(),
-        }
+    /// Returns the completion of `span` as a time if there is a clock, or else as a position.
+    pub(super) fn moment(&self, span: &SourceSpan) -> Option<Moment> {
+        Some(match span.end? {
+            end if self.has_clock() => Moment::Time(end.time),
+            end if self.has_lines => Moment::Line(end.line),
+            end => Moment::Event(end.event),
+        })
     }
 
-    /// `lines 3 to 9, 10.474104 s to 10.584742 s`; events instead of lines where those are shared.
-    pub(super) fn span(&self, span: &SourceSpan) -> String {
-        if span.is_first() {
-            return "before all others".to_owned();
+    /// Converts `span` to the form that findings use.
+    pub(super) fn location(&self, span: &SourceSpan) -> Location {
+        if span.is_setup() {
+            return Location::default();
         }
         let number = |at: SourcePosition| if self.has_lines { at.line } else { at.event };
-        let noun = if self.has_lines { "line" } else { "event" };
-        let (begin, invoked) = (number(span.begin), span.begin.time);
-        match span.end.map(|end| (number(end), end.time)) {
-            Some((end, returned)) if self.has_clock() => {
-                format!("{noun}s {begin} to {end}, {invoked} to {returned}")
-            }
-            Some((end, _)) => format!("{noun}s {begin} to {end}"),
-            None if self.has_clock() => format!("{noun} {begin}, from {invoked}, never returned"),
-            None => format!("{noun} {begin}, never returned"),
+        let time = |at: SourcePosition| self.has_clock().then_some(at.time);
+        Location {
+            event: Some(span.begin.index),
+            invoked: time(span.begin),
+            completed: span.end.and_then(time),
+            span: Some(FileSpan {
+                in_lines: self.has_lines,
+                invocation: number(span.begin),
+                completion: span.end.map(number),
+            }),
+            label: None,
         }
     }
 }
 
-/// Names an anomaly's operations, of which only the ranks are known, by the lines and the indices
-/// of their invocations.
+/// Replaces the operation ids in `anomaly.events`, which are indices into `spans`, with event
+/// indices, and sets `anomaly.lines`. Drops the operations that set up an initial value.
 pub(super) fn locate(anomaly: &mut Anomaly, spans: &[SourceSpan]) {
     let ids = anomaly.events.iter();
     let ids = ids.filter_map(|id| usize::try_from(*id).ok());
-    let spans = ids.map(|id| &spans[id]);
-    let spans: Vec<&SourceSpan> = spans.filter(|span| !span.is_first()).collect();
-    anomaly.lines = spans.iter().map(|span| span.begin.line).collect();
-    anomaly.events = spans.iter().map(|span| span.begin.index).collect();
+    let spans = ids.map(|id| &spans[id]).filter(|span| !span.is_setup());
+    (anomaly.events, anomaly.lines) = spans
+        .map(|span| (span.begin.index, span.begin.line))
+        .unzip();
 }

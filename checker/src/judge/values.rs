@@ -1,8 +1,8 @@
-//! Values that are no integers, as people write them to registers: text, decimals, lists, whole
-//! maps.
+//! Interns values other than integers: strings, decimals, booleans, lists and maps.
 //!
-//! Models know integers. So each other value has a number of its own, out of a range that files do
-//! not use, from where it is read to where it is told.
+//! Models handle only integers, so each other value is replaced with an integer from a reserved
+//! range. An integer in the file that falls into that range is interned too. Findings map the
+//! integers back through [`Names`].
 
 use std::borrow::Cow;
 
@@ -10,70 +10,70 @@ use rustc_hash::FxHashMap;
 use serde_json::Value;
 
 use super::model_name::{ModelName, Payload};
+use crate::finding::Names;
 use crate::history::{Event, EventKind};
 
-/// The first number that stands for something else, and how many there are.
-const FIRST: i64 = i64::MIN;
+/// The size of the reserved range, which starts at [`Names::FIRST_VALUE`].
 const COUNT: i64 = 1 << 40;
-/// How each of those begins, and how long it is.
-const BEGINNING: &str = "-92233";
-const LENGTH: usize = 20;
 
-/// The values of a file that have such a number.
+/// The interned values of one history.
 #[derive(Debug, Default)]
 pub(super) struct Values {
-    /// By their JSON.
+    /// The integer of each value, by its JSON text.
     numbers: FxHashMap<String, i64>,
     all: Vec<Value>,
-    /// Some transaction wrote a list to a register.
+    /// True if some transaction wrote a list to a register.
     has_lists: bool,
 }
 
-/// True for what models know: nil and integers; or a list of those, if each of it is a value.
-fn is_known(value: &Value, is_each: bool) -> bool {
+/// Returns true if `value` needs no interning: it is nil or an unreserved integer, or `is_each` is
+/// true and it is a list of those.
+fn is_plain(value: &Value, is_each: bool) -> bool {
     match value {
         Value::Null => true,
-        Value::Array(items) => is_each && items.iter().all(|item| is_known(item, false)),
-        _ => value.as_i64().is_some_and(|number| number >= FIRST + COUNT),
+        Value::Array(items) => is_each && items.iter().all(|item| is_plain(item, false)),
+        _ => value
+            .as_i64()
+            .is_some_and(|number| number >= Names::FIRST_VALUE + COUNT),
     }
 }
 
-/// Whether each of a list is a value in that event, and not the list; nothing where an answer says
-/// only what came of it.
+/// Returns true if the event's value is a list of separate values, and false if it is one value.
+/// Returns `None` if it is only a boolean outcome, which must not be interned.
 fn has_many(model: ModelName, event: &Event) -> Option<bool> {
-    let says_whether = event.kind == EventKind::Ok && event.value.is_boolean();
+    let is_boolean_result = event.kind == EventKind::Ok && event.value.is_boolean();
     match (model, event.f.as_str()) {
         (ModelName::Set, "contains") if event.kind == EventKind::Ok => None,
-        (_, "cas") if says_whether => None,
+        (_, "cas") if is_boolean_result => None,
         (ModelName::Set, "read" | "read-set") | (_, "cas") => Some(true),
         _ => Some(false),
     }
 }
 
-/// The list that a step of a transaction writes.
+/// Returns true if a step of a transaction writes a list.
 fn is_written_list(step: &Value) -> bool {
     step.get(0).is_some_and(|f| f == "w") && step.get(2).is_some_and(Value::is_array)
 }
 
 impl Values {
-    /// Gives an event, whose key stands beside its value, a number for each value that is none.
-    pub(super) fn number(&mut self, model: ModelName, event: &mut Cow<'_, Event>) {
+    /// Interns the values in `event`, whose key must already be separate from its value.
+    pub(super) fn intern_event(&mut self, model: ModelName, event: &mut Cow<'_, Event>) {
         if model.has_steps() {
-            return self.number_steps(model, event);
+            return self.intern_steps(model, event);
         }
         if model == ModelName::VersionedRegister {
-            return self.number_versioned(event);
+            return self.intern_versioned(event);
         }
         if model.payload() == Payload::Any
             && let Some(is_each) = has_many(model, event)
-            && !is_known(&event.value, is_each)
+            && !is_plain(&event.value, is_each)
         {
             self.replace(&mut event.to_mut().value, is_each);
         }
     }
 
-    /// The same for what an object, or one of several registers, holds at first.
-    pub(super) fn number_initial(&mut self, model: ModelName, value: &mut Value) {
+    /// Interns the initial value of one object or register.
+    pub(super) fn intern_initial(&mut self, model: ModelName, value: &mut Value) {
         match model {
             ModelName::Register
             | ModelName::Registers
@@ -92,10 +92,10 @@ impl Values {
         }
     }
 
-    /// `[version value]`, and of a cas `[version [expected new]]`, which an answer may repeat.
-    fn number_versioned(&mut self, event: &mut Cow<'_, Event>) {
+    /// Interns the second element of `[version value]`, or of `[version [expected new]]` for a cas.
+    fn intern_versioned(&mut self, event: &mut Cow<'_, Event>) {
         let is_each = event.f == "cas";
-        let is_number = |value: &Value| is_known(value, is_each) || is_each && value.is_boolean();
+        let is_number = |value: &Value| is_plain(value, is_each) || is_each && value.is_boolean();
         if event.value.get(1).is_none_or(is_number) {
             return;
         }
@@ -105,12 +105,12 @@ impl Values {
         }
     }
 
-    fn number_steps(&mut self, model: ModelName, event: &mut Cow<'_, Event>) {
+    fn intern_steps(&mut self, model: ModelName, event: &mut Cow<'_, Event>) {
         let steps = event.value.as_array().map_or(&[][..], Vec::as_slice);
         self.has_lists |= model != ModelName::ListAppend && steps.iter().any(is_written_list);
         let is_number = |step: &Value| {
             let value = step.get(2);
-            value.is_none_or(|value| is_known(value, self.is_each(model, step)))
+            value.is_none_or(|value| is_plain(value, self.is_each(model, step)))
         };
         if steps.iter().all(is_number) {
             return;
@@ -124,8 +124,8 @@ impl Values {
         }
     }
 
-    /// True where a step of a transaction read a list, each element of which is a value. What is
-    /// read of a register may stand in a list, too, where no list was written.
+    /// Returns true if `step` reads a list of separate values. A read of a register may also wrap
+    /// its value in a list, as long as no transaction has written a list.
     fn is_each(&self, model: ModelName, step: &Value) -> bool {
         let is_read = step.get(0).is_some_and(|f| f == "r");
         let count = step.get(2).and_then(Value::as_array).map_or(0, Vec::len);
@@ -140,7 +140,7 @@ impl Values {
         }
     }
 
-    /// The value, or all of a list.
+    /// Interns each element of a list, or else `value` itself.
     fn replace_each(&mut self, value: &mut Value) {
         match value {
             Value::Array(items) => items.iter_mut().for_each(|item| self.replace_one(item)),
@@ -149,11 +149,12 @@ impl Values {
     }
 
     fn replace_one(&mut self, value: &mut Value) {
-        if is_known(value, false) {
+        if is_plain(value, false) {
             return;
         }
         let text = value.to_string();
-        let next = FIRST + i64::try_from(self.all.len()).expect("there are fewer than 2^40");
+        let index = i64::try_from(self.all.len()).expect("there are fewer than 2^40 values");
+        let next = Names::FIRST_VALUE + index;
         let number = *self.numbers.entry(text).or_insert(next);
         let value = std::mem::replace(value, Value::from(number));
         if number == next {
@@ -166,46 +167,21 @@ impl Values {
         &self.all
     }
 
-    /// What that number stands for.
-    fn of(&self, number: i64) -> Option<Value> {
-        let at = usize::try_from(number.checked_sub(FIRST)?).ok()?;
-        self.all.get(at).cloned()
-    }
-
-    /// The value with all that its numbers stand for.
-    pub(super) fn restored(&self, value: Value) -> Value {
+    /// Replaces every interned integer in `value` with the value that it represents.
+    pub(super) fn restore(&self, value: &mut Value) {
+        let names = Names {
+            values: &self.all,
+            clients: &[],
+        };
         match value {
-            Value::Array(items) => items.into_iter().map(|item| self.restored(item)).collect(),
-            value => match value.as_i64().and_then(|number| self.of(number)) {
-                Some(other) => other,
-                None => value,
-            },
-        }
-    }
-
-    /// The words with what their numbers stand for, as JSON has it.
-    pub(super) fn restored_text(&self, words: String) -> String {
-        if !words.contains(BEGINNING) {
-            return words;
-        }
-        let mut told = String::with_capacity(words.len());
-        let mut left = words.as_str();
-        while let Some(at) = left.find(BEGINNING) {
-            told.push_str(&left[..at]);
-            left = &left[at..];
-            let number = left.get(..LENGTH).and_then(|number| number.parse().ok());
-            match number.and_then(|number| self.of(number)) {
-                Some(value) => {
-                    told.push_str(&value.to_string());
-                    left = &left[LENGTH..];
-                }
-                None => {
-                    told.push_str(BEGINNING);
-                    left = &left[BEGINNING.len()..];
+            Value::Array(items) => items.iter_mut().for_each(|item| self.restore(item)),
+            Value::Object(map) => map.values_mut().for_each(|item| self.restore(item)),
+            _ => {
+                if let Some(number) = value.as_i64() {
+                    *value = names.value(number);
                 }
             }
         }
-        told + left
     }
 }
 
@@ -215,7 +191,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_is_no_number_has_one_and_is_told_as_it_was() {
+    fn interned_values_round_trip() {
         let mut values = Values::default();
         let mut list = json!(["a", 1, null, {"b": [2.5]}, "a", i64::MIN, true]);
         let before = list.clone();
@@ -224,9 +200,7 @@ mod tests {
             list.as_array().unwrap().iter().map(Value::as_i64).collect();
         assert_eq!(numbers[1..3], [Some(1), None]);
         assert_eq!(numbers[0], numbers[4]);
-        assert_eq!(values.restored(list.clone()), before);
-        let words = format!("write {} → {}, -92233 {}", list[0], list[3], i64::MAX);
-        let told = format!("write \"a\" → {{\"b\":[2.5]}}, -92233 {}", i64::MAX);
-        assert_eq!(values.restored_text(words), told);
+        values.restore(&mut list);
+        assert_eq!(list, before);
     }
 }

@@ -1,29 +1,21 @@
-//! The smallest part of a history that is still wrong, and why: as data, in words, as a drawing.
+//! Reduces a violation to a small set of operations that still shows it.
 //!
 //! ```text
 //!   1  p1  ├─ write 1 ─┤
 //!   2  p2                  ├─ write 2 ─┤
 //!   ✗  p3                                 ├─ read → 1 ─┤
-//!
-//!   1. p1's write 1: the object holds 1
-//!   2. p2's write 2: the object holds 2
-//!   ✗  p3's read → 1 cannot come next: there it would return 2
 //! ```
 //!
-//! What [`mod@core`] leaves is searched once more, for the order that gets furthest. An operation
-//! that is needed is in that order, or stuck at its end, or comes after one that is stuck.
+//! [`mod@core`] finds the set, which is then searched again for its longest valid order. Each
+//! operation of the set is in that order, is blocked at its end, or comes after a blocked one.
 
 mod bisection;
 mod budget;
 mod core;
-mod diagram;
 mod early;
 mod longest_order;
 mod projection;
 mod recheck;
-mod timeline;
-mod width;
-mod words;
 
 use self::core::narrow;
 use self::early::set_aside;
@@ -36,12 +28,14 @@ use crate::history::Time;
 use crate::indirect::SortIndirectly;
 
 pub(super) use budget::ExplanationBudget;
-use diagram::DRAWN_MAX;
-pub(super) use width::wrapped;
-pub(super) use words::{ExplanationText, by_time};
 
-/// What can be said of operations that are a contradiction; `core` alone may be one already, and
-/// `deepest` is how far an order of all got.
+/// The maximum number of operations or steps that an explanation shows.
+pub(crate) const SHOWN_MAX: usize = 30;
+
+/// Explains why the operations of `object` are not linearizable.
+///
+/// `core` is a subset that may be contradictory by itself, and `deepest` is the longest valid order
+/// that the search found.
 pub(super) fn contradiction(
     object: &dyn Object,
     core: Option<&[u32]>,
@@ -51,29 +45,31 @@ pub(super) fn contradiction(
     if let Some(part) = project(object, core.unwrap_or_default(), budget) {
         let operations: Vec<_> = part.operations.iter().collect();
         let object = Modelled::new(&part.model, &operations);
-        if let Some(told) = narrowed(&object, Some(&part.core), &[], budget) {
-            return told;
+        if let Some(reduced) = narrowed(&object, Some(&part.core), &[], budget) {
+            return reduced;
         }
     }
-    let told = match narrowed(object, core, deepest, budget) {
-        Some(told) if told.is_minimal || told.minimal.len() <= DRAWN_MAX => return told,
-        told => told,
+    let reduced = match narrowed(object, core, deepest, budget) {
+        Some(reduced) if reduced.is_minimal || reduced.minimal.len() <= SHOWN_MAX => {
+            return reduced;
+        }
+        reduced => reduced,
     };
     let mut prefix = prefix(&Problem::new(object), deepest);
     if deepest.is_empty() {
-        // No order was looked for, so that nothing is stuck.
+        // The algorithm did not search for an order, so no operation is known to be blocked.
         prefix.stuck.clear();
     }
-    match told {
-        // Where equal values are many, or what was taken is not known, all that was forgotten may
-        // explain all else: then how far an order gets says more than what is left.
-        Some(told) if prefix.is_behind(&told.prefix) => told,
+    match reduced {
+        // With many equal values or indeterminate dequeues, the ignored operations can explain
+        // almost anything, and the reduced set stays large. Prefer the longest order if it gets
+        // further.
+        Some(reduced) if prefix.is_behind(&reduced.prefix) => reduced,
         _ => Contradiction::not_narrowed(prefix),
     }
 }
 
-/// What can be said of what is left when nothing more can be forgotten; nothing where that takes
-/// too long to find.
+/// Reduces the violation as far as possible. Returns `None` if that exceeds `budget`.
 fn narrowed(
     object: &dyn Object,
     core: Option<&[u32]>,
@@ -84,22 +80,22 @@ fn narrowed(
     let states = &mut *object.states();
     let mut longest = LongestOrder::of(&core, states, &core.facts);
     let aside = set_aside(&mut core, states, &mut longest);
-    let early = aside.iter().map(|early| tell_early(object, early));
+    let early = aside.iter().map(|early| summarize_early(object, early));
     let late = longest.helpful(&core, states);
     Some(Contradiction {
-        minimal: core.needed().map(|fact| core.tell(fact)).collect(),
+        minimal: core.needed().map(|fact| core.summary(fact)).collect(),
         early: early.collect(),
         is_minimal: core.is_minimal,
         is_whole: core.is_whole,
         until: core.until,
-        late: late.map(|late| object.tell(late)),
+        late: late.map(|late| object.summary(late)),
         steps: longest.steps,
         prefix: longest.prefix,
     })
 }
 
 impl Prefix {
-    /// True where the other one explains as much.
+    /// Returns true if `other` explains the history at least as far as this prefix does.
     fn is_behind(&self, other: &Prefix) -> bool {
         let until = |prefix: &Prefix| prefix.until.unwrap_or(Time(u64::MAX));
         self.order.is_empty() || until(self) <= until(other)
@@ -107,12 +103,22 @@ impl Prefix {
 }
 
 impl Contradiction {
-    /// One operation is wrong by itself, whatever the others did.
-    pub(super) fn is_alone(&self) -> bool {
+    /// Returns the pairs of operations in `minimal` in which the first completed before the second
+    /// was invoked, except for pairs that follow from others by transitivity.
+    pub(crate) fn precedences(
+        &self,
+    ) -> impl Iterator<Item = (&OperationSummary, &OperationSummary)> {
+        let all = || self.minimal.iter();
+        let pairs = all().flat_map(move |a| all().map(move |b| (a, b)));
+        pairs.filter(move |(a, b)| a.precedes(b) && !all().any(|c| a.precedes(c) && c.precedes(b)))
+    }
+
+    /// Returns true if the result of one operation is impossible regardless of all others.
+    pub(super) fn is_single_operation(&self) -> bool {
         self.minimal.len() == 1 && self.steps.is_empty() && self.is_whole
     }
 
-    /// All that is known is that there is no order of all operations, and how far one gets.
+    /// Creates a contradiction that was not reduced, and has only the longest valid order.
     pub(super) fn not_narrowed(prefix: Prefix) -> Self {
         Contradiction {
             minimal: Vec::new(),
@@ -127,23 +133,23 @@ impl Contradiction {
     }
 }
 
-fn tell_early(object: &dyn Object, early: &early::EarlyGroup) -> EarlyOperations {
-    let operations = early.operations.iter().map(|index| object.tell(*index));
+fn summarize_early(object: &dyn Object, early: &early::EarlyGroup) -> EarlyOperations {
+    let operations = early.operations.iter().map(|index| object.summary(*index));
     let mut operations: Vec<OperationSummary> = operations.collect();
-    let is_one = operations.iter().all(|op| op.what == operations[0].what);
-    if !is_one {
-        let asked = object.describe_op(early.operations[0]);
+    let are_equal = operations.iter().all(|op| op.what == operations[0].what);
+    if !are_equal {
+        let invocation = object.describe_op(early.operations[0]);
         for telling in &mut operations {
-            telling.what.clone_from(&asked);
+            telling.what.clone_from(&invocation);
         }
     }
     EarlyOperations {
         operations,
-        before: object.tell(early.before),
+        before: object.summary(early.before),
     }
 }
 
-/// Replays `order`, and names what might come next.
+/// Replays `order`, and finds the operations that could come next.
 pub(super) fn prefix(problem: &Problem<'_>, order: &[u32]) -> Prefix {
     let object = problem.object;
     let mut done = vec![false; problem.calls.len()];
@@ -162,14 +168,14 @@ pub(super) fn prefix(problem: &Problem<'_>, order: &[u32]) -> Prefix {
     let replay = object.replay(order, &next);
     let stuck = next.iter().zip(replay.can_follow);
     let stuck = stuck.map(|(index, can_follow)| BlockedOperation {
-        telling: object.tell(*index),
+        telling: object.summary(*index),
         can_follow,
         instead: None,
     });
     Prefix {
         order: problem.ids(order),
         state: replay.state,
-        writer: replay.writer.map(|index| object.tell(index)),
+        writer: replay.writer.map(|index| object.summary(index)),
         stuck: stuck.collect(),
         left: left.len(),
         until,

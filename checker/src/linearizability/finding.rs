@@ -1,229 +1,142 @@
-//! A verdict in the form that every check gives, and in words.
+//! Converts search results to findings and explanations.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 
+use serde::Serialize;
 use serde_json::json;
 
-use super::explain::{ExplanationText, by_time, wrapped};
+use super::facts::{
+    Blocked, CitedOperation, DeadEnd, Explanation, Location, Locator, Moment, Totals, UndecidedKey,
+};
 use super::{Contradiction, Decision, KeyVerdict, Linearizability, OperationSummary, Prefix};
-use crate::history::Time;
+use crate::finding::{Anomaly, Finding, Names, Validity};
+use crate::history::{OperationId, Time};
 use crate::indirect::SortIndirectly;
-use crate::verdict::{Anomaly, Finding, Validity, counted};
 
-/// Where or when an operation was, in words: `lines 3 to 9`.
-pub(crate) type DescribeInterval<'p> = dyn Fn(&OperationSummary) -> String + 'p;
-
-/// Where or when something returned, in words: `line 9`.
-pub(crate) type DescribeTime<'m> = dyn Fn(Time) -> String + 'm;
-
-/// The verdict on one key in words, without the evidence that it was made from.
-pub(crate) struct KeyReport {
-    validity: Validity,
-    operations: usize,
-    states: u64,
-    anomaly: Option<Anomaly>,
-    explanation: Option<String>,
-    /// What is known of it, where it is undecided.
-    undecided: Option<String>,
+/// The information about a key's history that a [`KeyVerdict`] does not include.
+#[derive(Clone, Copy)]
+pub(crate) struct KeyContext<'a> {
+    pub(crate) locator: Locator<'a>,
+    /// Converts the completion time of an operation to a point in the original history.
+    pub(crate) moment: &'a dyn Fn(Time) -> Option<Moment>,
+    /// Returns true if an operation is known to be a register read.
+    pub(crate) is_read: &'a dyn Fn(OperationId) -> bool,
+    /// The operations that were recorded as failed but would explain the violation.
+    pub(crate) failed: &'a [CitedOperation],
+    /// True if the history has no other key, so that messages need not name this one.
+    pub(crate) is_only_key: bool,
 }
 
-impl KeyReport {
-    /// The anomaly, to be placed elsewhere.
-    pub(crate) fn anomaly_mut(&mut self) -> Option<&mut Anomaly> {
-        self.anomaly.as_mut()
-    }
-
-    /// So many operations were not the history's own.
-    pub(crate) fn leave_out(&mut self, count: usize) {
-        self.operations = self.operations.saturating_sub(count);
-    }
-
-    /// Says that too, at the end.
-    pub(crate) fn add(&mut self, sentence: &str) {
-        if let Some(anomaly) = &mut self.anomaly {
-            anomaly.message.push_str(&format!(" {sentence}"));
-        }
-        if let Some(explanation) = &mut self.explanation {
-            explanation.push_str(&wrapped(sentence));
-        }
-    }
+/// The part of a [`KeyVerdict`] that is kept after the key's operations have been dropped.
+pub(crate) struct KeyReport {
+    validity: Validity,
+    pub(crate) operations: usize,
+    states: u64,
+    /// The anomaly, unless the key is valid. Its `events` are operation ids.
+    pub(crate) anomaly: Option<Anomaly>,
+    explanation: Option<String>,
+    undecided: Option<UndecidedKey>,
 }
 
 impl Linearizability {
     /// Converts the result to a finding, with one anomaly for each invalid or undecided key.
-    pub fn to_finding(&self) -> crate::finding::Finding {
-        self.finding().into()
+    ///
+    /// [`Anomaly::events`] holds [operation ids](OperationId).
+    pub fn to_finding(&self) -> Finding {
+        self.finding_with(&Location::in_memory, &|_| false)
     }
 
-    /// The verdict in the form that every check gives.
-    pub fn finding(&self) -> Finding {
-        self.finding_by(&by_time)
-    }
-
-    /// Every violation with its drawing and reasons, for a terminal; `None` if there is none.
+    /// Returns a plain-text explanation of each violation, with a diagram, or `None` if there is no
+    /// violation.
     pub fn explain(&self) -> Option<String> {
-        self.explain_by(&by_time)
+        explanation(&self.reports(&Location::in_memory, &|_| false))
     }
 
-    /// [`Linearizability::explain`], where `interval` says when or where an operation was: `lines 3
-    /// to 9`.
+    /// Returns an explanation like [`Linearizability::explain`], calling `interval` to describe
+    /// when or where each operation happened, for example as `lines 3 to 9`.
     pub fn explain_by(&self, interval: &dyn Fn(&OperationSummary) -> String) -> Option<String> {
-        explanation(&self.report(interval))
+        let locate = |operation: &OperationSummary| Location {
+            label: Some(interval(operation)),
+            ..Location::in_memory(operation)
+        };
+        explanation(&self.reports(&locate, &|_| false))
     }
 
-    /// [`Linearizability::finding`], where `interval` says when or where an operation was: `lines 3
-    /// to 9`.
-    pub fn finding_by(&self, interval: &dyn Fn(&OperationSummary) -> String) -> Finding {
-        finding(self.report(interval))
+    /// Converts the result to a finding, calling `locate` and `is_read` as in [`KeyContext`].
+    pub(crate) fn finding_with(
+        &self,
+        locate: &dyn Fn(&OperationSummary) -> Location,
+        is_read: &dyn Fn(OperationId) -> bool,
+    ) -> Finding {
+        let reports = self.reports(locate, is_read);
+        let totals = totals(&reports);
+        merge(reports, &totals)
     }
 
-    fn report(&self, interval: &DescribeInterval<'_>) -> Vec<KeyReport> {
-        // Of several keys a monitor hands out the one that is wrong.
-        let told = self
-            .keys
-            .iter()
-            .map(|key| key.report(false, interval, &|at| at.to_string()));
-        told.collect()
+    fn reports(
+        &self,
+        locate: &dyn Fn(&OperationSummary) -> Location,
+        is_read: &dyn Fn(OperationId) -> bool,
+    ) -> Vec<KeyReport> {
+        let names = Names::default();
+        let context = KeyContext {
+            locator: Locator { names, locate },
+            moment: &|time| Some(Moment::Time(time)),
+            is_read,
+            failed: &[],
+            // A monitor reports only the invalid key, even if the history has others.
+            is_only_key: false,
+        };
+        self.keys.iter().map(|key| key.report(&context)).collect()
     }
 }
 
-/// Every violation with its drawing and reasons; `None` if there is none.
+/// Joins the explanations of all invalid keys. Returns `None` if there are none.
 pub(crate) fn explanation(keys: &[KeyReport]) -> Option<String> {
-    let told = keys.iter().filter_map(|key| key.explanation.as_deref());
-    let told: Vec<&str> = told.collect();
-    (!told.is_empty()).then(|| told.join("\n"))
+    let parts = Vec::from_iter(keys.iter().filter_map(|key| key.explanation.as_deref()));
+    (!parts.is_empty()).then(|| parts.join("\n"))
 }
 
-/// One verdict on all keys.
-pub(crate) fn finding(keys: Vec<KeyReport>) -> Finding {
+/// Adds up the results of all keys.
+pub(crate) fn totals(keys: &[KeyReport]) -> Totals {
     let count = |validity| keys.iter().filter(|key| key.validity == validity).count();
-    let operations: usize = keys.iter().map(|key| key.operations).sum();
+    Totals {
+        validity: Validity::worst(keys.iter().map(|key| key.validity)),
+        operations: keys.iter().map(|key| key.operations).sum(),
+        keys: keys.len(),
+        keys_invalid: count(Validity::Invalid),
+        keys_unknown: count(Validity::Unknown),
+        undecided: keys.iter().find_map(|key| key.undecided.clone()),
+    }
+}
+
+/// Merges the results of all keys into one finding, whose details are `facts`.
+pub(crate) fn merge(mut keys: Vec<KeyReport>, facts: &(impl Serialize + Display)) -> Finding {
+    let totals = totals(&keys);
     let states: u64 = keys.iter().map(|key| key.states).sum();
-    let (validity, summary) = summary(&keys, operations, count);
-    let statistics = BTreeMap::from([
-        ("operations".into(), json!(operations)),
+    let keys_valid = totals.keys - totals.keys_unknown - totals.keys_invalid;
+    let mut finding = Finding::new("linearizability", totals.validity, facts);
+    finding.property = Some("linearizability".to_owned());
+    finding.counts.operations = Some(totals.operations as u64);
+    finding.statistics = BTreeMap::from([
+        ("operations".into(), json!(totals.operations)),
         ("states".into(), json!(states)),
-        ("keys".into(), json!(keys.len())),
-        ("keys_valid".into(), json!(count(Validity::Valid))),
-        ("keys_unknown".into(), json!(count(Validity::Unknown))),
-        ("keys_invalid".into(), json!(count(Validity::Invalid))),
+        ("keys".into(), json!(totals.keys)),
+        ("keys_valid".into(), json!(keys_valid)),
+        ("keys_unknown".into(), json!(totals.keys_unknown)),
+        ("keys_invalid".into(), json!(totals.keys_invalid)),
     ]);
-    let anomalies = keys.into_iter();
-    let anomalies = anomalies.filter_map(|key| Some((key.validity, key.anomaly?)));
-    let mut anomalies: Vec<(Validity, Anomaly)> = anomalies.collect();
-    anomalies.sort_indirectly(|(validity, _)| std::cmp::Reverse(*validity));
-    Finding {
-        check: "linearizability".into(),
-        validity,
-        summary,
-        anomalies: anomalies.into_iter().map(|(_, anomaly)| anomaly).collect(),
-        statistics,
-    }
-}
-
-/// The worst of all keys, and a sentence.
-fn summary(
-    told: &[KeyReport],
-    operations: usize,
-    count: impl Fn(Validity) -> usize,
-) -> (Validity, String) {
-    let keys = told.len();
-    let (valid, invalid) = (count(Validity::Valid), count(Validity::Invalid));
-    let all_keys = counted(keys, "key");
-    let of_keys = |these: usize| match (these, keys) {
-        (1, 1) => "the history".to_owned(),
-        _ => format!("{these} of {all_keys}"),
-    };
-    let are = if operations == 1 { "is" } else { "are" };
-    let operations = counted(operations, "operation");
-    let validity = Validity::worst(told.iter().map(|key| key.validity));
-    let sentence = match validity {
-        Validity::Valid if keys == 1 => format!("{operations} {are} linearizable"),
-        Validity::Valid => format!("{operations} on {all_keys} {are} linearizable"),
-        Validity::Unknown if keys == 1 => undecided(told),
-        Validity::Unknown => format!("{} valid; {}", of_keys(valid), undecided(told)),
-        Validity::Invalid => {
-            let verb = if invalid == 1 { "is" } else { "are" };
-            let these = of_keys(invalid);
-            format!("{these} {verb} not linearizable ({operations})")
-        }
-    };
-    (validity, sentence)
-}
-
-/// What is known of the first key that the budget did not suffice for.
-fn undecided(keys: &[KeyReport]) -> String {
-    let mut undecided = keys.iter().filter_map(|key| key.undecided.as_deref());
-    let Some(first) = undecided.next() else {
-        return String::new();
-    };
-    match undecided.count() {
-        0 => first.to_owned(),
-        1 => format!("{first}; so is 1 more key"),
-        more => format!("{first}; so are {more} more keys"),
-    }
+    keys.retain(|key| key.anomaly.is_some());
+    keys.sort_indirectly(|key| Reverse(key.validity));
+    finding.anomalies = keys.into_iter().filter_map(|key| key.anomaly).collect();
+    finding
 }
 
 impl KeyVerdict {
-    /// What it is about: where it is the only key, the whole history.
-    fn object(&self, is_only: bool) -> String {
-        match self.key.as_deref() {
-            None | Some("") => "the history".to_owned(),
-            Some(_) if is_only => "the history".to_owned(),
-            Some(key) => format!("key {key}"),
-        }
-    }
-
-    /// Tells operations and states in other words, before those are laid out.
-    pub(crate) fn reword(&mut self, reworded: &dyn Fn(String) -> String) {
-        let mut texts: Vec<&mut String> = Vec::new();
-        let prefix = match &mut self.decision {
-            Decision::Valid { .. } => return,
-            Decision::Unknown(prefix) => prefix,
-            Decision::Invalid(Contradiction {
-                minimal,
-                early,
-                steps,
-                late,
-                prefix,
-                ..
-            }) => {
-                for group in early {
-                    texts.push(&mut group.before.what);
-                    texts.extend(group.operations.iter_mut().map(|one| &mut one.what));
-                }
-                for step in steps {
-                    texts.push(&mut step.telling.what);
-                    texts.extend(&mut step.state);
-                }
-                texts.extend(minimal.iter_mut().chain(late).map(|one| &mut one.what));
-                prefix
-            }
-        };
-        texts.push(&mut prefix.state);
-        texts.extend(prefix.writer.iter_mut().map(|writer| &mut writer.what));
-        for stuck in &mut prefix.stuck {
-            texts.push(&mut stuck.telling.what);
-            texts.extend(&mut stuck.instead);
-        }
-        for text in texts {
-            *text = reworded(std::mem::take(text));
-        }
-    }
-
-    /// The verdict in words.
-    pub(crate) fn report(
-        &self,
-        is_only: bool,
-        interval: &DescribeInterval<'_>,
-        moment: &DescribeTime<'_>,
-    ) -> KeyReport {
-        let object = self.object(is_only);
-        let holder = match object.strip_prefix("key ") {
-            Some(_) => object.as_str(),
-            None => "the object",
-        };
-        let words = ExplanationText { interval, holder };
+    /// Builds the anomaly and the explanation of this key.
+    pub(crate) fn report(&self, context: &KeyContext<'_>) -> KeyReport {
         let mut report = KeyReport {
             validity: self.validity(),
             operations: self.operations,
@@ -232,56 +145,86 @@ impl KeyVerdict {
             explanation: None,
             undecided: None,
         };
-        let (kind, mut message, prefix, contradiction) = match &self.decision {
+        let (kind, prefix, contradiction) = match &self.decision {
             Decision::Valid { .. } => return report,
-            Decision::Unknown(prefix) => {
-                report.undecided = Some(undecided_at(&object, prefix, moment));
-                let opening = format!(
-                    "{object} is undecided: the longest consistent order found explains {} of {} \
-                     operations.",
-                    prefix.order.len(),
-                    self.operations
-                );
-                ("undecided", opening, prefix, None)
-            }
-            Decision::Invalid(contradiction) => {
-                report.explanation = Some(words.tell(&object, self.operations, contradiction));
-                let opening = format!("{object} is not linearizable.");
-                let prefix = &contradiction.prefix;
-                ("nonlinearizable", opening, prefix, Some(contradiction))
-            }
+            Decision::Unknown(prefix) => ("undecided", prefix, None),
+            Decision::Invalid(found) => ("nonlinearizable", &found.prefix, Some(found)),
         };
-        for reason in words.reasons(prefix, contradiction, self.operations) {
-            message.push_str(&format!(" {reason}"));
+        let dead_end = self.dead_end(prefix, contradiction, context);
+        if let Some(contradiction) = contradiction {
+            let explanation = Explanation {
+                contradiction,
+                dead_end: &dead_end,
+                locator: context.locator,
+            };
+            report.explanation = Some(explanation.to_string());
+        } else {
+            report.undecided = Some(UndecidedKey {
+                key: dead_end.key.map(str::to_owned),
+                indeterminate: prefix.open,
+                valid_until: prefix.until.and_then(context.moment),
+            });
         }
-        report.anomaly = Some(Anomaly {
-            kind: kind.into(),
-            key: self.key.clone(),
-            message,
-            events: witnesses(prefix, contradiction.map_or(&[], |told| &told.minimal)),
-            lines: Vec::new(),
-        });
+        let minimal = contradiction.map_or(&[][..], |found| &found.minimal);
+        let anomaly = Anomaly::new(kind, &dead_end).with_key(self.key.clone());
+        report.anomaly = Some(anomaly.with_events(witnesses(prefix, minimal)));
         report
+    }
+
+    fn dead_end<'a>(
+        &'a self,
+        prefix: &'a Prefix,
+        contradiction: Option<&'a Contradiction>,
+        context: &KeyContext<'a>,
+    ) -> DeadEnd<'a> {
+        let narrowed = contradiction.filter(|found| !found.minimal.is_empty());
+        let steps = narrowed.map_or(&[][..], |found| &found.steps);
+        let assumed = || steps.iter().filter(|step| !step.is_needed);
+        let last_change = steps.iter().rev().find(|step| step.state.is_some());
+        let last_write = last_change.map(|step| &step.telling);
+        let last_write = last_write.or(prefix.writer.as_ref());
+        let last_write_assumed = last_write
+            .is_some_and(|write| assumed().any(|step| step.telling.operation == write.operation));
+        let cited_write = last_write.map(|write| context.locator.cite(write));
+        let is_acknowledged = !last_write_assumed
+            && (cited_write.as_ref()).is_some_and(|write| write.location.event.is_some());
+        let stale_read = match (prefix.stuck.as_slice(), last_write) {
+            ([read], Some(write)) if narrowed.is_some() && is_acknowledged && !read.can_follow => {
+                write.precedes(&read.telling) && (context.is_read)(read.telling.operation)
+            }
+            _ => false,
+        };
+        let blocked = prefix.stuck.iter().map(|blocked| Blocked {
+            operation: context.locator.cite(&blocked.telling),
+            can_follow: blocked.can_follow,
+        });
+        let shown = narrowed.map(|found| found.minimal.len() + assumed().count());
+        let key = self.key.as_deref();
+        DeadEnd {
+            key: key.filter(|key| !key.is_empty() && !context.is_only_key),
+            is_violation: contradiction.is_some(),
+            operations: self.operations,
+            ordered: prefix.order.len(),
+            ignored: shown.map_or(0, |shown| self.operations.saturating_sub(shown)),
+            minimal: narrowed.is_some_and(|found| found.is_minimal),
+            blocked: blocked.collect(),
+            state: &prefix.state,
+            last_write: cited_write,
+            last_write_assumed,
+            unexplained: contradiction.is_some_and(Contradiction::is_single_operation),
+            stale_read,
+            failed: context.failed,
+        }
     }
 }
 
-/// That the object is undecided, and how far an order got.
-fn undecided_at(object: &str, prefix: &Prefix, moment: &DescribeTime<'_>) -> String {
-    let open = counted(prefix.open, "operation");
-    let until = match prefix.until {
-        Some(until) => format!("longest consistent prefix up to {}", moment(until)),
-        None => "nothing that returned is left over".to_owned(),
-    };
-    let is = if object == "the history" { " is" } else { "" };
-    format!("{object}{is} undecided, {open} open, {until}")
-}
-
-/// What is stuck, the end of the order, and what contradicts each other; each operation once.
+/// Returns the ids of the blocked operations, the last ordered operation, and the operations in
+/// `minimal`, in that order and without duplicates.
 fn witnesses(prefix: &Prefix, minimal: &[OperationSummary]) -> Vec<u64> {
-    let stuck = prefix.stuck.iter().map(|stuck| stuck.telling.operation);
-    let minimal = minimal.iter().map(|telling| telling.operation);
-    let all = stuck.chain(prefix.order.last().copied()).chain(minimal);
+    let blocked = prefix.stuck.iter().map(|blocked| blocked.telling.operation);
+    let minimal = minimal.iter().map(|summary| summary.operation);
+    let all = blocked.chain(prefix.order.last().copied()).chain(minimal);
     let mut seen = BTreeSet::new();
-    let once = all.filter(|id| seen.insert(*id));
-    once.map(|id| id.0 as u64).collect()
+    let distinct = all.filter(|id| seen.insert(*id));
+    distinct.map(|id| id.0 as u64).collect()
 }

@@ -1,59 +1,57 @@
-//! The same question while the history still grows: a violation is told as soon as it is certain.
+//! Checks a history while it is being recorded, and reports a violation as soon as it is certain.
 //!
 //! ```text
 //!   p1  ├─ write 1 ─┤                    ┊
 //!   p2                  ├─ write 2 ─┤    ┊
-//!   p3                       ├────────── ┊ read → 1 ──┤     p4's read is certain to be wrong as
-//!   p4                                 ├ ┊ read → 1 ┤      soon as it returned and time went on:
-//!                                        ┊            ▲     whatever p3 and others hear later,
-//!                                                           write 2 had returned before
+//!   p3                       ├────────── ┊ read → 1 ──┤    p4's read is a violation as soon as it
+//!   p4                                 ├ ┊ read → 1 ┤      completes and time advances. Write 2
+//!                                        ┊            ▲    had already completed, so no later
+//!                                                          event can explain it.
 //! ```
 //!
-//! **What is certain.** What is still open counts as unknown: it may have happened or not, with any
-//! result. If even so no order explains what returned, none ever will: whatever comes later only
-//! adds operations that were called after all that, and results to those that are open. Operations
-//! called at the very instant of a return count as concurrent with it, so that a return is judged
-//! when the clock has gone on.
+//! **Soundness.** Operations in flight are treated as indeterminate. If there is no valid order
+//! even so, there never will be: later events only add operations that are invoked afterward, or
+//! constrain those in flight. An invocation at the same instant as a completion is concurrent with
+//! it, so a completion is checked only after the clock has advanced.
 //!
-//! **What is promised.** Never is a violation told that [`check`] would deny of any longer history.
-//! On each key the first [`STRIDE`] operations after a cut point ([`super::cut`]) are judged at
-//! each return, so that a violation among them is told at the earliest moment at which it is
-//! certain. Beyond that, which takes a key on which something is always in flight, or a client that
-//! gave up on a write, they are judged after every further thirty-second part of them, and at the
-//! next cut point. What the budget does not suffice for is not told; [`Monitor::finish`] gives the
-//! verdict of the whole.
+//! **Latency.** For the first [`STRIDE`] operations on a key after a cut point ([`super::cut`]),
+//! every completion triggers a check, so a violation is reported at the earliest possible moment. A
+//! longer stretch occurs if the key always has an operation in flight, or after an indeterminate
+//! write. It is checked each time it grows by 1/[`STRIDE`], and at the next cut point. A violation
+//! that cannot be found within the budget is left to [`Monitor::finish`].
 //!
-//! **What it costs.** Time depends on what happened since the last cut point of a key. Memory does
-//! not: all operations are kept, for a violation has to be explained by any of them.
+//! **Cost.** The time per check depends only on the operations since the key's last cut point.
+//! Memory grows with the whole history, because an explanation may need any operation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use super::facts::Location;
 use super::meter::Meter;
 use super::object::{Modelled, StateTable};
 use super::portfolio;
 use super::problem::{Answer, Problem, counts};
 use super::{Contradiction, Decision, Linearizability, check, check_key, cut};
 use crate::budget::Budget;
-use crate::finding::Anomaly;
+use crate::finding::{Anomaly, Validity};
 use crate::history::{
-    History, HistoryBuilder, MalformedHistory, Operation, Outcome, Process, Time,
+    History, HistoryBuilder, MalformedHistory, Operation, OperationId, Outcome, Process, Time,
 };
-use crate::model::Model;
-use crate::verdict::Validity;
+use crate::model::{Model, RegisterStep};
 
-/// So many operations after a cut point are judged at every return; of more, whenever there are a
-/// part more that is the inverse of this.
+/// A key is checked once the unchecked completions are at least 1/`STRIDE` of its operations since
+/// the last cut point.
 const STRIDE: usize = 32;
-/// Configurations for each look at what is new.
+/// The maximum number of configurations that one incremental check visits.
 const VISITS_MAX: u64 = 50_000;
 
-/// A history that is judged while it grows: a violation is told as soon as it is certain.
+/// An incremental linearizability checker, which reports a violation as soon as it is certain.
 ///
-/// Events come in the order of their times. What is still open counts as unknown, so that no later
-/// event can take a violation back: never is one told that [`check`] would deny of any longer
-/// history. A return is judged once the clock has gone on, for what is called at that very instant
-/// counts as concurrent with it: hence [`Monitor::advance`].
+/// Events must arrive in time order. Operations in flight are treated as indeterminate, so a
+/// reported violation is final: [`check`] rejects every extension of the history too. An invocation
+/// at the same instant as a completion is concurrent with it, so a completion is checked only after
+/// a later event or a call to [`Monitor::advance`].
+///
 ///
 /// ```
 /// use ordeal_checker::budget::Budget;
@@ -69,59 +67,57 @@ const VISITS_MAX: u64 = 50_000;
 /// monitor.invoke(Process(2), Time(50), SequenceOp::Take)?;
 /// assert!(monitor.advance(Time(55))?.is_none());
 /// monitor.complete(Process(2), Time(60), Outcome::Ok(SequenceRet::Taken(Some(2))))?;
-/// let violation = monitor.advance(Time(61))?.expect("the 1 went in first");
+/// let violation = monitor.advance(Time(61))?.expect("1 was enqueued first");
 /// println!("{}", violation.explain().expect("a violation has an explanation"));
 /// # Ok::<(), ordeal_checker::linearizability::MonitorError>(())
 /// ```
 ///
-/// How early that is: at the first moment at which it is certain, among the first 32 operations on
-/// a key after nothing was in flight on it; beyond that, which takes a key that is always busy or a
-/// client that gave up on a write, after every further thirty-second part. What the budget does not
-/// suffice for is not told before [`Monitor::finish`], which gives the verdict of the whole. Memory
-/// grows with the history: a violation has to be explained by any of it.
-///
-/// *Before: [`judge`](crate::judge) · [contents](crate).*
+/// A violation among the first 32 operations on a key since it was last idle is reported at the
+/// earliest possible moment. If the key stays busy for longer, or has an indeterminate write, it is
+/// checked each time those operations grow by 1/32. A violation that cannot be found within the
+/// budget is left to [`Monitor::finish`]. Memory grows with the history, because an explanation may
+/// need any operation.
 #[derive(Debug)]
 pub struct Monitor<M: Model> {
     model: M,
     budget: Budget,
     builder: HistoryBuilder<M::Op, M::Ret>,
-    /// Which operation each process waits for.
+    /// The index of each process's operation in flight.
     waiting: BTreeMap<Process, usize>,
     keys: BTreeMap<M::Key, WatchedKey<M::State>>,
-    /// Keys on which something ended at the present time.
+    /// The keys on which an operation completed at the time `now`.
     due: BTreeSet<M::Key>,
     now: Time,
     violation: Option<Linearizability>,
 }
 
-/// What is known of one key.
+/// The progress of the incremental check of one key.
 #[derive(Debug)]
 struct WatchedKey<S> {
-    /// Its operations, by index in the history.
+    /// The indices of the key's operations in the history.
     indices: Vec<usize>,
-    /// The first that came after the last cut point.
+    /// The position in `indices` of the first operation after the last cut point.
     from: usize,
-    /// The states that were possible there; `None` from the very beginning on.
+    /// The possible states at the last cut point, or `None` to check from the initial state.
     starts: Option<Vec<S>>,
-    /// Operations that nobody heard of yet.
+    /// The number of operations that may still change the state or return a result.
     in_flight: usize,
-    /// There will be no further cut point.
-    is_whole: bool,
-    /// When something last returned.
+    /// True if the key no longer uses cut points.
+    is_uncut: bool,
+    /// The time of the latest completion.
     returned: Time,
-    /// Returns that were not judged yet.
-    fresh: usize,
+    /// The number of completions since the last check.
+    unchecked: usize,
 }
 
-/// An event that cannot come now.
+/// An event that a [`Monitor`] rejects.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MonitorError {
-    /// It fits no history.
+    /// The event would make the history malformed.
     #[error(transparent)]
     Malformed(#[from] MalformedHistory),
-    /// It is older than what came before.
-    #[error("an event at {0} came after one at {1}: a monitor takes events in the order of time")]
+    /// The event's time (first) is earlier than the monitor's clock (second).
+    #[error("events must arrive in time order, but an event at {0} arrived after one at {1}")]
     OutOfOrder(Time, Time),
 }
 
@@ -132,16 +128,16 @@ impl<S> Default for WatchedKey<S> {
             from: 0,
             starts: None,
             in_flight: 0,
-            is_whole: false,
+            is_uncut: false,
             returned: Time(0),
-            fresh: 0,
+            unchecked: 0,
         }
     }
 }
 
 impl<M: Model> Monitor<M> {
-    /// Of a history that is empty so far. The budget is for the explanation and for
-    /// [`Monitor::finish`].
+    /// Creates a monitor with an empty history. `budget` limits each incremental check, the
+    /// explanation of a violation, and [`Monitor::finish`].
     pub fn new(model: M, budget: Budget) -> Self {
         Monitor {
             model,
@@ -155,10 +151,11 @@ impl<M: Model> Monitor<M> {
         }
     }
 
-    /// A process asks for `op`. Gives the first violation, once there is one.
+    /// Records that `process` invoked `op` at the time `at`. Returns the first violation found so
+    /// far.
     ///
     /// # Errors
-    /// If the event is older than the one before, or fits no history.
+    /// If `at` is earlier than the previous event, or the event would make the history malformed.
     pub fn invoke(
         &mut self,
         process: Process,
@@ -180,10 +177,11 @@ impl<M: Model> Monitor<M> {
         Ok(self.violation.as_ref())
     }
 
-    /// A process hears what became of its operation. Gives the first violation, once there is one.
+    /// Records that the operation of `process` completed at the time `at`. Returns the first
+    /// violation found so far.
     ///
     /// # Errors
-    /// If the event is older than the one before, or fits no history.
+    /// If `at` is earlier than the previous event, or the event would make the history malformed.
     pub fn complete(
         &mut self,
         process: Process,
@@ -198,22 +196,22 @@ impl<M: Model> Monitor<M> {
         let op = self.builder.operations()[index].op();
         let key = self.model.key(op);
         if let Some(watched) = self.keys.get_mut(&key) {
-            // What nobody knows of, but changed nothing, is over too.
+            // An indeterminate read has no effect, so it is finished too.
             if !is_info || self.model.is_read(op, None) {
                 watched.in_flight -= 1;
                 watched.returned = at;
             }
-            watched.fresh += usize::from(!is_info);
+            watched.unchecked += usize::from(!is_info);
         }
         self.due.extend((!is_info).then_some(key));
         Ok(self.violation.as_ref())
     }
 
-    /// The clock has reached that time, and no older event will come. Gives the first violation,
-    /// once there is one.
+    /// Declares that no event earlier than `now` will arrive, and checks the completions before
+    /// `now`. Returns the first violation found so far.
     ///
     /// # Errors
-    /// If it runs backwards.
+    /// If `now` is earlier than the previous event.
     pub fn advance(&mut self, now: Time) -> Result<Option<&Linearizability>, MonitorError> {
         if now < self.now {
             return Err(MonitorError::OutOfOrder(now, self.now));
@@ -222,15 +220,14 @@ impl<M: Model> Monitor<M> {
             self.now = now;
             for key in std::mem::take(&mut self.due) {
                 let mut watched = self.keys.remove(&key).unwrap_or_default();
-                self.look(&key, &mut watched);
+                self.check_if_due(&key, &mut watched);
                 self.keys.insert(key, watched);
             }
         }
         Ok(self.violation.as_ref())
     }
 
-    /// The first violation: its key's verdict, with its explanation; `None` if there is none so
-    /// far.
+    /// Returns the first violation found so far. The result includes only the invalid key.
     pub fn violation(&self) -> Option<&Linearizability> {
         self.violation.as_ref()
     }
@@ -240,17 +237,29 @@ impl<M: Model> Monitor<M> {
     /// A monitor does not see event indices, so [`Anomaly::events`] holds operation ids: the first
     /// call of [`Monitor::invoke`] is operation 0, the second is operation 1, and so on.
     pub fn anomaly(&self) -> Option<Anomaly> {
-        self.violation.as_ref()?.to_finding().anomalies.pop()
+        let is_read = |id: OperationId| {
+            let operation = &self.builder.operations()[id.0];
+            let step = self
+                .model
+                .as_register(operation.op(), operation.outcome().ok());
+            matches!(step, Some(RegisterStep::Read(_)))
+        };
+        let violation = self.violation.as_ref()?;
+        violation
+            .finding_with(&Location::in_memory, &is_read)
+            .anomalies
+            .pop()
     }
 
-    /// The history, and the verdict that [`check`] gives of it.
+    /// Returns the recorded history, and the result of [`check`] for it.
     pub fn finish(self) -> (History<M::Op, M::Ret>, Linearizability) {
         let history = self.builder.finish();
         let verdict = check(&self.model, &history, &self.budget);
         (history, verdict)
     }
 
-    /// Whether an order explains what is new there, if that can be told.
+    /// Returns whether the operations since the last cut point have a valid order, or `None` if the
+    /// search from those states exhausts its budget.
     fn is_explained(&self, watched: &WatchedKey<M::State>) -> Option<bool> {
         let operations = self.operations(&watched.indices[watched.from..]);
         let object = Modelled::new(&self.model, &operations);
@@ -259,8 +268,8 @@ impl<M: Model> Monitor<M> {
         match &watched.starts {
             Some(starts) => {
                 let mut states = StateTable::of(&object, starts);
-                let ends = cut::ends(&problem, &mut states, &mut meter);
-                ends.map(|ends| !ends.is_empty())
+                let end_states = cut::ends(&problem, &mut states, &mut meter);
+                end_states.map(|end_states| !end_states.is_empty())
             }
             None => {
                 let answer = portfolio::decide(&problem, &mut meter);
@@ -269,58 +278,60 @@ impl<M: Model> Monitor<M> {
         }
     }
 
-    /// The states that what is new there can end in, if there are few enough to tell.
-    fn ends(&self, watched: &WatchedKey<M::State>) -> Option<Vec<M::State>> {
+    /// Returns the possible states after the operations since the last cut point, or `None` if the
+    /// search exhausts its budget.
+    fn end_states(&self, watched: &WatchedKey<M::State>) -> Option<Vec<M::State>> {
         let operations = self.operations(&watched.indices[watched.from..]);
         let init = [self.model.init()];
         let starts = watched.starts.as_deref().unwrap_or(&init);
         let object = Modelled::new(&self.model, &operations);
         let mut states = StateTable::of(&object, starts);
-        let ends = cut::ends(&Problem::new(&object), &mut states, &mut self.meter())?;
-        let ends = ends.iter().map(|end| states.get(*end).clone());
-        Some(ends.collect())
+        let end_states = cut::ends(&Problem::new(&object), &mut states, &mut self.meter())?;
+        let end_states = end_states.iter().map(|end| states.get(*end).clone());
+        Some(end_states.collect())
     }
 
-    /// Judges what is new on that key, if it is enough.
-    fn look(&mut self, key: &M::Key, watched: &mut WatchedKey<M::State>) {
+    /// Checks `key` if enough operations have completed since its last check.
+    fn check_if_due(&mut self, key: &M::Key, watched: &mut WatchedKey<M::State>) {
         let new = watched.indices.len() - watched.from;
-        if self.violation.is_some() || watched.fresh * STRIDE < new {
+        if self.violation.is_some() || watched.unchecked * STRIDE < new {
             return;
         }
         match self.is_explained(watched) {
             Some(true) => {}
             Some(false) => self.explain(key, watched),
-            None => watched.take_whole(),
+            None => watched.disable_cuts(),
         }
-        watched.fresh = 0;
+        watched.unchecked = 0;
     }
 
-    /// Nothing is in flight on that key: of all before only the states matter.
+    /// Makes a cut point on `key`, which has nothing in flight. Later checks need only the states
+    /// that are possible at this point.
     fn cut(&mut self, key: &M::Key, watched: &mut WatchedKey<M::State>) {
-        if self.violation.is_some() || watched.is_whole {
+        if self.violation.is_some() || watched.is_uncut {
             return;
         }
-        match self.ends(watched) {
-            Some(ends) if ends.is_empty() => self.explain(key, watched),
-            Some(ends) if ends.len() <= cut::STATES_MAX => {
+        match self.end_states(watched) {
+            Some(end_states) if end_states.is_empty() => self.explain(key, watched),
+            Some(end_states) if end_states.len() <= cut::STATES_MAX => {
                 watched.from = watched.indices.len();
-                watched.starts = Some(ends);
-                watched.fresh = 0;
+                watched.starts = Some(end_states);
+                watched.unchecked = 0;
             }
-            _ => watched.take_whole(),
+            _ => watched.disable_cuts(),
         }
     }
 
-    /// A violation is certain: says why, as well as the budget allows.
+    /// Records the violation on `key`, with the best explanation that the budget allows.
     fn explain(&mut self, key: &M::Key, watched: &WatchedKey<M::State>) {
         let operations = self.operations(&watched.indices);
-        let words = self.model.describe_key(key);
+        let label = self.model.describe_key(key);
         let meter = Meter::new(self.budget, Instant::now());
-        let (mut verdict, _) = check_key(words, &Modelled::new(&self.model, &operations), meter);
+        let (mut verdict, _) = check_key(label, &Modelled::new(&self.model, &operations), meter);
         assert_ne!(
             verdict.validity(),
             Validity::Valid,
-            "what a part shows to be wrong is wrong as a whole"
+            "a key with an invalid segment cannot be valid"
         );
         if let Decision::Unknown(prefix) = verdict.decision {
             verdict.decision = Decision::Invalid(Contradiction::not_narrowed(prefix));
@@ -345,8 +356,8 @@ impl<M: Model> Monitor<M> {
 }
 
 impl<S> WatchedKey<S> {
-    /// From now on everything is judged from the beginning.
-    fn take_whole(&mut self) {
-        (self.from, self.starts, self.is_whole) = (0, None, true);
+    /// Stops using cut points, so that every later check starts from the initial state.
+    fn disable_cuts(&mut self) {
+        (self.from, self.starts, self.is_uncut) = (0, None, true);
     }
 }

@@ -1,4 +1,4 @@
-//! A monitor that needs no search, against the exact search, on small random histories.
+//! Test support: compares a specialized algorithm with the exact search on small random histories.
 
 use std::time::Instant;
 
@@ -11,7 +11,7 @@ use crate::budget::Budget;
 use crate::history::{History, HistoryBuilder, Operation, Outcome, Process, Reason, Time};
 use crate::model::Model;
 
-/// The same numbers for the same seed.
+/// A deterministic pseudorandom number generator.
 pub(super) struct Random(u64);
 
 impl Random {
@@ -28,22 +28,22 @@ impl Random {
     }
 }
 
-/// Plays the clients and the object.
+/// A simulated object and its clients.
 pub(super) trait SimulatedSystem<M: Model> {
-    /// What the next client asks, after so many others.
+    /// Returns the next operation to invoke. `begun` is the number of operations invoked so far.
     fn ask(&mut self, random: &mut Random, begun: u64) -> M::Op;
-    /// The answer, and what it does to the object.
+    /// Applies `op` to the object and returns its result, which may be wrong if `lies` is true.
     fn answer(&mut self, random: &mut Random, op: &M::Op, lies: bool) -> M::Ret;
-    /// One in so many answers is lost.
+    /// Returns `n` such that one in `n` responses to this operation is lost.
     fn lost_in(&self, _: &M::Op) -> u64 {
         8
     }
-    /// An answer has arrived.
+    /// Notifies the system that the response to an operation reached its client.
     fn hear(&mut self, _: &M::Op) {}
 }
 
-/// `count` operations by up to `clients`, each at once at the object; one in `honest` results is
-/// wrong.
+/// Generates a history of `count` operations, up to `clients` of them concurrent. Each takes effect
+/// atomically, and one in `honest` may return a wrong result.
 pub(super) fn random_history<M: Model>(
     simulated: &mut impl SimulatedSystem<M>,
     seed: u64,
@@ -89,14 +89,14 @@ where
     builder.finish()
 }
 
-/// One that is on trial.
+/// The algorithm under test.
 pub(super) type DecideFn = fn(&Problem<'_>, &mut Meter) -> MonitorOutcome;
 
 fn meter() -> Meter {
     Meter::new(Budget::default(), Instant::now())
 }
 
-/// What the monitor says of a history.
+/// Runs the algorithm `monitor` on `history`.
 pub(super) fn outcome<M: Model>(
     model: &M,
     monitor: DecideFn,
@@ -108,8 +108,8 @@ pub(super) fn outcome<M: Model>(
     monitor(&Problem::new(&object), &mut meter())
 }
 
-/// The same, once it was compared with what the exact search says, and what it rests on with the
-/// model.
+/// Runs the algorithm `monitor` on `history`, and asserts that its result agrees with the exact
+/// search and that its order or contradiction is real.
 pub(super) fn verified_outcome<M: Model>(
     model: &M,
     monitor: DecideFn,
@@ -122,8 +122,8 @@ pub(super) fn verified_outcome<M: Model>(
     match &outcome {
         MonitorOutcome::Order(order) => {
             let object = Modelled::new(model, &operations);
-            let is_one = Problem::new(&object).replays(order);
-            assert!(is_valid && is_one, "{order:?} of {operations:?}");
+            let replays = Problem::new(&object).replays(order);
+            assert!(is_valid && replays, "{order:?} of {operations:?}");
         }
         MonitorOutcome::Contradiction(core) => {
             assert!(!is_valid, "{core:?} of {operations:?}");
@@ -155,11 +155,11 @@ fn is_linearizable<M: Model>(model: &M, operations: &[&Operation<M::Op, M::Ret>]
     match Frontier::new(problem, &mut classes, scope).run(&mut meter()) {
         FrontierOutcome::Survived(..) => true,
         FrontierOutcome::Refuted(_) => false,
-        FrontierOutcome::Spent => panic!("so few operations"),
+        FrontierOutcome::Spent => panic!("the default budget must suffice for a small history"),
     }
 }
 
-/// How often there were orders, contradictions and neither.
+/// The number of results that were an order, a contradiction, or undecided.
 #[derive(Debug, Default)]
 pub(super) struct OutcomeCounts(pub(super) [u64; 3]);
 

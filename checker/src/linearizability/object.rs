@@ -1,13 +1,13 @@
-//! An object as every algorithm knows it: its operations by index, its states by number.
+//! A type-erased view of one key, in which operations are indices and states are numbers.
 //!
 //! ```text
 //!   operations   0: write 1    1: read → 1    2: write 2
 //!   states       0: nil        1: 1           2: 2
 //! ```
 //!
-//! A model has types of its own, and searches, monitors and explanations are much code: so they ask
-//! an [`Object`], and are compiled once, not once for every model. What is asked in the innermost
-//! loops is remembered by number ([`super::class`]), so that a model is asked only for what is new.
+//! The algorithms work on a `dyn` [`Object`], so that they are compiled once instead of once per
+//! model. The inner loops cache transitions by number ([`super::class`]), and call the model only
+//! for new ones.
 
 mod modelled;
 mod states;
@@ -21,109 +21,119 @@ use crate::model::{CounterStep, Mark, QueueStep, RegisterStep, SetStep};
 pub(crate) use modelled::Modelled;
 pub(crate) use states::{StateTable, States};
 
-/// An operation, by its index, and how much of it is taken as known.
+/// The index of an operation, and how much of its record is taken into account.
 pub(crate) type Fact = (u32, Recall);
 
-/// The operations on one object, in order of call, and all that their model says of them.
+/// The operations on one key in invocation order, together with their model.
 pub(crate) trait Object: Sync {
-    /// How many operations there are.
+    /// Returns the number of operations.
     fn count(&self) -> u32;
 
-    /// Which operation of the history that is.
+    /// Returns the operation's id in the history.
     fn id(&self, index: u32) -> OperationId;
 
-    /// Who did it.
+    /// Returns the process that invoked the operation.
     fn process(&self, index: u32) -> Process;
 
-    /// When it was asked.
+    /// Returns the time of the invocation, or 0 if that time is ignored.
     fn invoked(&self, index: u32) -> Time;
 
-    /// The instant before which it certainly took effect.
+    /// Returns the time by which the operation took effect, or `None` if it is treated as
+    /// indeterminate.
     fn returned(&self, index: u32) -> Option<Time>;
 
-    /// [`Model::is_read`](crate::model::Model::is_read), with what is known of its result.
+    /// Calls [`Model::is_read`](crate::model::Model::is_read) with the result, if that is known.
     fn is_read(&self, index: u32) -> bool;
 
-    /// [`Model::as_register`](crate::model::Model::as_register); nothing where it
-    /// happened and its result is not known.
+    /// Calls [`Model::as_register`](crate::model::Model::as_register). Returns `None` if the
+    /// operation took effect but its result is ignored.
     fn as_register(&self, index: u32) -> Option<RegisterStep>;
 
-    /// [`Model::as_queue`](crate::model::Model::as_queue), likewise.
+    /// Calls [`Model::as_queue`](crate::model::Model::as_queue). Returns `None` if the operation
+    /// took effect but its result is ignored.
     fn as_queue(&self, index: u32) -> Option<QueueStep>;
 
-    /// [`Model::as_set`](crate::model::Model::as_set), likewise.
+    /// Calls [`Model::as_set`](crate::model::Model::as_set). Returns `None` if the operation took
+    /// effect but its result is ignored.
     fn as_set(&self, index: u32) -> Option<SetStep<'_>>;
 
-    /// [`Model::as_counter`](crate::model::Model::as_counter), likewise.
+    /// Calls [`Model::as_counter`](crate::model::Model::as_counter). Returns `None` if the
+    /// operation took effect but its result is ignored.
     fn as_counter(&self, index: u32) -> Option<CounterStep>;
 
-    /// [`Model::as_register`](crate::model::Model::as_register), whatever came back.
+    /// Calls [`Model::as_register`](crate::model::Model::as_register) as if the operation were
+    /// indeterminate.
     fn op_as_register(&self, index: u32) -> Option<RegisterStep>;
 
-    /// [`Model::marks`](crate::model::Model::marks); who happened with an unknown
-    /// result has seen nothing.
-    fn marks(&self, index: u32, say: &mut dyn FnMut(Mark));
+    /// Calls [`Model::marks`](crate::model::Model::marks). An operation that took effect but whose
+    /// result is ignored emits only [`Mark::Left`].
+    fn marks(&self, index: u32, emit: &mut dyn FnMut(Mark));
 
-    /// True where both ask the same.
+    /// Returns true if the two operations have the same function and arguments.
     fn has_same_op(&self, one: u32, other: u32) -> bool;
 
-    /// Which of these operations are equal.
+    /// Groups the operations in `indices` into classes of equal operations.
     fn kinds(&self, indices: Range<u32>) -> ClassNumbers;
 
-    /// The states of the object, none of them numbered yet.
+    /// Creates an empty table for the states of this object.
     fn states(&self) -> Box<dyn States + '_>;
 
-    /// True where the object can go through these, one after the other, from its beginning.
+    /// Returns true if the model can run `order` from its initial state.
     fn allows(&self, order: &mut dyn Iterator<Item = u32>) -> bool;
 
-    /// What comes of an order that the object allows, and which of `next` it would allow then.
+    /// Replays the valid order `order`, and tests which operations in `next` can follow it.
     fn replay(&self, order: &[u32], next: &[u32]) -> Replay;
 
-    /// Who, what, when.
-    fn tell(&self, index: u32) -> OperationSummary;
+    /// Returns the operation's id, process, description and times.
+    fn summary(&self, index: u32) -> OperationSummary;
 
-    /// What was asked, and what came back if `has_result`, in words.
+    /// Describes the operation with its result if `has_result` is true, and as indeterminate
+    /// otherwise.
     fn describe(&self, index: u32, has_result: bool) -> String;
 
-    /// What was asked, in words.
+    /// Describes the operation without any result.
     fn describe_op(&self, index: u32) -> String;
 
-    /// The object with only these operations, in that order, and only so much known of each; and
-    /// with no more of its states than that can tell apart:
-    /// [`Model::fold`](crate::model::Model::fold).
+    /// Calls [`Model::describe_element`](crate::model::Model::describe_element).
+    fn describe_element(&self, element: i64) -> String;
+
+    /// Returns an object that has only the operations in `facts`, in that order and with only the
+    /// given information about each. States that those operations cannot distinguish are merged
+    /// with [`Model::fold`](crate::model::Model::fold).
     fn recall(&self, facts: &[Fact]) -> Box<dyn Object + '_>;
 
-    /// True where an operation of which that is known has to be explained, or may explain others.
+    /// Returns true if the operation in `fact` must be ordered or can change the state.
     fn counts(&self, fact: Fact) -> bool;
 
-    /// [`Model::helps`](crate::model::Model::helps), where these are the results that are known.
+    /// Returns a predicate on operations that calls [`Model::helps`](crate::model::Model::helps)
+    /// with the results of the operations in `known`.
     fn helps(&self, known: &[u32]) -> Box<dyn Fn(u32) -> bool + '_>;
 }
 
-/// Equal operations, by number.
+/// A numbering of operations in which equal operations share a number.
 pub(crate) struct ClassNumbers {
-    /// Per operation: one number for all that ask the same, with the same result.
+    /// For each operation, a number that identifies its function, arguments and result.
     pub(crate) class: Vec<u32>,
-    /// Per operation: one number for all that ask the same, whatever the result.
+    /// For each operation, a number that identifies its function and arguments.
     pub(crate) op_number: Vec<u32>,
-    /// Per class: true where it changes no state.
+    /// For each class, true if its operations never change the state.
     pub(crate) is_read: Vec<bool>,
 }
 
-/// What came of an order.
+/// The result of replaying an order.
 pub(crate) struct Replay {
     /// The last operation that changed the state, if any did.
     pub(crate) writer: Option<u32>,
-    /// The state after it, in words.
+    /// The description of the final state.
     pub(crate) state: String,
-    /// Per operation that was asked about: whether it could follow.
+    /// For each candidate operation, true if it can come next.
     pub(crate) can_follow: Vec<bool>,
 }
 
-/// The next number of a table that has so many.
+/// Converts the length of a table to the number of its next entry.
 fn number(count: usize) -> u32 {
     u32::try_from(count)
         .ok()
         .filter(|number| *number < u32::MAX - 1)
-        .expect("a budget is spent long before")
+        .expect("the budget is exhausted long before a table has 2^32 entries")
 }

@@ -1,30 +1,31 @@
-//! A string that can be put, appended to, and got: one per key is porcupine's key-value model.
+//! A string with get, put and append. With one string per key, this is porcupine's key-value model.
 
 use serde::{Deserialize, Serialize};
 
+use super::describe::describe_without_names;
 use super::{Folding, Model};
 
-/// A string, empty at first.
+/// A string that is initially empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AppendString;
 
-/// What can be asked of a string.
+/// An operation on a string.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum AppendOp {
-    /// Its value.
+    /// Reads the string.
     Get,
-    /// Replace it.
+    /// Replaces the string.
     Put(String),
-    /// Add to its end.
+    /// Appends a suffix to the string.
     Append(String),
 }
 
-/// What it answers.
+/// The result of an operation on a string.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum AppendRet {
-    /// The whole string.
+    /// The string that a get returned.
     Value(String),
-    /// The change happened.
+    /// The acknowledgment of a put or an append.
     Done,
 }
 
@@ -43,7 +44,9 @@ impl Model for AppendString {
             (AppendOp::Get, None) => Some(state.clone()),
             (AppendOp::Get, Some(AppendRet::Value(seen))) => (seen == state).then(|| state.clone()),
             (AppendOp::Put(new), None | Some(AppendRet::Done)) => Some(new.clone()),
-            (AppendOp::Append(end), None | Some(AppendRet::Done)) => Some(format!("{state}{end}")),
+            (AppendOp::Append(suffix), None | Some(AppendRet::Done)) => {
+                Some(format!("{state}{suffix}"))
+            }
             _ => None,
         }
     }
@@ -53,7 +56,7 @@ impl Model for AppendString {
     fn is_read(&self, op: &AppendOp, _: Option<&AppendRet>) -> bool {
         match op {
             AppendOp::Get => true,
-            AppendOp::Append(end) => end.is_empty(),
+            AppendOp::Append(suffix) => suffix.is_empty(),
             AppendOp::Put(_) => false,
         }
     }
@@ -69,7 +72,8 @@ impl Model for AppendString {
         }
     }
 
-    /// What begins no string that was seen never will again, whatever is appended to it.
+    /// Merges all states that are not a prefix of any string that was read. Appending cannot make
+    /// such a state match a read.
     fn folding<'a>(
         &'a self,
         all: &mut dyn Iterator<Item = (&'a AppendOp, Option<&'a AppendRet>)>,
@@ -84,10 +88,10 @@ impl Model for AppendString {
         values.sort_unstable();
         values.dedup();
         Some(Box::new(move |state| {
-            // Those that begin with it come right after it.
+            // In sorted order, the strings that start with `state` come directly after it.
             let after = values.partition_point(|value| *value < state.as_str());
-            let begun = values.get(after);
-            if begun.is_some_and(|value| value.starts_with(&state)) {
+            let candidate = values.get(after);
+            if candidate.is_some_and(|value| value.starts_with(&state)) {
                 state
             } else {
                 other.clone()
@@ -95,23 +99,5 @@ impl Model for AppendString {
         }))
     }
 
-    fn describe_instead(
-        &self,
-        state: &String,
-        op: &AppendOp,
-        _: Option<&AppendRet>,
-    ) -> Option<String> {
-        (*op == AppendOp::Get).then(|| format!("return {state:?}"))
-    }
-
-    fn describe(&self, op: &AppendOp, ret: Option<&AppendRet>) -> String {
-        match (op, ret) {
-            (AppendOp::Get, Some(AppendRet::Value(seen))) => format!("get → {seen:?}"),
-            (AppendOp::Get, _) => "get".to_owned(),
-            (AppendOp::Put(new), Some(_)) => format!("put {new:?}"),
-            (AppendOp::Put(new), None) => format!("put {new:?} (result unknown)"),
-            (AppendOp::Append(end), Some(_)) => format!("append {end:?}"),
-            (AppendOp::Append(end), None) => format!("append {end:?} (result unknown)"),
-        }
-    }
+    describe_without_names!();
 }

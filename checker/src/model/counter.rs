@@ -1,37 +1,38 @@
-//! A number that is added to.
+//! An integer counter.
 
 use serde::{Deserialize, Serialize};
 
 use super::Model;
+use super::describe::describe_without_names;
 
-/// A counter, zero at first.
+/// A counter that starts at zero.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counter;
 
-/// What can be asked of a counter.
+/// An operation on a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum CounterOp {
-    /// Add this, which may be negative.
+    /// Adds an amount, which may be negative.
     Add(i64),
-    /// Its value.
+    /// Reads the counter.
     Read,
 }
 
-/// What an operation does to a counter, its result included.
+/// An operation on a counter together with its result, as [`Model::as_counter`] returns it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CounterStep {
-    /// That was added.
+    /// An addition of this amount.
     Add(i64),
-    /// That sum was seen.
+    /// A read that returned this value.
     Read(i64),
 }
 
-/// What it answers.
+/// The result of an operation on a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum CounterRet {
-    /// It was added.
+    /// The acknowledgment of an addition.
     Added,
-    /// Its value.
+    /// The value that a read returned.
     Value(i64),
 }
 
@@ -47,7 +48,7 @@ impl Model for Counter {
 
     fn step(&self, state: &i64, op: &CounterOp, ret: Option<&CounterRet>) -> Option<i64> {
         match (op, ret) {
-            (CounterOp::Add(by), None | Some(CounterRet::Added)) => state.checked_add(*by),
+            (CounterOp::Add(amount), None | Some(CounterRet::Added)) => state.checked_add(*amount),
             (CounterOp::Read, None) => Some(*state),
             (CounterOp::Read, Some(CounterRet::Value(seen))) => (seen == state).then_some(*state),
             _ => None,
@@ -62,27 +63,13 @@ impl Model for Counter {
 
     fn as_counter(&self, op: &CounterOp, ret: Option<&CounterRet>) -> Option<CounterStep> {
         match (op, ret) {
-            (CounterOp::Add(by), None | Some(CounterRet::Added)) => Some(CounterStep::Add(*by)),
+            (CounterOp::Add(amount), None | Some(CounterRet::Added)) => {
+                Some(CounterStep::Add(*amount))
+            }
             (CounterOp::Read, Some(CounterRet::Value(seen))) => Some(CounterStep::Read(*seen)),
             _ => None,
         }
     }
 
-    fn describe_instead(
-        &self,
-        state: &i64,
-        op: &CounterOp,
-        _: Option<&CounterRet>,
-    ) -> Option<String> {
-        (*op == CounterOp::Read).then(|| format!("return {state}"))
-    }
-
-    fn describe(&self, op: &CounterOp, ret: Option<&CounterRet>) -> String {
-        match (op, ret) {
-            (CounterOp::Add(by), Some(_)) => format!("add {by}"),
-            (CounterOp::Add(by), None) => format!("add {by} (result unknown)"),
-            (CounterOp::Read, Some(CounterRet::Value(seen))) => format!("read → {seen}"),
-            (CounterOp::Read, _) => "read".to_owned(),
-        }
-    }
+    describe_without_names!();
 }

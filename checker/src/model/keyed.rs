@@ -1,27 +1,28 @@
-//! Many independent objects of one kind, each under its key.
+//! A family of independent objects of one kind, one per key.
 
 use super::{CounterStep, Folding, Mark, Model, QueueStep, RegisterStep, SetStep};
 use std::fmt;
 use std::hash::Hash;
 use std::marker::PhantomData;
 
-/// An operation, and the object that it goes to.
+/// An operation on the object with a given key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Keyed<K, O> {
-    /// Which object.
+    /// The key of the object.
     pub key: K,
-    /// What is asked of it.
+    /// The operation on that object.
     pub op: O,
 }
 
 impl<K, O> Keyed<K, O> {
-    /// `op` on the object under `key`.
+    /// Creates the operation `op` on the object with `key`.
     pub fn new(key: K, op: O) -> Self {
         Keyed { key, op }
     }
 }
 
-/// One `M` under each key of type `K`: a register becomes a key-value store.
+/// A model with an independent `M` for each key of type `K`. For example, it turns a register into
+/// a key-value store.
 #[derive(Clone, Copy, Debug)]
 pub struct PerKey<K, M> {
     object: M,
@@ -29,7 +30,7 @@ pub struct PerKey<K, M> {
 }
 
 impl<K, M> PerKey<K, M> {
-    /// A family of objects like this one, all starting from its initial state.
+    /// Creates a family of objects that all behave like `object` and start in its initial state.
     pub fn new(object: M) -> Self {
         PerKey {
             object,
@@ -46,7 +47,7 @@ impl<K, M: Default> Default for PerKey<K, M> {
 
 #[deny(
     clippy::missing_trait_methods,
-    reason = "a default in the place of what the object says would be slower, or told worse"
+    reason = "a default method would lose the inner model's optimizations or descriptions"
 )]
 impl<K, M> Model for PerKey<K, M>
 where
@@ -90,8 +91,8 @@ where
         self.object.as_counter(&op.op, ret)
     }
 
-    fn marks(&self, op: &Self::Op, ret: Option<&M::Ret>, say: &mut dyn FnMut(Mark)) {
-        self.object.marks(&op.op, ret, say);
+    fn marks(&self, op: &Self::Op, ret: Option<&M::Ret>, emit: &mut dyn FnMut(Mark)) {
+        self.object.marks(&op.op, ret, emit);
     }
 
     fn state_bytes(&self, state: &M::State) -> usize {
@@ -119,6 +120,14 @@ where
         self.object.describe(&op.op, ret)
     }
 
+    fn describe_invocation(&self, op: &Self::Op) -> String {
+        self.object.describe_invocation(&op.op)
+    }
+
+    fn describe_element(&self, element: i64) -> String {
+        self.object.describe_element(element)
+    }
+
     fn describe_state(&self, state: &M::State) -> String {
         self.object.describe_state(state)
     }
@@ -132,9 +141,9 @@ where
         self.object.describe_instead(state, &op.op, ret)
     }
 
-    fn describe_key(&self, (key, within): &Self::Key) -> Option<String> {
-        Some(match self.object.describe_key(within) {
-            Some(within) => format!("{key}/{within}"),
+    fn describe_key(&self, (key, inner): &Self::Key) -> Option<String> {
+        Some(match self.object.describe_key(inner) {
+            Some(inner) => format!("{key}/{inner}"),
             None => key.to_string(),
         })
     }

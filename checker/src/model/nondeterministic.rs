@@ -1,4 +1,4 @@
-//! Objects that may do one of several things.
+//! Models in which an operation can have more than one effect.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -6,28 +6,30 @@ use std::hash::Hash;
 
 use super::Model;
 
-/// A specification in which one operation can lead to several states.
+/// A specification in which an operation can lead to several states. Wrap it in [`AnyOf`] to use it
+/// as a [`Model`].
 pub trait Nondeterministic: Sync {
-    /// What can be asked.
+    /// An operation, including its arguments.
     type Op: Eq + Hash + fmt::Debug + Sync;
-    /// What can come back.
+    /// The result of an operation.
     type Ret: Eq + Hash + fmt::Debug + Sync;
-    /// What the object remembers of one key.
+    /// One possible state of one key.
     type State: Clone + Ord + Hash + fmt::Debug + Send + Sync;
-    /// The independent part of the object that an operation goes to.
+    /// The key of an independent part of the object, as in [`Model::Key`].
     type Key: Clone + Ord + fmt::Debug + Send + Sync;
 
-    /// Every state in which it may begin.
+    /// Returns all possible initial states.
     fn init(&self) -> Vec<Self::State>;
 
-    /// Every state that `op` with that result may lead to; none where it is impossible.
+    /// Returns all states that can follow `state` if `op` returns `ret`, or none if that result is
+    /// impossible. `ret` is `None` if the operation is indeterminate.
     fn step(&self, state: &Self::State, op: &Self::Op, ret: Option<&Self::Ret>)
     -> Vec<Self::State>;
 
-    /// Where the operation goes.
+    /// Returns the key that `op` applies to.
     fn key(&self, op: &Self::Op) -> Self::Key;
 
-    /// An operation and its result, in words: `read → 3`.
+    /// Describes an operation and its result, for example `read → 3`.
     fn describe(&self, op: &Self::Op, ret: Option<&Self::Ret>) -> String {
         match ret {
             Some(ret) => format!("{op:?} → {ret:?}"),
@@ -36,8 +38,8 @@ pub trait Nondeterministic: Sync {
     }
 }
 
-/// A nondeterministic object as a deterministic one: its state is the set of all that may be true.
-/// An order is possible exactly if that set never becomes empty.
+/// An adapter that makes a [`Nondeterministic`] model deterministic. Its state is the set of all
+/// possible states, and an order is valid if and only if that set never becomes empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AnyOf<N>(pub N);
 
@@ -64,7 +66,7 @@ impl<N: Nondeterministic> Model for AnyOf<N> {
     }
 
     fn state_bytes(&self, state: &Self::State) -> usize {
-        // A node of the tree takes up to eleven.
+        // A B-tree node has space for 11 elements, and holds about 8.
         state.len().div_ceil(8) * (11 * size_of::<N::State>() + 16)
     }
 

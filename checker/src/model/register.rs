@@ -1,43 +1,44 @@
-//! A register that can be read, written, and compared-and-set.
+//! A register with read, write and compare-and-set.
 
 use serde::{Deserialize, Serialize};
 
+use super::describe::describe_without_names;
 use super::{Mark, Model};
 
-/// A register, nil until first written.
+/// A register with compare-and-set that is initially nil.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CasRegister;
 
-/// What can be asked of a register.
+/// An operation on a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum RegisterOp {
-    /// Its value.
+    /// Reads the register.
     Read,
-    /// Give it this value.
+    /// Writes a value.
     Write(i64),
-    /// Give it `new` if it holds `expect`; nil can be expected too.
+    /// Writes `new` if the register holds `expect`.
     Cas {
-        /// The value that must be there.
+        /// The expected value. `None` is nil.
         expect: Option<i64>,
-        /// The value to put there.
+        /// The value to write.
         new: i64,
     },
-    /// Give it nil again.
+    /// Writes nil.
     WriteNil,
-    /// Give it nil again if it holds `expect`.
+    /// Writes nil if the register holds `expect`.
     CasNil {
-        /// The value that must be there.
+        /// The expected value. `None` is nil.
         expect: Option<i64>,
     },
 }
 
 impl RegisterOp {
-    /// Gives it that value, or nil.
+    /// Creates a write of `new`, where `None` is nil.
     pub fn write(new: Option<i64>) -> RegisterOp {
         new.map_or(RegisterOp::WriteNil, RegisterOp::Write)
     }
 
-    /// Gives it `new`, or nil, if it holds `expect`.
+    /// Creates a compare-and-set from `expect` to `new`, where `None` is nil.
     pub fn cas(expect: Option<i64>, new: Option<i64>) -> RegisterOp {
         match new {
             Some(new) => RegisterOp::Cas { expect, new },
@@ -45,7 +46,7 @@ impl RegisterOp {
         }
     }
 
-    /// What it expects, and what it gives then; nothing where it is no compare-and-set.
+    /// Returns the expected and the new value if this is a compare-and-set.
     fn as_cas(self) -> Option<(Option<i64>, Option<i64>)> {
         match self {
             RegisterOp::Cas { expect, new } => Some((expect, Some(new))),
@@ -55,32 +56,32 @@ impl RegisterOp {
     }
 }
 
-/// What a register answers.
+/// The result of an operation on a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum RegisterRet {
-    /// The value that was read; `None` is nil.
+    /// The value that a read returned. `None` is nil.
     Value(Option<i64>),
-    /// The write happened.
+    /// The acknowledgment of a write.
     Written,
-    /// Whether the compare-and-set found what it expected. `false` is an observation like a read:
-    /// the register held something else at that moment, and this is checked.
+    /// Whether a compare-and-set found the expected value. `false` is checked like a read: the
+    /// register must have held a different value.
     Swapped(bool),
 }
 
-/// What an operation does to a register, its result included.
+/// An operation on a register together with its result, as [`Model::as_register`] returns it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RegisterStep {
-    /// That value was seen.
+    /// A read that returned this value. `None` is nil.
     Read(Option<i64>),
-    /// That value was put.
+    /// A write of this value.
     Write(i64),
-    /// `new` was put if `expect` was there.
+    /// A compare-and-set.
     Cas {
-        /// What had to be there.
+        /// The expected value. `None` is nil.
         expect: Option<i64>,
-        /// What was put there.
+        /// The value to write.
         new: i64,
-        /// Whether it was; `None` where nobody knows.
+        /// Whether the value was swapped, or `None` if the operation is indeterminate.
         swapped: Option<bool>,
     },
 }
@@ -115,7 +116,7 @@ impl Model for CasRegister {
             (Cas { expect, .. } | CasNil { expect }, Some(Swapped(false))) => {
                 (expect != state).then_some(*state)
             }
-            // An answer that no register gives to that question.
+            // The result belongs to a different kind of operation.
             (Read | Write(_) | WriteNil | Cas { .. } | CasNil { .. }, Some(_)) => None,
         }
     }
@@ -126,7 +127,7 @@ impl Model for CasRegister {
         match op {
             RegisterOp::Read => true,
             RegisterOp::Write(_) | RegisterOp::WriteNil => false,
-            // Swapping a value for itself changes nothing, found or not.
+            // Swapping a value for itself changes nothing, whether or not the comparison succeeds.
             RegisterOp::Cas { .. } | RegisterOp::CasNil { .. } => {
                 let is_same = op.as_cas().is_some_and(|(expect, new)| expect == new);
                 is_same || ret == Some(&RegisterRet::Swapped(false))
@@ -155,61 +156,26 @@ impl Model for CasRegister {
         }
     }
 
-    fn marks(&self, op: &RegisterOp, ret: Option<&RegisterRet>, say: &mut dyn FnMut(Mark)) {
+    fn marks(&self, op: &RegisterOp, ret: Option<&RegisterRet>, emit: &mut dyn FnMut(Mark)) {
         let (found, left) = match (*op, ret) {
             (RegisterOp::Read, Some(RegisterRet::Value(seen))) => (*seen, None),
             (RegisterOp::Read | RegisterOp::WriteNil, _) => (None, None),
             (_, Some(RegisterRet::Swapped(false))) => (None, None),
             (RegisterOp::Write(new), _) => (None, Some(new)),
-            // Swapping a value for itself leaves nothing that was not there.
+            // Swapping a value for itself stores nothing new, so it is handled by the next arm.
             (RegisterOp::Cas { expect, new }, _) if expect != Some(new) => (expect, Some(new)),
             (RegisterOp::Cas { expect, .. } | RegisterOp::CasNil { expect }, _) => (expect, None),
         };
-        register_marks(found, left, ret.is_some()).for_each(say);
+        register_marks(found, left, ret.is_some()).for_each(emit);
     }
 
-    fn describe(&self, op: &RegisterOp, ret: Option<&RegisterRet>) -> String {
-        let asked = match op {
-            RegisterOp::Read => "read".to_owned(),
-            RegisterOp::Write(new) => format!("write {new}"),
-            RegisterOp::WriteNil => "write nil".to_owned(),
-            RegisterOp::Cas { expect, new } => format!("cas {}→{new}", nil_or(*expect)),
-            RegisterOp::CasNil { expect } => format!("cas {}→nil", nil_or(*expect)),
-        };
-        match ret {
-            None => format!("{asked} (result unknown)"),
-            Some(RegisterRet::Value(seen)) => format!("{asked} → {}", nil_or(*seen)),
-            Some(RegisterRet::Written) => asked,
-            Some(RegisterRet::Swapped(true)) => format!("{asked} (swapped)"),
-            Some(RegisterRet::Swapped(false)) => format!("{asked} (found another value)"),
-        }
-    }
-
-    fn describe_state(&self, state: &Option<i64>) -> String {
-        nil_or(*state)
-    }
-
-    fn describe_instead(
-        &self,
-        state: &Option<i64>,
-        op: &RegisterOp,
-        _: Option<&RegisterRet>,
-    ) -> Option<String> {
-        match op {
-            RegisterOp::Read => Some(format!("return {}", nil_or(*state))),
-            RegisterOp::Cas { expect, .. } | RegisterOp::CasNil { expect } if expect == state => {
-                Some("swap".to_owned())
-            }
-            RegisterOp::Cas { .. } | RegisterOp::CasNil { .. } => {
-                Some(format!("find {}", nil_or(*state)))
-            }
-            RegisterOp::Write(_) | RegisterOp::WriteNil => None,
-        }
-    }
+    describe_without_names!();
 }
 
-/// The marks of an operation that found one value in a register and left another; one whose result
-/// is not known only needed the first. Nil needs nobody to leave it, and is no mark.
+/// Returns the marks of an operation that found the value `found` in a register and stored `left`.
+///
+/// Without a result, the operation may not have found its value, so the mark is [`Mark::Needed`].
+/// Nil has no mark, because a register can hold it without any write.
 pub(super) fn register_marks(
     found: Option<i64>,
     left: Option<i64>,
@@ -225,10 +191,6 @@ pub(super) fn register_marks(
     found.into_iter().chain(left.map(|new| Mark::Left(0, new)))
 }
 
-pub(super) fn nil_or(value: Option<i64>) -> String {
-    value.map_or_else(|| "nil".to_owned(), |value| value.to_string())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -238,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn nil_is_a_value() {
+    fn nil_is_checked_like_any_value() {
         let nil = RegisterRet::Value(None);
         assert_eq!(step(None, RegisterOp::Read, nil), Some(None));
         assert_eq!(step(Some(1), RegisterOp::Read, nil), None);
@@ -265,12 +227,10 @@ mod tests {
         assert_eq!(CasRegister.step(&Some(2), &to_nil, None), Some(Some(2)));
         let nil_to_nil = RegisterOp::cas(None, None);
         assert!(CasRegister.is_read(&nil_to_nil, None) && !CasRegister.is_read(&to_nil, None));
-        let words = CasRegister.describe(&to_nil, Some(&swapped));
-        assert_eq!(words, "cas 1→nil (swapped)");
     }
 
     #[test]
-    fn a_cas_that_found_another_value_is_an_observation() {
+    fn unswapped_cas_requires_a_different_value() {
         let cas = RegisterOp::Cas {
             expect: Some(1),
             new: 2,
@@ -281,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cas_of_unknown_result_does_what_a_register_would() {
+    fn indeterminate_cas_swaps_only_on_match() {
         let cas = RegisterOp::Cas {
             expect: Some(1),
             new: 2,
@@ -291,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_to_another_question_fits_nowhere() {
+    fn mismatched_result_type_is_rejected() {
         assert_eq!(step(None, RegisterOp::Read, RegisterRet::Written), None);
     }
 }

@@ -1,11 +1,12 @@
-//! A lock without an owner: free or held, and whoever releases it frees it.
+//! A lock without an owner, which any client can release.
 
 use serde::{Deserialize, Serialize};
 
 use super::Model;
+use super::describe::describe_without_names;
 
-/// A binary semaphore that is free at first: Knossos' `mutex`. Where only the holder may release
-/// it, it is a [`Mutex`](super::Mutex).
+/// A binary semaphore that is initially free, like the `mutex` model of Knossos. Use
+/// [`Mutex`](super::Mutex) if only the holder may release the lock.
 ///
 /// ```
 /// use ordeal_checker::model::{BinarySemaphore, Model, SemaphoreOp};
@@ -19,19 +20,19 @@ use super::Model;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BinarySemaphore;
 
-/// What can be asked of it.
+/// An operation on a binary semaphore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum SemaphoreOp {
-    /// Take it.
+    /// Acquires the semaphore.
     Acquire,
-    /// Give it back.
+    /// Releases the semaphore.
     Release,
 }
 
 impl Model for BinarySemaphore {
     type Op = SemaphoreOp;
     type Ret = ();
-    /// True while it is held.
+    /// True while the semaphore is held.
     type State = bool;
     type Key = ();
 
@@ -43,39 +44,12 @@ impl Model for BinarySemaphore {
         match (op, is_held) {
             (SemaphoreOp::Acquire, false) => Some(true),
             (SemaphoreOp::Release, true) => Some(false),
-            // It would have been refused.
+            // An indeterminate operation that is impossible in this state fails without effect.
             _ => ret.is_none().then_some(*is_held),
         }
     }
 
     fn key(&self, _: &SemaphoreOp) {}
 
-    fn describe(&self, op: &SemaphoreOp, ret: Option<&()>) -> String {
-        let asked = match op {
-            SemaphoreOp::Acquire => "acquire",
-            SemaphoreOp::Release => "release",
-        };
-        match ret {
-            Some(()) => asked.to_owned(),
-            None => format!("{asked} (result unknown)"),
-        }
-    }
-
-    fn describe_state(&self, is_held: &bool) -> String {
-        if *is_held {
-            "one client as its holder".to_owned()
-        } else {
-            "no client".to_owned()
-        }
-    }
-
-    fn describe_instead(&self, is_held: &bool, op: &SemaphoreOp, _: Option<&()>) -> Option<String> {
-        match (op, is_held) {
-            (SemaphoreOp::Acquire, true) => Some("have to wait, as the lock is held".to_owned()),
-            (SemaphoreOp::Release, false) => {
-                Some("be refused, as nobody holds the lock".to_owned())
-            }
-            _ => None,
-        }
-    }
+    describe_without_names!();
 }

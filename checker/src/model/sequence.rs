@@ -1,45 +1,46 @@
-//! Queue and stack: what goes in comes out once, first or last in first.
+//! A FIFO queue and a stack.
 
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
+use super::describe::describe_without_names;
 use super::{Mark, Model};
 
-/// First in, first out; empty at first.
+/// A first-in, first-out queue that is initially empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FifoQueue;
 
-/// Last in, first out; empty at first.
+/// A last-in, first-out stack that is initially empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stack;
 
-/// What can be asked of a queue or a stack.
+/// An operation on a queue or a stack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum SequenceOp {
-    /// Enqueue, or push.
+    /// Enqueues or pushes a value.
     Put(i64),
-    /// Dequeue, or pop.
+    /// Dequeues or pops a value.
     Take,
 }
 
-/// What it answers.
+/// The result of an operation on a queue or a stack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum SequenceRet {
-    /// It went in.
+    /// The acknowledgment of an enqueue or a push.
     Done,
-    /// What came out; `None` if there was nothing.
+    /// The removed value, or `None` if the queue or stack was empty.
     Taken(Option<i64>),
 }
 
-/// What happened on a queue, results included.
+/// An operation on a queue together with its result, as [`Model::as_queue`] returns it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueueStep {
-    /// This went in.
+    /// An enqueue of this value.
     Put(i64),
-    /// This came out.
+    /// A dequeue that returned this value.
     Taken(i64),
-    /// There was nothing to take.
+    /// A dequeue that found the queue empty.
     Empty,
 }
 
@@ -61,46 +62,13 @@ fn step(
     Some(next)
 }
 
-/// What comes out went in before.
-fn marks(op: SequenceOp, ret: Option<&SequenceRet>, say: &mut dyn FnMut(Mark)) {
+/// Emits the marks of an operation: a value can be removed only after it was inserted.
+fn marks(op: SequenceOp, ret: Option<&SequenceRet>, emit: &mut dyn FnMut(Mark)) {
     match (op, ret) {
-        (SequenceOp::Put(value), _) => say(Mark::Left(0, value)),
-        (SequenceOp::Take, Some(SequenceRet::Taken(Some(value)))) => say(Mark::Seen(0, *value)),
+        (SequenceOp::Put(value), _) => emit(Mark::Left(0, value)),
+        (SequenceOp::Take, Some(SequenceRet::Taken(Some(value)))) => emit(Mark::Seen(0, *value)),
         (SequenceOp::Take, _) => {}
     }
-}
-
-fn in_words(op: SequenceOp, ret: Option<&SequenceRet>, [put, take]: [&str; 2]) -> String {
-    match (op, ret) {
-        (SequenceOp::Put(value), Some(_)) => format!("{put} {value}"),
-        (SequenceOp::Put(value), None) => format!("{put} {value} (result unknown)"),
-        (SequenceOp::Take, Some(SequenceRet::Taken(Some(value)))) => format!("{take} → {value}"),
-        (SequenceOp::Take, Some(SequenceRet::Taken(None))) => format!("{take} → nothing"),
-        (SequenceOp::Take, _) => format!("{take} (result unknown)"),
-    }
-}
-
-/// All of it; where that leaves a choice, also what comes out next.
-fn state_in_words(state: &VecDeque<i64>, take: fn(&mut VecDeque<i64>) -> Option<i64>) -> String {
-    let values: Vec<String> = state.iter().map(i64::to_string).collect();
-    let values = values.join(" ");
-    match (state.len(), take(&mut state.clone())) {
-        (0, _) | (_, None) => "nothing".to_owned(),
-        (1, _) => format!("[{values}]"),
-        (_, Some(next)) => format!("[{values}], of which {next} comes out next"),
-    }
-}
-
-fn instead(
-    state: &VecDeque<i64>,
-    op: SequenceOp,
-    take: fn(&mut VecDeque<i64>) -> Option<i64>,
-) -> Option<String> {
-    let next = || match take(&mut state.clone()) {
-        Some(next) => format!("return {next}"),
-        None => "find nothing".to_owned(),
-    };
-    (op == SequenceOp::Take).then(next)
 }
 
 fn as_queue(op: SequenceOp, ret: Option<&SequenceRet>) -> Option<QueueStep> {
@@ -112,8 +80,9 @@ fn as_queue(op: SequenceOp, ret: Option<&SequenceRet>) -> Option<QueueStep> {
     }
 }
 
-/// What nobody is known to have taken may never have gone in, nor been taken. What is only perhaps
-/// taken away must have been put there by somebody who certainly did.
+/// Implements [`Model::helps`]. An indeterminate insertion helps only if a known removal returned
+/// its value. An indeterminate removal helps only if there is a known insertion whose value it can
+/// remove.
 fn helps(op: SequenceOp, known: &[(&SequenceOp, &SequenceRet)]) -> bool {
     known.iter().any(|(other, ret)| match (op, other) {
         (SequenceOp::Put(value), _) => **ret == SequenceRet::Taken(Some(value)),
@@ -121,9 +90,9 @@ fn helps(op: SequenceOp, known: &[(&SequenceOp, &SequenceRet)]) -> bool {
     })
 }
 
-/// Queue and stack differ in the end that is taken from, and in their words.
+/// Implements [`Model`] for a sequence from which `$take` removes the next element.
 macro_rules! sequence {
-    ($object:ty, $take:expr, $words:expr, $as_queue:expr) => {
+    ($object:ty, $take:expr, $as_queue:expr) => {
         impl Model for $object {
             type Op = SequenceOp;
             type Ret = SequenceRet;
@@ -153,8 +122,13 @@ macro_rules! sequence {
                 $as_queue(*op, ret)
             }
 
-            fn marks(&self, op: &SequenceOp, ret: Option<&SequenceRet>, say: &mut dyn FnMut(Mark)) {
-                marks(*op, ret, say);
+            fn marks(
+                &self,
+                op: &SequenceOp,
+                ret: Option<&SequenceRet>,
+                emit: &mut dyn FnMut(Mark),
+            ) {
+                marks(*op, ret, emit);
             }
 
             fn state_bytes(&self, state: &VecDeque<i64>) -> usize {
@@ -165,30 +139,10 @@ macro_rules! sequence {
                 helps(*op, known)
             }
 
-            fn describe(&self, op: &SequenceOp, ret: Option<&SequenceRet>) -> String {
-                in_words(*op, ret, $words)
-            }
-
-            fn describe_state(&self, state: &VecDeque<i64>) -> String {
-                state_in_words(state, $take)
-            }
-
-            fn describe_instead(
-                &self,
-                state: &VecDeque<i64>,
-                op: &SequenceOp,
-                _: Option<&SequenceRet>,
-            ) -> Option<String> {
-                instead(state, *op, $take)
-            }
+            describe_without_names!();
         }
     };
 }
 
-sequence!(
-    FifoQueue,
-    VecDeque::pop_front,
-    ["enqueue", "dequeue"],
-    as_queue
-);
-sequence!(Stack, VecDeque::pop_back, ["push", "pop"], |_, _| None);
+sequence!(FifoQueue, VecDeque::pop_front, as_queue);
+sequence!(Stack, VecDeque::pop_back, |_, _| None);

@@ -1,67 +1,53 @@
-//! A set of numbers, read as a whole.
+//! A set of integers.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::describe::describe_without_names;
 use super::{Mark, Model};
 
-/// `1, 2, 3 and 5 more`.
-fn some_of<'e>(elements: impl Iterator<Item = &'e i64>) -> String {
-    let words: Vec<String> = elements.map(i64::to_string).collect();
-    let named = words.len().min(NAMED_MAX);
-    let rest = match words.len() - named {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    format!("{}{rest}", words[..named].join(", "))
-}
+/// The size in bytes of a B-tree node. A node has space for 11 elements, and holds about 8.
+const NODE_BYTES: usize = 112;
 
-/// What a node of the tree takes, of up to eleven elements: most are about three quarters full.
-const NODE: usize = 112;
-/// How many elements a description names.
-const SHOWN_MAX: usize = 12;
-/// Elements that make a difference: so many are named.
-const NAMED_MAX: usize = 3;
-
-/// A set, empty at first.
+/// A set that is initially empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Set;
 
-/// What can be asked of a set.
+/// An operation on a set.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum SetOp {
-    /// Put it in.
+    /// Adds an element.
     Add(i64),
-    /// Take it out.
+    /// Removes an element.
     Remove(i64),
-    /// Is it in?
+    /// Tests whether the set contains an element.
     Contains(i64),
-    /// Everything that is in.
+    /// Reads all elements.
     Read,
 }
 
-/// What a set answers.
+/// The result of an operation on a set.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum SetRet {
-    /// It was done, whether or not it changed anything.
+    /// The acknowledgment of an add or a remove, whether or not it changed the set.
     Done,
-    /// Whether it is in.
+    /// The result of a membership test.
     Is(bool),
-    /// Everything that is in.
+    /// The elements that a read returned.
     Elements(BTreeSet<i64>),
 }
 
-/// What happened on a set, results included.
+/// An operation on a set together with its result, as [`Model::as_set`] returns it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SetStep<'a> {
-    /// This was put in.
+    /// An addition of this element.
     Add(i64),
-    /// This was taken out.
+    /// A removal of this element.
     Remove(i64),
-    /// This was in, or not.
+    /// A membership test of this element, and its result.
     Contains(i64, bool),
-    /// This was all that was in.
+    /// A read that returned these elements.
     Read(&'a BTreeSet<i64>),
 }
 
@@ -91,7 +77,9 @@ impl Model for Set {
                 next.remove(element);
                 true
             }
-            (SetOp::Contains(element), Some(SetRet::Is(is))) => state.contains(element) == *is,
+            (SetOp::Contains(element), Some(SetRet::Is(is_member))) => {
+                state.contains(element) == *is_member
+            }
             (SetOp::Read, Some(SetRet::Elements(seen))) => state == seen,
             (SetOp::Contains(_) | SetOp::Read, None) => true,
             _ => false,
@@ -109,31 +97,32 @@ impl Model for Set {
         match (op, ret) {
             (SetOp::Add(element), None | Some(SetRet::Done)) => Some(SetStep::Add(*element)),
             (SetOp::Remove(element), None | Some(SetRet::Done)) => Some(SetStep::Remove(*element)),
-            (SetOp::Contains(element), Some(SetRet::Is(is))) => {
-                Some(SetStep::Contains(*element, *is))
+            (SetOp::Contains(element), Some(SetRet::Is(is_member))) => {
+                Some(SetStep::Contains(*element, *is_member))
             }
             (SetOp::Read, Some(SetRet::Elements(seen))) => Some(SetStep::Read(seen)),
             _ => None,
         }
     }
 
-    fn marks(&self, op: &SetOp, ret: Option<&SetRet>, say: &mut dyn FnMut(Mark)) {
+    fn marks(&self, op: &SetOp, ret: Option<&SetRet>, emit: &mut dyn FnMut(Mark)) {
         match (op, ret) {
-            (SetOp::Add(element), _) => say(Mark::Left(0, *element)),
-            (SetOp::Contains(element), Some(SetRet::Is(true))) => say(Mark::Seen(0, *element)),
+            (SetOp::Add(element), _) => emit(Mark::Left(0, *element)),
+            (SetOp::Contains(element), Some(SetRet::Is(true))) => emit(Mark::Seen(0, *element)),
             (SetOp::Read, Some(SetRet::Elements(seen))) => {
-                seen.iter().for_each(|element| say(Mark::Seen(0, *element)));
+                seen.iter()
+                    .for_each(|element| emit(Mark::Seen(0, *element)));
             }
             _ => {}
         }
     }
 
-    /// Elements, and what the tree around them takes.
     fn state_bytes(&self, state: &BTreeSet<i64>) -> usize {
-        state.len().div_ceil(8) * NODE
+        state.len().div_ceil(8) * NODE_BYTES
     }
 
-    /// Where nothing is ever taken out, what has more in it than any read saw never fits again.
+    /// If the set only grows, merges all states that are not a subset of any read, because none of
+    /// them can ever match a read.
     fn fold(&self, state: BTreeSet<i64>, all: &[(&SetOp, Option<&SetRet>)]) -> BTreeSet<i64> {
         let mut ops = all.iter().map(|(op, _)| op);
         let only_grows = ops.all(|op| matches!(op, SetOp::Add(_) | SetOp::Read));
@@ -146,57 +135,12 @@ impl Model for Set {
         if !only_grows || reads().any(|seen| state.is_subset(seen)) {
             return state;
         }
-        let most = reads().flatten().max().copied().unwrap_or_default();
-        match most.checked_add(1) {
+        let highest = reads().flatten().max().copied().unwrap_or_default();
+        match highest.checked_add(1) {
             Some(beyond) => BTreeSet::from([beyond]),
             None => state,
         }
     }
 
-    fn describe(&self, op: &SetOp, ret: Option<&SetRet>) -> String {
-        let asked = match op {
-            SetOp::Add(element) => format!("add {element}"),
-            SetOp::Remove(element) => format!("remove {element}"),
-            SetOp::Contains(element) => format!("contains {element}"),
-            SetOp::Read => "read".to_owned(),
-        };
-        match ret {
-            None => format!("{asked} (result unknown)"),
-            Some(SetRet::Done) => asked,
-            Some(SetRet::Is(true)) => format!("{asked} → yes"),
-            Some(SetRet::Is(false)) => format!("{asked} → no"),
-            Some(SetRet::Elements(seen)) => format!("{asked} → {}", self.describe_state(seen)),
-        }
-    }
-
-    fn describe_instead(
-        &self,
-        state: &BTreeSet<i64>,
-        op: &SetOp,
-        ret: Option<&SetRet>,
-    ) -> Option<String> {
-        match (op, ret) {
-            (SetOp::Contains(element), _) if state.contains(element) => {
-                Some("answer yes".to_owned())
-            }
-            (SetOp::Contains(_), _) => Some("answer no".to_owned()),
-            // What makes the difference, and not all that may have been there.
-            (SetOp::Read, Some(SetRet::Elements(seen))) if !state.is_subset(seen) => {
-                Some(format!("return {} too", some_of(state.difference(seen))))
-            }
-            (SetOp::Read, Some(SetRet::Elements(seen))) => {
-                Some(format!("not return {}", some_of(seen.difference(state))))
-            }
-            (SetOp::Read, _) => Some(format!("return {}", self.describe_state(state))),
-            (SetOp::Add(_) | SetOp::Remove(_), _) => None,
-        }
-    }
-
-    fn describe_state(&self, state: &BTreeSet<i64>) -> String {
-        let words: Vec<String> = state.iter().take(SHOWN_MAX).map(i64::to_string).collect();
-        match state.len().saturating_sub(SHOWN_MAX) {
-            0 => format!("{{{}}}", words.join(" ")),
-            more => format!("{{{} … and {more} more}}", words.join(" ")),
-        }
-    }
+    describe_without_names!();
 }

@@ -1,27 +1,29 @@
-//! Several registers, read and written by one transaction at one instant.
+//! Atomic transactions on several registers.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::describe::describe_without_names;
 use super::{Mark, Model};
 
-/// Registers by name, nil at first: strict serializability is linearizability of the whole.
+/// Numbered registers that are initially nil, modeled as one object whose operations are
+/// transactions. Linearizability of this object is strict serializability of the transactions.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Registers;
 
 /// One step of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum RegistersOp {
-    /// Read that register.
+    /// Reads the register with this number.
     Read(i64),
-    /// Write that register.
+    /// Writes the second value to the register with the first number.
     Write(i64, i64),
 }
 
 impl Model for Registers {
     type Op = Vec<RegistersOp>;
-    /// What each read saw, in order.
+    /// The value of each read in the transaction, in order.
     type Ret = Vec<Option<i64>>;
     type State = BTreeMap<i64, i64>;
     type Key = ();
@@ -62,17 +64,18 @@ impl Model for Registers {
         op.iter().all(|step| matches!(step, RegistersOp::Read(_)))
     }
 
-    /// A transaction that reads what it wrote itself has seen nothing of another's.
+    /// Emits no mark for a read of a register that the same transaction has already written,
+    /// because that read does not depend on another transaction.
     fn marks(
         &self,
         op: &Vec<RegistersOp>,
         ret: Option<&Vec<Option<i64>>>,
-        say: &mut dyn FnMut(Mark),
+        emit: &mut dyn FnMut(Mark),
     ) {
         let mut seen = ret.into_iter().flatten();
         for (at, step) in op.iter().enumerate() {
             match *step {
-                RegistersOp::Write(register, value) => say(Mark::Left(register, value)),
+                RegistersOp::Write(register, value) => emit(Mark::Left(register, value)),
                 RegistersOp::Read(register) => {
                     let is_write = |step: &RegistersOp| match *step {
                         RegistersOp::Write(to, _) => to == register,
@@ -80,7 +83,7 @@ impl Model for Registers {
                     };
                     let value = seen.next().copied().flatten();
                     if let Some(value) = value.filter(|_| !op[..at].iter().any(is_write)) {
-                        say(Mark::Seen(register, value));
+                        emit(Mark::Seen(register, value));
                     }
                 }
             }
@@ -88,52 +91,9 @@ impl Model for Registers {
     }
 
     fn state_bytes(&self, state: &BTreeMap<i64, i64>) -> usize {
-        // A node of the tree takes up to eleven.
+        // A B-tree node has space for 11 entries, and holds about 8.
         state.len().div_ceil(8) * 12 * size_of::<(i64, i64)>()
     }
 
-    fn describe(&self, op: &Vec<RegistersOp>, ret: Option<&Vec<Option<i64>>>) -> String {
-        let mut seen = ret.into_iter().flatten();
-        let steps = op.iter().map(|step| match step {
-            RegistersOp::Write(register, value) => format!("r{register}={value}"),
-            RegistersOp::Read(register) if ret.is_none() => format!("r{register}?"),
-            RegistersOp::Read(register) => match seen.next().copied().flatten() {
-                Some(value) => format!("r{register}→{value}"),
-                None => format!("r{register}→nil"),
-            },
-        });
-        let steps = steps.collect::<Vec<_>>().join(" ");
-        let unknown = if ret.is_none() {
-            " (result unknown)"
-        } else {
-            ""
-        };
-        format!("[{steps}]{unknown}")
-    }
-
-    fn describe_instead(
-        &self,
-        state: &BTreeMap<i64, i64>,
-        op: &Vec<RegistersOp>,
-        _: Option<&Vec<Option<i64>>>,
-    ) -> Option<String> {
-        let mut state = state.clone();
-        let mut seen = Vec::new();
-        for step in op {
-            match step {
-                RegistersOp::Write(register, value) => {
-                    state.insert(*register, *value);
-                }
-                RegistersOp::Read(register) => seen.push(state.get(register).copied()),
-            }
-        }
-        (!seen.is_empty()).then(|| format!("come to {}", self.describe(op, Some(&seen))))
-    }
-
-    fn describe_state(&self, state: &BTreeMap<i64, i64>) -> String {
-        let registers = state
-            .iter()
-            .map(|(register, value)| format!("r{register}={value}"));
-        format!("[{}]", registers.collect::<Vec<_>>().join(" "))
-    }
+    describe_without_names!();
 }

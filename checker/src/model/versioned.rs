@@ -1,63 +1,63 @@
-//! A register that counts its changes, and says so in each answer.
+//! A register whose responses include a version number.
 
 use serde::{Deserialize, Serialize};
 
-use super::register::{nil_or, register_marks};
+use super::describe::describe_without_names;
+use super::register::register_marks;
 use super::{Mark, Model};
 
-/// A register, nil and of version 0 until first written; each change makes the next version.
+/// A register that starts as nil at version 0. Each write increments the version.
 ///
 /// ```
 /// use ordeal_checker::model::{Model, VersionedOp, VersionedRegister, VersionedRet};
 ///
 /// let written_as = |version: i64| {
-///     let told = VersionedRet::Changed { version: Some(version) };
-///     let first = VersionedRegister.init();
-///     VersionedRegister.step(&first, &VersionedOp::Write(7), Some(&told))
+///     let result = VersionedRet::Changed { version: Some(version) };
+///     let initial = VersionedRegister.init();
+///     VersionedRegister.step(&initial, &VersionedOp::Write(7), Some(&result))
 /// };
 /// assert_eq!(written_as(1), Some((1, Some(7))));
-/// assert_eq!(written_as(2), None); // somebody else wrote before
+/// assert_eq!(written_as(2), None); // version 2 requires an earlier write
 /// ```
 #[derive(Clone, Copy, Debug, Default)]
 pub struct VersionedRegister;
 
-/// What can be asked of it.
+/// An operation on a versioned register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum VersionedOp {
-    /// Its value and its version.
+    /// Reads the value and the version.
     Read,
-    /// Give it this value.
+    /// Writes a value.
     Write(i64),
-    /// Give it `new` if it holds `expect`; nil can be expected too.
+    /// Writes `new` if the register holds `expect`.
     Cas {
-        /// The value that must be there.
+        /// The expected value. `None` is nil.
         expect: Option<i64>,
-        /// The value to put there.
+        /// The value to write.
         new: i64,
     },
 }
 
-/// What it answers; a version of `None` was not told.
+/// The result of an operation on a versioned register. A version of `None` matches any version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum VersionedRet {
-    /// What was read; of a write, what it left whatever was there: so a register begins that has
-    /// changed before.
+    /// The result of a read. As the result of a write, it sets the version and the value
+    /// unconditionally, which models a register that does not start at version 0.
     Seen {
-        /// Its version.
+        /// The version, if the response includes it.
         version: Option<i64>,
-        /// The value; `None` is nil.
+        /// The value. `None` is nil.
         value: Option<i64>,
     },
-    /// It was changed, which made that version.
+    /// The acknowledgment of a write or a successful compare-and-set.
     Changed {
-        /// The new one.
+        /// The new version, if the response includes it.
         version: Option<i64>,
     },
-    /// The compare-and-set found another value.
+    /// The compare-and-set found a different value.
     Refused,
 }
 
-/// A version and a value.
 type VersionedValue = (i64, Option<i64>);
 
 impl Model for VersionedRegister {
@@ -78,23 +78,25 @@ impl Model for VersionedRegister {
     ) -> Option<VersionedValue> {
         use VersionedOp::{Cas, Read, Write};
         use VersionedRet::{Changed, Refused, Seen};
-        let is = |told: Option<i64>, version: i64| told.is_none_or(|told| told == version);
+        let is_version = |reported: Option<i64>, version: i64| {
+            reported.is_none_or(|reported| reported == version)
+        };
         let same = (current, held);
         let changed = |new: i64| (current + 1, Some(new));
         match (*op, ret.copied()) {
             (Read, None) => Some(same),
             (Read, Some(Seen { version, value })) => {
-                (is(version, current) && value == held).then_some(same)
+                (is_version(version, current) && value == held).then_some(same)
             }
             (Write(new), None) => Some(changed(new)),
             (Cas { expect, new }, None) if expect == held => Some(changed(new)),
             (Cas { .. }, None) => Some(same),
             (Write(_), Some(Seen { version, value })) => Some((version?, value)),
             (Write(new), Some(Changed { version })) => {
-                is(version, current + 1).then(|| changed(new))
+                is_version(version, current + 1).then(|| changed(new))
             }
             (Cas { expect, new }, Some(Changed { version })) => {
-                (expect == held && is(version, current + 1)).then(|| changed(new))
+                (expect == held && is_version(version, current + 1)).then(|| changed(new))
             }
             (Cas { expect, .. }, Some(Refused)) => (expect != held).then_some(same),
             _ => None,
@@ -107,7 +109,7 @@ impl Model for VersionedRegister {
         *op == VersionedOp::Read || ret == Some(&VersionedRet::Refused)
     }
 
-    fn marks(&self, op: &VersionedOp, ret: Option<&VersionedRet>, say: &mut dyn FnMut(Mark)) {
+    fn marks(&self, op: &VersionedOp, ret: Option<&VersionedRet>, emit: &mut dyn FnMut(Mark)) {
         let (found, left) = match (*op, ret) {
             (VersionedOp::Read, Some(VersionedRet::Seen { value, .. })) => (*value, None),
             (VersionedOp::Read, _) | (_, Some(VersionedRet::Refused)) => (None, None),
@@ -115,49 +117,8 @@ impl Model for VersionedRegister {
             (VersionedOp::Write(new), _) => (None, Some(new)),
             (VersionedOp::Cas { expect, new }, _) => (expect, Some(new)),
         };
-        register_marks(found, left, ret.is_some()).for_each(say);
+        register_marks(found, left, ret.is_some()).for_each(emit);
     }
 
-    fn describe(&self, op: &VersionedOp, ret: Option<&VersionedRet>) -> String {
-        let asked = match op {
-            VersionedOp::Read => "read".to_owned(),
-            VersionedOp::Write(new) => format!("write {new}"),
-            VersionedOp::Cas { expect, new } => format!("cas {}→{new}", nil_or(*expect)),
-        };
-        let of = |version: &Option<i64>| {
-            version.map_or_else(String::new, |version| format!(" (version {version})"))
-        };
-        match ret {
-            None => format!("{asked} (result unknown)"),
-            Some(VersionedRet::Seen { version, value }) if matches!(op, VersionedOp::Write(_)) => {
-                format!("write {}{}", nil_or(*value), of(version))
-            }
-            Some(VersionedRet::Seen { version, value }) => {
-                format!("{asked} → {}{}", nil_or(*value), of(version))
-            }
-            Some(VersionedRet::Changed { version }) => format!("{asked}{}", of(version)),
-            Some(VersionedRet::Refused) => format!("{asked} (found another value)"),
-        }
-    }
-
-    fn describe_state(&self, (version, value): &VersionedValue) -> String {
-        format!("{} in version {version}", nil_or(*value))
-    }
-
-    fn describe_instead(
-        &self,
-        (version, value): &VersionedValue,
-        op: &VersionedOp,
-        _: Option<&VersionedRet>,
-    ) -> Option<String> {
-        Some(match op {
-            VersionedOp::Read => format!("return {} in version {version}", nil_or(*value)),
-            VersionedOp::Cas { expect, .. } if expect != value => {
-                format!("find {}", nil_or(*value))
-            }
-            VersionedOp::Write(_) | VersionedOp::Cas { .. } => {
-                format!("make version {}", version + 1)
-            }
-        })
-    }
+    describe_without_names!();
 }

@@ -1,35 +1,36 @@
-//! Strings that are put and appended to.
+//! Parses operations on strings.
 
 use serde_json::Value;
 
-use super::{FileModel, Setup, distinct};
+use super::{FileModel, ParseError, Setup, distinct};
 use crate::history::{Event, Operation};
 use crate::judge::reading::InputError;
 use crate::model::{AppendOp, AppendRet, AppendString};
 
 impl FileModel for AppendString {
-    fn op(event: &Event) -> Result<AppendOp, InputError> {
+    fn op(event: &Event) -> Result<AppendOp, ParseError> {
         let value = &event.value;
         let text = || {
-            let text = value.as_str();
-            text.map(str::to_owned)
-                .ok_or_else(|| format!("expected a string, found {value}"))
+            value
+                .as_str()
+                .map(str::to_owned)
+                .ok_or(ParseError::Expected("a string"))
         };
         Ok(match event.f.as_str() {
             "get" => AppendOp::Get,
-            // As which it is read.
+            // Nil means the empty string, as it does in the result of a get.
             "put" if value.is_null() => AppendOp::Put(String::new()),
             "put" => AppendOp::Put(text()?),
             "append" => AppendOp::Append(text()?),
-            other => return Err(format!("a string has no {other}")),
+            _ => return Err(ParseError::unknown_function("get, put and append")),
         })
     }
 
-    fn ret(op: &AppendOp, event: &Event) -> Result<AppendRet, InputError> {
+    fn ret(op: &AppendOp, event: &Event) -> Result<AppendRet, ParseError> {
         Ok(match (op, &event.value) {
             (AppendOp::Get, Value::Null) => AppendRet::Value(String::new()),
             (AppendOp::Get, Value::String(seen)) => AppendRet::Value(seen.clone()),
-            (AppendOp::Get, other) => return Err(format!("expected a string, found {other}")),
+            (AppendOp::Get, _) => return Err(ParseError::Expected("a string")),
             (AppendOp::Put(_) | AppendOp::Append(_), _) => AppendRet::Done,
         })
     }
@@ -38,7 +39,7 @@ impl FileModel for AppendString {
         let text = match value {
             Value::String(text) => text.clone(),
             Value::Number(number) => number.to_string(),
-            other => return Err(format!("begins with a string, not {other}")),
+            _ => return Err("expected a string".to_owned()),
         };
         Ok(vec![(AppendOp::Put(text), AppendRet::Done)])
     }
@@ -51,8 +52,10 @@ impl FileModel for AppendString {
         let Some((_, first)) = texts.min() else {
             return Vec::new();
         };
-        // What was appended since stands at its end.
-        let ends = first.char_indices().map(|(at, sign)| at + sign.len_utf8());
+        // The initial value is a prefix of the first string that was read. Try the longest first.
+        let ends = first
+            .char_indices()
+            .map(|(at, character)| at + character.len_utf8());
         distinct(ends.rev().map(|end| &first[..end]))
     }
 }

@@ -1,26 +1,26 @@
-//! Counters.
+//! Parses operations on counters.
 
 use serde_json::Value;
 
-use super::{FileModel, Setup, TRIED_MAX, distinct};
+use super::{CANDIDATES_MAX, FileModel, ParseError, Setup, distinct};
 use crate::history::{Event, Operation, Time};
 use crate::judge::initial;
 use crate::judge::reading::{InputError, integer, integer_or_nil};
 use crate::model::{Counter, CounterOp, CounterRet};
 
 impl FileModel for Counter {
-    fn op(event: &Event) -> Result<CounterOp, InputError> {
+    fn op(event: &Event) -> Result<CounterOp, ParseError> {
         Ok(match event.f.as_str() {
             "add" => CounterOp::Add(integer(&event.value)?),
             "read" => CounterOp::Read,
-            other => return Err(format!("a counter has no {other}")),
+            _ => return Err(ParseError::unknown_function("add and read")),
         })
     }
 
-    fn ret(op: &CounterOp, event: &Event) -> Result<CounterRet, InputError> {
+    fn ret(op: &CounterOp, event: &Event) -> Result<CounterRet, ParseError> {
         Ok(match op {
             CounterOp::Add(_) => CounterRet::Added,
-            // Nobody has added anything yet.
+            // A counter that does not exist yet reads as nil, which means 0.
             CounterOp::Read => CounterRet::Value(integer_or_nil(&event.value)?.unwrap_or(0)),
         })
     }
@@ -31,9 +31,9 @@ impl FileModel for Counter {
     }
 
     fn candidates(all: &[Operation<CounterOp, CounterRet>]) -> Vec<Value> {
-        let sum = |asked: Time| {
+        let sum = |invoked: Time| {
             let adds = all.iter().filter_map(|one| match one.op() {
-                CounterOp::Add(by) => (one.returned()? < asked).then_some(*by),
+                CounterOp::Add(amount) => (one.returned()? < invoked).then_some(*amount),
                 CounterOp::Read => None,
             });
             adds.fold(0, i64::wrapping_add)
@@ -42,6 +42,6 @@ impl FileModel for Counter {
             CounterRet::Value(seen) => Some(seen.wrapping_sub(sum(one.invoked()))),
             CounterRet::Added => None,
         });
-        distinct(reads.take(TRIED_MAX).filter(|first| *first != 0))
+        distinct(reads.take(CANDIDATES_MAX).filter(|initial| *initial != 0))
     }
 }

@@ -1,8 +1,8 @@
-//! Locks: who takes them and gives them back, where that matters.
+//! Parses operations on locks.
 
 use serde_json::{Value, json};
 
-use super::{FileModel, Setup, distinct, early};
+use super::{FileModel, ParseError, Setup, distinct, early};
 use crate::history::{Event, Operation, Process};
 use crate::judge::reading::{InputError, token_of};
 use crate::model::{
@@ -10,15 +10,15 @@ use crate::model::{
 };
 
 impl FileModel for BinarySemaphore {
-    fn op(event: &Event) -> Result<SemaphoreOp, InputError> {
+    fn op(event: &Event) -> Result<SemaphoreOp, ParseError> {
         Ok(match event.f.as_str() {
             "acquire" => SemaphoreOp::Acquire,
             "release" => SemaphoreOp::Release,
-            other => return Err(format!("a lock has no {other}")),
+            _ => return Err(ParseError::unknown_function("acquire and release")),
         })
     }
 
-    fn ret(_: &SemaphoreOp, _: &Event) -> Result<(), InputError> {
+    fn ret(_: &SemaphoreOp, _: &Event) -> Result<(), ParseError> {
         Ok(())
     }
 
@@ -28,9 +28,9 @@ impl FileModel for BinarySemaphore {
             Value::Bool(true) | Value::Number(_) | Value::String(_) => {
                 Ok(vec![(SemaphoreOp::Acquire, ())])
             }
-            other => Err(format!(
-                "begins as free (nil) or as held (true, or who holds it), not as {other}"
-            )),
+            _ => Err(
+                "expected nil for a free lock, or true or the holder for a held lock".to_owned(),
+            ),
         }
     }
 
@@ -43,21 +43,21 @@ impl FileModel for BinarySemaphore {
 impl FileModel for Mutex {
     const HAS_OWNERS: bool = true;
 
-    /// The client is the same in all its lives.
-    fn op(event: &Event) -> Result<LockOp, InputError> {
+    /// Identifies the owner by its original number, which survives indeterminate operations.
+    fn op(event: &Event) -> Result<LockOp, ParseError> {
         Ok(match event.f.as_str() {
             "acquire" => LockOp::Acquire(event.process.0 % Process::LIFE),
             "release" => LockOp::Release(event.process.0 % Process::LIFE),
-            other => return Err(format!("a lock has no {other}")),
+            _ => return Err(ParseError::unknown_function("acquire and release")),
         })
     }
 
-    fn ret(_: &LockOp, _: &Event) -> Result<LockRet, InputError> {
+    fn ret(_: &LockOp, _: &Event) -> Result<LockRet, ParseError> {
         Ok(LockRet::Done(None))
     }
 
     fn setup(value: &Value) -> Result<Setup<Self>, InputError> {
-        let holder = holder(value, "the client that holds it (3, \"alice\")")?;
+        let holder = holder(value).ok_or("expected nil, or the holder, such as 3 or \"alice\"")?;
         Ok(vec![(LockOp::Acquire(holder), LockRet::Done(None))])
     }
 
@@ -73,11 +73,11 @@ impl FileModel for Mutex {
 impl FileModel for ReentrantLock {
     const HAS_OWNERS: bool = true;
 
-    fn op(event: &Event) -> Result<LockOp, InputError> {
+    fn op(event: &Event) -> Result<LockOp, ParseError> {
         Mutex::op(event)
     }
 
-    fn ret(op: &LockOp, event: &Event) -> Result<LockRet, InputError> {
+    fn ret(op: &LockOp, event: &Event) -> Result<LockRet, ParseError> {
         Mutex::ret(op, event)
     }
 
@@ -93,29 +93,26 @@ impl FileModel for ReentrantLock {
 impl FileModel for FencedLock {
     const HAS_OWNERS: bool = true;
 
-    fn op(event: &Event) -> Result<LockOp, InputError> {
+    fn op(event: &Event) -> Result<LockOp, ParseError> {
         Mutex::op(event)
     }
 
-    fn ret(op: &LockOp, event: &Event) -> Result<LockRet, InputError> {
+    fn ret(op: &LockOp, event: &Event) -> Result<LockRet, ParseError> {
         Ok(LockRet::Done(match op {
             LockOp::Acquire(_) => {
                 let token = token_of(&event.value);
-                Some(token.ok_or_else(|| format!("expected a token, found {}", event.value))?)
+                Some(token.ok_or(ParseError::Expected("an integer fencing token"))?)
             }
             LockOp::Release(_) => None,
         }))
     }
 
     fn setup(value: &Value) -> Result<Setup<Self>, InputError> {
-        let words = "[client token] of who holds it";
         let pair = match value.as_array().map(Vec::as_slice) {
-            Some([client, token]) => (holder(client, words)?, token.as_i64()),
-            _ => (0, None),
+            Some([client, token]) => holder(client).zip(token.as_i64()),
+            _ => None,
         };
-        let (client, Some(token)) = pair else {
-            return Err(format!("begins with {words}, or nil, not {value}"));
-        };
+        let (client, token) = pair.ok_or("expected nil, or [holder token]")?;
         Ok(vec![(LockOp::Acquire(client), LockRet::Done(Some(token)))])
     }
 
@@ -129,8 +126,7 @@ impl FileModel for FencedLock {
     }
 }
 
-fn holder(value: &Value, words: &str) -> Result<u64, InputError> {
-    // A name has its number once all clients are known.
-    let client = value.as_u64().or(value.as_str().map(|_| Process::NAMED));
-    client.ok_or_else(|| format!("begins with {words}, or nil, not {value}"))
+fn holder(value: &Value) -> Option<u64> {
+    // A name gets a placeholder here, and its real number once all clients are known.
+    value.as_u64().or(value.as_str().map(|_| Process::NAMED))
 }

@@ -1,15 +1,15 @@
-//! Registers with compare-and-set.
+//! Parses operations on registers with compare-and-set.
 
 use serde_json::Value;
 
-use super::{FileModel, Setup, distinct, early};
+use super::{FileModel, ParseError, Setup, distinct, early};
 use crate::history::{Event, Operation};
 use crate::judge::initial;
 use crate::judge::reading::{InputError, integer_or_nil};
 use crate::model::{CasRegister, RegisterOp, RegisterRet};
 
 impl FileModel for CasRegister {
-    fn op(event: &Event) -> Result<RegisterOp, InputError> {
+    fn op(event: &Event) -> Result<RegisterOp, ParseError> {
         let value = &event.value;
         Ok(match event.f.as_str() {
             "read" => RegisterOp::Read,
@@ -18,23 +18,26 @@ impl FileModel for CasRegister {
                 Some([expect, new]) => {
                     RegisterOp::cas(integer_or_nil(expect)?, integer_or_nil(new)?)
                 }
-                _ => return Err(format!("expected [expected new], found {value}")),
+                _ => {
+                    return Err(ParseError::Expected(
+                        "[expected new] or [key [expected new]]",
+                    ));
+                }
             },
-            other => return Err(format!("a register has no {other}")),
+            _ => return Err(ParseError::unknown_function("read, write and cas")),
         })
     }
 
-    fn ret(op: &RegisterOp, event: &Event) -> Result<RegisterRet, InputError> {
+    fn ret(op: &RegisterOp, event: &Event) -> Result<RegisterRet, ParseError> {
         Ok(match op {
             RegisterOp::Read => RegisterRet::Value(integer_or_nil(&event.value)?),
             RegisterOp::Write(_) | RegisterOp::WriteNil => RegisterRet::Written,
             RegisterOp::Cas { .. } | RegisterOp::CasNil { .. } => {
                 match event.value.get(1).unwrap_or(&event.value) {
                     Value::Bool(swapped) => RegisterRet::Swapped(*swapped),
-                    Value::String(word) => {
-                        return Err(format!("expected true or false, found {word:?}"));
-                    }
-                    // What it expected and what it wrote: it did.
+                    Value::String(_) => return Err(ParseError::Expected("true or false")),
+                    // An `ok` completion that repeats `[expected new]` means that the value was
+                    // swapped.
                     _ => RegisterRet::Swapped(true),
                 }
             }

@@ -1,35 +1,39 @@
-//! Transactions on registers, as one object.
+//! Parses transactions on registers that are checked as one object.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{FileModel, Setup};
+use super::{FileModel, ParseError, Setup};
 use crate::history::{Event, Operation};
 use crate::judge::reading::InputError;
 use crate::model::{Registers, RegistersOp};
 use crate::transaction::{self, Name, Step};
 
 impl FileModel for Registers {
-    fn op(event: &Event) -> Result<Self::Op, InputError> {
+    fn op(event: &Event) -> Result<Self::Op, ParseError> {
         if event.f != "txn" {
-            return Err(format!("registers have no {}", event.f));
+            return Err(ParseError::unknown_function("only txn"));
         }
         let steps = transaction::steps_of(event)?;
         let steps = steps.into_iter().map(|step| {
             Ok(match step {
                 Step::Read(name, _) => RegistersOp::Read(number(&name)?),
                 Step::Write(name, value) => RegistersOp::Write(number(&name)?, value),
-                Step::Append(..) => return Err("registers have no append".to_owned()),
+                Step::Append(..) => {
+                    return Err(
+                        "the registers model does not support append; use --model list-append"
+                            .to_owned(),
+                    );
+                }
             })
         });
-        steps.collect()
+        Ok(steps.collect::<Result<_, InputError>>()?)
     }
 
-    /// What each read of the transaction saw.
-    fn ret(asked: &Self::Op, event: &Event) -> Result<Self::Ret, InputError> {
+    fn ret(op: &Self::Op, event: &Event) -> Result<Self::Ret, ParseError> {
         let is_write = |step: &RegistersOp| matches!(step, RegistersOp::Write(..));
-        if event.value.is_null() && asked.iter().all(is_write) {
+        if event.value.is_null() && op.iter().all(is_write) {
             return Ok(Vec::new());
         }
         let steps = transaction::steps_of(event)?;
@@ -37,7 +41,9 @@ impl FileModel for Registers {
             Step::Read(_, None) => Some(Ok(None)),
             Step::Read(_, Some(seen)) => Some(match seen.len() {
                 0 | 1 => Ok(seen.iter().next()),
-                _ => Err("a register holds one value".to_owned()),
+                _ => Err(ParseError::Expected(
+                    "a single value for each read of a register",
+                )),
             }),
             Step::Write(..) | Step::Append(..) => None,
         });
@@ -45,9 +51,7 @@ impl FileModel for Registers {
     }
 
     fn setup(value: &Value) -> Result<Setup<Self>, InputError> {
-        let wrong = || {
-            format!("begin with a map from their numbers to integers ({{1 0, 2 0}}), not {value}")
-        };
+        let wrong = || "expected a map from register numbers to values, such as {1 0, 2 0}";
         let map = value.as_object().ok_or_else(wrong)?;
         let write = |(name, value): (&String, &Value)| {
             Some(RegistersOp::Write(name.parse().ok()?, value.as_i64()?))
@@ -63,7 +67,7 @@ impl FileModel for Registers {
                 written.insert((*name, *value));
             }
         }
-        let mut firsts = BTreeMap::new();
+        let mut initials = BTreeMap::new();
         for one in all {
             let reads = one.op().iter().filter_map(|op| match op {
                 RegistersOp::Read(name) => Some(*name),
@@ -72,14 +76,14 @@ impl FileModel for Registers {
             for (name, seen) in reads.zip(one.outcome().ok().into_iter().flatten()) {
                 let seen = seen.filter(|seen| !written.contains(&(name, *seen)));
                 if let Some(seen) = seen {
-                    firsts.entry(name.to_string()).or_insert(seen);
+                    initials.entry(name.to_string()).or_insert(seen);
                 }
             }
         }
-        if firsts.is_empty() {
+        if initials.is_empty() {
             Vec::new()
         } else {
-            vec![json!(firsts)]
+            vec![json!(initials)]
         }
     }
 }
@@ -87,8 +91,9 @@ impl FileModel for Registers {
 fn number(name: &Name) -> Result<i64, InputError> {
     match name {
         Name::Number(number) => Ok(*number),
-        Name::Word(word) => Err(format!(
-            "the model registers names them by numbers, not {word:?}; rw-register takes words"
+        Name::Word(name) => Err(format!(
+            "the registers model needs numbered registers, found {name:?}; use --model \
+             rw-register for named ones"
         )),
     }
 }

@@ -1,28 +1,32 @@
-//! Queues and stacks.
+//! Parses operations on queues and stacks.
 
 use serde_json::Value;
 
-use super::{FileModel, Setup, distinct};
+use super::{FileModel, ParseError, Setup, distinct};
 use crate::history::{Event, Operation, Time};
 use crate::judge::initial;
 use crate::judge::reading::{InputError, integer, integer_or_nil};
 use crate::model::{FifoQueue, SequenceOp, SequenceRet, Stack};
 
-/// Each value that a drain returns was taken at a moment of its own.
-const DRAIN: &str = "a drain is many dequeues in one event, which does not say when each of them \
-                     was: record each as a dequeue, or leave the drain and all after it out";
+/// The error for a drain, which is not atomic and so cannot be linearized as one operation.
+const DRAIN: &str = "this model does not support drain, because it does not record when each element was \
+     removed; record each element as a dequeue, or end the history before the drain";
 
 impl FileModel for FifoQueue {
-    fn op(event: &Event) -> Result<SequenceOp, InputError> {
+    fn op(event: &Event) -> Result<SequenceOp, ParseError> {
         Ok(match event.f.as_str() {
             "enqueue" | "push" => SequenceOp::Put(integer(&event.value)?),
             "dequeue" | "pop" => SequenceOp::Take,
-            "drain" => return Err(DRAIN.to_owned()),
-            other => return Err(format!("a queue or stack has no {other}")),
+            "drain" => return Err(DRAIN.to_owned().into()),
+            _ => {
+                return Err(ParseError::unknown_function(
+                    "enqueue and dequeue, or push and pop",
+                ));
+            }
         })
     }
 
-    fn ret(op: &SequenceOp, event: &Event) -> Result<SequenceRet, InputError> {
+    fn ret(op: &SequenceOp, event: &Event) -> Result<SequenceRet, ParseError> {
         Ok(match op {
             SequenceOp::Put(_) => SequenceRet::Done,
             SequenceOp::Take => SequenceRet::Taken(integer_or_nil(&event.value)?),
@@ -41,11 +45,11 @@ impl FileModel for FifoQueue {
 }
 
 impl FileModel for Stack {
-    fn op(event: &Event) -> Result<SequenceOp, InputError> {
+    fn op(event: &Event) -> Result<SequenceOp, ParseError> {
         FifoQueue::op(event)
     }
 
-    fn ret(op: &SequenceOp, event: &Event) -> Result<SequenceRet, InputError> {
+    fn ret(op: &SequenceOp, event: &Event) -> Result<SequenceRet, ParseError> {
         FifoQueue::ret(op, event)
     }
 
@@ -58,18 +62,19 @@ impl FileModel for Stack {
     }
 }
 
-/// What was taken and never put, in the order in which it must have been there.
+/// Returns one candidate initial list, if any: the values that were removed but never inserted, in
+/// the order of their removal, or in reverse order for a stack.
 fn taken(all: &[Operation<SequenceOp, SequenceRet>], is_reversed: bool) -> Vec<Value> {
     let put = |value: i64| all.iter().any(|one| *one.op() == SequenceOp::Put(value));
-    let foreign = all.iter().filter_map(|one| match one.outcome().ok()? {
+    let preexisting = all.iter().filter_map(|one| match one.outcome().ok()? {
         SequenceRet::Taken(Some(value)) if !put(*value) => Some((one.returned()?, *value)),
         _ => None,
     });
-    let mut foreign: Vec<(Time, i64)> = foreign.collect();
-    foreign.sort_unstable();
+    let mut preexisting: Vec<(Time, i64)> = preexisting.collect();
+    preexisting.sort_unstable();
     if is_reversed {
-        foreign.reverse();
+        preexisting.reverse();
     }
-    let values: Vec<i64> = foreign.into_iter().map(|(_, value)| value).collect();
+    let values: Vec<i64> = preexisting.into_iter().map(|(_, value)| value).collect();
     distinct(std::iter::once(values).filter(|values| !values.is_empty()))
 }

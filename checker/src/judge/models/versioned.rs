@@ -1,15 +1,15 @@
-//! Registers that tell their versions, as `[version value]`.
+//! Parses operations on versioned registers, whose values have the form `[version value]`.
 
 use serde_json::{Value, json};
 
-use super::{FileModel, Setup, distinct, early};
+use super::{FileModel, ParseError, Setup, distinct, early};
 use crate::history::{Event, Operation};
 use crate::judge::initial;
 use crate::judge::reading::{InputError, integer, integer_or_nil};
 use crate::model::{VersionedOp, VersionedRegister, VersionedRet};
 
 impl FileModel for VersionedRegister {
-    fn op(event: &Event) -> Result<VersionedOp, InputError> {
+    fn op(event: &Event) -> Result<VersionedOp, ParseError> {
         let value = &event.value;
         Ok(match event.f.as_str() {
             "read" => VersionedOp::Read,
@@ -19,23 +19,23 @@ impl FileModel for VersionedRegister {
                     expect: integer_or_nil(expect)?,
                     new: integer(new)?,
                 },
-                _ => return Err(format!("expected [version [expected new]], found {value}")),
+                _ => return Err(ParseError::Expected("[version [expected new]]")),
             },
-            other => return Err(format!("a register has no {other}")),
+            _ => return Err(ParseError::unknown_function("read, write and cas")),
         })
     }
 
-    fn ret(op: &VersionedOp, event: &Event) -> Result<VersionedRet, InputError> {
-        let (is_cas, told) = (matches!(op, VersionedOp::Cas { .. }), &event.value);
-        // With the version that it found, or without.
-        match told.get(1).unwrap_or(told) {
+    fn ret(op: &VersionedOp, event: &Event) -> Result<VersionedRet, ParseError> {
+        let (is_cas, result) = (matches!(op, VersionedOp::Cas { .. }), &event.value);
+        // A cas may return a boolean, either alone or as `[version boolean]`.
+        match result.get(1).unwrap_or(result) {
             Value::Bool(false) if is_cas => return Ok(VersionedRet::Refused),
-            Value::Bool(true) if is_cas && told.is_boolean() => {
+            Value::Bool(true) if is_cas && result.is_boolean() => {
                 return Ok(VersionedRet::Changed { version: None });
             }
             _ => {}
         }
-        let (version, value) = versioned(told)?;
+        let (version, value) = versioned(result)?;
         Ok(match op {
             VersionedOp::Read => VersionedRet::Seen {
                 version,
@@ -45,8 +45,7 @@ impl FileModel for VersionedRegister {
         })
     }
 
-    /// `[version value]`, as it was read, or as the first change found it. A value alone was
-    /// written once: version 1.
+    /// Accepts `[version value]`, or a value alone, which is taken to be at version 1.
     fn setup(value: &Value) -> Result<Setup<Self>, InputError> {
         let (version, value) = match value.as_array().map(Vec::as_slice) {
             Some([version, Value::Null]) => (initial::integer(version)?, None),
@@ -82,11 +81,11 @@ impl FileModel for VersionedRegister {
     }
 }
 
-/// `[version value]`, with what is in place of the value: of a cas, both of its values.
-fn versioned(value: &Value) -> Result<(Option<i64>, &Value), InputError> {
+/// Splits `[version value]`. For a cas, the second element is `[expected new]`.
+fn versioned(value: &Value) -> Result<(Option<i64>, &Value), ParseError> {
     match value.as_array().map(Vec::as_slice) {
         Some([version, value]) => Ok((integer_or_nil(version)?, value)),
         _ if value.is_null() => Ok((None, value)),
-        _ => Err(format!("expected [version value], found {value}")),
+        _ => Err(ParseError::Expected("[version value]")),
     }
 }

@@ -1,242 +1,229 @@
-//! The verdict on the objects of a file, each judged on its own; and what would explain it.
+//! Checks each key for linearizability, and looks for likely causes of a violation: an undeclared
+//! initial value, or a write that was recorded as failed but took effect.
 
-use std::cell::OnceCell;
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
+use std::fmt::Write;
 use std::sync::Mutex;
 
 use serde_json::Value;
 
-use super::packed::{OrderBy, PackedOperations, delay};
+use super::packed::{OrderBy, PackedOperations, setup_duration};
 use super::record::{ObjectRecord, Ops, setup};
 use crate::budget::Budget;
-use crate::history::Operation;
+use crate::finding::{Anomaly, Validity};
+use crate::history::{Operation, OperationId};
 use crate::judge::CheckResult;
+use crate::judge::facts::ObjectTotals;
 use crate::judge::initial::Initial;
 use crate::judge::models::FileModel;
 use crate::judge::source::locate;
+use crate::linearizability::facts::{CitedOperation, Locator};
 use crate::linearizability::{
-    Contradiction, Decision, KeyHistory, KeyReport, KeyVerdict, OperationSummary, check_each,
-    explanation, finding, order_of,
+    Contradiction, Decision, KeyContext, KeyHistory, KeyReport, KeyVerdict, OperationSummary,
+    check_each, explanation, merge, order_of, totals,
 };
-use crate::model::describe_op;
-use crate::verdict::{Anomaly, Finding, Validity};
+use crate::model::{Model, RegisterStep};
 
-/// What may be spent on each thing that might explain a violation.
+/// The budget for testing one possible cause of a violation.
 pub(super) const HYPOTHESIS_BUDGET: Budget = Budget {
     states_max: 20_000,
     bytes_max: 32 << 20,
     wall_max: None,
 };
-/// Of a longer history only the likeliest first value is tried.
-pub(super) const LONG: usize = 50_000;
-/// A longer value for a command line is not told.
-const TOLD_MAX: usize = 200;
+/// The number of operations on a key above which only the cheapest hypotheses are tested.
+pub(super) const LONG_HISTORY: usize = 50_000;
 
-/// The object under one key, while it is judged.
+/// One key while it is being checked.
 struct KeyCase<'o, M: FileModel> {
-    object: &'o ObjectRecord<'o, M>,
+    record: &'o ObjectRecord<'o, M>,
     key: &'o str,
     packed: &'o PackedOperations<M::Op, M::Ret>,
     by: OrderBy,
 }
 
 impl<M: FileModel> KeyCase<'_, M> {
-    /// The operations, where that is what the object holds at first.
+    /// Decodes the key's operations, preceded by those that set up its value in `initial`.
     fn operations(&self, initial: &Initial, by: OrderBy) -> Ops<M> {
         self.packed.operations(by, setup::<M>(initial, self.key))
     }
 
-    /// How many operations came before all that were recorded.
+    /// Returns the number of operations that set up the key's initial value.
     fn setup_len(&self) -> usize {
-        setup::<M>(&self.object.file.initial, self.key).len()
+        setup::<M>(&self.record.file.initial, self.key).len()
     }
 
     fn history(&self, loose: Option<OrderBy>) -> KeyHistory<M::Op, M::Ret> {
-        let initial = &self.object.file.initial;
+        let initial = &self.record.file.initial;
         KeyHistory {
-            key: (self.object.file.words)(self.key),
+            key: (self.record.file.format_key)(self.key),
             operations: self.operations(initial, self.by),
-            loose: loose.map(|by| self.object.by_client(self.operations(initial, by))),
+            loose: loose.map(|by| self.record.by_client(self.operations(initial, by))),
         }
     }
 
-    fn report(&self, verdict: &KeyVerdict, is_only: bool) -> KeyReport {
-        let source = &self.object.file.source;
-        let before = self.setup_len();
-        let spans = OnceCell::new();
-        let spans = || spans.get_or_init(|| self.packed.spans(self.by, before));
-        let span = |telling: &OperationSummary| {
-            let mut span = spans()[telling.operation.0];
-            // What came back too late to matter is not told.
-            span.end = telling.returned.and(span.end);
-            source.span(&span)
+    /// Builds the key's report. For a violation, also returns an initial value that explains it.
+    fn report(&self, verdict: &KeyVerdict) -> (KeyReport, Option<Value>) {
+        let (file, model) = (self.record.file, &self.record.model);
+        let setup_len = self.setup_len();
+        // A valid key is not decoded again.
+        let spans = LazyCell::new(|| self.packed.spans(self.by, setup_len));
+        let operations = LazyCell::new(|| self.operations(&file.initial, self.by));
+        let (failed, initial) = match &verdict.decision {
+            Decision::Invalid(contradiction) => (
+                self.explaining_failures(&operations, contradiction),
+                self.explaining_initial(&operations),
+            ),
+            Decision::Valid { .. } | Decision::Unknown(_) => (Vec::new(), None),
+        };
+        let location = |summary: &OperationSummary| {
+            let mut span = spans[summary.operation.0];
+            // Omit a completion that the search ignored.
+            span.end = summary.returned.and(span.end);
+            file.source.location(&span)
         };
         let moment = |time| {
-            let operations = self.operations(&self.object.file.initial, self.by);
-            let returned = |op: &Operation<_, _>| op.returned() == Some(time);
-            let rank = operations.iter().position(returned);
-            source.moment(&rank.map(|rank| spans()[rank]).unwrap_or_default())
+            let index = operations
+                .iter()
+                .position(|op| op.returned() == Some(time))?;
+            file.source.moment(&spans[index])
         };
-        let mut told = verdict.report(is_only, &span, &moment);
-        told.leave_out(before);
-        if let Some(anomaly) = told.anomaly_mut() {
-            locate(anomaly, spans());
+        let is_read = |id: OperationId| {
+            let operation = &operations[id.0];
+            let step = model.as_register(operation.op(), operation.outcome().ok());
+            matches!(step, Some(RegisterStep::Read(_)))
+        };
+        let mut report = verdict.report(&KeyContext {
+            locator: Locator {
+                names: file.names(),
+                locate: &location,
+            },
+            moment: &moment,
+            is_read: &is_read,
+            failed: &failed,
+            is_only_key: self.record.keys.len() == 1,
+        });
+        report.operations = report.operations.saturating_sub(setup_len);
+        if let Some(anomaly) = &mut report.anomaly {
+            locate(anomaly, &spans);
         }
-
-        told
+        (report, initial)
     }
 
-    /// Names what was recorded as failed, and would explain what was seen.
-    fn name_failures(&self, all: &Ops<M>, contradiction: &Contradiction, told: &mut KeyReport) {
-        let is_in = |one: &&Operation<_, _>| {
+    /// Returns the failed operations that would resolve `contradiction` if they had taken effect.
+    fn explaining_failures(
+        &self,
+        all: &Ops<M>,
+        contradiction: &Contradiction,
+    ) -> Vec<CitedOperation> {
+        let is_involved = |operation: &&Operation<_, _>| {
             let mut minimal = contradiction.minimal.iter();
-            minimal.any(|telling| telling.operation == one.id())
+            minimal.any(|summary| summary.operation == operation.id())
         };
-        let needed: Ops<M> = all.iter().filter(is_in).cloned().collect();
-        let history = if all.len() <= LONG { &all[..] } else { &[] };
-        let timing = (self.by, delay(self.setup_len()));
-        let (failed, model) = (&self.object.failed, &self.object.model);
-        let (file, key) = (self.object.file, self.key);
-        for (one, span) in
-            failed.witnesses(model, key, &needed, history, timing, &HYPOTHESIS_BUDGET)
-        {
-            let (process, span) = (one.process(), file.source.span(&span));
-            let what = file.values.restored_text(describe_op(model, one.op()));
-            told.add(&format!(
-                "{process}'s {what} ({span}) was recorded as failed, and would explain it had it \
-                 happened."
-            ));
-        }
+        let involved: Ops<M> = all.iter().filter(is_involved).cloned().collect();
+        let history = if all.len() <= LONG_HISTORY {
+            &all[..]
+        } else {
+            &[]
+        };
+        let timing = (self.by, setup_duration(self.setup_len()));
+        let ObjectRecord {
+            failed,
+            model,
+            file,
+            ..
+        } = self.record;
+        let found = failed.witnesses(
+            model,
+            self.key,
+            &involved,
+            history,
+            timing,
+            &HYPOTHESIS_BUDGET,
+        );
+        let cited = found.iter().map(|(operation, span)| {
+            let description = model.describe_invocation(operation.op());
+            let location = file.source.location(span);
+            CitedOperation::new(file.names(), operation.process(), description, location)
+        });
+        cited.collect()
     }
 
-    /// What the object may have held at first, so that nothing is wrong.
-    fn first_value(&self, operations: &[Operation<M::Op, M::Ret>]) -> Option<Value> {
-        let tried = if operations.len() > LONG {
+    /// Returns an initial value that makes the key linearizable, unless the user specified one.
+    fn explaining_initial(&self, operations: &Ops<M>) -> Option<Value> {
+        let initial = &self.record.file.initial;
+        if !initial.is_unspecified() {
+            return None;
+        }
+        let attempts = if operations.len() > LONG_HISTORY {
             1
         } else {
             usize::MAX
         };
-        let seen = M::candidates(operations);
-        // As much as an order takes that is easily found.
+        // Allow only enough states for an order that needs little backtracking.
         let mut budget = HYPOTHESIS_BUDGET;
         budget.states_max = budget.states_max.min(1_000 + 2 * operations.len() as u64);
-        seen.into_iter().take(tried).find(|value| {
-            let operations =
-                self.operations(&self.object.file.initial.with(value.clone()), self.by);
-            order_of(&self.object.model, &operations, &budget).is_some()
+        let mut candidates = M::candidates(operations).into_iter().take(attempts);
+        candidates.find(|value| {
+            let operations = self.operations(&initial.with(value.clone()), self.by);
+            order_of(&self.record.model, &operations, &budget).is_some()
         })
     }
 }
 
-/// The verdict on all keys, in that order and, where that orders more than is known, a looser one;
-/// `flaws` are what no object answers. With it, which first values would explain all violations, in
-/// words.
-pub(super) fn judge<M: FileModel>(
-    object: &ObjectRecord<'_, M>,
-    flaws: Vec<Anomaly>,
+/// Checks every key for linearizability with events in the order `by`, confirming violations in the
+/// order `loose` if there is one. Adds the anomalies in `duplicates` to the result.
+pub(super) fn check_keys<M: FileModel>(
+    record: &ObjectRecord<'_, M>,
+    duplicates: Vec<Anomaly>,
     (by, loose): (OrderBy, Option<OrderBy>),
     budget: &Budget,
-) -> (CheckResult, Option<String>) {
-    let keys = &object.keys;
-    let case = |at: usize| KeyCase {
-        object,
-        key: &keys[at].0,
-        packed: &keys[at].1,
+) -> (CheckResult, ObjectTotals) {
+    let case = |index: usize| KeyCase {
+        record,
+        key: &record.keys[index].0,
+        packed: &record.keys[index].1,
         by,
     };
-    let firsts = Mutex::new(BTreeMap::new());
-    let told: Vec<KeyReport> = check_each(
-        &object.model,
-        keys.len(),
+    let initials = Mutex::new(BTreeMap::new());
+    let reports = check_each(
+        &record.model,
+        record.keys.len(),
         budget,
-        |at| case(at).history(loose),
-        |at, mut verdict| {
-            let case = case(at);
-            verdict.reword(&|words| object.file.values.restored_text(words));
-            let mut told = case.report(&verdict, keys.len() == 1);
-            let Decision::Invalid(contradiction) = &verdict.decision else {
-                return told;
-            };
-            let operations = case.operations(&object.file.initial, by);
-            if object.file.initial.is_unsaid()
-                && let Some(first) = case.first_value(&operations)
-            {
-                let mut firsts = firsts.lock().expect("nobody panics with it in hand");
-                firsts.insert(case.key.to_owned(), object.restored(first));
+        |index| case(index).history(loose),
+        |index, verdict| {
+            let (report, initial) = case(index).report(&verdict);
+            if let Some(initial) = initial {
+                let mut initials = initials.lock().expect("inserting does not panic");
+                initials.insert(case(index).key.to_owned(), initial);
             }
-            case.name_failures(&operations, contradiction, &mut told);
-            told
+            report
         },
     );
-    let mut explanation = explanation(&told);
-    let mut finding = finding(told);
-    let firsts = firsts.into_inner().expect("nobody panics with it in hand");
-    let mut explained = None;
-    if !firsts.is_empty() {
-        let invalid = finding.statistics["keys_invalid"].as_u64().unwrap_or(0);
-        let is_all = firsts.len() as u64 == invalid;
-        let words = by_first_values(firsts, invalid, object);
-        finding.summary += &words;
-        explained = Some(words).filter(|_| is_all);
+    let initials = initials.into_inner().expect("inserting does not panic");
+    let totals = totals(&reports);
+    let facts = ObjectTotals {
+        initial_hint: (!initials.is_empty())
+            .then(|| record.initial_hint(initials, totals.keys_invalid)),
+        duplicate_reads: duplicates.len(),
+        totals,
+    };
+    let mut explanation = explanation(&reports);
+    let mut finding = merge(reports, &facts);
+    if !duplicates.is_empty() {
+        let mut text = String::new();
+        for anomaly in &duplicates {
+            let _ = writeln!(text, "{}", anomaly.details);
+        }
+        text.extend(explanation.map(|rest| format!("\n{rest}")));
+        explanation = Some(text);
+        finding.validity = Validity::Invalid;
+        finding.anomalies.splice(0..0, duplicates);
     }
-    if !flaws.is_empty() {
-        let told: Vec<&str> = flaws.iter().map(|flaw| flaw.message.as_str()).collect();
-        let told = told.join("\n") + "\n";
-        explanation = Some(match explanation {
-            Some(explanation) => format!("{told}\n{explanation}"),
-            None => told,
-        });
-        add_flaws(&mut finding, flaws);
-    }
-    let judged = CheckResult {
-        events: object.file.source.events(),
-        finding: finding.into(),
+    let result = CheckResult {
+        events: record.file.source.events(),
+        finding,
         explanation,
     };
-    (judged, explained)
-}
-
-/// Which first values would explain how many of the violations, in words.
-pub(super) fn by_first_values<M: FileModel>(
-    firsts: BTreeMap<String, Value>,
-    invalid: u64,
-    object: &ObjectRecord<'_, M>,
-) -> String {
-    let explained = firsts.len();
-    let what = if explained as u64 == invalid {
-        "it".to_owned()
-    } else {
-        format!("{explained} of these {invalid} keys")
-    };
-    let initial = object
-        .file
-        .initial
-        .with_keys(firsts, explained == object.keys.len());
-    let initial = initial.to_string();
-    let is_word = |sign: char| sign.is_ascii_alphanumeric() || "-._".contains(sign);
-    let value = if initial.chars().all(is_word) {
-        initial.clone()
-    } else {
-        format!("'{}'", initial.replace('\'', "'\\\''"))
-    };
-    if value.len() > TOLD_MAX {
-        format!("; first values would explain {what}: see --initial")
-    } else {
-        format!("; a first value of {initial} would explain {what}: --initial {value}")
-    }
-}
-
-/// What no object answers is wrong whatever the order.
-fn add_flaws(finding: &mut Finding, flaws: Vec<Anomaly>) {
-    let count = flaws.len();
-    let flaw = match count {
-        1 => "a read returned an element twice".to_owned(),
-        _ => format!("{count} reads returned an element twice"),
-    };
-    finding.summary = match finding.validity {
-        Validity::Invalid => format!("{flaw}; {}", finding.summary),
-        Validity::Valid | Validity::Unknown => flaw,
-    };
-    finding.validity = Validity::Invalid;
-    finding.anomalies.splice(0..0, flaws);
+    (result, facts)
 }

@@ -1,7 +1,8 @@
-//! What was recorded as failed, and explains what was seen if it happened all the same.
+//! Finds operations that were recorded as failed, but would explain a violation if they took
+//! effect.
 //!
-//! A client that takes a timeout for a failure records a write that did not happen, and a later
-//! read of its value. Who looks for the cause wants to know of that write.
+//! A client that reports a timeout as a failure can record a failed write whose value is later
+//! read. Naming that write points the user to the bug in the client.
 
 use super::packed::{Invocation, OrderBy, PackedOperations};
 use crate::budget::Budget;
@@ -10,16 +11,17 @@ use crate::indirect::{IndirectMap, SortIndirectly};
 use crate::judge::models::FileModel;
 use crate::judge::source::{SourcePosition, SourceSpan};
 use crate::linearizability::order_of;
-use crate::model::Model;
+use crate::model::{Model, WithNames};
 
-/// More are not kept.
+/// The maximum number of failed operations to keep.
 const KEPT_MAX: usize = 100_000;
-/// So many are told.
-const TOLD_MAX: usize = 2;
-/// So many are tried on a whole history, the last to begin.
+/// The maximum number of failed operations to report for one violation.
+const REPORTED_MAX: usize = 2;
+/// The maximum number of failed operations to test against a key's whole history. The latest ones
+/// are tested.
 const TRIED_MAX: usize = 16;
 
-/// Failed operations that would have changed something, by key.
+/// The failed operations that could have changed the state, by key.
 pub(super) struct FailedOperations<M: Model> {
     keys: IndirectMap<String, KeyFailures<M>>,
     count: usize,
@@ -30,7 +32,7 @@ struct KeyFailures<M: Model> {
     spans: Vec<SourceSpan>,
 }
 
-/// One that would explain it, and where it stands.
+/// A failed operation that would explain a violation, and its position in the file.
 type FailureWitness<M> = (Operation<<M as Model>::Op, <M as Model>::Ret>, SourceSpan);
 
 impl<M: Model> Default for FailedOperations<M> {
@@ -43,8 +45,8 @@ impl<M: Model> Default for FailedOperations<M> {
 }
 
 impl<M: FileModel> FailedOperations<M> {
-    /// Takes note of one that failed then and there.
-    pub(super) fn note(
+    /// Stores an operation on `key` that failed at the position `end`.
+    pub(super) fn push(
         &mut self,
         key: String,
         invocation: &Invocation<M::Op>,
@@ -62,12 +64,15 @@ impl<M: FileModel> FailedOperations<M> {
         key.spans.push(invocation.span(end));
     }
 
-    /// Those that explain a contradiction, or else the one that explains all of `history` up to it:
-    /// what a failure builds on, as a compare-and-set does on a write, may be no part of the
-    /// contradiction. Events of both are `delay` later than they stand in the file.
+    /// Returns the failed operations that resolve `contradiction`. If there are none, returns a
+    /// single one that makes `history` valid up to the end of the contradiction.
+    ///
+    /// The second step is needed because a failed operation may depend on one outside the
+    /// contradiction, as a compare-and-set depends on a write. Times in both slices are `delay`
+    /// later than in the file.
     pub(super) fn witnesses(
         &self,
-        model: &M,
+        model: &WithNames<'_, M>,
         key: &str,
         contradiction: &[Operation<M::Op, M::Ret>],
         history: &[Operation<M::Op, M::Ret>],
@@ -80,7 +85,7 @@ impl<M: FileModel> FailedOperations<M> {
         let end = contradiction.iter().filter_map(Operation::returned).max();
         let mut failures = failed.operations.delayed(by, delay);
         failures.retain(|one| Some(one.invoked()) <= end);
-        let needed = failed.needed_of(&failures, model, contradiction, budget);
+        let needed = failed.required(&failures, model, contradiction, budget);
         if !needed.is_empty() {
             return needed;
         }
@@ -88,29 +93,30 @@ impl<M: FileModel> FailedOperations<M> {
         failures.retain(|one| Some(one.invoked()) <= history.last().map(Operation::invoked));
         failures.sort_indirectly(|one| std::cmp::Reverse(one.invoked()));
         failures.truncate(TRIED_MAX);
-        // None of them has to happen: what all of them together do not explain, none does alone.
-        let needed = failed.needed_of(&failures, model, history, budget);
+        // Each failed operation is optional, so if all together do not explain it, none does alone.
+        let needed = failed.required(&failures, model, history, budget);
         if needed.len() < 2 {
             return needed;
         }
-        let alone = |one| failed.needed_of(one, model, history, budget).pop();
+        let alone = |one| failed.required(one, model, history, budget).pop();
         Vec::from_iter(failures.chunks(1).find_map(alone))
     }
 }
 
 impl<M: FileModel> KeyFailures<M> {
-    /// Those of these failures that are in an order of them and of what has none without them.
-    fn needed_of(
+    /// Searches for a valid order of `contradiction` with `failures` added as indeterminate
+    /// operations, and returns the failures that the order uses.
+    fn required(
         &self,
         failures: &[Operation<M::Op, M::Ret>],
-        model: &M,
+        model: &WithNames<'_, M>,
         contradiction: &[Operation<M::Op, M::Ret>],
         budget: &Budget,
     ) -> Vec<FailureWitness<M>> {
         if failures.is_empty() {
             return Vec::new();
         }
-        // The id of a failure is its place in the file.
+        // The id of a failure is the number of its invocation in the file.
         let mut all: Vec<_> = contradiction.iter().map(|one| (one, None)).collect();
         all.extend(failures.iter().map(|one| (one, Some(one.id().0 as u64))));
         all.sort_indirectly(|(one, _)| one.invoked());
@@ -124,6 +130,6 @@ impl<M: FileModel> KeyFailures<M> {
             let span = *self.spans.iter().find(|span| span.begin.event == began)?;
             Some((operations[id.0].clone(), span))
         });
-        witnesses.take(TOLD_MAX).collect()
+        witnesses.take(REPORTED_MAX).collect()
     }
 }

@@ -1,18 +1,19 @@
-//! In which order operations on objects are judged, as far as their file says one.
+//! Chooses the order of events to check in, from what the file says about its clock.
 
-use super::case::judge;
+use super::case::check_keys;
 use super::packed::OrderBy;
 use super::record::ObjectRecord;
 use super::sequential;
 use crate::budget::Budget;
+use crate::finding::{Anomaly, Validity};
 use crate::judge::clock::EventOrder;
 use crate::judge::level::Level;
 use crate::judge::models::FileModel;
 use crate::judge::{CheckResult, dispute};
-use crate::verdict::{Anomaly, Validity};
 
 impl<M: FileModel> ObjectRecord<'_, M> {
-    /// What puts events in order; and, where that says more than is known, what says less.
+    /// Returns the order to check in first. If that order breaks ties that the file does not, also
+    /// returns the weaker order that a violation must be confirmed in.
     fn order(&self) -> (OrderBy, Option<OrderBy>) {
         let has_clock =
             self.file.order == EventOrder::Times && self.file.clients.set_back().is_none();
@@ -23,29 +24,26 @@ impl<M: FileModel> ObjectRecord<'_, M> {
         }
     }
 
-    /// The verdict on all keys at the level that was asked for; `flaws` are what no object answers.
-    pub(super) fn judged(&self, flaws: Vec<Anomaly>, budget: &Budget) -> CheckResult {
-        let is_right = flaws.is_empty();
-        let (judged, firsts) = judge(self, flaws, self.order(), budget);
-        if !is_right {
-            return judged;
+    /// Checks all keys at the requested level. `duplicates` are violations in any order.
+    pub(super) fn check(&self, duplicates: Vec<Anomaly>, budget: &Budget) -> CheckResult {
+        let (result, totals) = check_keys(self, duplicates, self.order(), budget);
+        if totals.duplicate_reads > 0 {
+            return result;
         }
-        let relaxed = |judged| sequential::relaxed(self, judged, firsts.as_deref(), budget);
+        let sequential = || sequential::check(self, &totals, budget);
         match (self.file.order, self.file.clients.set_back()) {
-            _ if self.file.level == Some(Level::Sequential) => relaxed(judged),
+            _ if self.file.level == Some(Level::Sequential) => sequential(),
             (EventOrder::Disputed, None) => {
-                let times = (OrderBy::TimeThenPosition, None);
-                let by_times = judge(self, Vec::new(), times, budget);
-                dispute::agreed(judged, by_times.0)
+                let by_time = (OrderBy::TimeThenPosition, None);
+                dispute::agreed(result, check_keys(self, Vec::new(), by_time, budget).0)
             }
             (EventOrder::Times, Some(_)) => {
                 let is_in_order = self.file.clients.are_lines_in_order();
-                dispute::by_lines(judged, is_in_order, |judged| {
-                    let relaxed = relaxed(judged.clone());
-                    Some(relaxed).filter(|one| one.finding.validity == Validity::Invalid)
+                dispute::by_lines(result, is_in_order, |_| {
+                    Some(sequential()).filter(|result| result.finding.validity == Validity::Invalid)
                 })
             }
-            _ => judged,
+            _ => result,
         }
     }
 }

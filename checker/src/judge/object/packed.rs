@@ -1,15 +1,14 @@
-//! Operations of one key, packed into some twenty bytes each until it is their turn.
+//! Stores the operations of one key in about 20 bytes each, until the key is checked.
 //!
 //! ```text
-//!   file, line by line        ─▶ key a  ▒▒▒▒▒▒▒▒▒      two keys at a time are unpacked,
-//!   (nothing of it is kept)      key b  ▒▒▒▒▒      ─▶  judged, told, and forgotten
-//!                                key c  ▒▒▒▒▒▒▒
+//!   file, streamed  ─▶  key a  ▒▒▒▒▒▒▒▒▒         One key per core is decoded,
+//!                       key b  ▒▒▒▒▒       ─▶    checked, reported and dropped.
+//!                       key c  ▒▒▒▒▒▒▒
 //! ```
 //!
-//! Numbers are written as the difference from the operation before, in as few bytes as that takes
-//! (the variable-length integers of postcard). What certainly did not happen, and what is of
-//! unknown result and could have changed nothing, is not kept at all. So of a history there are in
-//! memory its packed form, and what the search needs for the keys that it is at.
+//! Positions and times are delta-encoded as postcard's variable-length integers. Failed operations
+//! and indeterminate reads are not stored here. Memory use is therefore the encoded history plus
+//! the search state of the keys that are being checked.
 
 use std::marker::PhantomData;
 
@@ -20,7 +19,8 @@ use crate::history::{Operation, OperationId, Process, Time};
 use crate::indirect::SortIndirectly;
 use crate::judge::source::{SourcePosition, SourceSpan};
 
-/// An invocation: who asked what, when, and where that stands in the file.
+/// An invocation and its position in the file.
+#[derive(Clone)]
 pub(super) struct Invocation<O> {
     pub(super) process: Process,
     pub(super) op: O,
@@ -28,25 +28,25 @@ pub(super) struct Invocation<O> {
 }
 
 impl<O> Invocation<O> {
-    /// Of the operation, which ended there.
+    /// Returns the span from this invocation to its completion at `end`.
     pub(super) fn span(&self, end: SourcePosition) -> SourceSpan {
         let (begin, end) = (self.at, Some(end));
         SourceSpan { begin, end }
     }
 }
 
-/// The operations of one key.
+/// The encoded operations of one key.
 #[derive(Debug)]
 pub(super) struct PackedOperations<O, R> {
     bytes: Vec<u8>,
     count: usize,
-    /// The last invocation: the next one is written as the difference from that.
+    /// The position of the last invocation, which the next one is encoded relative to.
     last: SourcePosition,
     kind: PhantomData<fn() -> (O, R)>,
 }
 
-/// One operation as it is written. What is mostly equal to something else is written as the
-/// difference from it.
+/// The encoding of one operation. `invoked` and `line` are relative to the previous invocation.
+/// `event` and `index` usually advance with `line`, so only their deviations are stored.
 #[derive(Serialize, Deserialize)]
 struct PackedRecord<O, R> {
     process: u64,
@@ -78,33 +78,33 @@ impl<O, R> Default for PackedOperations<O, R> {
 }
 
 impl<O: Serialize, R: Serialize> PackedOperations<O, R> {
-    /// Adds an operation; one without a completion may have happened or not.
+    /// Appends an operation. If `end` is `None`, the operation is indeterminate.
     pub(super) fn push(&mut self, invocation: &Invocation<O>, end: Option<&(SourcePosition, R)>) {
         let begin = invocation.at;
         let last = std::mem::replace(&mut self.last, begin);
-        let (line, event) = (less(begin.line, last.line), less(begin.event, last.event));
+        let (line, event) = (delta(begin.line, last.line), delta(begin.event, last.event));
         let record = PackedRecord {
             process: invocation.process.0,
             op: &invocation.op,
-            invoked: less(begin.time.0, last.time.0),
+            invoked: delta(begin.time.0, last.time.0),
             line,
             event: event.wrapping_sub(line),
-            index: less(begin.index, last.index).wrapping_sub(event),
+            index: delta(begin.index, last.index).wrapping_sub(event),
             completion: end.map(|(end, ret)| {
-                let line = less(end.line, begin.line);
+                let line = delta(end.line, begin.line);
                 PackedCompletion {
                     took: end.time.0.wrapping_sub(begin.time.0),
                     line,
-                    event: less(end.event, begin.event).wrapping_sub(line),
+                    event: delta(end.event, begin.event).wrapping_sub(line),
                     ret,
                 }
             }),
         };
         self.count += 1;
         let bytes = postcard::to_extend(&record, Vec::with_capacity(64));
-        let bytes = bytes.expect("numbers, texts and lists can be written");
+        let bytes = bytes.expect("postcard can encode integers, strings and lists");
         if self.bytes.capacity() - self.bytes.len() < bytes.len() {
-            // By an eighth: doubling would leave half of all memory unused.
+            // Grow by an eighth, because doubling could leave half of the memory unused.
             self.bytes
                 .reserve_exact(bytes.len().max(self.bytes.len() / 8));
         }
@@ -112,27 +112,28 @@ impl<O: Serialize, R: Serialize> PackedOperations<O, R> {
     }
 }
 
-/// How long so many operations take that were before all others.
-pub(super) fn delay(before: usize) -> u64 {
+/// Returns the time by which recorded operations are delayed to make space for `before` setup
+/// operations.
+pub(super) fn setup_duration(before: usize) -> u64 {
     2 * before as u64
 }
 
-/// What puts the events of one key in order.
+/// The rule that orders the events of one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OrderBy {
-    /// Their times: equal ones are concurrent.
+    /// By time. Events with equal times are concurrent.
     Time,
-    /// Their positions in the file.
+    /// By position in the file.
     Position,
-    /// Their times, and equal ones by their positions.
+    /// By time, with ties broken by position.
     TimeThenPosition,
 }
 
 impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
-    /// All of them as a history has them: in order of invocation, and numbered so. What was done
-    /// before all others comes first, one after the other.
+    /// Decodes the operations and numbers them in invocation order. The setup operations in
+    /// `before` come first, without overlap.
     pub(super) fn operations(&self, by: OrderBy, before: Vec<(O, R)>) -> Vec<Operation<O, R>> {
-        let mut operations = self.delayed(by, delay(before.len()));
+        let mut operations = self.delayed(by, setup_duration(before.len()));
         operations.sort_unstable_by_key(|operation| (operation.invoked(), operation.id()));
         let first = (0..).zip(before).map(|(rank, (op, ret))| {
             let (invoked, completion) = (Time(2 * rank), Some((Time(2 * rank + 1), ret)));
@@ -147,8 +148,8 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
         operations
     }
 
-    /// In the order in which they were packed, each so much later than it was; by their positions
-    /// in the file they are numbered.
+    /// Decodes the operations in storage order, adding `delay` to their times. The id of each is
+    /// the number of its invocation in the file.
     pub(super) fn delayed(&self, by: OrderBy, delay: u64) -> Vec<Operation<O, R>> {
         let moments = match by {
             OrderBy::TimeThenPosition => self.moments(),
@@ -164,20 +165,22 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
             }))
         };
         let mut operations = Vec::with_capacity(self.count);
-        self.each(|SourceSpan { begin, end }, record| {
+        self.for_each_record(|SourceSpan { begin, end }, record| {
             let ret = record.completion.map(|completion| completion.ret);
             let completion = end.map(moment).zip(ret);
-            let id = OperationId(usize::try_from(begin.event).expect("events were counted"));
+            let id = OperationId(
+                usize::try_from(begin.event).expect("the number of events fits in usize"),
+            );
             let (process, invoked) = (Process(record.process), moment(begin));
             operations.push(Operation::new(id, process, record.op, invoked, completion));
         });
         operations
     }
 
-    /// When and where something began or ended, in order.
+    /// Returns the time and event number of every invocation and completion, sorted.
     fn moments(&self) -> Vec<(Time, u64)> {
         let mut moments = Vec::with_capacity(2 * self.count);
-        self.each(|SourceSpan { begin, end }, _| {
+        self.for_each_record(|SourceSpan { begin, end }, _| {
             moments.push((begin.time, begin.event));
             moments.extend(end.map(|end| (end.time, end.event)));
         });
@@ -185,10 +188,11 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
         moments
     }
 
-    /// Where they stand, in the same order; so many came before them.
+    /// Returns the span of each operation, indexed like the result of [`Self::operations`] with
+    /// `before` setup operations.
     pub(super) fn spans(&self, by: OrderBy, before: usize) -> Vec<SourceSpan> {
         let mut spans: Vec<SourceSpan> = Vec::with_capacity(before + self.count);
-        self.each(|span, _| spans.push(span));
+        self.for_each_record(|span, _| spans.push(span));
         spans.sort_indirectly(|span| match by {
             OrderBy::Position => (Time(0), span.begin.event),
             OrderBy::Time | OrderBy::TimeThenPosition => (span.begin.time, span.begin.event),
@@ -197,12 +201,12 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
         spans
     }
 
-    fn each(&self, mut take: impl FnMut(SourceSpan, PackedRecord<O, R>)) {
+    fn for_each_record(&self, mut visit: impl FnMut(SourceSpan, PackedRecord<O, R>)) {
         let mut left = self.bytes.as_slice();
         let mut begin = SourcePosition::default();
         for _ in 0..self.count {
             let (record, rest): (PackedRecord<O, R>, _) =
-                postcard::take_from_bytes(left).expect("we wrote it");
+                postcard::take_from_bytes(left).expect("the bytes were encoded by `push`");
             left = rest;
             let event = record.event.wrapping_add(record.line);
             let index = record.index.wrapping_add(event);
@@ -221,13 +225,13 @@ impl<O: DeserializeOwned, R: DeserializeOwned> PackedOperations<O, R> {
                     time: Time(begin.time.0.wrapping_add(end.took)),
                 }
             });
-            take(SourceSpan { begin, end }, record);
+            visit(SourceSpan { begin, end }, record);
         }
     }
 }
 
-/// The difference, which may be the long way round.
-fn less(one: u64, other: u64) -> i64 {
+/// Returns `one - other`, with wrapping.
+fn delta(one: u64, other: u64) -> i64 {
     one.wrapping_sub(other).cast_signed()
 }
 
@@ -246,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn operations_come_out_in_order_of_invocation_as_they_went_in() {
+    fn operations_round_trip_in_invocation_order() {
         let mut packed: PackedOperations<RegisterOp, RegisterRet> = PackedOperations::default();
         let invocation = |process, invoked, line, op| Invocation {
             process: Process(process),
@@ -262,12 +266,12 @@ mod tests {
         packed.push(&invocation(0, 5, 30, RegisterOp::Read), Some(&completion));
         packed.push(&invocation(7, 5, 20, RegisterOp::Write(3)), None);
         let operations = packed.operations(OrderBy::Time, Vec::new());
-        let told: Vec<_> = operations
+        let decoded: Vec<_> = operations
             .iter()
             .map(|op| (op.id().0, op.process().0, op.invoked().0, *op.op()))
             .collect();
         assert_eq!(
-            told,
+            decoded,
             [
                 (0, 7, 5, RegisterOp::Write(3)),
                 (1, 0, 5, RegisterOp::Read),
@@ -280,7 +284,7 @@ mod tests {
         assert!(operations[2].outcome().is_info());
         let spans = packed.spans(OrderBy::Time, 0);
         assert_eq!(spans[1].begin, at(30, 5));
-        let end = spans[1].end.expect("it was answered");
+        let end = spans[1].end.expect("the read has a completion");
         assert_eq!((end.line, end.event), (40, 20));
         assert_eq!(
             (spans[2].begin, spans[2].end),
@@ -289,13 +293,13 @@ mod tests {
     }
 
     #[test]
-    fn an_operation_takes_few_bytes() {
+    fn operation_takes_under_twenty_bytes() {
         let mut packed: PackedOperations<RegisterOp, RegisterRet> = PackedOperations::default();
         for number in 0..10_000_u64 {
             let invoked = 1_000_000_000 + number * 50_000;
             let invocation = Invocation {
                 process: Process(number % 10),
-                op: RegisterOp::Write(i64::try_from(number).expect("few")),
+                op: RegisterOp::Write(i64::try_from(number).expect("the number is small")),
                 at: at(number * 40, invoked),
             };
             let completion = (at(number * 40 + 20, invoked + 40_000), RegisterRet::Written);

@@ -1,201 +1,200 @@
-//! Objects of which only sequential consistency is asked, for which time counts within a process
-//! alone.
+//! Checks objects for sequential consistency, which orders operations only within each client.
 //!
-//! What is linearizable is sequentially consistent, too, and that is quickly decided. Only what is
-//! not goes through a search of all keys together; before it each key is searched alone, for one
-//! that is out of order by itself says more.
+//! Linearizability implies sequential consistency and is faster to check, so it is checked first.
+//! Any other history needs a search over all keys together, because sequential consistency is not
+//! compositional. Each key is searched alone before that, since a violation on a single key is
+//! easier to understand.
 
 use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use super::case::{HYPOTHESIS_BUDGET, LONG, by_first_values};
+use super::case::{HYPOTHESIS_BUDGET, LONG_HISTORY};
 use super::packed::OrderBy;
 use super::record::{KeyOperations, ObjectRecord, setup};
 use crate::budget::Budget;
+use crate::finding::{Anomaly, Finding, Validity};
 use crate::history::{Operation, OperationId, Process};
 use crate::indirect::SortIndirectly;
 use crate::judge::CheckResult;
+use crate::judge::facts::{InitialHint, Nonsequential, ObjectTotals, Sequential};
 use crate::judge::initial::Initial;
 use crate::judge::models::FileModel;
 use crate::judge::source::SourceSpan;
+use crate::linearizability::facts::CitedOperation;
 use crate::model::Model;
 use crate::sequential::{Decision, ObjectOperation, decide};
-use crate::verdict::{Anomaly, Finding, Validity, counted};
 
-/// Of so many keys each has a share of the budget, beside that for all together.
-const SHARES: u64 = 16;
-/// So many processes are told to be stuck.
-const TOLD_MAX: usize = 8;
+/// The search of a single key gets 1/`KEY_SHARES` of the state budget. The search of all keys gets
+/// the full budget in addition.
+const KEY_SHARES: u64 = 16;
+/// The maximum number of blocked operations that an anomaly describes.
+const BLOCKED_MAX: usize = 8;
 
-/// An operation, the number of its key, and where it stands.
-struct OnKey<M: Model> {
+/// An operation with the index of its key and its position in the file.
+struct KeyedOperation<M: Model> {
     operation: Operation<M::Op, M::Ret>,
     key: u32,
     span: SourceSpan,
 }
 
-/// The verdict, where `judged` is that on linearizability, and `firsts` says which first values
-/// would make that right.
-pub(super) fn relaxed<M: FileModel>(
-    object: &ObjectRecord<'_, M>,
-    mut judged: CheckResult,
-    firsts: Option<&str>,
+/// Checks `record` for sequential consistency, given the result of its linearizability check.
+pub(super) fn check<M: FileModel>(
+    record: &ObjectRecord<'_, M>,
+    linearizability: &ObjectTotals,
     budget: &Budget,
 ) -> CheckResult {
-    let mut old = Finding::from(judged.finding);
-    let finding = &mut old;
-    finding.check = "sequential consistency".to_owned();
-    let count = finding.statistics["operations"].clone();
-    finding
-        .statistics
-        .retain(|name, _| name == "operations" || name == "keys");
-    finding
-        .statistics
-        .insert("level".into(), json!("sequential"));
-    if finding.validity == Validity::Valid {
-        finding.summary += ", and so sequentially consistent";
-        judged.finding = old.into();
-        return judged;
+    let totals = &linearizability.totals;
+    let (validity, facts, anomaly) = if totals.validity == Validity::Valid {
+        (
+            Validity::Valid,
+            Sequential::Linearizable(totals.clone()),
+            None,
+        )
+    } else {
+        search_keys(record, linearizability, budget)
+    };
+    let mut finding = Finding::new("sequential consistency", validity, &facts);
+    finding.property = Some("sequential consistency".to_owned());
+    finding.counts.operations = Some(totals.operations as u64);
+    finding.anomalies.extend(anomaly);
+    finding.statistics = BTreeMap::from([
+        ("operations".into(), json!(totals.operations)),
+        ("keys".into(), json!(totals.keys)),
+        ("level".into(), json!("sequential")),
+    ]);
+    CheckResult {
+        events: record.file.source.events(),
+        finding,
+        explanation: None,
     }
-    judged.explanation = None;
-    finding.anomalies.clear();
-    let keys = &object.keys[..];
-    let mut share = *budget;
-    share.states_max /= SHARES;
-    let search = |keys, budget| search(object, keys, &object.file.initial, budget);
-    let alone = keys.iter().filter(|_| keys.len() > 1);
-    let mut alone = alone.map(|key| (Some(&key.0), search(std::slice::from_ref(key), &share)));
-    let wrong = alone.find(|(_, (decision, _))| matches!(decision, Decision::Invalid { .. }));
-    let (key, (decision, some)) = wrong.unwrap_or_else(|| (None, search(keys, budget)));
-    match decision {
-        Decision::Valid { .. } => {
-            finding.validity = Validity::Valid;
-            finding.summary =
-                format!("{count} operations are sequentially consistent, and not linearizable");
-        }
-        Decision::Unknown => {
-            finding.validity = Validity::Unknown;
-            finding.summary = format!("{count} operations are undecided: the budget is spent");
-        }
-        Decision::Invalid { prefix } => {
-            let key = key.and_then(|key| (object.file.words)(key));
-            report_stuck(object, finding, key, &some, &prefix);
-            let firsts = firsts.map(str::to_owned);
-            finding.summary += &firsts.or_else(|| first_value(object)).unwrap_or_default();
-        }
-    }
-    judged.finding = old.into();
-    judged
 }
 
-/// Which first value of a single object would put it in order, in words.
-fn first_value<M: FileModel>(object: &ObjectRecord<'_, M>) -> Option<String> {
-    let keys @ [(key, packed)] = &object.keys[..] else {
+/// Searches each key alone, and then all keys together unless one of them is invalid.
+fn search_keys<M: FileModel>(
+    record: &ObjectRecord<'_, M>,
+    linearizability: &ObjectTotals,
+    budget: &Budget,
+) -> (Validity, Sequential, Option<Anomaly>) {
+    let keys = &record.keys[..];
+    let mut share = *budget;
+    share.states_max /= KEY_SHARES;
+    let search = |keys, budget| search(record, keys, &record.file.initial, budget);
+    let single = keys.iter().filter(|_| keys.len() > 1);
+    let mut single = single.map(|key| (Some(&key.0), search(std::slice::from_ref(key), &share)));
+    let invalid = single.find(|(_, (decision, _))| matches!(decision, Decision::Invalid { .. }));
+    let (key, (decision, searched)) = invalid.unwrap_or_else(|| (None, search(keys, budget)));
+    let operations = linearizability.totals.operations;
+    match decision {
+        Decision::Valid { .. } => (Validity::Valid, Sequential::Consistent { operations }, None),
+        Decision::Unknown => (
+            Validity::Unknown,
+            Sequential::BudgetExhausted { operations },
+            None,
+        ),
+        Decision::Invalid { prefix } => {
+            let key = key.and_then(|key| (record.file.format_key)(key));
+            let anomaly = anomaly(record, &searched, &prefix).with_key(key.clone());
+            // Initial values that make every key linearizable also fix this violation.
+            let hint = linearizability.initial_hint.clone();
+            let hint = hint.filter(|hint| hint.keys_explained == hint.keys_invalid);
+            let facts = Sequential::Inconsistent {
+                key,
+                operations: searched.len(),
+                initial_hint: hint.or_else(|| explaining_initial(record)),
+            };
+            (Validity::Invalid, facts, Some(anomaly))
+        }
+    }
+}
+
+/// Looks for an initial value that makes a history with a single key sequentially consistent.
+fn explaining_initial<M: FileModel>(record: &ObjectRecord<'_, M>) -> Option<InitialHint> {
+    let keys @ [(key, packed)] = &record.keys[..] else {
         return None;
     };
     let operations = packed.operations(OrderBy::Position, Vec::new());
-    if !object.file.initial.is_unsaid() || operations.len() > LONG {
+    if !record.file.initial.is_unspecified() || operations.len() > LONG_HISTORY {
         return None;
     }
-    let mut seen = M::candidates(&operations).into_iter();
-    let value = seen.find(|value| {
-        let initial = object.file.initial.with(value.clone());
-        let (decision, _) = search(object, keys, &initial, &HYPOTHESIS_BUDGET);
+    let value = M::candidates(&operations).into_iter().find(|value| {
+        let initial = record.file.initial.with(value.clone());
+        let (decision, _) = search(record, keys, &initial, &HYPOTHESIS_BUDGET);
         matches!(decision, Decision::Valid { .. })
     })?;
-    let firsts = BTreeMap::from([(key.clone(), object.restored(value))]);
-    Some(by_first_values(firsts, 1, object))
+    Some(record.initial_hint(BTreeMap::from([(key.clone(), value)]), 1))
 }
 
-/// Looks for an order of the operations on these keys, where that is what objects hold at first.
-/// Gives them, too, in the order of the file.
+/// Searches for a sequentially consistent order of the operations on `keys`, starting from
+/// `initial`. Also returns those operations, in file order.
 fn search<M: FileModel>(
-    object: &ObjectRecord<'_, M>,
+    record: &ObjectRecord<'_, M>,
     keys: &[KeyOperations<M>],
     initial: &Initial,
     budget: &Budget,
-) -> (Decision, Vec<OnKey<M>>) {
-    let (mut all, mut begin) = (Vec::new(), Vec::with_capacity(keys.len()));
-    for (number, (key, packed)) in (0..).zip(keys) {
-        let before = setup::<M>(initial, key);
-        let first = before.iter().fold(object.model.init(), |state, (op, ret)| {
-            let next = object.model.step(&state, op, Some(ret));
-            next.unwrap_or(state)
-        });
-        begin.push(first);
-        let operations = packed.operations(OrderBy::Position, Vec::new());
-        let operations = object.by_client(operations).into_iter();
-        let spans = packed.spans(OrderBy::Position, 0);
-        all.extend(operations.zip(spans).map(|(operation, span)| OnKey {
-            operation,
-            key: number,
-            span,
+) -> (Decision, Vec<KeyedOperation<M>>) {
+    let model = &record.model;
+    let (mut all, mut states) = (Vec::new(), Vec::with_capacity(keys.len()));
+    for (index, (key, packed)) in (0..).zip(keys) {
+        let setup = setup::<M>(initial, key);
+        states.push(setup.iter().fold(model.init(), |state, (op, ret)| {
+            model.step(&state, op, Some(ret)).unwrap_or(state)
         }));
+        let operations = packed.operations(OrderBy::Position, Vec::new());
+        let operations = record.by_client(operations).into_iter();
+        let spans = packed.spans(OrderBy::Position, 0);
+        all.extend(
+            operations
+                .zip(spans)
+                .map(|(operation, span)| KeyedOperation {
+                    operation,
+                    key: index,
+                    span,
+                }),
+        );
     }
-    all.sort_indirectly(|one| one.span.begin.event);
-    for (rank, OnKey { operation, .. }) in all.iter_mut().enumerate() {
-        operation.renumber(OperationId(rank));
+    all.sort_indirectly(|keyed| keyed.span.begin.event);
+    for (index, keyed) in all.iter_mut().enumerate() {
+        keyed.operation.renumber(OperationId(index));
     }
-    let operations = all.iter().map(|one| ObjectOperation {
-        object: one.key,
-        operation: &one.operation,
+    let operations = all.iter().map(|keyed| ObjectOperation {
+        object: keyed.key,
+        operation: &keyed.operation,
     });
     let operations: Vec<_> = operations.collect();
-    (decide(&object.model, &operations, begin, budget), all)
+    (decide(model, &operations, states, budget), all)
 }
 
-/// Says what no order explains: where the longest one ends for each process.
-fn report_stuck<M: Model>(
-    object: &ObjectRecord<'_, M>,
-    finding: &mut Finding,
-    key: Option<String>,
-    some: &[OnKey<M>],
+/// Builds the anomaly from each client's first completed operation that is not in `prefix`, the
+/// longest valid order of `operations`.
+fn anomaly<M: FileModel>(
+    record: &ObjectRecord<'_, M>,
+    operations: &[KeyedOperation<M>],
     prefix: &[OperationId],
-) {
-    let mut is_done = vec![false; some.len()];
-    prefix.iter().for_each(|id| is_done[id.0] = true);
-    let mut stuck: BTreeMap<Process, usize> = BTreeMap::new();
-    for (at, OnKey { operation, .. }) in some.iter().enumerate() {
-        if operation.outcome().ok().is_some() && !is_done[at] {
-            stuck.entry(operation.process()).or_insert(at);
+) -> Anomaly {
+    let mut is_ordered = vec![false; operations.len()];
+    prefix.iter().for_each(|id| is_ordered[id.0] = true);
+    let mut blocked: BTreeMap<Process, &KeyedOperation<M>> = BTreeMap::new();
+    for (keyed, is_ordered) in operations.iter().zip(is_ordered) {
+        if keyed.operation.outcome().ok().is_some() && !is_ordered {
+            blocked.entry(keyed.operation.process()).or_insert(keyed);
         }
     }
-    let told = stuck.values().take(TOLD_MAX).map(|at| {
-        let OnKey {
-            operation, span, ..
-        } = &some[*at];
-        let what = object
+    let cited = blocked.iter().take(BLOCKED_MAX).map(|(process, keyed)| {
+        let operation = &keyed.operation;
+        let description = record
             .model
             .describe(operation.op(), operation.outcome().ok());
-        let span = object.file.source.span(span);
-        format!("{}'s {what} ({span})", operation.process())
+        let location = record.file.source.location(&keyed.span);
+        CitedOperation::new(record.file.names(), *process, description, location)
     });
-    let told: Vec<String> = told.collect();
-    let more = match stuck.len().saturating_sub(TOLD_MAX) {
-        0 => String::new(),
-        more => format!(", and {more} more"),
+    let facts = Nonsequential {
+        ordered: prefix.len(),
+        blocked: cited.collect(),
+        blocked_clients: blocked.len(),
     };
-    let what = key
-        .as_ref()
-        .map_or("the history".to_owned(), |key| format!("key {key}"));
-    finding.validity = Validity::Invalid;
-    finding.summary = format!(
-        "{what} is not sequentially consistent ({} operations)",
-        some.len()
-    );
-    let spans = || stuck.values().map(|at| some[*at].span.begin);
-    finding.anomalies = vec![Anomaly {
-        kind: "nonsequential".to_owned(),
-        key,
-        message: format!(
-            "No order in which each client did one thing after another explains what was seen. The \
-             longest that was found has {}, and then none of these can come next: \
-             {}{more}.",
-            counted(prefix.len(), "operation"),
-            told.join(", ")
-        ),
-        events: spans().map(|at| at.index).collect(),
-        lines: spans().map(|at| at.line).collect(),
-    }];
+    let mut anomaly = Anomaly::new("nonsequential", &facts);
+    let invocations = blocked.values().map(|keyed| keyed.span.begin);
+    (anomaly.events, anomaly.lines) = invocations.map(|at| (at.index, at.line)).unzip();
+    anomaly
 }

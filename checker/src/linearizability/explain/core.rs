@@ -75,8 +75,8 @@ impl Core<'_> {
     }
 
     /// Summarizes an operation, omitting its result if the contradiction does not use it.
-    pub(super) fn tell(&self, (index, recall): Fact) -> OperationSummary {
-        let mut telling = self.object.tell(index);
+    pub(super) fn summary(&self, (index, recall): Fact) -> OperationSummary {
+        let mut telling = self.object.summary(index);
         let is_open = telling.returned.is_some_and(|at| at > self.until);
         if recall == Recall::Forgotten || is_open {
             telling.what = self.object.describe_op(index);

@@ -46,7 +46,7 @@ impl LongestOrder {
         let mut prefix = prefix(&problem, &order);
         let summarize = |telling: &mut OperationSummary| {
             if let Some(fact) = core.find(telling.operation) {
-                *telling = core.tell(fact);
+                *telling = core.summary(fact);
             }
         };
         for stuck in &mut prefix.stuck {
@@ -131,7 +131,7 @@ fn steps(
         let fact = facts.find(|(index, _)| *index == by.0);
         let fact = *fact.expect("the order contains only these facts");
         steps.push(OrderStep {
-            telling: core.tell(fact),
+            telling: core.summary(fact),
             is_needed: is_needed(fact.1),
             state: (next != state).then(|| states.describe(next)),
         });

@@ -187,20 +187,21 @@ impl<'a> SetProjection<'a> {
         (1 << self.elements.len()) - 1
     }
 
-    fn named(&self, bits: u64) -> Vec<String> {
-        let named = (0_u32..).zip(&self.elements);
-        let named = named.filter(|(bit, _)| bits >> *bit & 1 == 1);
-        named.map(|(_, element)| element.to_string()).collect()
+    /// Lists the elements in `mask`, or returns `None` if there are none.
+    fn list(&self, mask: u64) -> Option<String> {
+        let elements = (0_u32..).zip(&self.elements);
+        let selected = elements.filter(|(bit, _)| mask >> *bit & 1 == 1);
+        let names = selected.map(|(_, element)| self.whole.describe_element(*element));
+        (mask != 0).then(|| Vec::from_iter(names).join(" and "))
     }
 
-    /// `3 and 5, but not 4`.
-    fn in_words(&self, state: u64) -> String {
-        let (there, away) = (self.named(state), self.named(self.all() & !state));
-        match (there.as_slice(), away.as_slice()) {
-            ([], away) => format!("no {}", away.join(" and no ")),
-            (there, []) => there.join(" and "),
-            (there, away) => format!("{}, but no {}", there.join(" and "), away.join(" and no ")),
-        }
+    /// Describes which of the projected elements are in `state`: `with 3 but without 4`.
+    fn membership(&self, state: u64) -> String {
+        let present = self.list(state).map(|list| format!("with {list}"));
+        let absent = self
+            .list(self.all() & !state)
+            .map(|list| format!("without {list}"));
+        Vec::from_iter(present.into_iter().chain(absent)).join(" but ")
     }
 }
 
@@ -247,13 +248,15 @@ impl Model for SetProjection<'_> {
     }
 
     fn describe(&self, op: &Self::Op, seen: Option<&ElementMask>) -> String {
-        let what = self.whole.describe(op.of, seen.is_some());
+        let description = self.whole.describe(op.of, seen.is_some());
         match seen.filter(|_| op.is_whole) {
-            Some(seen) if *seen == self.all() => format!("{what}, with {}", self.in_words(*seen)),
-            Some(0) => format!("{what}, without {}", self.named(self.all()).join(" and ")),
-            Some(seen) => format!("{what}, with {}", self.in_words(*seen)),
-            None => what,
+            Some(seen) => format!("{description}, {}", self.membership(*seen)),
+            None => description,
         }
+    }
+
+    fn describe_invocation(&self, op: &Self::Op) -> String {
+        self.whole.describe_op(op.of)
     }
 
     fn describe_instead(
@@ -265,15 +268,16 @@ impl Model for SetProjection<'_> {
         let (MaskOp::Contains(bits), Some(seen)) = (op.step, seen) else {
             return None;
         };
-        let (there, missing) = (self.named(state & bits & !seen), self.named(seen & !state));
-        Some(match (there.as_slice(), missing.as_slice()) {
-            ([], []) => format!("return {}", self.in_words(*state)),
-            ([], missing) => format!("not return {}", missing.join(" and ")),
-            (there, _) => format!("return {} too", there.join(" and ")),
-        })
+        Some(
+            match (self.list(state & bits & !seen), self.list(seen & !state)) {
+                (Some(missing), _) => format!("also return {missing}"),
+                (None, Some(unexpected)) => format!("not return {unexpected}"),
+                (None, None) => format!("return {}", self.describe_state(state)),
+            },
+        )
     }
 
     fn describe_state(&self, state: &u64) -> String {
-        self.in_words(*state)
+        format!("a set {}", self.membership(*state))
     }
 }

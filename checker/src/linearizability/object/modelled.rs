@@ -1,4 +1,4 @@
-//! The operations of one model as an [`Object`]: the only place where the types of models matter.
+//! The implementation of [`Object`] for any [`Model`].
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -8,27 +8,26 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 use super::{ClassNumbers, Fact, Object, Replay, StateTable, States, number};
 use crate::history::{Operation, OperationId, Outcome, Process, Recall, Time};
 use crate::linearizability::OperationSummary;
-use crate::model::{
-    CounterStep, Folding, Mark, Model, QueueStep, RegisterStep, SetStep, describe_op,
-};
+use crate::model::{CounterStep, Folding, Mark, Model, QueueStep, RegisterStep, SetStep};
 
-/// Operations of one model.
+/// A model and the operations on one of its keys.
 pub(crate) struct Modelled<'a, M: Model> {
     pub(super) model: &'a M,
     operations: Cow<'a, [&'a Operation<M::Op, M::Ret>]>,
     recalled: Option<Recalled<'a, M>>,
-    /// What a search makes of states that nothing in these operations can tell apart.
+    /// A function that merges the states that these operations cannot distinguish.
     folding: Option<Folding<'a, M::State>>,
 }
 
-/// How much of each operation is known, where that is not all.
+/// The information that is taken into account for each operation, if some of it is ignored.
 struct Recalled<'a, M: Model> {
     recalls: Vec<Recall>,
-    /// All operations, with the results that are known.
+    /// Every operation, with its result if that is taken into account.
     all: Vec<(&'a M::Op, Option<&'a M::Ret>)>,
 }
 
-/// Of an operation that happened its result, if that is known; `None` for one that nobody knows of.
+/// `None` for an indeterminate operation, `Some(None)` for one that took effect but whose result is
+/// ignored, and otherwise the result.
 pub(super) type KnownResult<'a, R> = Option<Option<&'a R>>;
 
 pub(super) fn known_result<O, R>(
@@ -43,8 +42,9 @@ pub(super) fn known_result<O, R>(
 }
 
 impl<'a, M: Model> Modelled<'a, M> {
-    /// Operations that [count](crate::linearizability::problem::counts), in order of call. Others
-    /// may follow.
+    /// Creates an object from `operations`, which must be in invocation order and pass
+    /// [`counts`](crate::linearizability::problem::counts). States are not merged, so they remain
+    /// valid for later operations.
     pub(crate) fn new(model: &'a M, operations: &'a [&'a Operation<M::Op, M::Ret>]) -> Self {
         Modelled {
             model,
@@ -54,7 +54,8 @@ impl<'a, M: Model> Modelled<'a, M> {
         }
     }
 
-    /// The same, where these are all that there will be.
+    /// Creates an object from the complete history of a key, which allows equivalent states to be
+    /// merged.
     pub(crate) fn whole_of(model: &'a M, operations: &'a [&'a Operation<M::Op, M::Ret>]) -> Self {
         let all = operations.iter();
         let mut all = all.map(|one| (one.op(), one.outcome().ok()));
@@ -64,7 +65,8 @@ impl<'a, M: Model> Modelled<'a, M> {
         }
     }
 
-    /// The state, or one in the place of many that these operations cannot tell apart.
+    /// Returns the representative of the states that these operations cannot distinguish from
+    /// `state`.
     pub(super) fn folded(&self, state: M::State) -> M::State {
         match &self.folding {
             Some(fold) => fold(state),
@@ -81,7 +83,7 @@ impl<'a, M: Model> Modelled<'a, M> {
         recalled.map_or(Recall::Known, |recalled| recalled.recalls[index as usize])
     }
 
-    /// What was asked, and what is known of its result.
+    /// Returns the operation and the part of its outcome that is taken into account.
     fn op_and_result(&self, index: u32) -> (&'a M::Op, KnownResult<'a, M::Ret>) {
         let operation = self.operation(index);
         (
@@ -90,8 +92,8 @@ impl<'a, M: Model> Modelled<'a, M> {
         )
     }
 
-    /// The same; nothing where it happened, and its result is not known.
-    fn whole(&self, index: u32) -> Option<(&'a M::Op, Option<&'a M::Ret>)> {
+    /// Returns the operation and its result, or `None` if it took effect but its result is ignored.
+    fn unless_result_ignored(&self, index: u32) -> Option<(&'a M::Op, Option<&'a M::Ret>)> {
         match self.op_and_result(index) {
             (_, Some(None)) => None,
             (op, known_result) => Some((op, known_result.flatten())),
@@ -140,12 +142,12 @@ impl<M: Model> Object for Modelled<'_, M> {
     }
 
     fn as_register(&self, index: u32) -> Option<RegisterStep> {
-        let (op, ret) = self.whole(index)?;
+        let (op, ret) = self.unless_result_ignored(index)?;
         self.model.as_register(op, ret)
     }
 
     fn as_queue(&self, index: u32) -> Option<QueueStep> {
-        let (op, ret) = self.whole(index)?;
+        let (op, ret) = self.unless_result_ignored(index)?;
         self.model.as_queue(op, ret)
     }
 
@@ -154,23 +156,23 @@ impl<M: Model> Object for Modelled<'_, M> {
     }
 
     fn as_set(&self, index: u32) -> Option<SetStep<'_>> {
-        let (op, ret) = self.whole(index)?;
+        let (op, ret) = self.unless_result_ignored(index)?;
         self.model.as_set(op, ret)
     }
 
     fn as_counter(&self, index: u32) -> Option<CounterStep> {
-        let (op, ret) = self.whole(index)?;
+        let (op, ret) = self.unless_result_ignored(index)?;
         self.model.as_counter(op, ret)
     }
 
-    fn marks(&self, index: u32, say: &mut dyn FnMut(Mark)) {
+    fn marks(&self, index: u32, emit: &mut dyn FnMut(Mark)) {
         let (op, known_result) = self.op_and_result(index);
         if !matches!(known_result, Some(None)) {
-            return self.model.marks(op, known_result.flatten(), say);
+            return self.model.marks(op, known_result.flatten(), emit);
         }
-        // Nobody knows whether it did what that is needed for.
+        // Without the result, it is unknown whether the operation observed any value.
         self.model.marks(op, None, &mut |mark| match mark {
-            Mark::Left(..) => say(mark),
+            Mark::Left(..) => emit(mark),
             Mark::Seen(..) | Mark::Needed(..) => {}
         });
     }
@@ -180,13 +182,13 @@ impl<M: Model> Object for Modelled<'_, M> {
     }
 
     fn kinds(&self, indices: Range<u32>) -> ClassNumbers {
-        let room = indices.len().min(50);
-        let mut ops = FxHashMap::with_capacity_and_hasher(room, FxBuildHasher);
-        let mut classes = FxHashMap::with_capacity_and_hasher(room, FxBuildHasher);
+        let capacity = indices.len().min(50);
+        let mut ops = FxHashMap::with_capacity_and_hasher(capacity, FxBuildHasher);
+        let mut classes = FxHashMap::with_capacity_and_hasher(capacity, FxBuildHasher);
         let mut kinds = ClassNumbers {
             class: Vec::with_capacity(indices.len()),
             op_number: Vec::with_capacity(indices.len()),
-            is_read: Vec::with_capacity(room),
+            is_read: Vec::with_capacity(capacity),
         };
         for index in indices {
             let (op, known_result) = self.op_and_result(index);
@@ -236,7 +238,7 @@ impl<M: Model> Object for Modelled<'_, M> {
         }
     }
 
-    fn tell(&self, index: u32) -> OperationSummary {
+    fn summary(&self, index: u32) -> OperationSummary {
         let operation = self.operation(index);
         OperationSummary {
             operation: operation.id(),
@@ -254,7 +256,11 @@ impl<M: Model> Object for Modelled<'_, M> {
     }
 
     fn describe_op(&self, index: u32) -> String {
-        describe_op(self.model, self.operation(index).op())
+        self.model.describe_invocation(self.operation(index).op())
+    }
+
+    fn describe_element(&self, element: i64) -> String {
+        self.model.describe_element(element)
     }
 
     fn recall(&self, facts: &[Fact]) -> Box<dyn Object + '_> {

@@ -1,4 +1,4 @@
-//! The states of an object, numbered as they are met: equal numbers, equal states.
+//! Interns the states of an object, so that equal states have equal numbers.
 
 use rustc_hash::FxHashMap;
 
@@ -7,39 +7,41 @@ use super::{Fact, Modelled, number};
 use crate::linearizability::meter::{ALLOCATION_OVERHEAD, table_bytes};
 use crate::model::Model;
 
-/// States by number, and the steps between them.
+/// A table of numbered states, and the transitions between them.
 pub(crate) trait States {
-    /// The object before anything was done to it.
+    /// Returns the initial state.
     fn init(&mut self) -> u32;
 
-    /// What that operation makes of a state, if it is possible there.
+    /// Returns the state after applying the operation `index` to `state`, or `None` if that is
+    /// impossible.
     fn step(&mut self, state: u32, index: u32) -> Option<u32>;
 
-    /// The same, with only so much known of the operation.
+    /// Applies an operation like [`States::step`], but uses only the information in `fact` and does
+    /// not merge equivalent states.
     fn step_by(&mut self, state: u32, fact: Fact) -> Option<u32>;
 
-    /// How many there are.
+    /// Returns the number of states in the table.
     fn count(&self) -> usize;
 
-    /// What they take in memory.
+    /// Returns the estimated size of the table, in bytes.
     fn bytes(&self) -> usize;
 
-    /// Forgets all but these, which have the numbers from 0 on then.
+    /// Removes all states except `states`, and renumbers those from 0.
     fn keep(&mut self, states: &[u32]);
 
-    /// A state, in words that complete "the object holds …".
+    /// Calls [`Model::describe_state`].
     fn describe(&self, state: u32) -> String;
 
-    /// What the object would have done there, asked for that ([`Model::describe_instead`]).
+    /// Calls [`Model::describe_instead`] for the operation `index` in `state`.
     fn instead(&self, state: u32, index: u32) -> Option<String>;
 }
 
-/// The states of a model.
+/// The implementation of [`States`] for any [`Model`].
 pub(crate) struct StateTable<'o, 'a, M: Model> {
     object: &'o Modelled<'a, M>,
     numbers: FxHashMap<M::State, u32>,
     states: Vec<M::State>,
-    /// What they take beyond their own size.
+    /// The heap memory that the states own, in bytes.
     heap: usize,
 }
 
@@ -53,7 +55,7 @@ impl<'o, 'a, M: Model> StateTable<'o, 'a, M> {
         }
     }
 
-    /// Begins with these, numbered from 0 on.
+    /// Creates a table that holds `states`, numbered from 0.
     pub(crate) fn of(object: &'o Modelled<'a, M>, states: &[M::State]) -> Self {
         let mut table = StateTable::new(object);
         for state in states {
@@ -62,7 +64,7 @@ impl<'o, 'a, M: Model> StateTable<'o, 'a, M> {
         table
     }
 
-    /// The state of that number.
+    /// Returns the state with the number `state`.
     pub(crate) fn get(&self, state: u32) -> &M::State {
         &self.states[state as usize]
     }
@@ -72,7 +74,7 @@ impl<'o, 'a, M: Model> StateTable<'o, 'a, M> {
             return *number;
         }
         let number = number(self.states.len());
-        // Once in the list, once in the map.
+        // Each state is stored twice: in the list and in the map.
         let copy = state.clone();
         for state in [&state, &copy] {
             let bytes = self.object.model.state_bytes(state);

@@ -1,0 +1,40 @@
+//! The former names and methods of [`linearizability`](crate::linearizability).
+
+use super::Finding;
+use crate::linearizability::facts::Location;
+use crate::linearizability::{
+    BlockedOperation, EarlyOperations, Linearizability, OperationSummary, OrderStep,
+};
+
+/// The former name of [`OperationSummary`].
+#[deprecated(note = "renamed to `OperationSummary`")]
+pub type Telling = OperationSummary;
+
+/// The former name of [`EarlyOperations`].
+#[deprecated(note = "renamed to `EarlyOperations`")]
+pub type Early = EarlyOperations;
+
+/// The former name of [`BlockedOperation`].
+#[deprecated(note = "renamed to `BlockedOperation`")]
+pub type Stuck = BlockedOperation;
+
+/// The former name of [`OrderStep`].
+#[deprecated(note = "renamed to `OrderStep`")]
+pub type Step = OrderStep;
+
+impl Linearizability {
+    /// Converts the result to a finding that holds rendered messages.
+    pub fn finding(&self) -> Finding {
+        self.to_finding().into()
+    }
+
+    /// Converts the result to a finding that holds rendered messages, calling `interval` to
+    /// describe when or where each operation happened.
+    pub fn finding_by(&self, interval: &dyn Fn(&OperationSummary) -> String) -> Finding {
+        let locate = |operation: &OperationSummary| Location {
+            label: Some(interval(operation)),
+            ..Location::in_memory(operation)
+        };
+        self.finding_with(&locate, &|_| false).into()
+    }
+}

@@ -1,0 +1,167 @@
+//! Buffers the start of a file to detect its model and conventions, and to sort its events.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use super::FileError;
+use super::feed::{LOOK_AHEAD, StampedEvent};
+use super::guess::{failure_reason, guess};
+use super::keys::{KeyDetection, under_key};
+use super::model_name::{Method, ModelName, Payload};
+use crate::format::{FormatError, Reading};
+use crate::history::{Event, EventKind, Process, Time};
+use crate::indirect::SortIndirectly;
+
+/// Reads the next event.
+#[inline(always)] // Avoids copying the 200-byte event on return.
+pub(super) fn next_event(lines: &mut Reading) -> Result<Option<StampedEvent>, FormatError> {
+    let Some(line) = lines.next() else {
+        return Ok(None);
+    };
+    let (line, event) = line?;
+    let stamp = lines.stamp();
+    Ok(Some(StampedEvent { line, event, stamp }))
+}
+
+/// The maximum number of events to buffer if the first [`LOOK_AHEAD`] are inconclusive.
+const LOOK_AHEAD_MAX: usize = 128 * LOOK_AHEAD;
+
+/// The buffered start of a file, from which its model and conventions are detected.
+#[derive(Default)]
+pub(super) struct LookAhead {
+    pub(super) events: Vec<StampedEvent>,
+    /// True if the end of the file was reached.
+    pub(super) is_complete: bool,
+}
+
+impl LookAhead {
+    /// Reads until the buffer has `count` events or the file ends.
+    pub(super) fn read(&mut self, lines: &mut Reading, count: usize) -> Result<(), FormatError> {
+        self.events.reserve(count.min(256));
+        while self.events.len() < count && !self.is_complete {
+            match next_event(lines)? {
+                Some(stamped) => self.events.push(stamped),
+                None => self.is_complete = true,
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &Event> {
+        self.events.iter().map(|stamped| &stamped.event)
+    }
+
+    /// Detects the model, reading further if necessary. For example, only a final read may
+    /// distinguish a set from a counter.
+    pub(super) fn detect_model(
+        &mut self,
+        lines: &mut Reading,
+    ) -> Result<Option<ModelName>, FormatError> {
+        self.read_until(lines, |ahead| guess(ahead.all()))
+    }
+
+    /// Doubles the buffer until `detect` returns a result, the file ends, or the limit is reached.
+    fn read_until<T>(
+        &mut self,
+        lines: &mut Reading,
+        detect: fn(&Self) -> Option<T>,
+    ) -> Result<Option<T>, FormatError> {
+        loop {
+            let (detected, count) = (detect(self), self.events.len());
+            if detected.is_some() || self.is_complete || count >= LOOK_AHEAD_MAX {
+                return Ok(detected);
+            }
+            self.read(lines, 2 * count)?;
+        }
+    }
+
+    /// Returns true if the whole file consists of adds and of reads that returned nothing.
+    pub(super) fn has_only_adds(&self) -> bool {
+        let is_add = |event: &Event| event.f == "add";
+        let is_unread = |event: &Event| {
+            event.f == "read" && (event.kind != EventKind::Ok || under_key(event, true).is_null())
+        };
+        self.is_complete
+            && self.all().any(is_add)
+            && self.all().all(|event| is_add(event) || is_unread(event))
+    }
+
+    pub(super) fn unknown_model(&self, path: &Path) -> FileError {
+        let names: BTreeSet<&str> = self.all().map(|event| event.f.as_str()).collect();
+        FileError::UnknownModel {
+            path: path.to_owned(),
+            why: failure_reason(&names),
+            operations: Vec::from_iter(names).join(", "),
+        }
+    }
+
+    /// Returns true if a value `[a b]` is a key and its value in this file. See [`KeyDetection`].
+    pub(super) fn has_keys(
+        &mut self,
+        model: ModelName,
+        lines: &mut Reading,
+    ) -> Result<bool, FormatError> {
+        let is_typed = model.method() == Method::Search && model.payload() == Payload::Typed;
+        if model.has_steps() || is_typed {
+            return Ok(true);
+        }
+        let detected = self.read_until(lines, |ahead| KeyDetection::of(ahead.all()).has_keys())?;
+        Ok(detected.unwrap_or(true))
+    }
+
+    /// Returns another model that fits the same operations as `detected`, and might accept a
+    /// history that `detected` rejects.
+    pub(super) fn alternative(&self, detected: ModelName) -> Option<ModelName> {
+        match detected {
+            ModelName::Mutex => Some(ModelName::ReentrantLock),
+            ModelName::Queue => Some(ModelName::TotalQueue),
+            ModelName::Bank if self.all().all(|event| event.f != "transfer") => {
+                Some(ModelName::Register)
+            }
+            _ => None,
+        }
+    }
+
+    /// Sorts the events by `:index` if they are out of order and the whole file fits in the buffer.
+    /// If an index is missing or repeated, indices are not an order, and nothing is sorted.
+    pub(super) fn sort_by_index(&mut self, lines: &mut Reading) -> Result<(), FormatError> {
+        let index = |stamped: &StampedEvent| stamped.stamp.index;
+        if self.events.is_sorted_by_key(index) {
+            return Ok(());
+        }
+        self.read(lines, LOOK_AHEAD_MAX)?;
+        let all: BTreeSet<u64> = self.events.iter().filter_map(index).collect();
+        let is_sortable = self.is_complete && all.len() == self.events.len();
+        if !is_sortable {
+            return Ok(());
+        }
+        self.events.sort_indirectly(index);
+        for (position, stamped) in (0..).zip(&mut self.events) {
+            if !stamped.stamp.is_timed {
+                stamped.event.time = Time(position);
+            }
+        }
+        Ok(())
+    }
+
+    /// Sorts the events by time, for checks that process events in arrival order. Does nothing if
+    /// the events have indices, a client's clock went back, or the file does not fit in the buffer.
+    pub(super) fn sort_by_time(&mut self, lines: &mut Reading) -> Result<(), FormatError> {
+        let time = |stamped: &StampedEvent| stamped.event.time;
+        let has_index = |stamped: &StampedEvent| stamped.stamp.index.is_some();
+        if self.events.is_sorted_by_key(time) || self.events.iter().any(has_index) {
+            return Ok(());
+        }
+        self.read(lines, LOOK_AHEAD_MAX)?;
+        let mut latest: BTreeMap<Process, Time> = BTreeMap::new();
+        let keeps_order = |Event { process, time, .. }: &Event| {
+            latest
+                .insert(*process, *time)
+                .is_none_or(|before| before <= *time)
+        };
+        if self.is_complete && self.all().all(keeps_order) {
+            self.events.sort_indirectly(time);
+        }
+        Ok(())
+    }
+}
