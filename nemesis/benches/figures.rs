@@ -1,5 +1,5 @@
-//! The figures that the README quotes, measured on this machine: `cargo bench -p ordeal-nemesis
-//! --bench figures`, or some of them with `-- iptables round-trips` (the names in `main`).
+//! Measures the figures that the README quotes. Run `cargo bench -p ordeal-nemesis --bench
+//! figures`, optionally followed by names from `main`, as in `-- iptables round-trips`.
 #![allow(clippy::unwrap_used, reason = "a bench fails by panicking")]
 
 #[path = "figures/clock.rs"]
@@ -29,13 +29,13 @@ use ordeal_nemesis::{
 };
 
 fn main() {
-    if std::env::args().any(|arg| arg == clock::ASKS) {
-        return clock::ask_the_time();
+    if std::env::args().any(|arg| arg == clock::READER_FLAG) {
+        return clock::read_clock_forever();
     }
     let began = Instant::now();
     let sandbox = sandbox::enter().unwrap_or_else(|error| panic!("{error}"));
     let entered = began.elapsed();
-    println!("\n| what | median | 99 % | worst | n |\n|---|---|---|---|---|");
+    println!("\n| operation | median | p99 | max | n |\n|---|---|---|---|---|");
     row("enter the sandbox", vec![entered]);
     let parts = [
         ("networks", setup as fn(&Sandbox)),
@@ -63,11 +63,11 @@ fn clocks(sandbox: &Sandbox) {
     }
 }
 
-fn row(what: &str, mut times: Vec<Duration>) {
+fn row(label: &str, mut times: Vec<Duration>) {
     times.sort();
     let at = |permille: usize| times[(times.len() - 1) * permille / 1000];
     println!(
-        "| {what} | {:.1?} | {:.1?} | {:.1?} | {} |",
+        "| {label} | {:.1?} | {:.1?} | {:.1?} | {} |",
         at(500),
         at(990),
         at(1000),
@@ -81,12 +81,13 @@ fn timed<T>(work: impl FnOnce() -> T) -> Duration {
     began.elapsed()
 }
 
-/// What it takes to install a fault and to heal it, so many times, with a pause behind each.
-fn install_and_heal<Id, Met>(
+/// Installs and heals a fault `times` times, sleeping for `pause` after each step. Returns the
+/// durations of the installations and of the heals.
+fn install_and_heal<Id, Counters>(
     times: u32,
     pause: Duration,
     install: impl Fn(u32) -> Result<Id, NetworkError>,
-    heal: impl Fn(Id) -> Result<Met, NetworkError>,
+    heal: impl Fn(Id) -> Result<Counters, NetworkError>,
 ) -> (Vec<Duration>, Vec<Duration>) {
     let (mut installs, mut heals) = (Vec::new(), Vec::new());
     for round in 0..times {
@@ -100,7 +101,7 @@ fn install_and_heal<Id, Met>(
     (installs, heals)
 }
 
-/// Does something in a node's namespace.
+/// Runs `work` in the namespace of `node`.
 fn inside<T: Send + 'static>(
     switch: &Switch,
     node: Node,
@@ -119,7 +120,7 @@ fn setup(sandbox: &Sandbox) {
         let times = (0..count)
             .map(|_| timed(|| switch(sandbox, nodes)))
             .collect();
-        row(&format!("a network of {nodes} nodes"), times);
+        row(&format!("create a network of {nodes} nodes"), times);
     }
 }
 
@@ -129,7 +130,7 @@ fn cuts(sandbox: &Sandbox) {
         let grudge = Grudge::isolate(Node(1), nodes);
         let cut = |_| switch.cut(&grudge);
         let (cut, heal) = install_and_heal(1000, Duration::ZERO, cut, |id| switch.heal(id));
-        row(&format!("cut one of {nodes} off"), cut);
+        row(&format!("isolate one of {nodes} nodes"), cut);
         row("… and heal it", heal);
     }
 }
@@ -141,21 +142,24 @@ fn shapings(sandbox: &Sandbox) {
         let shaping = "delay 50ms, loss 1%".parse().unwrap();
         let shape = |fault| switch.shape(&edges, &shaping, PacketSeed { seed: 1, fault });
         let (shape, heal) = install_and_heal(200, Duration::ZERO, shape, |id| switch.unshape(id));
-        row(&format!("shape every edge of {nodes}"), shape);
-        row("… and heal them", heal);
+        row(
+            &format!("install a packet fault on all edges of {nodes} nodes"),
+            shape,
+        );
+        row("… and heal it", heal);
     }
 }
 
 fn processes(sandbox: &Sandbox) {
     let switch = switch(sandbox, 1);
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let n1 = Node(1);
     let command = NodeCommand {
         program: "/bin/sleep".into(),
         args: vec!["1000".into()],
         env: Vec::new(),
-        cwd: folder.path().to_owned(),
-        log: folder.path().join("log"),
+        cwd: directory.path().to_owned(),
+        log: directory.path().join("log"),
     };
     let processes = Processes::new(&switch, BTreeMap::from([(n1, command)]), |_| {});
     let (mut start, mut pause, mut resume, mut kill) = (vec![], vec![], vec![], vec![]);
@@ -166,12 +170,12 @@ fn processes(sandbox: &Sandbox) {
         kill.push(timed(|| processes.kill(n1).unwrap()));
     }
     row("start a process", start);
-    row("pause it, proven", pause);
-    row("resume it, proven", resume);
-    row("kill it, proven", kill);
+    row("pause it, confirmed", pause);
+    row("resume it, confirmed", resume);
+    row("kill it, confirmed", kill);
 }
 
-/// A thread in `node`'s namespace that sends every datagram back, until it gets an empty one.
+/// Starts a UDP echo server in the namespace of `node`. An empty datagram stops it.
 fn echo(switch: &Switch, node: Node) -> SocketAddr {
     let at = SocketAddr::from((address(node), 9000));
     let socket = inside(switch, node, move || UdpSocket::bind(at).unwrap());
@@ -184,7 +188,7 @@ fn echo(switch: &Switch, node: Node) -> SocketAddr {
     at
 }
 
-/// Prints what a round trip from `socket` to the echo at `at` takes.
+/// Measures and prints the round-trip time from `socket` to the echo server at `at`.
 fn ping_pong(way: &str, socket: &UdpSocket, at: SocketAddr) {
     let mut buffer = [0; 64];
     let trip = |_| {
@@ -197,19 +201,20 @@ fn ping_pong(way: &str, socket: &UdpSocket, at: SocketAddr) {
     row(&format!("round trip {way}"), times);
 }
 
-/// A log with an fsync an entry on a disk of ours and on the machine's own, and a power loss.
+/// Measures a log with one fsync per entry on a simulated disk and on the real one, and a power
+/// loss.
 fn disks(sandbox: &Sandbox) {
-    let folder = tempfile::tempdir().unwrap();
-    let [ours, theirs] = ["ours", "theirs"].map(|name| folder.path().join(name));
-    fs::create_dir(&ours).unwrap();
-    fs::create_dir(&theirs).unwrap();
-    let paths = BTreeMap::from([(Node(1), ours.clone())]);
+    let directory = tempfile::tempdir().unwrap();
+    let [simulated, real] = ["simulated", "real"].map(|name| directory.path().join(name));
+    fs::create_dir(&simulated).unwrap();
+    fs::create_dir(&real).unwrap();
+    let paths = BTreeMap::from([(Node(1), simulated.clone())]);
     let mut disks = None;
     let mount = || disks = FuseDisks::mount(sandbox, paths, Directories::Journalled).ok();
     row("mount a disk", vec![timed(mount)]);
-    let disks = disks.expect("FUSE is to be had here");
-    for (place, whose) in [(&ours, "of ours"), (&theirs, "of this machine")] {
-        let mut log = fs::File::create(place.join("log")).unwrap();
+    let disks = disks.expect("FUSE is available");
+    for (path, kind) in [(&simulated, "simulated"), (&real, "real")] {
+        let mut log = fs::File::create(path.join("log")).unwrap();
         let mut append = |bytes: &[u8]| {
             log.write_all(bytes).unwrap();
             log.sync_data().unwrap();
@@ -218,21 +223,21 @@ fn disks(sandbox: &Sandbox) {
             let entry = vec![7; size];
             let times = (0..2000).map(|_| timed(|| append(&entry))).collect();
             row(
-                &format!("append {size} bytes and fsync, on a disk {whose}"),
+                &format!("append {size} bytes and fsync, {kind} disk"),
                 times,
             );
         }
         let megabyte = vec![7; 1 << 20];
         let took = timed(|| (0..200).for_each(|_| log.write_all(&megabyte).unwrap()));
         let speed = 200.0 / took.as_secs_f64();
-        println!("| write without fsync, on a disk {whose} | {speed:.0} MB/s | | | 200 |");
+        println!("| write without fsync, {kind} disk | {speed:.0} MB/s | | | 200 |");
     }
     let times = (0..50).map(|_| {
-        fs::write(ours.join("unsynced"), vec![7; 1 << 20]).unwrap();
+        fs::write(simulated.join("unsynced"), vec![7; 1 << 20]).unwrap();
         timed(|| disks.lose_power(Node(1), Keep::Torn, 1).unwrap())
     });
     row(
-        "lose power with 1 MB unsynced, and mount again",
+        "lose power with 1 MB unsynced, and remount",
         times.collect(),
     );
 }
@@ -242,23 +247,23 @@ fn round_trips(sandbox: &Sandbox) {
     let n1 = echo(&switch, Node(1));
     let bind = || UdpSocket::bind("0.0.0.0:0").unwrap();
     let outside = bind();
-    let [own, beside] = [Node(1), Node(2)].map(|node| inside(&switch, node, bind));
+    let [own, peer] = [Node(1), Node(2)].map(|node| inside(&switch, node, bind));
     ping_pong("on n1's own loopback", &own, n1);
-    ping_pong("n2 → n1 through the switch", &beside, n1);
+    ping_pong("n2 → n1 through the switch", &peer, n1);
     ping_pong("client → n1 through the switch", &outside, n1);
-    // Every die is thrown, and next to none of them hits.
+    // These rates exercise the random decisions for every packet, but affect almost none.
     let edges = [Edge::new(Node(2), Node(1)), Edge::new(Node(1), Node(2))];
     let shaping = "duplicate 0.0001%, corrupt-deliver 0.0001%"
         .parse()
         .unwrap();
     let seed = PacketSeed { seed: 1, fault: 1 };
     let id = switch.shape(&edges.into(), &shaping, seed).unwrap();
-    ping_pong("n2 → n1 through two shaped edges", &beside, n1);
+    ping_pong("n2 → n1 with packet faults on both edges", &peer, n1);
     switch.unshape(id).unwrap();
     outside.send_to(&[], n1).unwrap();
 }
 
-/// What the switch's thread has used of a core so far.
+/// Returns the CPU time of the switch's thread.
 fn switch_cpu() -> Duration {
     for task in fs::read_dir("/proc/self/task").unwrap() {
         let path = task.unwrap().path();
@@ -271,16 +276,16 @@ fn switch_cpu() -> Duration {
     panic!("no switch thread")
 }
 
-/// How many datagrams n1 has lost because a socket of its was full.
+/// Returns the number of datagrams that n1 dropped because a receive buffer was full.
 fn receiver_lost(switch: &Switch) -> u64 {
     let read = || fs::read_to_string("/proc/thread-self/net/snmp").unwrap();
     let counts = inside(switch, Node(1), read);
     let mut lines = counts.lines().filter(|line| line.starts_with("Udp:"));
     let (names, values) = (lines.next().unwrap(), lines.next().unwrap());
-    let place = names.split(' ').position(|name| name == "RcvbufErrors");
+    let column = names.split(' ').position(|name| name == "RcvbufErrors");
     values
         .split(' ')
-        .nth(place.unwrap())
+        .nth(column.unwrap())
         .unwrap()
         .parse()
         .unwrap()
@@ -292,7 +297,7 @@ fn loads(sandbox: &Sandbox) {
     }
 }
 
-/// 20,000 packets a second through the switch: the core it takes, and what is lost.
+/// Sends 20,000 packets per second through the switch, and prints its CPU usage and losses.
 fn load(sandbox: &Sandbox, ports: Ports) {
     const PER_SECOND: u32 = 20_000;
     const SECONDS: u32 = 3;
@@ -306,8 +311,8 @@ fn load(sandbox: &Sandbox, ports: Ports) {
     receiver
         .set_read_timeout(Some(Duration::from_millis(200)))
         .unwrap();
-    // 14 ms of these packets fill a usual socket: a receiver that waits for a processor so long
-    // would lose the next ones, and not the switch.
+    // At this rate, the default receive buffer fills in 14 ms. Enlarge it, so that scheduling
+    // delays of the receiver do not show up as losses.
     let _ = setsockopt(&receiver, RcvBufForce, &(16 << 20));
     let done = Arc::new(AtomicBool::new(false));
     let ended = Arc::clone(&done);

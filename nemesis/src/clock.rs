@@ -1,16 +1,15 @@
-//! Wall clocks that are wrong: per node, from outside, for any program.
+//! Skews the wall clock of individual nodes from the outside, without changes to their executables.
 //!
-//! A process whose clock can be made wrong is held at its start, before its first instruction,
-//! until the code of `sys/skew.rs` is in its vdso; from then on two small writes into its memory
-//! change its clock at once. Every start of the node does the same again, with the clock as it is
-//! then.
+//! A node's process is stopped before its first instruction, and the code in `sys/skew.rs` is
+//! injected into its vDSO. From then on, two small writes to its memory change its clock
+//! immediately. A restarted node is patched again, with the skew that is active at the time.
 //!
-//! So does every program that the process executes later, or a child of it (`clock/follow.rs`): a
-//! wrapper's server has the clock from its first instruction on. Children that execute nothing are
-//! born with it, and are found when it changes.
+//! Every executable that the process or its descendants run later is patched in the same way
+//! (`clock/follow.rs`), so a server started by a wrapper script is covered from its first
+//! instruction. Forked children inherit the patch, and are discovered when the skew changes.
 //!
-//! What it does not reach: programs that ask the kernel past the vdso, and what sleeps until a time
-//! of the wall clock. Monotonic clocks are right on purpose: no kernel lets them be wrong.
+//! System calls that bypass the vDSO are not affected, nor are sleeps until an absolute wall-clock
+//! time. Monotonic clocks are deliberately left alone, because kernels never let them jump.
 
 #[cfg(target_arch = "x86_64")]
 mod follow;
@@ -38,79 +37,81 @@ use self::patch::PatchedProcess;
 pub use self::{skew::Skew, time_report::ClockReport};
 use crate::{node::Node, process_tree::ProcessTree, sync::lock};
 
-/// How long a program that was executed just now may lack the clock: that takes a fraction of a
-/// millisecond, unless the machine is busy.
-const FOLLOWED_WITHIN: Duration = Duration::from_secs(1);
+/// How long to wait for a process that has just called exec to be patched. This takes a fraction of
+/// a millisecond on an idle machine.
+const PATCH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What a lever can do to clocks.
+/// The fault backend for clock faults.
 pub trait Clocks: Send + Sync {
-    /// Makes a node's clock wrong, or right again, from now on, in every process of the node and in
-    /// all to come. What their clock is then; `None` where no process of it runs now.
+    /// Applies `skew` to all current and future processes of `node`, or removes the skew if it is
+    /// `None`. Returns the resulting reading, or `None` if the node is not running.
     ///
     /// # Errors
     ///
-    /// When a process of it has no clock of ours, or its memory cannot be written.
+    /// Fails if a process of the node is not patched or its memory cannot be written.
     fn set(&self, node: Node, skew: Option<Skew>) -> Result<Option<Reading>, ClockError>;
 
-    /// How wrong the clock of the node's processes is now, read from one of them.
+    /// Reads the current skew from one of the processes of `node`. Returns `None` if the node is
+    /// not running.
     ///
     /// # Errors
     ///
-    /// When its memory cannot be read.
+    /// Fails if the memory of the process cannot be read.
     fn read(&self, node: Node) -> Result<Option<Reading>, ClockError>;
 
-    /// The nodes whose clocks were made wrong and not right again.
+    /// Returns the nodes whose clocks are currently skewed.
     fn wrong(&self) -> Vec<Node>;
 }
 
-/// How wrong a node's clock was when it was looked at.
+/// The offset of a node's wall clock at one point in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reading {
-    /// Its first process.
+    /// The pid of the node's root process.
     pub pid: u32,
-    /// How far its wall clock is ahead, in nanoseconds; negative where it is behind.
+    /// The offset from real time in nanoseconds. It is positive if the clock is ahead.
     pub ahead_ns: i64,
 }
 
-/// A clock that cannot be made wrong, or not be looked at.
+/// An error from skewing or reading a node's clock.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClockError {
-    /// There is no such node.
-    #[error("there is no {0} whose clock could be changed")]
+    /// The clock backend does not manage this node.
+    #[error("node {0} is not managed by the clock backend")]
     NoSuchNode(Node),
-    /// The process cannot be given a clock of ours.
-    #[error("{node} (pid {pid}) cannot get a clock of ours: {why}")]
+    /// The vDSO of a process could not be patched.
+    #[error("cannot install the clock patch in {node} (pid {pid}): {why}")]
     Patch {
-        /// Whose.
+        /// The node.
         node: Node,
-        /// The process.
+        /// The pid of the process.
         pid: u32,
-        /// Why not, and what to do.
+        /// The reason and, if known, the fix.
         why: String,
     },
-    /// Its memory cannot be used.
+    /// The memory of a patched process could not be accessed.
     #[error("the clock of {node} (pid {pid}) cannot be {verb}: {source}")]
     Memory {
-        /// Whose.
+        /// The node.
         node: Node,
-        /// The process.
+        /// The pid of the process.
         pid: u32,
-        /// `changed` or `read`.
+        /// The attempted access: `changed` or `read`.
         verb: &'static str,
-        /// How it failed.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// How wrong, in the numbers that stand in a process's memory.
+/// A skew in the form in which it is stored in a patched process.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct SkewParameters {
     offset_ns: i64,
     base_ns: i64,
-    /// What each true nanosecond since the base adds, in units of 2^-32.
+    /// The drift per real nanosecond since `base_ns`, in units of 2^-32 ns.
     rate: i64,
-    /// So long wrong, so long right, since the base; 0: always wrong.
+    /// The length of the alternating skewed and correct phases since `base_ns`, or 0 if the clock
+    /// is always skewed.
     period_ns: i64,
 }
 
@@ -132,7 +133,7 @@ impl SkewParameters {
         }
     }
 
-    /// How far ahead a clock with this setting is: what the code in the process calculates.
+    /// Returns the clock's offset at real time `now_ns`, computed as the injected code does.
     fn ahead_ns(&self, now_ns: i64) -> i64 {
         let since = now_ns.wrapping_sub(self.base_ns);
         if self.period_ns != 0 && (since.cast_unsigned() / self.period_ns.cast_unsigned()) & 1 == 1
@@ -145,10 +146,10 @@ impl SkewParameters {
     }
 }
 
-/// The time of this machine, in nanoseconds since 1970.
+/// Returns the real wall-clock time in nanoseconds since the Unix epoch.
 #[allow(
     clippy::disallowed_types,
-    reason = "what is made wrong is the wall clock"
+    reason = "clock faults are defined relative to the wall clock"
 )]
 pub(crate) fn now_ns() -> i64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
@@ -156,14 +157,14 @@ pub(crate) fn now_ns() -> i64 {
     i64::try_from(since).unwrap_or(i64::MAX)
 }
 
-/// Clocks by way of the vdso.
+/// A clock backend that patches the vDSO of each node process.
 #[derive(Debug)]
 pub struct VdsoClocks {
     nodes: BTreeMap<Node, Arc<NodeClock>>,
 }
 
 impl VdsoClocks {
-    /// Clocks for these nodes, right at first.
+    /// Creates an unskewed clock for each of `nodes`.
     pub fn new(nodes: impl IntoIterator<Item = Node>) -> Self {
         let clock = |node| (node, Arc::new(NodeClock::new(node)));
         Self {
@@ -171,7 +172,7 @@ impl VdsoClocks {
         }
     }
 
-    /// The clock of one node, for whoever starts its processes.
+    /// Returns the clock of `node`, which its supervisor needs to patch new processes.
     pub(crate) fn of(&self, node: Node) -> Option<Arc<NodeClock>> {
         self.nodes.get(&node).cloned()
     }
@@ -192,12 +193,12 @@ impl Clocks for VdsoClocks {
     }
 
     fn wrong(&self) -> Vec<Node> {
-        let wrong = self.nodes.iter().filter(|(_, clock)| clock.is_wrong());
+        let wrong = self.nodes.iter().filter(|(_, clock)| clock.is_skewed());
         wrong.map(|(node, _)| *node).collect()
     }
 }
 
-/// One node's clock, over the life of all its processes.
+/// The clock of one node, shared by all its processes and kept across restarts.
 #[derive(Debug)]
 pub(crate) struct NodeClock {
     node: Node,
@@ -207,21 +208,21 @@ pub(crate) struct NodeClock {
 #[derive(Debug, Default)]
 struct ClockState {
     parameters: SkewParameters,
-    /// The node's processes, from the start of the first one on.
+    /// The node's process tree, once it has been started.
     tree: Option<ProcessTree>,
-    /// Those that are known to have the code, by their numbers.
+    /// The processes known to be patched, by pid.
     patched: BTreeMap<i32, PatchedProcess>,
-    /// Why the program of a process could not get it.
-    refused: BTreeMap<i32, String>,
+    /// The reason why patching failed, by pid.
+    failures: BTreeMap<i32, String>,
 }
 
-/// What came of a pass over all processes of a node.
+/// The result of one pass over all processes of a node.
 enum SweepOutcome {
-    /// Everybody has the setting, and had it before.
+    /// Every process already had the current parameters.
     Done,
     Changed,
-    /// This one has no code of ours.
-    Lacks(i32),
+    /// The process with this pid is not patched.
+    Unpatched(i32),
 }
 
 impl NodeClock {
@@ -232,12 +233,12 @@ impl NodeClock {
         }
     }
 
-    /// Before a process is spawned: it is to wait for [`NodeClock::adopt`], on the same thread;
-    /// what it and its children execute later is followed.
+    /// Configures `command` to stop at its first exec, and to report later execs by its process
+    /// tree. The thread that spawns it must then call [`NodeClock::adopt`].
     ///
     /// # Errors
     ///
-    /// When there is no socket or thread to be had.
+    /// Fails if a socket or thread cannot be created.
     pub(crate) fn trace(self: &Arc<Self>, command: &mut Command) -> io::Result<()> {
         patch::trace(command);
         #[cfg(target_arch = "x86_64")]
@@ -245,7 +246,7 @@ impl NodeClock {
         Ok(())
     }
 
-    /// Gives a process that has just been spawned this node's clock, and lets it run.
+    /// Patches the newly spawned process `pid` and lets it run.
     pub(crate) fn adopt(&self, pid: u32, tree: &ProcessTree) -> Result<(), ClockError> {
         let mut state = lock(&self.state);
         *state = ClockState {
@@ -258,7 +259,7 @@ impl NodeClock {
                 pid,
                 why,
             })?;
-        let raw = i32::try_from(pid).expect("the kernel gives out positive pids");
+        let raw = i32::try_from(pid).expect("a pid fits in i32");
         state.patched.insert(raw, patched);
         state.tree = Some(tree.clone());
         Ok(())
@@ -270,23 +271,23 @@ impl NodeClock {
         });
         let began = Instant::now();
         lock(&self.state).parameters = parameters;
-        // Until a pass finds nobody without it: one that was not reached yet may have had a child.
+        // Repeat until a pass changes nothing, because a process can fork before it is updated.
         loop {
             let mut state = lock(&self.state);
             match self.sweep(&mut state)? {
                 SweepOutcome::Done => return self.reading(&state),
                 SweepOutcome::Changed => {}
-                // Its time is right, with no code of ours too.
-                SweepOutcome::Lacks(_) if skew.is_none() => return self.reading(&state),
-                SweepOutcome::Lacks(pid) if began.elapsed() > FOLLOWED_WITHIN => {
-                    let why = state.refused.remove(&pid);
+                // An unpatched process already has the correct time.
+                SweepOutcome::Unpatched(_) if skew.is_none() => return self.reading(&state),
+                SweepOutcome::Unpatched(pid) if began.elapsed() > PATCH_TIMEOUT => {
+                    let why = state.failures.remove(&pid);
                     return Err(ClockError::Patch {
                         node: self.node,
                         pid: pid.unsigned_abs(),
                         why: why.unwrap_or_else(|| NOT_FOLLOWED.to_owned()),
                     });
                 }
-                SweepOutcome::Lacks(_) => {
+                SweepOutcome::Unpatched(_) => {
                     drop(state);
                     thread::sleep(Duration::from_millis(1));
                 }
@@ -294,7 +295,7 @@ impl NodeClock {
         }
     }
 
-    /// Writes the setting into the memory of every process that lacks it.
+    /// Writes the current parameters into every process of the node that lacks them.
     fn sweep(&self, state: &mut ClockState) -> Result<SweepOutcome, ClockError> {
         let ClockState {
             parameters,
@@ -305,14 +306,14 @@ impl NodeClock {
         let mut outcome = SweepOutcome::Done;
         let write = |pid: i32, patched: &PatchedProcess| match patched.write(parameters) {
             Ok(()) => Ok(()),
-            // It is gone, or executes another program, which starts with the setting.
+            // The process has exited, or has called exec and will be patched again.
             Err(error) if is_gone(&error) => Ok(()),
             Err(source) => Err(self.memory(pid.unsigned_abs(), "changed", source)),
         };
-        // Those that are known at once, before anybody is looked for.
-        for (pid, one) in &*patched {
-            if one.read().is_ok_and(|now| now != *parameters) {
-                write(*pid, one)?;
+        // Update the known processes first, because a scan takes time.
+        for (pid, process) in &*patched {
+            if process.read().is_ok_and(|now| now != *parameters) {
+                write(*pid, process)?;
                 outcome = SweepOutcome::Changed;
             }
         }
@@ -321,25 +322,25 @@ impl NodeClock {
             return Ok(SweepOutcome::Done);
         };
         let processes: BTreeMap<i32, i32> = scan.processes().collect();
-        patched.retain(|pid, one| processes.contains_key(pid) && one.read().is_ok());
+        patched.retain(|pid, process| processes.contains_key(pid) && process.read().is_ok());
         for (pid, thread) in processes {
             if patched.contains_key(&pid) {
                 continue;
             }
             match PatchedProcess::find(pid, thread) {
-                Some(one) => {
-                    write(pid, &one)?;
-                    patched.insert(pid, one);
+                Some(process) => {
+                    write(pid, &process)?;
+                    patched.insert(pid, process);
                     outcome = SweepOutcome::Changed;
                 }
-                // It has ended since the scan, or executes a program just now.
-                None => outcome = SweepOutcome::Lacks(pid),
+                // The process has exited since the scan, or is in the middle of an exec.
+                None => outcome = SweepOutcome::Unpatched(pid),
             }
         }
         Ok(outcome)
     }
 
-    fn is_wrong(&self) -> bool {
+    fn is_skewed(&self) -> bool {
         lock(&self.state).parameters != SkewParameters::default()
     }
 
@@ -372,13 +373,13 @@ impl NodeClock {
     }
 }
 
-/// Where a program was executed that no filter told of.
-const NOT_FOLLOWED: &str = "it runs a program that another process of the node has started, and no \
-                            seccomp filter tells of those here, as where a container runtime has \
-                            one with a listener; let the node start without a script around it";
+/// The reason given if a process called exec without a seccomp notification.
+const NOT_FOLLOWED: &str = "a wrapper started it, and exec calls cannot be intercepted here (a \
+                            container runtime may already have a seccomp listener); start the node \
+                            without a wrapper script";
 
-/// The memory that was opened is nobody's any more: the process has ended, or executes another
-/// program.
+/// Returns true if `error` means that the address space no longer exists, because the process has
+/// exited or called exec.
 fn is_gone(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::UnexpectedEof
         || error.kind() == io::ErrorKind::WriteZero
@@ -390,7 +391,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_setting_says_what_the_code_in_the_process_calculates() {
+    fn parameters_give_the_expected_offsets() {
         const S: i64 = 1_000_000_000;
         let offset = SkewParameters::of(Skew::Offset { ns: -11 }, 5 * S);
         assert_eq!((offset.ahead_ns(5 * S), offset.ahead_ns(9 * S)), (-11, -11));

@@ -1,13 +1,13 @@
-//! Disks of ours under the nodes' data: served through FUSE, and at our mercy.
+//! Disk fault backends, and simulated disks served through FUSE.
 //!
 //! ```text
-//!  node ── write, fsync ──▶ kernel ── /dev/fuse ──▶ server ──▶ state: ailments ──▶ volume
-//!  injector ── lose_power, install, damage ─────────────────────┘      (a value, no I/O)
+//!  node ── write, fsync ──▶ kernel ── /dev/fuse ──▶ server ──▶ state: faults ──▶ volume
+//!  injector ── lose_power, install, damage ─────────────────────┘     (a value, no I/O)
 //! ```
 //!
-//! A disk is mounted over the node's data directory inside the sandbox, where the host does not see
-//! it, and ends with it. Losing power unmounts it, drops from the volume what was not fsynced,
-//! and mounts it again: whoever still has a file of the old mount open gets EIO from it.
+//! A simulated disk is mounted over the node's data directory inside the sandbox, so the host never
+//! sees it. A power loss discards unsynced changes and remounts the disk. Files that are still open
+//! on the old mount return EIO.
 
 mod backend;
 mod content;
@@ -65,87 +65,87 @@ use crate::{
     sync::lock,
 };
 
-/// One installed ailment. Never reused within a deployment.
+/// The identifier of an installed disk fault. It is never reused within a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AilmentId(pub u64);
 
-/// When a name in a directory becomes durable.
+/// The rule for when directory entries become durable.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Directories {
-    /// With any fsync, in the order in which names were changed: as ext4 and XFS do.
+    /// Any fsync persists all earlier directory changes in order, as on ext4 and XFS.
     #[default]
     Journalled,
-    /// With an fsync of that directory, and not before: all that POSIX promises.
+    /// Only an fsync of the directory persists its entries, which is all that POSIX guarantees.
     Strict,
 }
 
-/// The disks of one deployment.
+/// The fault backend for the disks of one cluster.
 pub trait Disks: Send + Sync {
-    /// Remembers every disk as it is now: what [`Damage::Restore`] brings back.
+    /// Takes a checkpoint of every disk, to which [`Damage::Restore`] rolls back.
     fn remember(&self);
 
-    /// The node's machine loses power; its process must be gone already. When it returns, the
-    /// disk is mounted again and holds what survived.
+    /// Simulates a power loss on `node`, whose processes must have exited. On return, the disk is
+    /// remounted with the data that survived.
     ///
     /// # Errors
     ///
-    /// When the node has no disk, or it cannot be mounted again.
+    /// Fails if the node has no disk or the disk cannot be remounted.
     fn lose_power(&self, node: Node, keep: Keep, seed: u64) -> Result<Lost, DiskError>;
 
-    /// Makes the node's disk fail in one more way.
+    /// Installs the disk fault `ailment` on `node`, in addition to any other faults.
     ///
     /// # Errors
     ///
-    /// When the node has no disk, or this cannot be done to it here.
+    /// Fails if the node has no disk or the backend does not support the fault.
     fn install(&self, node: Node, ailment: Ailment) -> Result<AilmentId, DiskError>;
 
-    /// How many requests met it so far.
+    /// Returns the number of requests that have hit fault `id` so far.
     ///
     /// # Errors
     ///
-    /// When it is not installed (any more).
+    /// Fails if the fault is not installed.
     fn met(&self, id: AilmentId) -> Result<u64, DiskError>;
 
-    /// Removes one ailment and no other; returns how many requests met it.
+    /// Removes fault `id`, leaving others in place, and returns the number of requests that hit it.
     ///
     /// # Errors
     ///
-    /// When it is not installed (any more).
+    /// Fails if the fault is not installed.
     fn heal(&self, id: AilmentId) -> Result<u64, DiskError>;
 
-    /// The ailments that are installed now; empty when all is healed.
+    /// Returns the installed disk faults.
     fn ailments(&self) -> Vec<AilmentId>;
 
-    /// Changes bytes of the node's disk; its process must be gone already.
+    /// Corrupts the data on the disk of `node`, whose processes must have exited.
     ///
     /// # Errors
     ///
-    /// When the node has no disk, it holds nothing to damage, or it cannot be mounted again.
+    /// Fails if the node has no disk, the disk holds nothing to damage, or it cannot be remounted.
     fn damage(&self, node: Node, damage: Damage, seed: u64) -> Result<Damaged, DiskError>;
 
-    /// Undoes what the last damage changed, as far as nothing was written over it since; the
-    /// node's process must be gone already.
+    /// Reverts the last damage to the disk of `node`, except for data that has since been
+    /// overwritten. The node's processes must have exited.
     ///
     /// # Errors
     ///
-    /// When the node has no disk, or it cannot be mounted again.
+    /// Fails if the node has no disk or the disk cannot be remounted.
     fn repair(&self, node: Node) -> Result<(), DiskError>;
 
-    /// Takes the disks away and leaves in the directories beneath what was on them, durable or not,
-    /// for whoever wants to look at it. Every process must have ended.
+    /// Unmounts the disks and copies their contents, durable or not, into the underlying
+    /// directories for later inspection. All node processes must have exited.
     ///
     /// # Errors
     ///
-    /// When a directory cannot be written.
+    /// Fails if a directory cannot be written.
     fn unload(&self) -> Result<(), DiskError> {
         Ok(())
     }
 }
 
-/// Disks of this process, served through FUSE by threads of this process.
+/// Simulated disks that threads of this process serve through FUSE.
 ///
-/// Whoever serves must not use: no thread that holds up an answer may touch these directories.
+/// To avoid deadlock, a thread that can block a FUSE reply must not access these directories.
 pub struct FuseDisks {
     disks: BTreeMap<Node, Disk>,
     next: AtomicU64,
@@ -155,20 +155,20 @@ struct Disk {
     path: PathBuf,
     state: Arc<Mutex<DiskState>>,
     delayed_replies: Arc<DelayedReplies>,
-    /// Empty only while the power is off.
+    /// The current mount. It is `None` while the disk is being remounted, and after it is unloaded.
     mount: Mutex<Option<Mount>>,
-    /// The last damage.
+    /// The action that reverts the last damage.
     undo: Mutex<Option<damage::Undo>>,
 }
 
 impl FuseDisks {
-    /// Mounts an empty disk over each of these directories.
+    /// Mounts an empty disk over each directory in `paths`.
     ///
     /// # Errors
     ///
-    /// When FUSE is not to be had here, with what helps.
+    /// Fails if FUSE is unavailable. The error suggests a fix.
     pub fn mount(
-        _inside: &Sandbox,
+        _sandbox: &Sandbox,
         paths: BTreeMap<Node, PathBuf>,
         directories: Directories,
     ) -> Result<Self, DiskError> {
@@ -184,7 +184,7 @@ impl FuseDisks {
         self.disks.get(&node).ok_or(DiskError::NoDisk(node))
     }
 
-    fn of(&self, id: AilmentId) -> Result<&Disk, DiskError> {
+    fn disk_with_fault(&self, id: AilmentId) -> Result<&Disk, DiskError> {
         let mut disks = self.disks.values();
         disks
             .find(|disk| disk.state().met(id).is_some())
@@ -196,17 +196,17 @@ impl Disks for FuseDisks {
     fn remember(&self) {
         for disk in self.disks.values() {
             let mut state = disk.state();
-            let mut older = state.volume.clone();
-            // What a backup of a machine that has power holds is what is durable.
-            let _ = older.lose_power(Keep::Nothing, &mut ChaCha8Rng::seed_from_u64(0));
-            state.older = Some(older);
+            let mut checkpoint = state.volume.clone();
+            // A backup of a running machine contains only durable data.
+            let _ = checkpoint.lose_power(Keep::Nothing, &mut ChaCha8Rng::seed_from_u64(0));
+            state.checkpoint = Some(checkpoint);
         }
     }
 
     fn lose_power(&self, node: Node, keep: Keep, seed: u64) -> Result<Lost, DiskError> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         self.disk(node)?
-            .without_power(|state| state.volume.lose_power(keep, &mut rng))
+            .power_cycle(|state| state.volume.lose_power(keep, &mut rng))
     }
 
     fn install(&self, node: Node, ailment: Ailment) -> Result<AilmentId, DiskError> {
@@ -214,8 +214,8 @@ impl Disks for FuseDisks {
         let id = AilmentId(self.next.fetch_add(1, Relaxed));
         disk.state().install(id, ailment);
         if matches!(ailment, Ailment::ReadError | Ailment::ReadFlip) {
-            // What the kernel has cached would be read without asking us.
-            disk.forget_pages().inspect_err(|_| {
+            // Reads served from the page cache would bypass the fault.
+            disk.invalidate_cache().inspect_err(|_| {
                 disk.state().remove(id);
             })?;
         }
@@ -223,17 +223,17 @@ impl Disks for FuseDisks {
     }
 
     fn met(&self, id: AilmentId) -> Result<u64, DiskError> {
-        let met = self.of(id)?.state().met(id);
+        let met = self.disk_with_fault(id)?.state().met(id);
         met.ok_or(DiskError::NoSuchAilment(id))
     }
 
     fn heal(&self, id: AilmentId) -> Result<u64, DiskError> {
-        let disk = self.of(id)?;
+        let disk = self.disk_with_fault(id)?;
         let met = disk.state().remove(id);
-        // What was told wrongly is not to be read again.
-        let forgotten = disk.forget_pages();
+        // Corrupted reads must not remain in the page cache.
+        let invalidated = disk.invalidate_cache();
         disk.delayed_replies.flush();
-        forgotten?;
+        invalidated?;
         met.ok_or(DiskError::NoSuchAilment(id))
     }
 
@@ -248,7 +248,7 @@ impl Disks for FuseDisks {
     fn damage(&self, node: Node, damage: Damage, seed: u64) -> Result<Damaged, DiskError> {
         let disk = self.disk(node)?;
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let done = disk.without_power(|state| damage::damage(state, damage, &mut rng))?;
+        let done = disk.power_cycle(|state| damage::damage(state, damage, &mut rng))?;
         let (damaged, undo) = done.ok_or(DiskError::Nothing { node, damage })?;
         *lock(&disk.undo) = Some(undo);
         Ok(damaged)
@@ -259,7 +259,7 @@ impl Disks for FuseDisks {
         let Some(undo) = lock(&disk.undo).take() else {
             return Ok(());
         };
-        disk.without_power(|state| undo.apply(state))
+        disk.power_cycle(|state| undo.apply(state))
     }
 
     fn unload(&self) -> Result<(), DiskError> {
@@ -277,7 +277,7 @@ impl Disk {
             gid: nix::unistd::getegid().as_raw(),
             ..Attributes::default()
         };
-        let store = PageStore::within(&path).map_err(call("make a file for pages in it"))?;
+        let store = PageStore::within(&path).map_err(call("create the page file"))?;
         let volume = Volume::new(directories, root, store);
         let disk = Self {
             state: Arc::new(Mutex::new(DiskState::new(volume))),
@@ -286,7 +286,7 @@ impl Disk {
             undo: Mutex::new(None),
             path,
         };
-        disk.switch_on()?;
+        disk.remount()?;
         Ok(disk)
     }
 
@@ -294,14 +294,14 @@ impl Disk {
         lock(&self.state)
     }
 
-    /// Has the kernel drop what it has cached of every file.
-    fn forget_pages(&self) -> Result<(), DiskError> {
+    /// Invalidates the kernel's page cache for every file.
+    fn invalidate_cache(&self) -> Result<(), DiskError> {
         let files: Vec<u64> = self.state().volume.inodes.keys().copied().collect();
         let mount = lock(&self.mount);
-        mount.iter().try_for_each(|it| it.forget_pages(&files))
+        mount.iter().try_for_each(|it| it.invalidate_cache(&files))
     }
 
-    fn switch_on(&self) -> Result<(), DiskError> {
+    fn remount(&self) -> Result<(), DiskError> {
         let power = self.state().power;
         let server = fuse_server::FuseServer::new(
             Arc::clone(&self.state),
@@ -312,8 +312,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Takes the disk away from the kernel, does something to it, and gives it back.
-    fn without_power<T>(&self, work: impl FnOnce(&mut DiskState) -> T) -> Result<T, DiskError> {
+    /// Invalidates the current mount, applies `work` to the disk, and mounts it again.
+    fn power_cycle<T>(&self, work: impl FnOnce(&mut DiskState) -> T) -> Result<T, DiskError> {
         let done = {
             let mut state = self.state();
             state.power += 1;
@@ -321,7 +321,7 @@ impl Disk {
         };
         self.delayed_replies.flush();
         drop(lock(&self.mount).take());
-        self.switch_on()?;
+        self.remount()?;
         Ok(done)
     }
 
@@ -330,7 +330,7 @@ impl Disk {
         let volume = self.state().volume.clone();
         for (path, number) in volume.walk() {
             let path = self.path.join(path);
-            let failed = DiskError::call(&path, "copy what was on it");
+            let failed = DiskError::call(&path, "copy the disk's contents");
             copy_out(&volume, number, &path).map_err(failed)?;
         }
         Ok(())
@@ -354,17 +354,13 @@ fn copy_out(volume: &Volume, number: u64, path: &Path) -> io::Result<()> {
     }
 }
 
-/// What to do where `/dev/fuse` cannot be opened.
+/// Returns the suggested fix for a failure to open `/dev/fuse`.
 fn advice(source: &io::Error) -> &'static str {
     match source.raw_os_error().map(Errno::from_raw) {
         Some(Errno::EACCES | Errno::EPERM) => {
-            "run as root, or `sudo chmod 666 /dev/fuse`; in a container, start it with \
-             `--device /dev/fuse`; where both are so, it is on a mount with `nodev`, which \
-             `findmnt -T /dev/fuse` tells"
+            "use sudo or run `sudo chmod 666 /dev/fuse`; in a container, pass `--device \
+             /dev/fuse`; if access is still denied, check `findmnt -T /dev/fuse` for `nodev`"
         }
-        _ => {
-            "load the module (`sudo modprobe fuse`), or start the container with \
-             `--device /dev/fuse`"
-        }
+        _ => "run `sudo modprobe fuse`, or start the container with `--device /dev/fuse`",
     }
 }

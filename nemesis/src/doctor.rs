@@ -1,12 +1,12 @@
-//! What can be injected here: each class of faults really tried, in a scratch network.
+//! Determines which faults can be injected on this machine by injecting each class in a temporary
+//! network.
 //!
-//! Nothing is concluded from versions, files or rights. A cut is available when a packet that
-//! passed before it was stopped by it and passed after its heal; a pause, when all threads of a
-//! process were seen to stop.
+//! Nothing is inferred from versions, files or permissions. Partitions are available if a packet
+//! passes before the partition, is dropped during it and passes after the heal. Pauses are
+//! available if all threads of a process are observed to stop.
 //!
-//! Many may examine one machine at once: whatever is written lies in memory or on a file system
-//! that nobody else sees. What does not come in time is tried again with more
-//! (`probe/budget.rs`).
+//! Several instances can probe one machine concurrently, because probes write only to memory or to
+//! private mounts. A probe that times out is retried with a longer timeout (`probe/budget.rs`).
 
 mod backend_choice;
 mod backoff;
@@ -23,42 +23,44 @@ pub use self::{
 use crate::{
     fault::{FaultClass, PacketEffect, packets::probe as packets},
     network::{Backend, Choice, Switch, SwitchOptions, Wanted},
-    probe::{Probe, ProbeRig, in_time},
+    probe::{Probe, ProbeRig, in_time, split_remedy},
     sandbox::Sandbox,
     schedule::Schedule,
     text::joined,
 };
 
-/// What was found out about one class of faults.
+/// The result of probing one fault class with one mechanism.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
-    /// The class.
+    /// The fault class.
     pub fault: FaultClass,
-    /// The network's backend, where the fault is one of the network's.
+    /// The network backend that was probed, for partitions and packet faults.
     pub backend: Option<Backend>,
-    /// Which effects on packets; where none is named, all.
+    /// The packet effects that were probed. Empty means all effects.
     pub effects: Vec<PacketEffect>,
-    /// By which means it is injected.
+    /// The mechanism that injects the fault.
     pub mechanism: &'static str,
-    /// How it was tried.
+    /// A description of the test.
     pub probe: String,
-    /// What was seen; where it failed, how, and what to install or enable.
+    /// The observed effect, or the failure: its reason on the first line and its remedy, if known,
+    /// on the second. See [`Row::reason`] and [`Row::remedy`].
     pub result: Result<String, String>,
 }
 
 impl Row {
-    /// Whether it can be injected here.
+    /// Returns true if the fault can be injected with this mechanism on this machine.
     pub fn is_available(&self) -> bool {
         self.result.is_ok()
     }
 
-    /// Whether nobody misses it: something else can do all that it can, or no fault takes it.
+    /// Returns true if the mechanism is optional: another one covers the same faults, or no fault
+    /// requires it.
     pub fn is_spare(&self) -> bool {
         let spare = [seccomp::MECHANISM, backoff::MECHANISM];
         self.backend == Some(Backend::Iptables) || spare.contains(&self.mechanism)
     }
 
-    /// What it is about: the class, or the effects.
+    /// Returns the names of the probed packet effects, or else the name of the fault class.
     pub fn subject(&self) -> String {
         match self.effects.as_slice() {
             [] => self.fault.to_string(),
@@ -66,22 +68,27 @@ impl Row {
         }
     }
 
-    /// What it is about and what was found, in one line.
-    fn summary(&self) -> String {
-        let (Ok(found) | Err(found)) = &self.result;
-        format!("{}: {found}", self.subject())
+    /// Returns a one-line reason why the fault is unavailable, or `None` if it is available.
+    pub fn reason(&self) -> Option<&str> {
+        Some(split_remedy(self.result.as_ref().err()?).0)
+    }
+
+    /// Returns instructions for making the fault available, if it is unavailable and a fix is
+    /// known.
+    pub fn remedy(&self) -> Option<&str> {
+        split_remedy(self.result.as_ref().err()?).1
     }
 }
 
-/// Tries every class of `classes`; rows are in their order. Needs a sandbox without a network, and
-/// leaves it so.
-pub fn examine(inside: &Sandbox, classes: &BTreeSet<FaultClass>) -> Vec<Row> {
-    examine_effects(inside, classes, &PacketEffect::ALL.into())
+/// Probes each class in `classes` and returns the rows in the same order. The sandbox must not
+/// contain a network, and contains none afterward.
+pub fn examine(sandbox: &Sandbox, classes: &BTreeSet<FaultClass>) -> Vec<Row> {
+    examine_effects(sandbox, classes, &PacketEffect::ALL.into())
 }
 
-/// The same, and of effects on packets these alone.
+/// Probes each class in `classes`, restricting packet faults to `effects`.
 fn examine_effects(
-    inside: &Sandbox,
+    sandbox: &Sandbox,
     classes: &BTreeSet<FaultClass>,
     effects: &BTreeSet<PacketEffect>,
 ) -> Vec<Row> {
@@ -92,13 +99,13 @@ fn examine_effects(
     if probes.is_empty() {
         return Vec::new();
     }
-    let network = in_time(|_| Ok(Switch::create(inside, 1, &SwitchOptions::default())?));
+    let network = in_time(|_| Ok(Switch::create(sandbox, 1, &SwitchOptions::default())?));
     let examined = probes.into_iter().map(|(class, probe)| {
-        let is_of_packets = class == FaultClass::Packet;
+        let is_packet_fault = class == FaultClass::Packet;
         let result = match &network {
             Ok(switch) => in_time(|budget| {
                 (probe.attempt)(&ProbeRig {
-                    sandbox: inside,
+                    sandbox,
                     switch,
                     budget,
                     effects,
@@ -106,13 +113,13 @@ fn examine_effects(
             }),
             Err(why) => Err(why.clone()),
         };
-        let is_of_network = is_of_packets || class == FaultClass::Partition;
+        let is_network_fault = is_packet_fault || class == FaultClass::Partition;
         Row {
             fault: class,
-            backend: is_of_network.then_some(Backend::Switch),
+            backend: is_network_fault.then_some(Backend::Switch),
             effects: Vec::new(),
             mechanism: probe.mechanism,
-            probe: if is_of_packets {
+            probe: if is_packet_fault {
                 packets::probes(effects)
             } else {
                 probe.description.to_owned()
@@ -123,36 +130,40 @@ fn examine_effects(
     examined.collect()
 }
 
-/// Tries every class with every backend there is.
-pub fn examine_all(inside: &Sandbox) -> Vec<Row> {
-    let mut rows = examine(inside, &FaultClass::ALL.into());
-    for row in [seccomp::examine_seccomp(inside), backoff::examine(inside)] {
-        let of_class = rows.iter().position(|other| other.fault == row.fault);
-        rows.insert(of_class.map_or(0, |at| at + 1), row);
+/// Probes every fault class with every backend.
+pub fn examine_all(sandbox: &Sandbox) -> Vec<Row> {
+    let mut rows = examine(sandbox, &FaultClass::ALL.into());
+    for row in [seccomp::examine_seccomp(sandbox), backoff::examine(sandbox)] {
+        let class_index = rows.iter().position(|other| other.fault == row.fault);
+        rows.insert(class_index.map_or(0, |at| at + 1), row);
     }
     let effects = PacketEffect::ALL.into();
-    rows.extend(iptables::examine(inside, &FaultClass::ALL.into(), &effects));
+    rows.extend(iptables::examine(
+        sandbox,
+        &FaultClass::ALL.into(),
+        &effects,
+    ));
     rows
 }
 
-/// Chooses the backend for a schedule, and tries all that the schedule needs with it. Where a row
-/// says no, the schedule cannot be run here as it was asked for.
-pub fn choose(inside: &Sandbox, wanted: Wanted, schedule: &Schedule) -> (Choice, Vec<Row>) {
+/// Selects the network backend for `schedule`, and probes the schedule's faults with it, except for
+/// disk faults. If any row is unavailable, the schedule cannot run here as requested.
+pub fn choose(sandbox: &Sandbox, wanted: Wanted, schedule: &Schedule) -> (Choice, Vec<Row>) {
     let (mut classes, effects) = (schedule.classes(), schedule.effects());
-    // Those of disks are chosen for on their own: see `choose_disk`.
+    // `choose_disk` selects the disk backend separately.
     classes.retain(|class| !class.needs_disk());
     let kernel = match wanted {
         Wanted::Switch => Vec::new(),
-        Wanted::Auto | Wanted::Iptables => iptables::examine(inside, &classes, &effects),
+        Wanted::Auto | Wanted::Iptables => iptables::examine(sandbox, &classes, &effects),
     };
     let choice = backend_choice::decide(wanted, &kernel);
     if choice.backend == Backend::Switch {
-        return (choice, examine_effects(inside, &classes, &effects));
+        return (choice, examine_effects(sandbox, &classes, &effects));
     }
     let others = classes
         .into_iter()
         .filter(|class| kernel.iter().all(|row| row.fault != *class));
-    let mut rows = examine_effects(inside, &others.collect(), &effects);
+    let mut rows = examine_effects(sandbox, &others.collect(), &effects);
     rows.extend(kernel);
     (choice, rows)
 }

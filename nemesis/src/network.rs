@@ -1,4 +1,4 @@
-//! The network between clients and nodes: what it must offer, whoever carries the packets.
+//! The network between clients and nodes, and the interface that its backends implement.
 //!
 //! ```text
 //!  clients (harness's own namespace)    n1 (own namespace)      n2 …
@@ -36,19 +36,19 @@ use crate::{
     proof::{Dropped, Shaped},
     shaping::{PacketEffect, Shaping},
 };
-/// The clients' address.
+/// The IP address that all clients share.
 pub const CLIENT_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 254);
 
-/// One installed cut. Never reused within a network.
+/// The identifier of an installed partition. It is never reused within a network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CutId(pub u64);
 
-/// One installed shaping. Never reused within a network.
+/// The identifier of an installed packet fault. It is never reused within a network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShapingId(pub u64);
 
-/// What decides by chance about packets: with the same seed and fault, the n-th packet over an edge
-/// meets with the same.
+/// The seed for the random decisions of a packet fault. With the same seed and fault, the n-th
+/// packet on an edge gets the same treatment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PacketSeed {
     /// The plan's seed.
@@ -57,88 +57,91 @@ pub struct PacketSeed {
     pub fault: u32,
 }
 
-/// A network backend.
+/// A network backend, which connects the nodes and clients and injects network faults.
 pub trait Network: Send + Sync {
-    /// How many nodes it has.
+    /// Returns the number of nodes.
     fn nodes(&self) -> u16;
 
-    /// Where a node listens: `10.77.0.N`.
+    /// Returns the IP address of `node`: `10.77.0.N`.
     fn address(&self, node: Node) -> Ipv4Addr {
         address(node)
     }
 
-    /// The namespace in which a node's process lives.
+    /// Returns the network namespace of `node`.
     ///
     /// # Panics
     ///
-    /// When there is no such node.
+    /// Panics if `node` is not in this network.
     fn namespace(&self, node: Node) -> &Namespace;
 
-    /// What carries its packets and how faults come into them, in a few words.
+    /// Returns a short description of how the backend forwards packets and injects faults.
     fn mechanism(&self) -> String;
 
-    /// Whether TCP's retransmission back-off is bounded to 1 s in every namespace
-    /// (`net.ipv4.tcp_rto_max_ms`, Linux 6.15; not where [`TcpBackoff::Kernel`] was asked for).
-    /// If not, an old connection may need as long as the cut lasted to recover after it, which is
-    /// not the target's fault.
+    /// Returns true if TCP's retransmission backoff is capped at 1 s in every namespace. The cap
+    /// (`net.ipv4.tcp_rto_max_ms`) needs Linux 6.15 and is disabled by [`TcpBackoff::Kernel`].
+    /// Without it, an open connection can take as long to recover as the partition lasted, through
+    /// no fault of the target.
     fn bounds_tcp_backoff(&self) -> bool;
 
-    /// How many packets it has lost that no fault was to take; `None` where it cannot tell.
+    /// Returns the number of packets lost for reasons other than an injected fault, or `None` if
+    /// the backend cannot count them.
     fn lost_unasked(&self) -> Option<u64> {
         None
     }
 
-    /// How long to wait from one look at a fault's counters to the next: what a look costs differs.
+    /// Returns the interval at which to poll a fault's counters. The cost of a poll depends on the
+    /// backend.
     fn look_interval(&self) -> Duration {
         Duration::from_millis(5)
     }
 
-    /// Makes the node's namespace as it is when a machine comes back that was without power: the
-    /// sockets of before reach nobody any more, and nobody hears that they end. Its process must be
-    /// gone already, and the node cut off. Whoever looks at the node from inside may have to enter
-    /// again ([`Namespace::renewals`]).
+    /// Resets the namespace of `node` as after a power loss: its old sockets become unreachable,
+    /// and their peers are not notified. The node must already be partitioned and its processes
+    /// must have exited. Threads inside the namespace may have to enter it again (see
+    /// [`Namespace::renewals`]).
     ///
     /// # Errors
     ///
-    /// When the backend failed.
+    /// Fails if the backend fails.
     fn renew(&self, node: Node) -> Result<(), NetworkError> {
-        orphan::outlive(self.namespace(node), node)
+        orphan::await_orphans(self.namespace(node), node)
     }
 
-    /// Blocks the edges of `grudge`, besides whatever other cuts block. When it returns, no packet
-    /// that the backend had not yet forwarded crosses any of these edges.
+    /// Installs a partition that blocks the edges of `grudge`, in addition to any other partitions.
+    /// After it returns, only packets that were already forwarded can cross these edges.
     ///
     /// # Errors
     ///
-    /// When an edge names a node that is not there, or the backend failed. Nothing of it is there
-    /// then, but for [`NetworkError::Half`].
+    /// Fails if an edge names an unknown node or the backend fails. Nothing is left installed,
+    /// unless the error is [`NetworkError::Half`].
     fn cut(&self, grudge: &Grudge) -> Result<CutId, NetworkError>;
 
-    /// Removes one cut and no other, and returns what it dropped.
+    /// Removes the partition `cut`, leaving others in place, and returns the packets that it
+    /// dropped.
     ///
     /// # Errors
     ///
-    /// When the cut is not installed (any more), or the backend failed. With
-    /// [`NetworkError::Disturbed`] it is healed.
+    /// Fails if the partition is not installed or the backend fails. After
+    /// [`NetworkError::Disturbed`], the partition has been removed.
     fn heal(&self, cut: CutId) -> Result<Dropped, NetworkError>;
 
-    /// The packets that an installed cut has dropped so far: the proof that it works. Where cuts
-    /// overlap, each counts the packet.
+    /// Returns the packets that the partition `cut` has dropped so far, which confirm the fault. If
+    /// partitions overlap, each of them counts the packet.
     ///
     /// # Errors
     ///
-    /// When the cut is not installed (any more), or the backend failed.
+    /// Fails if the partition is not installed or the backend fails.
     fn dropped(&self, cut: CutId) -> Result<Dropped, NetworkError>;
 
-    /// The cuts that are installed now; empty when all is healed.
+    /// Returns the installed partitions.
     fn cuts(&self) -> Vec<CutId>;
 
-    /// Does to every packet of these edges what `shaping` says, besides what others do to it. On
-    /// all edges from one moment on.
+    /// Installs a packet fault that applies `shaping` to `edges`, in addition to any other packet
+    /// faults. It takes effect on all edges together.
     ///
     /// # Errors
     ///
-    /// When an edge names a node that is not there, or the backend cannot do it or failed.
+    /// Fails if an edge names an unknown node, or the backend lacks an effect or fails.
     fn shape(
         &self,
         edges: &BTreeSet<Edge>,
@@ -146,144 +149,143 @@ pub trait Network: Send + Sync {
         seed: PacketSeed,
     ) -> Result<ShapingId, NetworkError>;
 
-    /// Removes one shaping and no other, and returns what it did. Packets that still wait on an
-    /// edge which nothing shapes any more go out at once, or are lost if the backend cannot have
-    /// them do so.
+    /// Removes the packet fault `shaping`, leaving others in place, and returns its counters.
+    /// Packets still queued on an edge with no remaining fault are sent immediately, or dropped if
+    /// the backend cannot flush them.
     ///
     /// # Errors
     ///
-    /// When the shaping is not installed (any more), or the backend failed. With
-    /// [`NetworkError::Disturbed`] it is removed.
+    /// Fails if the packet fault is not installed or the backend fails. After
+    /// [`NetworkError::Disturbed`], the fault has been removed.
     fn unshape(&self, shaping: ShapingId) -> Result<Shaped, NetworkError>;
 
-    /// What an installed shaping has done so far: the proof that it works.
+    /// Returns the current counters of the packet fault `shaping`, which confirm the fault.
     ///
     /// # Errors
     ///
-    /// When the shaping is not installed (any more), or the backend failed.
+    /// Fails if the packet fault is not installed or the backend fails.
     fn shaped(&self, shaping: ShapingId) -> Result<Shaped, NetworkError>;
 
-    /// The shapings that are installed now; empty when all is healed.
+    /// Returns the installed packet faults.
     fn shapings(&self) -> Vec<ShapingId>;
 }
 
-/// A network that cannot be made or used.
+/// An error from creating a network or injecting a network fault.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum NetworkError {
-    /// No, or too many, nodes.
-    #[error("a network has 1 to {NODES_MAX} nodes, not {0}")]
+    /// The number of nodes is out of range.
+    #[error("the number of nodes must be between 1 and {NODES_MAX}, got {0}")]
     Nodes(u16),
-    /// The device node of TUN is missing or not accessible.
+    /// The TUN device is missing or inaccessible.
     #[error("cannot open /dev/net/tun: {source}; {advice}")]
     Tun {
-        /// How it failed.
+        /// The underlying error.
         source: io::Error,
-        /// What to do.
+        /// The suggested fix.
         advice: &'static str,
     },
-    /// The clients have a network already.
-    #[error("there is a network in this sandbox already; drop it first")]
+    /// The sandbox already contains a network.
+    #[error("this sandbox already has a network; drop it before creating another")]
     Twice,
-    /// An edge names a node that the network has not.
-    #[error("there is no {0} in this network")]
+    /// An edge names a node that is not in the network.
+    #[error("node {0} is not in this network")]
     NoSuchNode(Node),
-    /// The cut was never installed or is healed.
-    #[error("cut {} is not installed", .0.0)]
+    /// The partition was never installed or has been healed.
+    #[error("partition {} is not installed", .0.0)]
     NoSuchCut(CutId),
-    /// The shaping was never installed or is healed.
-    #[error("shaping {} is not installed", .0.0)]
+    /// The packet fault was never installed or has been healed.
+    #[error("packet fault {} is not installed", .0.0)]
     NoSuchShaping(ShapingId),
-    /// A program that the backend needs is not installed.
-    #[error("there is no {program} here; install it (`sudo apt install {package}`)")]
+    /// A command that the backend needs is not installed.
+    #[error("{program} is not installed; run `sudo apt install {package}`")]
     Missing {
-        /// Which.
+        /// The name of the command.
         program: String,
-        /// Debian's package that has it.
+        /// The Debian package that provides it.
         package: &'static str,
     },
-    /// A program that the backend runs is not there any more, or is none: nothing was done.
-    #[error("{program}: cannot be started: {source}")]
+    /// A command could not be executed, so it changed nothing.
+    #[error("cannot start {program}: {source}")]
     NotStarted {
-        /// Which.
+        /// The path of the command.
         program: String,
-        /// Why not.
+        /// The underlying error.
         source: io::Error,
     },
-    /// A program that the backend runs has failed.
-    #[error("{program}: {said}")]
+    /// A command that the backend ran has failed.
+    #[error("{program} failed: {said}")]
     Tool {
-        /// Which.
+        /// The path of the command.
         program: String,
-        /// How it ended, and what it said.
+        /// The exit status and error output.
         said: String,
     },
-    /// The backend has no means for an effect.
-    #[error(
-        "no rule of iptables and no qdisc does `{effect}`; the switch does (`--network switch`)"
-    )]
+    /// The backend does not support a packet effect.
+    #[error("iptables and tc do not support the effect `{effect}`; use `--network switch`")]
     Cannot {
-        /// Which.
+        /// The unsupported effect.
         effect: PacketEffect,
     },
-    /// Rules of a fault are not there any more: somebody else has removed them.
-    #[error("the rules of fault {id} are gone at {of}: somebody else has removed them")]
+    /// Another process has removed the rules of a fault.
+    #[error("the rules of fault {id} on {of} were removed by another process")]
     Gone {
-        /// In whose namespace.
+        /// The endpoint whose namespace lacks the rules.
         of: Endpoint,
-        /// The cut's or the shaping's number.
+        /// The identifier of the partition or packet fault.
         id: u64,
     },
-    /// A fault is healed, and nothing of it is left; but somebody else had removed rules of it
-    /// before, or what led packets to them.
+    /// The fault has been removed completely, but another process had already deleted some of its
+    /// rules or the jumps that lead to them.
     #[error(
-        "somebody else had removed rules at {at} before fault {id} was healed: how long all of it \
-         was in force is unknown; nothing of it is left ({met})"
+        "another process removed rules on {at} before fault {id} was healed, so it is unknown \
+         how long the fault was fully active; it is now removed ({met})"
     )]
     Disturbed {
-        /// The cut's or the shaping's number.
+        /// The identifier of the partition or packet fault.
         id: u64,
-        /// In whose namespaces.
+        /// The endpoints whose rules were removed.
         at: String,
-        /// What the rules had counted that were still there.
+        /// The counters of the remaining rules.
         met: String,
     },
-    /// A fault could not be installed everywhere, and not be taken back everywhere either: it stays
-    /// known ([`Network::cuts`], [`Network::shapings`]), so that its heal can be tried again.
+    /// Installing a fault failed on some endpoints, and so did the rollback. The fault remains
+    /// listed in [`Network::cuts`] or [`Network::shapings`], so that healing it can be retried.
     #[error(
-        "{error}; fault {id} is in force at {at} all the same, as taking it back failed: {why}"
+        "failed to install fault {id}: {error}; rollback also failed, so the fault is still \
+         active on {at}: {why}"
     )]
     Half {
-        /// The cut's or the shaping's number.
+        /// The identifier of the partition or packet fault.
         id: u64,
-        /// In whose namespaces.
+        /// The endpoints on which the fault is still active.
         at: String,
-        /// How installing it failed.
+        /// The error from the installation.
         error: Box<NetworkError>,
-        /// How taking it back failed.
+        /// The error from the rollback.
         why: Box<NetworkError>,
     },
-    /// Rules or queues of a fault are still there after they were removed.
-    #[error("the rules or queues of fault {id} are still there at {of} after their removal")]
+    /// The rules or queues of a fault are still present after their removal.
+    #[error("failed to remove fault {id}: its rules or queues are still present on {of}")]
     Stays {
-        /// In whose namespace.
+        /// The endpoint whose namespace still has them.
         of: Endpoint,
-        /// The cut's or the shaping's number.
+        /// The identifier of the partition or packet fault.
         id: u64,
     },
-    /// A system call failed that should not have.
+    /// A system call failed unexpectedly.
     #[error("network of {of}: {call}: {source}")]
     Call {
-        /// Whose part of the network.
+        /// The affected part of the network.
         of: String,
-        /// Which call.
+        /// The operation that failed.
         call: &'static str,
-        /// How it failed.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// Where a node listens.
+/// Returns the IP address of `node`.
 pub fn address(node: Node) -> Ipv4Addr {
     let [high, low] = node.0.to_be_bytes();
     Ipv4Addr::new(10, 77, high, low)
@@ -293,17 +295,75 @@ fn address_of(end: Endpoint) -> Ipv4Addr {
     end.node().map_or(CLIENT_ADDRESS, address)
 }
 
-/// The clients, then n1, n2, …
+/// Returns all endpoints: the clients, then n1, n2 and so on.
 fn endpoints(nodes: u16) -> impl Iterator<Item = Endpoint> {
     std::iter::once(Endpoint::Clients).chain(Node::first(nodes).map(Endpoint::Node))
 }
 
-/// Refuses edges that end at a node which a network of `count` has not.
+/// Rejects edges with an endpoint outside a network of `count` nodes.
 fn check_nodes(edges: impl IntoIterator<Item = Edge>, count: u16) -> Result<(), NetworkError> {
     let ends = edges.into_iter().flat_map(|edge| [edge.from, edge.to]);
     let mut nodes = ends.filter_map(Endpoint::node);
     match nodes.find(|node| !(1..=count).contains(&node.0)) {
         Some(node) => Err(NetworkError::NoSuchNode(node)),
         None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_messages() {
+        let (of, id, source) = (Endpoint::Node(Node(2)), 7, || io::Error::other("cause"));
+        let tc = || "tc".to_owned();
+        let tool = |said: &str| NetworkError::Tool {
+            program: tc(),
+            said: said.to_owned(),
+        };
+        let errors = [
+            NetworkError::Nodes(51),
+            NetworkError::Tun {
+                source: source(),
+                advice: "advice",
+            },
+            NetworkError::Twice,
+            NetworkError::NoSuchNode(Node(3)),
+            NetworkError::NoSuchCut(CutId(id)),
+            NetworkError::NoSuchShaping(ShapingId(id)),
+            NetworkError::Missing {
+                program: tc(),
+                package: "iproute2",
+            },
+            NetworkError::NotStarted {
+                program: tc(),
+                source: source(),
+            },
+            NetworkError::Cannot {
+                effect: PacketEffect::CorruptDeliver,
+            },
+            NetworkError::Gone { of, id },
+            NetworkError::Disturbed {
+                id,
+                at: of.to_string(),
+                met: "counters".to_owned(),
+            },
+            NetworkError::Half {
+                id,
+                at: of.to_string(),
+                error: tool("first").into(),
+                why: tool("second").into(),
+            },
+            NetworkError::Stays { of, id },
+            NetworkError::Call {
+                of: of.to_string(),
+                call: "unshare",
+                source: source(),
+            },
+        ];
+        let mut lines = errors.map(|error| error.to_string()).to_vec();
+        lines.push("wifi".parse::<Wanted>().unwrap_err().to_string());
+        insta::assert_snapshot!(lines.join("\n"));
     }
 }

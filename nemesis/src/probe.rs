@@ -1,4 +1,4 @@
-//! A probe: how a class of faults is tried.
+//! Probes, which test whether a fault class can be injected on this machine.
 
 mod budget;
 mod sockets;
@@ -6,7 +6,7 @@ mod sockets;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use self::{
-    budget::{ProbeBudget, ProbeError, in_time},
+    budget::{ProbeBudget, ProbeError, in_time, split_remedy},
     sockets::ProbeSockets,
 };
 use crate::{
@@ -17,32 +17,32 @@ use crate::{
     shaping::PacketEffect,
 };
 
-/// Whom it is tried on.
+/// The node on which probes inject their faults.
 pub(crate) const N1: Node = Node(1);
 
-/// What a probe has found, or why it has not.
+/// The effect that a probe observed, or the reason why it failed.
 pub(crate) type ProbeResult = Result<String, ProbeError>;
 
-/// One class of faults, done to something that was started for it.
+/// A test that injects one class of faults into a temporary process, network or disk.
 pub(crate) struct Probe {
-    /// By which means the faults are injected.
+    /// The mechanism that injects the faults, as printed by `ordeal doctor`.
     pub(crate) mechanism: &'static str,
-    /// How they are tried, in a few words.
+    /// A short description of the test, as printed by `ordeal doctor`.
     pub(crate) description: &'static str,
     pub(crate) attempt: fn(&ProbeRig<'_>) -> ProbeResult,
 }
 
-/// What a probe is given: a scratch network with n1 in it, and its time.
+/// The environment of a probe: a temporary network with the single node n1, and a time budget.
 pub(crate) struct ProbeRig<'a> {
     pub(crate) sandbox: &'a Sandbox,
     pub(crate) switch: &'a Switch,
     pub(crate) budget: &'a ProbeBudget,
-    /// Which effects on packets are to be tried.
+    /// The packet effects to test.
     pub(crate) effects: &'a BTreeSet<PacketEffect>,
 }
 
 impl ProbeRig<'_> {
-    /// Starts a program as n1.
+    /// Starts `program` with `args` as node n1.
     pub(crate) fn start(&self, program: &str, args: &[&str]) -> Result<Processes, ProcessError> {
         let commands = BTreeMap::from([(N1, command(program, args))]);
         let processes = Processes::new(self.switch, commands, |_| {});
@@ -50,13 +50,13 @@ impl ProbeRig<'_> {
         Ok(processes)
     }
 
-    /// Starts an n1 that does nothing.
+    /// Starts an idle process as node n1.
     pub(crate) fn sleeper(&self) -> Result<Processes, ProcessError> {
         self.start("sleep", &["60"])
     }
 }
 
-/// A program for a probe to run, whose output goes nowhere.
+/// Returns a node command that runs `program` with `args` and discards its output.
 pub(crate) fn command(program: &str, args: &[impl AsRef<std::ffi::OsStr>]) -> NodeCommand {
     NodeCommand {
         program: program.into(),
@@ -67,7 +67,7 @@ pub(crate) fn command(program: &str, args: &[impl AsRef<std::ffi::OsStr>]) -> No
     }
 }
 
-/// The end of a probe that saw something other than it should.
+/// Returns a probe failure for an unexpected observation.
 pub(crate) fn cannot<T>(why: impl Into<String>) -> Result<T, ProbeError> {
     Err(ProbeError::Failed(why.into()))
 }

@@ -1,7 +1,7 @@
-//! The node processes: started in their namespaces, held by pidfd, watched until they end.
+//! Starts node processes in their network namespaces, tracks them by pidfd and detects their exit.
 //!
-//! What is done to a node is done to all its processes: the one that was started, and whoever came
-//! of it. Its number is that of the first one.
+//! Each operation applies to the process that was started (the root) and all of its descendants.
+//! The pid reported for a node is that of its root.
 
 mod crash_message;
 mod death;
@@ -9,6 +9,7 @@ mod listen;
 mod log;
 mod memory;
 mod pause;
+mod stack_trace;
 mod supervisor;
 mod termination;
 mod throttle;
@@ -35,208 +36,214 @@ use crate::{
     proof::{Killed, Paused, Slowed, Starved, Stopped},
 };
 
-/// How to start one node.
+/// Log parsing for the `ordeal` crate. Not a stable API.
+#[doc(hidden)]
+pub mod internal {
+    pub use super::{crash_message::last_panic, log::log_excerpt};
+}
+
+/// The command that starts a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeCommand {
-    /// What to execute.
+    /// The executable.
     pub program: PathBuf,
-    /// With which arguments.
+    /// The command-line arguments.
     pub args: Vec<OsString>,
-    /// Variables set in addition to the harness's own.
+    /// Environment variables to set in addition to the inherited ones.
     pub env: Vec<(OsString, OsString)>,
     /// The working directory, which must exist.
     pub cwd: PathBuf,
-    /// Where stdout and stderr are appended to.
+    /// The file to which stdout and stderr are appended.
     pub log: PathBuf,
 }
 
-/// Where a node's process is in its life.
+/// The lifecycle state of a node's process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum State {
     /// Never started.
     Absent,
-    /// Started and not known to have ended.
+    /// Started and not known to have exited.
     Running {
-        /// The process.
+        /// The pid of the root process.
         pid: u32,
     },
     /// Stopped by [`Lifecycle::pause`].
     Paused {
-        /// The process.
+        /// The pid of the root process.
         pid: u32,
     },
-    /// Ended because we said so.
+    /// Exited after a kill or a termination request.
     Ended {
-        /// The process it was.
+        /// The pid that the root process had.
         pid: u32,
     },
-    /// Ended by itself.
+    /// Exited unexpectedly.
     Died(Death),
 }
 
-/// What a lever can do to node processes.
+/// The fault backend for process faults.
 pub trait Lifecycle: Send + Sync {
-    /// Starts a node that does not run.
+    /// Starts `node` and returns its pid.
     ///
     /// # Errors
     ///
-    /// When it runs already, or cannot be executed.
+    /// Fails if the node is already running or its command cannot be executed.
     fn start(&self, node: Node) -> Result<u32, ProcessError>;
 
-    /// SIGKILL, to all its processes at once; returns once nobody is left and the first is reaped.
+    /// Sends SIGKILL to all processes of `node`, and waits until none is left.
     ///
     /// # Errors
     ///
-    /// When it does not run, or is not gone by the deadline.
+    /// Fails if the node is not running or does not exit in time.
     fn kill(&self, node: Node) -> Result<Killed, ProcessError>;
 
-    /// SIGSTOP, to all its processes; returns once all threads of all of them are in state `T`.
+    /// Sends SIGSTOP to all processes of `node`, and waits until every thread is in state `T`.
     ///
     /// # Errors
     ///
-    /// When it does not run, is paused already, or does not stop by the deadline.
+    /// Fails if the node is not running, is already paused, or does not stop in time.
     fn pause(&self, node: Node) -> Result<Paused, ProcessError>;
 
-    /// SIGCONT, to all its processes; returns once no thread is in state `T`.
+    /// Sends SIGCONT to all processes of `node`, and waits until no thread is in state `T`.
     ///
     /// # Errors
     ///
-    /// When it is not paused, or does not continue by the deadline.
+    /// Fails if the node is not paused or does not resume in time.
     fn resume(&self, node: Node) -> Result<u32, ProcessError>;
 
-    /// SIGTERM, to its first process and to whoever that leaves, and SIGKILL where that ends them
-    /// not by the deadline; returns how the first ended once nobody is left.
+    /// Sends SIGTERM to the root process and then to its remaining descendants, and SIGKILL after
+    /// `deadline`. Returns the exit status of the root once no process is left.
     ///
     /// # Errors
     ///
-    /// When it does not run, or is not even gone after SIGKILL.
+    /// Fails if the node is not running or survives SIGKILL.
     fn terminate(&self, node: Node, deadline: Duration) -> Result<Stopped, ProcessError>;
 
-    /// Whether anybody listens on TCP in its network namespace: who does not cannot serve.
+    /// Returns true if a TCP socket is listening in the network namespace of `node`.
     ///
     /// # Errors
     ///
-    /// When it does not run, or cannot be looked at.
+    /// Fails if the node is not running or its sockets cannot be listed.
     fn listens(&self, node: Node) -> Result<bool, ProcessError>;
 
-    /// Lets it run a share of the time only, from now on.
+    /// Throttles `node` so that it runs only `percent` percent of the time. Returns its pid.
     ///
     /// # Errors
     ///
-    /// When it does not run, or is paused or slowed down already.
+    /// Fails if the node is not running, is paused, or is already throttled.
     fn slow(&self, node: Node, percent: u8) -> Result<u32, ProcessError>;
 
-    /// What has come of [`Lifecycle::slow`] so far.
+    /// Returns the measured effect of [`Lifecycle::slow`] so far, if `node` is throttled.
     fn slowed(&self, node: Node) -> Option<Slowed>;
 
-    /// Undoes [`Lifecycle::slow`]; returns once no thread is in state `T`, or it has ended.
+    /// Reverts [`Lifecycle::slow`], and waits until no thread is in state `T` or the node exits.
     ///
     /// # Errors
     ///
-    /// When it was not slowed down, or does not continue by the deadline.
+    /// Fails if the node is not throttled or does not resume in time.
     fn hasten(&self, node: Node) -> Result<Slowed, ProcessError>;
 
-    /// Lets each of its processes have so many bytes more of data than it has, and no more.
+    /// Limits the data memory of each process of `node` to its current size plus `headroom` bytes.
     ///
     /// # Errors
     ///
-    /// When it does not run, is limited already, or cannot be.
-    fn limit_memory(&self, node: Node, room: u64) -> Result<Starved, ProcessError>;
+    /// Fails if the node is not running, is already limited, or the limit cannot be set.
+    fn limit_memory(&self, node: Node, headroom: u64) -> Result<Starved, ProcessError>;
 
-    /// How many bytes of data they have now; of a limited one, by the process that is nearest to
-    /// its limit.
+    /// Returns the data memory of `node` in bytes. For a limited node, returns the total limit
+    /// minus the headroom of the process that is closest to its own limit.
     ///
     /// # Errors
     ///
-    /// When it does not run.
+    /// Fails if the node is not running.
     fn memory(&self, node: Node) -> Result<u64, ProcessError>;
 
-    /// What some process of a limited node has said of memory that it was refused. That one may
-    /// have ended by it, and another have taken its place, while the node goes on.
+    /// Returns the last allocation failure that `node` has logged since it was limited. The node
+    /// may still be running, for example if a supervisor replaced the process that failed.
     fn refused_memory(&self, node: Node) -> Option<String> {
         let _ = node;
         None
     }
 
-    /// Undoes [`Lifecycle::limit_memory`], and sees that it is undone.
+    /// Reverts [`Lifecycle::limit_memory`], and verifies that the limits were lifted.
     ///
     /// # Errors
     ///
-    /// When it does not run, was not limited, or still is.
+    /// Fails if the node is not running, is not limited, or remains limited.
     fn allow_memory(&self, node: Node) -> Result<(), ProcessError>;
 
-    /// Where the node's process is in its life.
+    /// Returns the lifecycle state of `node`.
     fn state(&self, node: Node) -> State;
 }
 
-/// A process that cannot be started or did not do as told.
+/// An error from starting or controlling a node's processes.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProcessError {
-    /// There is no such node.
-    #[error("there is no {0} in this cluster")]
+    /// The cluster has no such node.
+    #[error("node {0} is not in this cluster")]
     NoSuchNode(Node),
-    /// It cannot be executed, or its log cannot be opened.
+    /// The command cannot be executed, or the log cannot be opened.
     #[error("cannot start {node}: {what}: {source}")]
     Start {
-        /// Which node.
+        /// The node.
         node: Node,
-        /// The file concerned.
+        /// The file or setup step that failed.
         what: String,
-        /// How it failed.
+        /// The underlying error.
         source: io::Error,
     },
-    /// It is not in the state that this needs.
+    /// The node's state does not allow the operation.
     #[error("cannot {verb} {node}: it {is}")]
     State {
-        /// What was asked.
+        /// The requested operation, as a verb.
         verb: &'static str,
-        /// Of which node.
+        /// The node.
         node: Node,
-        /// The state it is in, as a predicate.
+        /// The node's state, as a predicate such as "is already paused".
         is: String,
     },
-    /// It did not do so in time.
+    /// The node did not complete the operation in time.
     #[error("{node} (pid {pid}) did not {verb} within {} ms", .deadline.as_millis())]
     Deadline {
-        /// What was asked.
+        /// The requested operation, as a verb.
         verb: &'static str,
-        /// Of which node.
+        /// The node.
         node: Node,
-        /// The process.
+        /// The pid of the root process.
         pid: u32,
-        /// How long it was given.
+        /// The timeout that expired.
         deadline: Duration,
     },
-    /// It cannot be given a clock that can be made wrong.
+    /// The process could not be prepared for clock faults.
     #[error("cannot start {node}: {source}")]
     Clock {
-        /// Which node.
+        /// The node.
         node: Node,
-        /// Why not.
+        /// The underlying error.
         source: ClockError,
     },
-    /// A system call failed that should not have.
-    #[error("{node}: {call}: {source}")]
+    /// A system call failed unexpectedly.
+    #[error("{node}: {call} failed: {source}")]
     Call {
-        /// Which node.
+        /// The node.
         node: Node,
-        /// Which call.
+        /// The name of the call.
         call: &'static str,
-        /// How it failed.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
-/// What is done to a node's command besides, each time before it is executed.
+/// A hook that modifies a node's command each time before it is executed.
 pub type Prepare = Arc<dyn Fn(Node, &mut Command) -> io::Result<()> + Send + Sync>;
 
-/// What each process is given besides its command.
+/// Additional setup for each node process, as required by disk and clock faults.
 #[derive(Clone, Default)]
 pub struct SpawnOptions {
-    /// Done to its command before it is executed.
+    /// The hook to apply to each command.
     pub prepare: Option<Prepare>,
-    /// Clocks that can be made wrong; the same ones that the injector has as its lever.
+    /// The clock backend. It must be the instance that the injector uses.
     pub clocks: Option<Arc<VdsoClocks>>,
 }
 
@@ -247,12 +254,12 @@ pub struct Processes {
 }
 
 impl Processes {
-    /// Starts nothing yet. `on_death` is called, from a thread of its own, as soon as a process
-    /// ends that nobody had told to; it must not ask these processes for anything.
+    /// Creates the process table without starting any node. `on_death` is called on a background
+    /// thread when a node exits unexpectedly, and must not call back into this table.
     ///
     /// # Panics
     ///
-    /// When there is a command for a node that the network has not.
+    /// Panics if `commands` contains a node that is not in `network`.
     pub fn new(
         network: &dyn Network,
         commands: BTreeMap<Node, NodeCommand>,
@@ -261,39 +268,39 @@ impl Processes {
         Self::prepared(network, commands, on_death, None)
     }
 
-    /// As [`Processes::new`], with something done to each command besides.
+    /// Creates the process table like [`Processes::new`], and applies `prepare` to each command.
     ///
     /// # Panics
     ///
-    /// When there is a command for a node that the network has not.
+    /// Panics if `commands` contains a node that is not in `network`.
     pub fn prepared(
         network: &dyn Network,
         commands: BTreeMap<Node, NodeCommand>,
         on_death: impl Fn(Death) + Send + Sync + 'static,
         prepare: Option<Prepare>,
     ) -> Self {
-        let fittings = SpawnOptions {
+        let options = SpawnOptions {
             prepare,
             clocks: None,
         };
-        Self::fitted(network, commands, on_death, &fittings)
+        Self::fitted(network, commands, on_death, &options)
     }
 
-    /// As [`Processes::new`], with what the levers of disks and clocks need of each process.
+    /// Creates the process table like [`Processes::new`], and applies `options` to each process.
     ///
     /// # Panics
     ///
-    /// When there is a command for a node that the network has not.
+    /// Panics if `commands` contains a node that is not in `network`.
     pub fn fitted(
         network: &dyn Network,
         commands: BTreeMap<Node, NodeCommand>,
         on_death: impl Fn(Death) + Send + Sync + 'static,
-        fittings: &SpawnOptions,
+        options: &SpawnOptions,
     ) -> Self {
         let on_death: Arc<dyn Fn(Death) + Send + Sync> = Arc::new(on_death);
         let supervisors = commands.into_iter().map(|(node, command)| {
             let namespace = network.namespace(node).clone();
-            let supervisor = Supervisor::new(node, command, namespace, on_death.clone(), fittings);
+            let supervisor = Supervisor::new(node, command, namespace, on_death.clone(), options);
             (node, Arc::new(supervisor))
         });
         Self {
@@ -301,12 +308,12 @@ impl Processes {
         }
     }
 
-    /// SIGTERM, then SIGKILL if it has not ended by the deadline. A paused process is continued.
-    /// Returns how it ended.
+    /// Sends SIGTERM, then SIGKILL after `deadline`, and returns the exit status. Resumes a paused
+    /// node so that it can handle the signal.
     ///
     /// # Errors
     ///
-    /// When it does not run, or is not even gone after SIGKILL.
+    /// Fails if the node is not running or survives SIGKILL.
     pub fn stop(&self, node: Node, deadline: Duration) -> Result<ExitStatus, ProcessError> {
         self.supervisor(node)?.stop(deadline)
     }
@@ -352,11 +359,11 @@ impl Lifecycle for Processes {
     }
 
     fn hasten(&self, node: Node) -> Result<Slowed, ProcessError> {
-        self.supervisor(node)?.hasten()
+        self.supervisor(node)?.unthrottle()
     }
 
-    fn limit_memory(&self, node: Node, room: u64) -> Result<Starved, ProcessError> {
-        self.supervisor(node)?.limit_memory(room)
+    fn limit_memory(&self, node: Node, headroom: u64) -> Result<Starved, ProcessError> {
+        self.supervisor(node)?.limit_memory(headroom)
     }
 
     fn memory(&self, node: Node) -> Result<u64, ProcessError> {
@@ -381,8 +388,56 @@ impl Lifecycle for Processes {
 impl Drop for Processes {
     fn drop(&mut self) {
         for supervisor in self.supervisors.values() {
-            // One that does not run is what we want.
+            // An error means that the node is not running, which is the goal.
             let _ = supervisor.kill();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_messages() {
+        let (node, pid, verb, source) = (Node(2), 7, "stop", || io::Error::other("cause"));
+        let clock = |source| ProcessError::Clock { node, source };
+        let errors = [
+            ProcessError::NoSuchNode(node),
+            ProcessError::Start {
+                node,
+                what: "/bin/node".to_owned(),
+                source: source(),
+            },
+            ProcessError::State {
+                verb,
+                node,
+                is: "is paused".to_owned(),
+            },
+            ProcessError::Deadline {
+                verb,
+                node,
+                pid,
+                deadline: Duration::from_secs(5),
+            },
+            ProcessError::Call {
+                node,
+                call: "prlimit",
+                source: source(),
+            },
+            clock(ClockError::NoSuchNode(node)),
+            clock(ClockError::Patch {
+                node,
+                pid,
+                why: "cause".to_owned(),
+            }),
+            clock(ClockError::Memory {
+                node,
+                pid,
+                verb: "read",
+                source: source(),
+            }),
+        ];
+        insta::assert_snapshot!(errors.map(|error| error.to_string()).join("\n"));
     }
 }

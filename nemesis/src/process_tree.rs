@@ -1,14 +1,13 @@
-//! The process tree of one node: the process that was started, its root, and all descendants.
+//! The process tree of one node: the process that was started (the root) and all its descendants.
 //!
-//! A node may be a script that starts the server, a server with workers, a daemon that has let go
-//! of its parent. What is done to a node is done to all of them. Who belongs to it is told by
-//! descent, as the kernel has it; and where a parent has ended meanwhile, by the network namespace,
-//! which no other node has. Both hold whatever the programs do with their groups, sessions and
-//! environment. Commands that the harness itself runs in that namespace are its own children, and
-//! none of the node's.
+//! A node can be a wrapper script, a server with workers or a daemon, and faults must reach all of
+//! its processes. Membership is determined by ancestry or, for orphans, by the node's network
+//! namespace. Neither depends on process groups, sessions or the environment, which a process can
+//! change. Commands that the harness runs in the namespace descend from the harness, and so are
+//! excluded.
 //!
-//! A process is as alive as its threads: one whose main thread has ended goes on with the others,
-//! though its own entry says that it is a zombie.
+//! A process is alive as long as any of its threads is. If only its main thread has exited, `/proc`
+//! shows it as a zombie although it is still running.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,12 +30,12 @@ use rustix::{
 
 use crate::network::Namespace;
 
-/// Who adopts whatever has lost its parent.
+/// The pid of the process that adopts orphans.
 const INIT: i32 = 1;
 
-/// One node's processes, from the start of the root until nobody is left.
+/// The processes of one incarnation of a node.
 ///
-/// The root is reaped last: until then its pid is nobody else's.
+/// The root is reaped last, so its pid cannot be reused while any of them exists.
 #[derive(Debug, Clone)]
 pub(crate) struct ProcessTree {
     root: Pid,
@@ -45,11 +44,11 @@ pub(crate) struct ProcessTree {
 }
 
 impl ProcessTree {
-    /// That of a child which was just started in this namespace.
+    /// Creates the tree of `root`, a child process that was just started in `namespace`.
     ///
     /// # Errors
     ///
-    /// When there is no descriptor for it.
+    /// Fails if a pidfd cannot be opened.
     pub(crate) fn of(root: Pid, namespace: Namespace) -> io::Result<Self> {
         let pidfd = Arc::new(pidfd_open(root, PidfdFlags::empty())?);
         Ok(Self {
@@ -59,12 +58,12 @@ impl ProcessTree {
         })
     }
 
-    /// The process that was started, after which the whole is named.
+    /// Returns the pid of the root process.
     pub(crate) fn root(&self) -> Pid {
         self.root
     }
 
-    /// Its number, by which the node's present life is known.
+    /// Returns the pid of the root as an integer. It identifies this incarnation of the node.
     pub(crate) fn number(&self) -> u32 {
         raw(self.root).unsigned_abs()
     }
@@ -73,11 +72,11 @@ impl ProcessTree {
         &self.pidfd
     }
 
-    /// Lists all of them, in this namespace or out of it.
+    /// Lists the processes of the tree, including descendants that have left the namespace.
     ///
     /// # Errors
     ///
-    /// When `/proc` cannot be read, or the root was reaped.
+    /// Fails if `/proc` cannot be read or the root has been reaped.
     pub(crate) fn scan(&self) -> io::Result<ProcessScan> {
         let fd = self.namespace.fd();
         let namespace = fs::read_link(format!("/proc/self/fd/{}", fd.as_raw_fd()))?;
@@ -90,10 +89,10 @@ impl ProcessTree {
         };
         for pid in pids {
             match threads(pid) {
-                // It has ended, and its parent has not reaped it yet.
+                // The process is a zombie.
                 Ok(threads) if threads.is_empty() => {}
                 Ok(threads) => drop(scan.processes.insert(pid, threads)),
-                // The root is ours to reap: that it is gone has to be told.
+                // Only the supervisor may reap the root, so its absence is an error.
                 Err(error) if pid == root => return Err(error),
                 Err(_) => {}
             }
@@ -101,14 +100,14 @@ impl ProcessTree {
         Ok(scan)
     }
 
-    /// Sends to the processes of `scan` that need it; to the root and its group at once, of which
-    /// the kernel misses nobody who is being born.
+    /// Sends `signal` to the root's process group and to the other processes in `scan`. Signaling
+    /// the group also reaches children that are being forked.
     ///
     /// # Errors
     ///
-    /// When the root may not be sent to. One that has ended is past it.
+    /// Fails if the root cannot be signaled. A root that has exited is not an error.
     pub(crate) fn signal(&self, scan: &ProcessScan, signal: Signal) -> io::Result<()> {
-        // A shell that goes on before its children do would take them for stopped.
+        // Resume children before the root. A shell that resumes first would see them as stopped.
         if signal != Signal::CONT {
             self.signal_group(signal)?;
         }
@@ -119,7 +118,7 @@ impl ProcessTree {
         Ok(())
     }
 
-    /// Sends to the root, and to nobody else.
+    /// Sends `signal` to the root only.
     pub(crate) fn signal_root(&self, signal: Signal) -> io::Result<()> {
         match pidfd_send_signal(&self.pidfd, signal) {
             Ok(()) | Err(Errno::SRCH) => Ok(()),
@@ -129,7 +128,7 @@ impl ProcessTree {
 
     fn signal_group(&self, signal: Signal) -> io::Result<()> {
         match pidfd_send_signal(&self.pidfd, signal) {
-            // It is there, so its group is its own. Sending fails only where nobody is left in it.
+            // The root exists, so its group id has not been reused. An error means an empty group.
             Ok(()) => drop(kill_process_group(self.root, signal)),
             Err(Errno::SRCH) => {}
             Err(errno) => return Err(errno.into()),
@@ -137,7 +136,8 @@ impl ProcessTree {
         Ok(())
     }
 
-    /// Sends to each of `scan` but the root: SIGSTOP only to who runs, SIGCONT to who is stopped.
+    /// Sends `signal` to each process in `scan` except the root. SIGSTOP goes only to running
+    /// processes, and SIGCONT only to stopped ones.
     pub(crate) fn signal_others(&self, scan: &ProcessScan, signal: Signal) {
         let wanted = |state: &char| match signal {
             Signal::STOP => *state != 'T',
@@ -147,31 +147,31 @@ impl ProcessTree {
         for (pid, threads) in &scan.processes {
             let other = *pid != raw(self.root) && threads.values().any(wanted);
             if let Some(pid) = Pid::from_raw(*pid).filter(|_| other) {
-                // One that has ended meanwhile is past it.
+                // The process may have exited since the scan.
                 let _ = kill_process(pid, signal);
             }
         }
     }
 
-    /// Waits until the root has ended, but no longer than this; returns whether it has.
-    pub(crate) fn await_root_exit(&self, within: Option<Duration>) -> bool {
-        await_exit_of_any(std::slice::from_ref(&*self.pidfd), within)
+    /// Waits up to `timeout` for the root to exit. Returns true if it has exited.
+    pub(crate) fn await_root_exit(&self, timeout: Option<Duration>) -> bool {
+        await_exit_of_any(std::slice::from_ref(&*self.pidfd), timeout)
     }
 }
 
-/// A node's processes and the states of their threads, as one pass over `/proc` found them.
+/// A node's processes and their thread states, from one pass over `/proc`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ProcessScan {
-    /// Each process that has not ended, with its threads that have not, and their state letters.
+    /// The state letter of each live thread, by pid and thread id.
     processes: BTreeMap<i32, BTreeMap<i32, char>>,
-    /// Whether there was nobody but the root, not even one that has ended: somebody who still
-    /// ran when all were listed may have started another since.
+    /// Whether the listing contained only the root. Any other process, even one that has since
+    /// exited, could have forked after the listing.
     is_alone: bool,
 }
 
 impl ProcessScan {
-    /// Each process, with a thread of it that lives: what `/proc` tells of a process it tells of
-    /// its main thread, and nothing where that has ended.
+    /// Returns the pid of each process and the id of one of its live threads. `/proc/PID` describes
+    /// the main thread, and is empty if that has exited.
     pub(crate) fn processes(&self) -> impl Iterator<Item = (i32, i32)> {
         let processes = self.processes.iter();
         processes.filter_map(|(pid, threads)| Some((*pid, *threads.keys().next()?)))
@@ -189,22 +189,22 @@ impl ProcessScan {
         self.processes.is_empty()
     }
 
-    /// Whether nobody is left, and nobody can come any more.
-    pub(crate) fn is_over(&self) -> bool {
+    /// Returns true if no process is left and none can have been forked during the scan.
+    pub(crate) fn is_finished(&self) -> bool {
         self.is_empty() && self.is_alone
     }
 
-    /// Whether there is one, and no thread of any of them runs.
+    /// Returns true if there is at least one process and all threads are stopped.
     pub(crate) fn is_frozen(&self) -> bool {
         !self.is_empty() && self.states().all(|state| state == 'T')
     }
 
-    /// Whether none of their threads is stopped.
+    /// Returns true if no thread is stopped.
     pub(crate) fn is_thawed(&self) -> bool {
         self.states().all(|state| state != 'T')
     }
 
-    /// The processor time that all of them have had.
+    /// Returns the total CPU time of the processes.
     pub(crate) fn cpu_time(&self) -> Duration {
         let times = self.processes.keys().filter_map(|pid| {
             let clock = clock_getcpuclockid(unistd::Pid::from_raw(*pid)).ok()?;
@@ -213,16 +213,17 @@ impl ProcessScan {
         times.sum()
     }
 
-    /// Waits until one of them has ended, but no longer than this; not at all where there is none.
-    pub(crate) fn await_any_exit(&self, within: Duration) {
+    /// Waits up to `timeout` for any of the processes to exit. Returns immediately if there are
+    /// none.
+    pub(crate) fn await_any_exit(&self, timeout: Duration) {
         if self.is_empty() {
             return;
         }
         let pids = self.processes.keys().filter_map(|pid| Pid::from_raw(*pid));
         let fds = pids.map(|pid| pidfd_open(pid, PidfdFlags::empty()));
-        // Where there is none, one has ended since the scan.
+        // If a pidfd cannot be opened, its process has already exited.
         if let Ok(fds) = fds.collect::<Result<Vec<_>, _>>() {
-            await_exit_of_any(&fds, Some(within));
+            await_exit_of_any(&fds, Some(timeout));
         }
     }
 
@@ -231,16 +232,16 @@ impl ProcessScan {
     }
 }
 
-/// Waits until one of these processes has ended; returns whether one has.
-fn await_exit_of_any(pidfds: &[OwnedFd], within: Option<Duration>) -> bool {
-    let within = within.and_then(|within| Timespec::try_from(within).ok());
+/// Waits up to `timeout` for any process in `pidfds` to exit. Returns true if one has exited.
+fn await_exit_of_any(pidfds: &[OwnedFd], timeout: Option<Duration>) -> bool {
+    let timeout = timeout.and_then(|timeout| Timespec::try_from(timeout).ok());
     let mut fds: Vec<_> = pidfds
         .iter()
         .map(|fd| PollFd::new(fd, PollFlags::IN))
         .collect();
     loop {
-        // Interrupted by a signal: wait again. Nothing else can go wrong with an open pidfd.
-        if let Ok(ended) = poll(&mut fds, within.as_ref()) {
+        // Retry on EINTR, the only error possible with open pidfds.
+        if let Ok(ended) = poll(&mut fds, timeout.as_ref()) {
             return ended > 0;
         }
     }
@@ -250,7 +251,7 @@ pub(crate) fn raw(pid: Pid) -> i32 {
     pid.as_raw_nonzero().get()
 }
 
-/// Every process that can be seen, and its parent.
+/// Returns the parent pid of every visible process.
 fn parents() -> io::Result<BTreeMap<i32, i32>> {
     let mut parents = BTreeMap::new();
     for entry in fs::read_dir("/proc")? {
@@ -258,7 +259,7 @@ fn parents() -> io::Result<BTreeMap<i32, i32>> {
         let Some(pid) = name.to_str().and_then(|name| name.parse::<i32>().ok()) else {
             continue;
         };
-        // One that has ended since the listing has no parent any more.
+        // Skip a process that has exited since the listing.
         let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else {
             continue;
         };
@@ -270,17 +271,17 @@ fn parents() -> io::Result<BTreeMap<i32, i32>> {
     Ok(parents)
 }
 
-/// The root, all whose ancestor it is, and those that init has adopted and that are in the
-/// same network namespace.
+/// Returns `root`, its descendants, and the processes in the node's network namespace that descend
+/// from orphans.
 fn descendants(
     root: i32,
     harness: i32,
     parents: &BTreeMap<i32, i32>,
     is_in_namespace: impl Fn(i32) -> bool,
 ) -> BTreeSet<i32> {
-    let is_ours = |pid: &i32| {
+    let is_member = |pid: &i32| {
         let mut ancestor = *pid;
-        // As many steps as there are processes: what is read one after another may have loops.
+        // Bound the walk, because the parents are not read atomically and may form a cycle.
         for _ in 0..=parents.len() {
             match ancestor {
                 _ if ancestor == root => return true,
@@ -291,32 +292,36 @@ fn descendants(
         }
         false
     };
-    let mut pids: BTreeSet<i32> = parents.keys().copied().filter(|pid| is_ours(pid)).collect();
+    let mut pids: BTreeSet<i32> = parents
+        .keys()
+        .copied()
+        .filter(|pid| is_member(pid))
+        .collect();
     pids.insert(root);
     pids
 }
 
-/// Whether a process is in that network namespace, by any thread that has not ended. One that is
-/// just ending is in none any more, and may have files and connections yet: it counts.
+/// Returns true if a live thread of `pid` is in the network namespace `namespace`. Also returns
+/// true for an exiting process, which has left its namespace but may still hold files and
+/// connections.
 fn is_in(pid: i32, namespace: &Path) -> bool {
     let tasks = fs::read_dir(format!("/proc/{pid}/task"));
     let mut is_ending = false;
     for thread in tasks.into_iter().flatten().flatten() {
         match fs::read_link(thread.path().join("ns/net")) {
-            Ok(its) => return its == namespace,
+            Ok(thread_namespace) => return thread_namespace == namespace,
             Err(error) => is_ending |= error.kind() == io::ErrorKind::NotFound,
         }
     }
     is_ending
 }
 
-/// The threads of a process that have not ended, each with its state letter, from
-/// `/proc/PID/task/TID/stat`.
+/// Returns the state letter of each live thread of `pid`, from `/proc/PID/task/TID/stat`.
 fn threads(pid: i32) -> io::Result<BTreeMap<i32, char>> {
     let mut threads = BTreeMap::new();
     for entry in fs::read_dir(format!("/proc/{pid}/task"))? {
         let entry = entry?;
-        // A thread that ended since the listing has no state.
+        // Skip a thread that has exited since the listing.
         let Ok(stat) = fs::read_to_string(entry.path().join("stat")) else {
             continue;
         };
@@ -334,7 +339,8 @@ fn threads(pid: i32) -> io::Result<BTreeMap<i32, char>> {
     Ok(threads)
 }
 
-/// `TID (name) S …`, where the name may itself hold parentheses and spaces.
+/// Returns the fields after the name in `TID (name) S …`. The name may contain parentheses and
+/// spaces.
 fn after_name(stat: &str) -> Option<&str> {
     stat.rsplit_once(") ").map(|(_, rest)| rest)
 }
@@ -344,9 +350,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tree_is_told_by_descent_and_adopted_processes_by_their_namespace() {
-        // 2 is the harness, 10 the node's first process, 20 another node's; 30 is a command of the
-        // harness in the node's namespace, 40 and 50 are orphans, of which 40 is there.
+    fn membership_follows_ancestry_and_orphan_namespace() {
+        // 2 is the harness, 10 the node's root, and 20 another node's root. 30 is a harness command
+        // in the node's namespace. 40 and 50 are orphans, and only 40 is in the namespace.
         let parents = [
             (1, 0),
             (2, 1),
@@ -362,13 +368,13 @@ mod tests {
             (50, 1),
         ];
         let parents: BTreeMap<i32, i32> = parents.into();
-        let there = [10, 11, 12, 30, 31, 40, 41];
-        let tree = descendants(10, 2, &parents, |pid| there.contains(&pid));
+        let in_namespace = [10, 11, 12, 30, 31, 40, 41];
+        let tree = descendants(10, 2, &parents, |pid| in_namespace.contains(&pid));
         assert_eq!(tree, [10, 11, 12, 40, 41].into());
     }
 
     #[test]
-    fn a_name_of_a_process_may_look_like_anything() {
+    fn process_name_may_contain_parentheses() {
         assert_eq!(after_name("7 (a) (b)) S 1 2"), Some("S 1 2"));
         assert_eq!(after_name("7"), None);
     }

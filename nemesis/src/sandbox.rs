@@ -1,24 +1,25 @@
-//! The sandbox: namespaces that die with the harness.
+//! The sandbox: a set of Linux namespaces that are destroyed when the harness exits.
 //!
 //! ```text
-//!  outer   the process that the user started: waits, forwards signals, passes the exit code on
+//!  outer   the process that the user started: forwards signals and the exit code
 //!    └─ init     pid 1 of a new pid namespace, in new mount, network, UTS and IPC namespaces
-//!         └─ harness   pid 2: the only one in which `enter` returns
-//!              └─ nodes   each in a network namespace of its own
+//!         └─ harness   pid 2: the only process in which `enter` returns
+//!              └─ nodes   each in its own network namespace
 //! ```
 //!
-//! Why nothing stays behind, whichever of the three is killed with SIGKILL:
+//! Nothing leaks, whichever of the three processes is killed with SIGKILL:
 //!
-//! - *harness*: init sees its end and exits, and the kernel kills whatever lives in a pid namespace
-//!   whose pid 1 is gone, however it was daemonised.
-//! - *init*: the same, at once.
-//! - *outer*: init asked for SIGKILL at its parent's death, and also watches outer by pidfd.
-//! - Namespaces, interfaces and mounts have no name outside: the kernel frees them with their last
+//! - *harness*: init reaps it and exits. The kernel then kills every process in the pid namespace,
+//!   including daemons.
+//! - *init*: the kernel kills every process in the pid namespace immediately.
+//! - *outer*: init receives its parent-death signal, SIGKILL. It also watches outer through a
+//!   pidfd.
+//! - Namespaces, interfaces and mounts are anonymous, so the kernel frees them with their last
 //!   process.
 //!
-//! Signals: init and the harness each have a session of their own. So a terminal's Ctrl-C reaches
-//! outer alone, which forwards it once; and the harness, having no controlling terminal, may write
-//! to the terminal and read it without being stopped as a background job (`stty tostop` or not).
+//! Init and the harness each run in their own session. Ctrl-C on a terminal therefore reaches only
+//! outer, which forwards it once. The harness has no controlling terminal, so it can read and write
+//! the terminal without being stopped as a background job, even with `stty tostop`.
 
 mod init;
 mod namespaces;
@@ -37,35 +38,36 @@ use rustix::{
 
 use crate::sys;
 
-/// Proof of being inside: whoever needs namespaces of our own asks for a reference to this.
+/// A token proving that this process is inside a sandbox. Functions that create namespaces or
+/// mounts require a reference to it.
 #[derive(Debug)]
 pub struct Sandbox {
     rootless: bool,
 }
 
 impl Sandbox {
-    /// Whether the sandbox is a user namespace: the caller lacked the right to do without.
+    /// Returns true if the sandbox uses a user namespace because the caller lacked `CAP_SYS_ADMIN`.
     pub fn is_rootless(&self) -> bool {
         self.rootless
     }
 }
 
-/// Why there is no sandbox.
+/// An error from entering the sandbox.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SandboxError {
-    /// The calling process already has several threads.
+    /// The calling process has more than one thread.
     #[error("the sandbox must be entered before any thread is started, but there are {0} threads")]
     Threads(usize),
-    /// The kernel or its settings forbid namespaces; says what is missing and what helps.
+    /// The kernel or its configuration forbids namespaces. The message gives the cause and a fix.
     #[error("cannot create namespaces: {0}")]
     Forbidden(String),
-    /// A system call failed that should not have.
-    #[error("cannot set the sandbox up: {call}: {source}")]
+    /// A system call failed unexpectedly.
+    #[error("cannot set up the sandbox: {call}: {source}")]
     Call {
-        /// Which.
+        /// The name of the call.
         call: String,
-        /// How.
+        /// The underlying error.
         source: io::Error,
     },
 }
@@ -79,7 +81,7 @@ impl SandboxError {
     }
 }
 
-/// The signals that a user or a supervisor sends to end or reload a program.
+/// The signals that users and supervisors send to stop or reload a process.
 const FORWARDED: [Signal; 4] = [
     Signal::SIGINT,
     Signal::SIGTERM,
@@ -87,12 +89,12 @@ const FORWARDED: [Signal; 4] = [
     Signal::SIGQUIT,
 ];
 
-/// Ends a whole sandbox from outside, by SIGKILL to its first process (its number here, outside):
-/// the kernel ends all others with it.
+/// Destroys a sandbox from the outside by sending SIGKILL to its init process, and waits for it to
+/// exit. `init` is that process's pid in the caller's pid namespace.
 ///
 /// # Errors
 ///
-/// When it is gone already, or belongs to somebody else.
+/// Fails if the process does not exist, belongs to another user, or does not exit within 10 s.
 pub fn kill_init(init: u32) -> io::Result<()> {
     let pid = i32::try_from(init).map_err(io::Error::other)?;
     let no_such = || io::Error::from_raw_os_error(libc::ESRCH);
@@ -100,38 +102,39 @@ pub fn kill_init(init: u32) -> io::Result<()> {
     let pidfd = pidfd_open(pid, PidfdFlags::empty())?;
     rustix::process::pidfd_send_signal(&pidfd, rustix::process::Signal::KILL)?;
     let mut ended = [PollFd::new(&pidfd, PollFlags::IN)];
-    let patience = Timespec {
+    let timeout = Timespec {
         tv_sec: 10,
         tv_nsec: 0,
     };
-    match poll(&mut ended, Some(&patience))? {
+    match poll(&mut ended, Some(&timeout))? {
         0 => Err(io::Error::from(io::ErrorKind::TimedOut)),
         _ => Ok(()),
     }
 }
 
-/// Moves into a sandbox: returns in the harness process only, as pid 2 of a new pid namespace.
+/// Creates a sandbox, and returns in a new process, the harness, which is pid 2 inside it.
 ///
-/// Call it first thing in `main`, before any runtime or thread. The process that called it stays
-/// outside as a shell around the harness: it forwards SIGINT, SIGTERM, SIGHUP and SIGQUIT once
-/// each, waits, and exits with the harness's code (128 + signal when it was killed). SIGKILL of
-/// any of the three processes ends all of them and everything started in the sandbox.
+/// Call it at the start of `main`, before any runtime or thread is started. The calling process
+/// stays outside: it forwards SIGINT, SIGTERM, SIGHUP and SIGQUIT, and exits with the harness's
+/// exit code, or 128 + signal if the harness was killed. Killing the caller, init or the harness
+/// with SIGKILL terminates everything in the sandbox.
 ///
 /// # Errors
 ///
-/// When namespaces are not permitted here, with the setting and the command that help. The process
-/// may be left in namespaces of its own by then: report the error and exit.
+/// Fails if namespaces are not permitted; the error names the setting and the command that changes
+/// it. The process may already be in new namespaces by then, so report the error and exit.
 pub fn enter() -> Result<Sandbox, SandboxError> {
     enter_until(|| ())
 }
 
-/// [`enter`], and the process outside does `last` once everything inside has ended, however that
-/// came about: nobody is there any more to undo it. Only SIGKILL of that very process prevents it.
+/// Creates a sandbox like [`enter`], and runs `cleanup` in the outer process after everything
+/// inside has exited, for whatever reason. Only SIGKILL of the outer process prevents `cleanup`
+/// from running.
 ///
 /// # Errors
 ///
-/// As those of [`enter`]; `last` is not done then.
-pub fn enter_until(last: impl FnOnce()) -> Result<Sandbox, SandboxError> {
+/// See [`enter`]. On error, `cleanup` is not run.
+pub fn enter_until(cleanup: impl FnOnce()) -> Result<Sandbox, SandboxError> {
     let threads = fs::read_dir("/proc/self/task")
         .map_err(|source| SandboxError::call("read /proc/self/task", source))?
         .count();
@@ -144,20 +147,21 @@ pub fn enter_until(last: impl FnOnce()) -> Result<Sandbox, SandboxError> {
     let inherited = watched
         .thread_swap_mask(SigmaskHow::SIG_BLOCK)
         .map_err(|source| SandboxError::call("sigprocmask", source))?;
-    let entered = enter_blocked(&outer, &watched, last);
-    // Reached in the harness, and in outer when there is no harness.
+    let entered = enter_blocked(&outer, &watched, cleanup);
+    // This is reached in the harness, or in outer if the setup failed.
     pthread_sigmask(SigmaskHow::SIG_SETMASK, Some(&inherited), None)
         .map_err(|source| SandboxError::call("sigprocmask", source))?;
     entered
 }
 
-/// [`enter`] with the watched signals blocked, so that none is lost between the forks.
+/// Creates the sandbox. The `watched` signals must be blocked, so that none is lost between the
+/// forks.
 fn enter_blocked(
     outer: &std::os::fd::OwnedFd,
     watched: &SigSet,
-    last: impl FnOnce(),
+    cleanup: impl FnOnce(),
 ) -> Result<Sandbox, SandboxError> {
-    // A parent that ignores SIGCHLD would have us inherit that, and wait for nobody.
+    // An inherited SIG_IGN for SIGCHLD would make it impossible to wait for children.
     sys::reset_signal(Signal::SIGCHLD).map_err(|e| SandboxError::call("signal", e))?;
     let rootless = namespaces::unshare_all()?;
     let (failure, report) =
@@ -165,7 +169,7 @@ fn enter_blocked(
     match sys::fork_single_threaded().map_err(|e| SandboxError::call("fork", e))? {
         ForkResult::Parent { child: init } => {
             drop(report);
-            Err(outer::attend(init, watched, failure, last))
+            Err(outer::supervise(init, watched, failure, cleanup))
         }
         ForkResult::Child => {
             drop(failure);

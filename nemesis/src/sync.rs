@@ -1,5 +1,5 @@
-//! Threads and time: locks that a panic does not poison (faults have to be healed after one, too),
-//! work side by side, and the request to stop, by which threads wait for time to pass.
+//! Concurrency helpers: locks that ignore poisoning (faults must be healed even after a panic), a
+//! parallel map, and a cancellation flag with timed waits.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,12 +9,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// No holder of such a lock may leave anything half done.
+/// Locks `mutex`, ignoring poisoning. Holders must keep the data consistent at every point where
+/// they can panic.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Does the same for each key, on a thread each; returns what came of it.
+/// Runs `work` for each key on its own thread, and returns the results by key.
 pub(crate) fn in_parallel<K: Copy + Ord + Send, T: Send>(
     keys: &BTreeSet<K>,
     work: impl Fn(K) -> T + Sync,
@@ -29,44 +30,44 @@ pub(crate) fn in_parallel<K: Copy + Ord + Send, T: Send>(
     })
 }
 
-/// Whole milliseconds.
+/// Converts `time` to whole milliseconds, saturating at `u64::MAX`.
 pub(crate) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Whole microseconds.
+/// Converts `time` to whole microseconds, saturating at `u64::MAX`.
 pub(crate) fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// Asks a run to end early: heal everything now. Clones are the same request.
+/// A cancellation flag that makes a run heal all faults and finish early. Clones share the flag.
 #[derive(Debug, Clone, Default)]
 pub struct Stop(Arc<(Mutex<bool>, Condvar)>);
 
 impl Stop {
-    /// Not requested yet.
+    /// Creates a flag that is not set.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Requests the end. May be called from any thread, any number of times.
+    /// Sets the flag and wakes all waiters. It can be called repeatedly and from any thread.
     pub fn request(&self) {
         *lock(&self.0.0) = true;
         self.0.1.notify_all();
     }
 
-    /// Whether it was requested.
+    /// Returns true if the flag is set.
     pub fn is_requested(&self) -> bool {
         *lock(&self.0.0)
     }
 
-    /// Waits until it is requested or `until` has come; returns whether it was requested.
+    /// Waits until the flag is set or the deadline `until` passes. Returns true if the flag is set.
     pub fn wait_until(&self, until: Instant) -> bool {
         let left = until.saturating_duration_since(Instant::now());
         self.wait_for(left)
     }
 
-    /// Waits until it is requested or `time` has passed; returns whether it was requested.
+    /// Waits until the flag is set or `time` has elapsed. Returns true if the flag is set.
     pub fn wait_for(&self, time: Duration) -> bool {
         let (requested, changed) = &*self.0;
         let waited = changed.wait_timeout_while(lock(requested), time, |requested| !*requested);

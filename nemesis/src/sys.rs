@@ -1,6 +1,8 @@
-//! The system calls that no safe wrapper covers: the only unsafe code of this crate.
+//! Safe wrappers for system calls that `nix` and `rustix` do not cover safely. Apart from
+//! `allocator.rs`, this is the crate's only unsafe code.
 //!
-//! Each function here is safe to call from anywhere; what makes it so is said at its `unsafe`.
+//! Each `unsafe` block has a `SAFETY` comment that explains why the function is safe for any
+//! caller.
 #![allow(unsafe_code)]
 
 mod packet_socket;
@@ -34,47 +36,49 @@ pub(crate) use tun::{
     assign, configure_interface, open_tun, raise_loopback, set_mtu, switch_offloads_off,
 };
 
-/// Forks a process that has one thread only.
+/// Forks the current process, which must have a single thread.
 ///
 /// # Panics
 ///
-/// When there are more: the child would inherit locks that nobody releases.
+/// Panics if there are other threads, because the child could inherit locks that are never
+/// released.
 pub(crate) fn fork_single_threaded() -> io::Result<ForkResult> {
     let threads = std::fs::read_dir("/proc/self/task")?.count();
     assert_eq!(threads, 1, "forking with other threads alive");
-    // SAFETY: fork is unsound only in a process with several threads, whose locks and invariants
-    // the child would inherit in any state; checked just above, and nobody but this thread could
-    // have started another since.
+    // SAFETY: fork is unsound only in a multithreaded process, whose locks and invariants the child
+    // could inherit in any state. The check above found one thread, and only this thread could have
+    // started another since.
     Ok(unsafe { fork() }?)
 }
 
-/// Ends this process at once, without destructors or buffers: they belong to its parent's copy.
+/// Exits immediately without running destructors or flushing buffers, which a forked process shares
+/// with its parent.
 pub(crate) fn exit_now(code: i32) -> ! {
     // SAFETY: _exit takes no pointers and does not return.
     unsafe { libc::_exit(code) }
 }
 
-/// Gives one signal its default action, whatever the process inherited.
+/// Resets the signal `which` to its default disposition.
 pub(crate) fn reset_signal(which: Signal) -> io::Result<()> {
-    // SAFETY: the default action runs no code of ours, so no handler can be unsound.
+    // SAFETY: the default disposition installs no handler, so no unsound handler can run.
     unsafe { signal(which, SigHandler::SigDfl) }?;
     Ok(())
 }
 
-/// Makes `command` enter a network namespace before it executes, and start with every signal
-/// unblocked and at its default action.
+/// Configures `command` to enter `namespace` before exec, with all signals unblocked and at their
+/// default disposition.
 pub(crate) fn enter_before_exec(command: &mut Command, namespace: Arc<OwnedFd>) {
     let prepare = move || {
         setns(namespace.as_ref(), CloneFlags::CLONE_NEWNET)?;
         for number in 1..=libc::SIGRTMAX() {
-            // SAFETY: signal is async-signal-safe and sets the default action, so it installs no
-            // code; it fails for SIGKILL, SIGSTOP and the C library's own signals, which have
-            // their default action already.
+            // SAFETY: signal is async-signal-safe, and the default disposition installs no handler.
+            // The call fails for SIGKILL, SIGSTOP and the C library's internal signals, which
+            // already have their default disposition.
             unsafe { libc::signal(number, libc::SIG_DFL) };
         }
         Ok(SigSet::empty().thread_set_mask()?)
     };
-    // SAFETY: between fork and exec the closure calls setns, signal, sigemptyset and
-    // pthread_sigmask only: no allocation, no lock, no access to what other threads share.
+    // SAFETY: between fork and exec, the closure calls only setns, signal, sigemptyset and
+    // pthread_sigmask. It does not allocate, lock, or access state shared with other threads.
     unsafe { command.pre_exec(prepare) };
 }

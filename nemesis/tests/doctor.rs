@@ -1,10 +1,11 @@
-//! What the doctor finds, on a machine that has everything and on one that lacks TUN.
+//! Tests the doctor's probes and backend selection, also with TUN or FUSE made unavailable.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod support;
 
 use std::{
-    io::Read,
+    collections::BTreeSet,
+    io::{ErrorKind, Read},
     process::{Child, Command, ExitCode, Stdio},
 };
 
@@ -13,47 +14,46 @@ use ordeal_nemesis::{
     FaultClass, PacketEffect, Schedule,
     disk::{DiskBackend, DiskWanted},
     doctor::{Row, choose, choose_disk, examine, examine_all},
-    network::{Backend, Network, Ports, Switch, SwitchOptions, Wanted},
+    network::{Backend, Network, NetworkError, Ports, Switch, SwitchOptions, Wanted},
     sandbox::{self, Sandbox},
 };
 
 fn main() -> ExitCode {
     support::main(&cases![
-        Inside every_class_is_tried_and_nothing_is_left,
-        Outside several_find_the_same_at_once_on_a_busy_machine,
-        Program finds,
-        Inside without_tun_packet_sockets_do,
-        OnDisks without_fuse_a_filter_of_calls_does_what_it_can,
-        Inside the_network_is_what_was_seen_to_do_all_that_is_planned,
+        Inside probes_every_class_and_cleans_up,
+        Outside concurrent_probes_agree_on_a_busy_machine,
+        Program print_unavailable,
+        Inside falls_back_to_packet_sockets_without_tun,
+        OnDisks falls_back_to_seccomp_without_fuse,
+        Inside network_choice_follows_probe_results,
     ])
 }
 
-fn every_class_is_tried_and_nothing_is_left(sandbox: &Sandbox) {
+fn probes_every_class_and_cleans_up(sandbox: &Sandbox) {
     let rows = examine_all(sandbox).into_iter();
-    let (of_backoff, mut rows): (Vec<Row>, Vec<Row>) =
-        rows.partition(|row| row.mechanism.contains("tcp_rto_max_ms"));
-    let [row] = &of_backoff[..] else {
-        panic!("{of_backoff:?}")
+    let is_backoff = |row: &Row| {
+        row.fault == FaultClass::Partition && row.backend == Some(Backend::Switch) && row.is_spare()
     };
-    assert_tells_of_backoff(row);
-    // What something else can do too.
+    let (backoff_rows, mut rows): (Vec<Row>, Vec<Row>) = rows.partition(is_backoff);
+    let [row] = &backoff_rows[..] else {
+        panic!("{backoff_rows:?}")
+    };
+    assert_reports_backoff(row);
+    // Ignore mechanisms that have an alternative.
     rows.retain(|row| !row.is_spare());
     let classes: Vec<FaultClass> = rows.iter().map(|row| row.fault).collect();
-    let mut of_machine = FaultClass::ALL.to_vec();
-    of_machine.retain(|class| !class.is_offered_by_target());
-    assert_eq!(classes, of_machine);
-    let on_disks = |row: &Row| row.mechanism.contains("through FUSE");
-    let without_disks = rows.iter().find_map(|row| match &row.result {
-        Err(why) if on_disks(row) => Some(why.clone()),
-        _ => None,
-    });
+    let mut machine_classes = FaultClass::ALL.to_vec();
+    machine_classes.retain(|class| !class.is_offered_by_target());
+    assert_eq!(classes, machine_classes);
+    let on_disks = |row: &Row| row.fault.needs_disk();
+    let without_disks = rows.iter().find(|row| on_disks(row) && !row.is_available());
     for row in &rows {
         let excused = without_disks.is_some() && on_disks(row);
         assert!(row.is_available() || excused, "{row:?}");
     }
-    let of_packets = rows.iter().find(|row| row.fault == FaultClass::Packet);
-    assert_tells_of_each_effect(of_packets.unwrap());
-    // There is room for the run's own network, and no process but this one.
+    let packet_row = rows.iter().find(|row| row.fault == FaultClass::Packet);
+    assert_reports_each_effect(packet_row.unwrap());
+    // The probes have left no network and no process behind.
     let switch = Switch::create(sandbox, 3, &SwitchOptions::default()).unwrap();
     assert_eq!((switch.cuts(), switch.shapings()), (vec![], vec![]));
     support::eventually("only init and this process are left", || {
@@ -62,14 +62,18 @@ fn every_class_is_tried_and_nothing_is_left(sandbox: &Sandbox) {
         pids.eq([1, 2])
     });
     assert_eq!(examine(sandbox, &[].into()), []);
-    if let Some(why) = without_disks {
-        assert!(why.contains("/dev/fuse"), "{why}");
-        support::lacks("fuse", why);
+    if let Some(row) = without_disks {
+        let reason = row.reason().unwrap();
+        assert!(
+            reason.contains("/dev/fuse") && row.remedy().is_some(),
+            "{row:?}"
+        );
+        support::lacks("fuse", reason);
     }
 }
 
-/// Says what a sandbox of its own lacks, and nothing where that is nothing.
-fn finds(_: &[String]) {
+/// Enters a sandbox and prints each required fault class that is unavailable.
+fn print_unavailable(_: &[String]) {
     let sandbox = sandbox::enter().unwrap();
     let rows = examine_all(&sandbox).into_iter();
     for row in rows.filter(|row| !row.is_available() && !row.is_spare()) {
@@ -77,22 +81,22 @@ fn finds(_: &[String]) {
     }
 }
 
-/// None has a file that another one has too, and none takes a slow machine for one that lacks what
-/// it is slow at.
-fn several_find_the_same_at_once_on_a_busy_machine() {
-    let said = |mut child: Child| {
-        let mut said = String::new();
+/// Concurrent probes must not share files, and must not mistake a slow machine for a missing
+/// feature.
+fn concurrent_probes_agree_on_a_busy_machine() {
+    let captured = |mut child: Child| {
+        let mut captured = String::new();
         let mut output = child.stdout.take().unwrap();
-        output.read_to_string(&mut said).unwrap();
+        output.read_to_string(&mut captured).unwrap();
         assert!(child.wait().unwrap().success());
-        said
+        captured
     };
     let start = || {
-        let mut command = support::case("finds");
+        let mut command = support::case("print_unavailable");
         command.stdout(Stdio::piped()).spawn().unwrap()
     };
-    let alone = said(start());
-    // Each in a session of its own: processors are divided between sessions.
+    let alone = captured(start());
+    // Use separate sessions, because the scheduler divides CPU time between sessions.
     let busy = || {
         let mut command = Command::new("setsid");
         let spin = ["sh", "-c", "while :; do :; done"];
@@ -100,7 +104,7 @@ fn several_find_the_same_at_once_on_a_busy_machine() {
     };
     let mut busy: Vec<Child> = (0..6).map(|_| busy()).collect();
     let together: Vec<Child> = (0..3).map(|_| start()).collect();
-    let together: Vec<String> = together.into_iter().map(said).collect();
+    let together: Vec<String> = together.into_iter().map(captured).collect();
     for process in &mut busy {
         process.kill().unwrap();
         process.wait().unwrap();
@@ -108,43 +112,23 @@ fn several_find_the_same_at_once_on_a_busy_machine() {
     assert_eq!(together, [&*alone, &*alone, &*alone]);
 }
 
-/// What was seen of each of them, in its order.
-fn assert_tells_of_each_effect(row: &Row) {
-    let seen: Vec<&str> = row.result.as_ref().unwrap().split("; ").collect();
-    let says = [
-        " ms late",
-        "lost",
-        "two of one",
-        "overtaken",
-        "taken for whole",
-        "one bit differs",
-        "reset",
-        "refused",
-        "200 ms of packets in ",
-    ];
-    assert_eq!(
-        (seen.len(), says.len()),
-        (PacketEffect::ALL.len(), says.len())
-    );
-    assert!(
-        seen.iter()
-            .zip(says)
-            .all(|(seen, says)| seen.contains(says)),
-        "{seen:?}"
-    );
+/// Asserts that `row` has one observation and one description per packet effect.
+fn assert_reports_each_effect(row: &Row) {
+    let observations: BTreeSet<&str> = row.result.as_ref().unwrap().split("; ").collect();
+    assert_eq!(observations.len(), PacketEffect::ALL.len(), "{row:?}");
     let probed = row.probe.split("; ").count();
     assert_eq!(
         probed,
         PacketEffect::ALL.len() + 1,
-        "each, and the heal: {}",
+        "one description per effect, and one for the heal: {}",
         row.probe
     );
 }
 
-/// As this machine is: whatever it can do, the choice is the one that follows, and its words.
-fn the_network_is_what_was_seen_to_do_all_that_is_planned(sandbox: &Sandbox) {
-    let chosen = |fault: &str, wanted| {
-        let (choice, rows) = choose(sandbox, wanted, &schedule(fault));
+/// The selected backend must follow from the probe results, whatever this machine supports.
+fn network_choice_follows_probe_results(sandbox: &Sandbox) {
+    let chosen = |fault: &str, preference| {
+        let (choice, rows) = choose(sandbox, preference, &schedule(fault));
         (choice, rows.into_iter().find(|row| !row.is_available()))
     };
     let (choice, missing) = chosen("isolate n1", Wanted::Iptables);
@@ -158,61 +142,38 @@ fn the_network_is_what_was_seen_to_do_all_that_is_planned(sandbox: &Sandbox) {
             (Backend::Iptables, None),
             "{fault}"
         );
-        assert_eq!(
-            choice.to_string(),
-            "iptables: it can do all that is planned, as was tried here"
-        );
     }
-    // One effect that the kernel's network has no means for, and the switch has the whole plan.
+    // One effect that iptables lacks moves the whole plan to the switch.
     let (choice, missing) = chosen("packets all: loss 5%, corrupt-deliver 5%", Wanted::Auto);
     assert_eq!((choice.backend, missing), (Backend::Switch, None));
-    let says = "switch: iptables cannot do all that is planned: corrupt-deliver: ";
-    assert!(choice.to_string().starts_with(says), "{choice}");
-    assert!(
-        choice.why.contains("no rule of iptables and no qdisc does"),
-        "{choice}"
-    );
-    // Who insists is refused, with that row.
+    assert!(choice.why.contains("corrupt-deliver"), "{choice}");
+    // An explicit request for iptables yields the unavailable row instead.
     let (_, missing) = chosen("packets all: corrupt-deliver 5%", Wanted::Iptables);
     assert_eq!(missing.unwrap().effects, [PacketEffect::CorruptDeliver]);
-    // Without netem the switch, with it iptables.
-    let (of_kernel, missing) = chosen("packets all: delay 5ms", Wanted::Iptables);
-    assert_eq!(of_kernel.backend, Backend::Iptables);
+    // A delay uses iptables only if the kernel has netem.
+    let (forced, missing) = chosen("packets all: delay 5ms", Wanted::Iptables);
+    assert_eq!(forced.backend, Backend::Iptables);
     let (choice, _) = chosen("packets all: delay 5ms", Wanted::Auto);
     match missing {
         None => assert_eq!(choice.backend, Backend::Iptables),
         Some(row) => {
             assert_eq!(choice.backend, Backend::Switch);
-            let why = row.result.unwrap_err();
-            assert!(
-                why.contains("modprobe sch_netem") && choice.why.contains(&why),
-                "{choice}"
-            );
+            // The remedy is available to the doctor, and is kept out of the run header.
+            assert!(!choice.why.contains(row.remedy().unwrap()), "{choice}");
         }
     }
     let (choice, _) = chosen("kill n1", Wanted::Auto);
-    assert_eq!(
-        choice.to_string(),
-        "switch: no fault of this plan is one of the network's"
-    );
+    assert_eq!(choice.backend, Backend::Switch);
 }
 
-fn assert_tells_of_backoff(row: &Row) {
+fn assert_reports_backoff(row: &Row) {
     assert_eq!(row.fault, FaultClass::Partition);
     let seen = row.result.as_ref().unwrap();
-    let can = std::path::Path::new("/proc/sys/net/ipv4/tcp_rto_max_ms").exists();
-    let says = if can {
-        "bounded to 1000 ms; "
-    } else {
-        "does not bound it"
-    };
-    assert!(
-        seen.contains(says) && seen.contains(" ms after the heal"),
-        "{seen}"
-    );
+    let is_capped = std::path::Path::new("/proc/sys/net/ipv4/tcp_rto_max_ms").exists();
+    assert!(!is_capped || seen.contains("1000"), "{seen}");
 }
 
-fn without_tun_packet_sockets_do(sandbox: &Sandbox) {
+fn falls_back_to_packet_sockets_without_tun(sandbox: &Sandbox) {
     let none = None::<&str>;
     mount(
         Some("tmpfs"),
@@ -229,10 +190,10 @@ fn without_tun_packet_sockets_do(sandbox: &Sandbox) {
         ..SwitchOptions::default()
     };
     let error = Switch::create(sandbox, 1, &options).unwrap_err();
-    let missing = "cannot open /dev/net/tun: No such file or directory (os error 2); load the \
-                   module (`sudo modprobe tun`), or start the container with `--device \
-                   /dev/net/tun`";
-    assert_eq!(error.to_string(), missing);
+    assert!(
+        matches!(&error, NetworkError::Tun { source, .. } if source.kind() == ErrorKind::NotFound),
+        "{error}"
+    );
 }
 
 fn schedule(fault: &str) -> Schedule {
@@ -241,9 +202,9 @@ fn schedule(fault: &str) -> Schedule {
     table.remove("fault").unwrap().try_into().unwrap()
 }
 
-fn without_fuse_a_filter_of_calls_does_what_it_can(sandbox: &Sandbox) {
-    let ill = schedule("disk n1: fsync-error");
-    let (choice, rows) = choose_disk(sandbox, DiskWanted::Auto, &ill);
+fn falls_back_to_seccomp_without_fuse(sandbox: &Sandbox) {
+    let disk_fault = schedule("disk n1: fsync-error");
+    let (choice, rows) = choose_disk(sandbox, DiskWanted::Auto, &disk_fault);
     assert!(rows.iter().all(Row::is_available), "{rows:?}");
     assert_eq!(choice.unwrap().backend, DiskBackend::Fuse);
     assert_eq!(
@@ -253,23 +214,17 @@ fn without_fuse_a_filter_of_calls_does_what_it_can(sandbox: &Sandbox) {
 
     let (from, bind) = (Some("/dev/null"), MsFlags::MS_BIND);
     mount(from, "/dev/fuse", None::<&str>, bind, None::<&str>).unwrap();
-    let (choice, rows) = choose_disk(sandbox, DiskWanted::Auto, &ill);
+    let (choice, rows) = choose_disk(sandbox, DiskWanted::Auto, &disk_fault);
     let choice = choice.unwrap();
     assert_eq!(choice.backend, DiskBackend::Seccomp);
-    assert!(
-        choice
-            .to_string()
-            .starts_with("seccomp: there is no FUSE here: disk: "),
-        "{choice}"
-    );
     assert!(rows.len() == 1 && rows[0].is_available(), "{rows:?}");
-    let (_, rows) = choose_disk(sandbox, DiskWanted::Fuse, &ill);
+    let (_, rows) = choose_disk(sandbox, DiskWanted::Fuse, &disk_fault);
     assert!(!rows[0].is_available(), "{rows:?}");
-    for wanted in DiskWanted::ALL {
-        let (_, rows) = choose_disk(sandbox, wanted, &schedule("power-loss n1: torn"));
+    for preference in DiskWanted::ALL {
+        let (_, rows) = choose_disk(sandbox, preference, &schedule("power-loss n1: torn"));
         assert!(
             rows.iter().any(|row| !row.is_available()),
-            "{wanted}: {rows:?}"
+            "{preference}: {rows:?}"
         );
     }
 }

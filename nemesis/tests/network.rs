@@ -1,14 +1,14 @@
-//! The switch, measured with sockets of our own rather than with its counters; and what a fault
-//! leaves that the kernel's own network takes at one node and refuses at another.
+//! Tests the switch with real sockets rather than its own counters, and the iptables backend under
+//! partial failures and outside interference.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 #[path = "network/backoff.rs"]
 mod backoff;
-#[path = "network/half.rs"]
-mod half;
-#[path = "network/others.rs"]
-mod others;
+#[path = "network/partial_install.rs"]
+mod partial_install;
 mod support;
+#[path = "network/tampering.rs"]
+mod tampering;
 
 use std::{
     io::{ErrorKind, Read, Write},
@@ -18,46 +18,44 @@ use std::{
 };
 
 use backoff::{
-    a_cut_is_over_at_its_heal_and_tells_the_backoff,
-    a_cut_that_nobody_meets_is_met_by_nothing_of_ours, a_stopped_run_waits_for_no_connection,
-    connections_live_through_a_long_cut, tcp_backoff_outlasts_a_cut_where_it_is_not_bounded,
+    connections_survive_a_long_partition, heal_reports_the_backoff_without_waiting,
+    measuring_backoff_sends_no_packets, stopped_run_does_not_wait_for_backoff,
+    uncapped_backoff_outlasts_a_partition,
 };
-use half::{half_installed, what_is_half_installed_is_known_until_it_is_healed};
 use ordeal_nemesis::{
     Edge, Endpoint, Grudge, Node,
     network::{CutId, Network, NetworkError, Ports, Switch, SwitchOptions, Traffic, address},
     sandbox::Sandbox,
 };
-use others::{
-    what_others_remove_is_gone_and_told_with_legacy, what_others_remove_is_gone_and_told_with_nft,
-};
+use partial_install::{partially_installed_fault_is_tracked_until_healed, run_partial_installs};
 use support::{
     line::PORT,
-    probes::{Probes, at, of, set},
+    probes::{Probes, at, grudge_of, set},
 };
+use tampering::{deleted_rules_are_reported_with_legacy, deleted_rules_are_reported_with_nft};
 
 fn main() -> ExitCode {
     support::main(&cases![
-        Inside every_pair_is_connected_until_cut,
-        Inside the_first_packets_pass_on_a_busy_machine,
-        Inside a_cut_blocks_exactly_the_given_directions,
-        Inside overlapping_cuts_heal_separately,
-        Inside an_open_connection_outlives_a_cut,
-        Inside a_new_connection_waits_for_the_heal,
-        Inside fifty_nodes_fit,
-        Inside a_command_runs_in_its_nodes_namespace,
-        Inside tcp_backoff_is_bounded_where_the_kernel_can,
-        Inside tcp_backoff_outlasts_a_cut_where_it_is_not_bounded,
-        Inside a_cut_is_over_at_its_heal_and_tells_the_backoff,
-        Inside connections_live_through_a_long_cut,
-        Inside a_stopped_run_waits_for_no_connection,
-        Inside a_cut_that_nobody_meets_is_met_by_nothing_of_ours,
-        Inside what_is_not_there_is_refused,
-        Inside a_dropped_switch_makes_room_for_another,
-        Outside what_is_half_installed_is_known_until_it_is_healed,
-        Program half_installed,
-        Inside what_others_remove_is_gone_and_told_with_nft,
-        Inside what_others_remove_is_gone_and_told_with_legacy,
+        Inside all_endpoints_are_connected_by_default,
+        Inside first_packets_arrive_on_a_busy_machine,
+        Inside partition_blocks_exactly_its_edges,
+        Inside overlapping_partitions_heal_independently,
+        Inside open_connection_survives_a_partition,
+        Inside new_connection_succeeds_only_after_the_heal,
+        Inside switch_supports_fifty_nodes,
+        Inside command_runs_in_the_node_namespace,
+        Inside tcp_backoff_is_capped_if_supported,
+        Inside uncapped_backoff_outlasts_a_partition,
+        Inside heal_reports_the_backoff_without_waiting,
+        Inside connections_survive_a_long_partition,
+        Inside stopped_run_does_not_wait_for_backoff,
+        Inside measuring_backoff_sends_no_packets,
+        Inside invalid_networks_nodes_and_ids_are_rejected,
+        Inside dropped_switch_releases_its_resources,
+        Outside partially_installed_fault_is_tracked_until_healed,
+        Program run_partial_installs,
+        Inside deleted_rules_are_reported_with_nft,
+        Inside deleted_rules_are_reported_with_legacy,
     ])
 }
 
@@ -65,10 +63,10 @@ fn switch(sandbox: &Sandbox, nodes: u16) -> Switch {
     Switch::create(sandbox, nodes, &SwitchOptions::default()).unwrap()
 }
 
-fn every_pair_is_connected_until_cut(sandbox: &Sandbox) {
+fn all_endpoints_are_connected_by_default(sandbox: &Sandbox) {
     let switch = switch(sandbox, 5);
-    Probes::new(&switch).assert_blocked(&Grudge::default(), "without any cut");
-    // 30 ordered pairs and 6 fences. The switch counts a packet after it has delivered it.
+    Probes::new(&switch).assert_blocked(&Grudge::default(), "without a partition");
+    // 30 ordered pairs and 6 fences. The switch counts a packet only after delivering it.
     let all = Traffic {
         forwarded: 36,
         cut: 0,
@@ -78,10 +76,10 @@ fn every_pair_is_connected_until_cut(sandbox: &Sandbox) {
     support::eventually("every packet is counted", || switch.traffic() == all);
 }
 
-/// A network that is made is one that carries: the kernel opens the queue of a cable's end when it
-/// gets to it, and on a busy machine packets that were sent before that went missing.
-fn the_first_packets_pass_on_a_busy_machine(sandbox: &Sandbox) {
-    // Each in a session of its own: processors are divided between sessions.
+/// A network must forward packets as soon as it is created. The kernel activates a veth's queue
+/// asynchronously, so on a busy machine the first packets could be lost.
+fn first_packets_arrive_on_a_busy_machine(sandbox: &Sandbox) {
+    // Use separate sessions, because the scheduler divides CPU time between sessions.
     let busy = || {
         let mut command = Command::new("setsid");
         let spin = ["sh", "-c", "while :; do :; done"];
@@ -94,7 +92,7 @@ fn the_first_packets_pass_on_a_busy_machine(sandbox: &Sandbox) {
             ..SwitchOptions::default()
         };
         let switch = Switch::create(sandbox, 3, &options).unwrap();
-        Probes::new(&switch).assert_blocked(&Grudge::default(), "at once");
+        Probes::new(&switch).assert_blocked(&Grudge::default(), "immediately after creation");
         assert_eq!(switch.lost_unasked(), Some(0));
     }
     for process in &mut busy {
@@ -103,7 +101,7 @@ fn the_first_packets_pass_on_a_busy_machine(sandbox: &Sandbox) {
     }
 }
 
-fn a_cut_blocks_exactly_the_given_directions(sandbox: &Sandbox) {
+fn partition_blocks_exactly_its_edges(sandbox: &Sandbox) {
     let switch = switch(sandbox, 5);
     let mut probes = Probes::new(&switch);
     let order: Vec<Node> = [3, 1, 5, 2, 4].map(Node).into();
@@ -114,9 +112,9 @@ fn a_cut_blocks_exactly_the_given_directions(sandbox: &Sandbox) {
         Grudge::one_way(&set(&[1]), &set(&[2])),
         Grudge::one_way(&set(&[2, 4]), &set(&[1, 3, 5])),
         Grudge::clients(&set(&[1, 5])),
-        of("bridge n1 n2 | n3 | n4 n5"),
-        of("isolate leaders"),
-        of("cut n1 -> n2 n3, n4 | clients"),
+        grudge_of("bridge n1 n2 | n3 | n4 n5"),
+        grudge_of("isolate leaders"),
+        grudge_of("cut n1 -> n2 n3, n4 | clients"),
         [
             Edge::new(Endpoint::Clients, Node(2)),
             Edge::new(Node(4), Endpoint::Clients),
@@ -125,8 +123,8 @@ fn a_cut_blocks_exactly_the_given_directions(sandbox: &Sandbox) {
         .collect(),
     ] {
         let cut = switch.cut(&grudge).unwrap();
-        probes.assert_blocked(&grudge, &format!("with cut {grudge}"));
-        // One probe went over every blocked edge, so the proof must say exactly that.
+        probes.assert_blocked(&grudge, &format!("with partition {grudge}"));
+        // One datagram was sent over each blocked edge, so each counter must be exactly 1.
         let dropped = switch.heal(cut).unwrap();
         assert!(
             dropped.packets.values().all(|packets| *packets == 1),
@@ -138,7 +136,7 @@ fn a_cut_blocks_exactly_the_given_directions(sandbox: &Sandbox) {
     assert!(switch.cuts().is_empty());
 }
 
-fn overlapping_cuts_heal_separately(sandbox: &Sandbox) {
+fn overlapping_partitions_heal_independently(sandbox: &Sandbox) {
     let switch = switch(sandbox, 4);
     let mut probes = Probes::new(&switch);
     let isolate = Grudge::isolate(Node(1), 4);
@@ -152,7 +150,7 @@ fn overlapping_cuts_heal_separately(sandbox: &Sandbox) {
     let dropped = switch.heal(first).unwrap();
     assert_eq!(
         dropped.packets[&in_both], 1,
-        "a packet that both block counts for each"
+        "each partition counts a packet that both block"
     );
     assert_eq!(switch.dropped(second).unwrap().packets[&in_both], 1);
     probes.assert_blocked(&one_way, "the second alone");
@@ -162,7 +160,7 @@ fn overlapping_cuts_heal_separately(sandbox: &Sandbox) {
     assert!(matches!(switch.heal(second), Err(NetworkError::NoSuchCut(cut)) if cut == second));
 }
 
-/// Echoes whatever comes on every connection to a node's port.
+/// Starts a TCP echo server on `node`.
 fn serve_echo(switch: &Switch, node: Node) {
     let listening = switch.namespace(node).spawn("echo", move || {
         TcpListener::bind((address(node), PORT)).unwrap()
@@ -181,13 +179,13 @@ fn serve_echo(switch: &Switch, node: Node) {
 
 fn echo(stream: &mut TcpStream, byte: u8) -> std::io::Result<()> {
     stream.write_all(&[byte])?;
-    let mut answer = [0];
-    stream.read_exact(&mut answer)?;
-    assert_eq!(answer, [byte]);
+    let mut response = [0];
+    stream.read_exact(&mut response)?;
+    assert_eq!(response, [byte]);
     Ok(())
 }
 
-fn an_open_connection_outlives_a_cut(sandbox: &Sandbox) {
+fn open_connection_survives_a_partition(sandbox: &Sandbox) {
     let switch = switch(sandbox, 2);
     serve_echo(&switch, Node(1));
     let connect = || TcpStream::connect(at(Node(1).into())).unwrap();
@@ -200,7 +198,7 @@ fn an_open_connection_outlives_a_cut(sandbox: &Sandbox) {
     stream.set_nodelay(true).unwrap();
     echo(&mut stream, 1).unwrap();
 
-    // The answers are lost, the questions are not.
+    // Responses are dropped, but requests pass.
     let cut = switch
         .cut(&Grudge::one_way(&set(&[1]), &set(&[2])))
         .unwrap();
@@ -216,23 +214,23 @@ fn an_open_connection_outlives_a_cut(sandbox: &Sandbox) {
     stream
         .set_read_timeout(Some(Duration::from_secs(5)))
         .unwrap();
-    let mut answer = [0];
-    stream.read_exact(&mut answer).unwrap();
+    let mut response = [0];
+    stream.read_exact(&mut response).unwrap();
     assert_eq!(
-        answer,
+        response,
         [2],
-        "the answer given during the cut arrives late, not never"
+        "the response sent during the partition arrives after the heal"
     );
     eprintln!("resumed {:?} after the heal", healed.elapsed());
 }
 
-fn a_new_connection_waits_for_the_heal(sandbox: &Sandbox) {
+fn new_connection_succeeds_only_after_the_heal(sandbox: &Sandbox) {
     let switch = switch(sandbox, 2);
     serve_echo(&switch, Node(1));
     let cut = switch.cut(&Grudge::clients(&set(&[1]))).unwrap();
     let refused = TcpStream::connect_timeout(&at(Node(1).into()), Duration::from_millis(200));
     assert_eq!(refused.unwrap_err().kind(), ErrorKind::TimedOut);
-    // The other node still hears it.
+    // The other node can still reach n1.
     let dial = || TcpStream::connect(at(Node(1).into())).and_then(|mut s| echo(&mut s, 1));
     switch
         .namespace(Node(2))
@@ -245,7 +243,7 @@ fn a_new_connection_waits_for_the_heal(sandbox: &Sandbox) {
     echo(&mut TcpStream::connect(at(Node(1).into())).unwrap(), 1).unwrap();
 }
 
-fn fifty_nodes_fit(sandbox: &Sandbox) {
+fn switch_supports_fifty_nodes(sandbox: &Sandbox) {
     let switch = switch(sandbox, 50);
     let mut probes = Probes::new(&switch);
     let cut = Grudge::isolate(Node(50), 50);
@@ -253,9 +251,9 @@ fn fifty_nodes_fit(sandbox: &Sandbox) {
     probes.assert_blocked(&cut, "fifty nodes");
 }
 
-fn a_command_runs_in_its_nodes_namespace(sandbox: &Sandbox) {
+fn command_runs_in_the_node_namespace(sandbox: &Sandbox) {
     let switch = switch(sandbox, 2);
-    // A listener on n2's own address can exist in n2's namespace only.
+    // The routing table contains the node's own address only in its namespace.
     let mut command = Command::new("/bin/cat");
     command.arg("/proc/self/net/fib_trie");
     switch.namespace(Node(2)).contain(&mut command);
@@ -266,7 +264,7 @@ fn a_command_runs_in_its_nodes_namespace(sandbox: &Sandbox) {
     );
 }
 
-fn tcp_backoff_is_bounded_where_the_kernel_can(sandbox: &Sandbox) {
+fn tcp_backoff_is_capped_if_supported(sandbox: &Sandbox) {
     let switch = switch(sandbox, 2);
     let read = || std::fs::read_to_string("/proc/sys/net/ipv4/tcp_rto_max_ms").ok();
     let inside = switch
@@ -283,22 +281,22 @@ fn tcp_backoff_is_bounded_where_the_kernel_can(sandbox: &Sandbox) {
     }
 }
 
-fn what_is_not_there_is_refused(sandbox: &Sandbox) {
+fn invalid_networks_nodes_and_ids_are_rejected(sandbox: &Sandbox) {
     for nodes in [0, 51, 2000] {
         let error = Switch::create(sandbox, nodes, &SwitchOptions::default()).unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            format!("a network has 1 to 50 nodes, not {nodes}")
+        assert!(
+            matches!(error, NetworkError::Nodes(count) if count == nodes),
+            "{error}"
         );
     }
     let switch = switch(sandbox, 2);
     let error = Switch::create(sandbox, 2, &SwitchOptions::default()).unwrap_err();
-    assert_eq!(
-        error.to_string(),
-        "there is a network in this sandbox already; drop it first"
-    );
+    assert!(matches!(error, NetworkError::Twice), "{error}");
     let error = switch.cut(&Grudge::isolate(Node(3), 3)).unwrap_err();
-    assert_eq!(error.to_string(), "there is no n3 in this network");
+    assert!(
+        matches!(error, NetworkError::NoSuchNode(Node(3))),
+        "{error}"
+    );
     assert!(matches!(
         switch.dropped(CutId(77)),
         Err(NetworkError::NoSuchCut(_))
@@ -306,7 +304,7 @@ fn what_is_not_there_is_refused(sandbox: &Sandbox) {
     assert_eq!(switch.address(Node(1)), Ipv4Addr::new(10, 77, 0, 1));
 }
 
-fn a_dropped_switch_makes_room_for_another(sandbox: &Sandbox) {
+fn dropped_switch_releases_its_resources(sandbox: &Sandbox) {
     let threads = || std::fs::read_dir("/proc/self/task").unwrap().count();
     for nodes in [3, 5] {
         drop(switch(sandbox, nodes));

@@ -1,4 +1,4 @@
-//! Power losses, failing disks and damage injected for real, into processes that keep a log.
+//! Injects power losses, disk faults and data damage into real processes that keep a log.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod support;
@@ -27,32 +27,33 @@ use tempfile::TempDir;
 
 fn main() -> ExitCode {
     support::main(&cases![
-        OnDisks a_power_loss_takes_exactly_what_was_not_synced,
-        OnDisks whoever_was_connected_to_a_machine_without_power_hears_nothing,
-        OnDisks a_power_loss_of_all_leaves_what_each_has_synced,
-        OnDisks a_node_that_ends_at_a_failed_fsync_is_started_when_the_disk_is_well,
-        OnDisks a_slow_fsync_holds_its_node_up_and_no_longer_than_told,
-        OnDisks an_ailment_that_nobody_meets_has_no_effect,
-        OnDisks a_damaged_disk_that_the_node_refuses_is_made_whole,
-        OnDisks a_wiped_disk_that_the_node_refuses_while_it_serves_is_made_whole,
-        OnDisks a_wiped_disk_that_the_node_takes_stays_empty,
-        OnDisks an_older_copy_is_from_when_faults_began,
-        Program keeps,
+        OnDisks power_loss_drops_exactly_the_unsynced_entries,
+        OnDisks peers_are_not_notified_of_a_power_loss,
+        OnDisks cluster_wide_power_loss_keeps_synced_entries,
+        OnDisks node_that_exits_on_fsync_error_is_restarted,
+        OnDisks slow_fsync_delays_the_node,
+        OnDisks disk_fault_without_hits_has_no_effect,
+        OnDisks damage_rejected_at_startup_is_repaired,
+        OnDisks wipe_rejected_after_startup_is_repaired,
+        OnDisks wipe_accepted_by_the_node_is_not_repaired,
+        OnDisks restore_rolls_back_to_before_the_first_fault,
+        Program log_node,
     ])
 }
 
 const PORT: u16 = 9000;
 const NODES: u16 = 3;
 const N1: Node = Node(1);
-/// What is appended each time, and must be found again as it was.
+/// The record that each write appends, and that must be intact at startup.
 const ENTRY: &[u8] = b"an entry of the log\n";
 
-/// Where this file stands, a node that finds nothing serves first, and ends then.
+/// A marker file. If it exists, a node with an empty log starts serving and exits shortly
+/// afterward.
 const LATE: &str = "late";
 
-/// A node with a log: `w` appends to it, `s` appends and fsyncs, `?` asks for its pid; each is
-/// answered with a number, `w` and `s` with how many entries there are.
-fn keeps(args: &[String]) {
+/// Runs a node with a log. Request `w` appends an entry and `s` also fsyncs; both return the number
+/// of entries. Request `?` returns the pid.
+fn log_node(args: &[String]) {
     let path = Path::new(&args[1]).join("log");
     let log = OpenOptions::new()
         .create(true)
@@ -66,7 +67,7 @@ fn keeps(args: &[String]) {
     if found.is_empty() && Path::new(&args[1]).with_file_name(LATE).exists() {
         std::thread::spawn(|| {
             std::thread::sleep(Duration::from_millis(100));
-            eprintln!("there was more");
+            eprintln!("the log is unexpectedly empty");
             std::process::exit(65);
         });
     }
@@ -77,22 +78,22 @@ fn keeps(args: &[String]) {
         let (mut stream, mut log) = (stream.unwrap(), log.try_clone().unwrap());
         let entries = Arc::clone(&entries);
         std::thread::spawn(move || {
-            let mut ask = [0];
-            while stream.read_exact(&mut ask).is_ok() {
+            let mut request = [0];
+            while stream.read_exact(&mut request).is_ok() {
                 let mut entries = entries.lock().unwrap();
-                if ask != *b"?" {
+                if request != *b"?" {
                     log.write_all(ENTRY).unwrap();
                     *entries += 1;
                 }
-                if ask == *b"s"
+                if request == *b"s"
                     && let Err(error) = log.sync_data()
                 {
                     eprintln!("fsync: {error}");
                     std::process::exit(1);
                 }
                 let pid = u64::from(std::process::id());
-                let number = if ask == *b"?" { pid } else { *entries };
-                // Whoever asked may be gone.
+                let number = if request == *b"?" { pid } else { *entries };
+                // The client may have disconnected.
                 let _ = stream.write_all(&number.to_le_bytes());
             }
         });
@@ -104,15 +105,15 @@ struct Cluster {
     disks: Arc<FuseDisks>,
     processes: Arc<Processes>,
     deaths: Arc<Mutex<Vec<Death>>>,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Cluster {
     fn start(sandbox: &Sandbox) -> Self {
         let switch = Switch::create(sandbox, NODES, &SwitchOptions::default()).unwrap();
         let network: Arc<dyn Network> = Arc::new(switch);
-        let folder = tempfile::tempdir().unwrap();
-        let data = |node: Node| folder.path().join(node.to_string());
+        let directory = tempfile::tempdir().unwrap();
+        let data = |node: Node| directory.path().join(node.to_string());
         Node::first(NODES).for_each(|node| fs::create_dir(data(node)).unwrap());
         let paths = Node::first(NODES).map(|node| (node, data(node))).collect();
         let disks = FuseDisks::mount(sandbox, paths, Directories::Journalled).unwrap();
@@ -120,7 +121,7 @@ impl Cluster {
             program: std::env::current_exe().unwrap(),
             args: [
                 "--case",
-                "keeps",
+                "log_node",
                 &node.to_string(),
                 data(node).to_str().unwrap(),
             ]
@@ -128,7 +129,7 @@ impl Cluster {
             .into(),
             env: Vec::new(),
             cwd: "/".into(),
-            log: folder.path().join(format!("{node}.log")),
+            log: directory.path().join(format!("{node}.log")),
         };
         let commands: BTreeMap<_, _> = Node::first(NODES).map(|n| (n, command(n))).collect();
         let deaths: Arc<Mutex<Vec<Death>>> = Arc::default();
@@ -140,11 +141,11 @@ impl Cluster {
             disks: Arc::new(disks),
             processes,
             deaths,
-            folder,
+            directory,
         };
         for node in Node::first(NODES) {
             let pid = cluster.processes.start(node).unwrap();
-            support::eventually("it serves", || cluster.serving(node, pid));
+            support::eventually("the node serves", || cluster.serving(node, pid));
         }
         cluster
     }
@@ -158,14 +159,14 @@ impl Cluster {
         stream
     }
 
-    /// A stream to n1 that ends in n2's namespace.
+    /// Connects to n1 from the namespace of n2.
     fn dial_from_n2(&self) -> TcpStream {
         let connect = || TcpStream::connect((address(N1), PORT)).unwrap();
         let dialing = self.network.namespace(Node(2)).spawn("dial", connect);
         dialing.unwrap().join().unwrap()
     }
 
-    /// Runs the faults one after the other.
+    /// Injects `faults` in sequence.
     fn run(&self, faults: &[&str]) -> Vec<FaultRecord> {
         let tables = (1..).zip(faults).map(|(id, fault)| {
             let at_ms = (id - 1) * 400;
@@ -199,8 +200,8 @@ impl Cluster {
         .run(&plan.fault)
     }
 
-    /// Runs one fault; returns its proof.
-    fn proven(&self, fault: &str) -> Proof {
+    /// Injects one fault and returns its confirmation.
+    fn confirmed(&self, fault: &str) -> Proof {
         let [record] = <[FaultRecord; 1]>::try_from(self.run(&[fault])).unwrap();
         assert!(record.healed, "{record:#?}");
         assert_eq!(self.disks.ailments(), []);
@@ -212,8 +213,8 @@ impl Cluster {
     }
 }
 
-fn ask(stream: &mut TcpStream, what: &[u8; 1]) -> std::io::Result<u64> {
-    stream.write_all(what)?;
+fn request(stream: &mut TcpStream, code: &[u8; 1]) -> std::io::Result<u64> {
+    stream.write_all(code)?;
     let mut number = [0; 8];
     stream.read_exact(&mut number)?;
     Ok(u64::from_le_bytes(number))
@@ -226,27 +227,31 @@ impl Observer for Cluster {
 
     fn serving(&self, node: Node, pid: u32) -> bool {
         let to = (address(node), PORT).into();
-        let look = move || {
+        let poll = move || {
             let mut stream = TcpStream::connect_timeout(&to, Duration::from_millis(100)).ok()?;
             stream
                 .set_read_timeout(Some(Duration::from_millis(100)))
                 .ok()?;
-            ask(&mut stream, b"?").ok()
+            request(&mut stream, b"?").ok()
         };
-        let looking = self.network.namespace(node).spawn("look", look).unwrap();
-        looking.join().unwrap() == Some(u64::from(pid))
+        let polling = self
+            .network
+            .namespace(node)
+            .spawn("status poll", poll)
+            .unwrap();
+        polling.join().unwrap() == Some(u64::from(pid))
     }
 }
 
-fn a_power_loss_takes_exactly_what_was_not_synced(sandbox: &Sandbox) {
+fn power_loss_drops_exactly_the_unsynced_entries(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     let mut client = cluster.dial(N1);
-    for what in [b"s", b"s", b"s", b"w", b"w"] {
-        ask(&mut client, what).unwrap();
+    for code in [b"s", b"s", b"s", b"w", b"w"] {
+        request(&mut client, code).unwrap();
     }
-    let before = ask(&mut client, b"?").unwrap();
-    let Proof::PowerLost { nodes } = cluster.proven("power-loss leader") else {
-        panic!("of another kind")
+    let before = request(&mut client, b"?").unwrap();
+    let Proof::PowerLost { nodes } = cluster.confirmed("power-loss leader") else {
+        panic!("unexpected kind of confirmation")
     };
     let [node] = nodes.as_slice() else {
         panic!("{nodes:?}")
@@ -257,65 +262,65 @@ fn a_power_loss_takes_exactly_what_was_not_synced(sandbox: &Sandbox) {
         (1, 2 * ENTRY.len() as u64)
     );
     let mut client = cluster.dial(N1);
-    let after = ask(&mut client, b"?").unwrap();
+    let after = request(&mut client, b"?").unwrap();
     assert_eq!(
         u64::from(node.killed.successor.as_ref().unwrap().pid),
         after
     );
     assert_ne!(after, before);
     assert_eq!(
-        ask(&mut client, b"s").unwrap(),
+        request(&mut client, b"s").unwrap(),
         4,
-        "three were synced, and this one"
+        "three synced entries and this one"
     );
     assert_eq!(cluster.deaths.lock().unwrap().as_slice(), []);
 }
 
-/// On the other networks: see `conformance`.
-fn whoever_was_connected_to_a_machine_without_power_hears_nothing(sandbox: &Sandbox) {
+/// The `conformance` tests cover the other network backends.
+fn peers_are_not_notified_of_a_power_loss(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     let mut peer = cluster.dial_from_n2();
-    ask(&mut peer, b"s").unwrap();
-    let _ = cluster.proven("power-loss n1");
+    request(&mut peer, b"s").unwrap();
+    let _ = cluster.confirmed("power-loss n1");
     peer.set_read_timeout(Some(Duration::from_millis(300)))
         .unwrap();
-    let heard = peer.read(&mut [0]).unwrap_err();
+    let error = peer.read(&mut [0]).unwrap_err();
     assert_eq!(
-        heard.kind(),
+        error.kind(),
         ErrorKind::WouldBlock,
-        "neither an end nor a reset"
+        "the peer receives neither FIN nor RST"
     );
-    let asked = ask(&mut peer, b"?").unwrap_err();
+    let error = request(&mut peer, b"?").unwrap_err();
     assert_eq!(
-        asked.kind(),
+        error.kind(),
         ErrorKind::ConnectionReset,
-        "the new machine knows of none"
+        "the restarted node does not know the connection"
     );
-    // A process that is merely killed is heard of at once, which is what the cut and the fresh
-    // namespace are for.
+    // In contrast, a peer notices a plain kill immediately. The partition and the new namespace
+    // prevent this.
     let mut peer = cluster.dial_from_n2();
-    ask(&mut peer, b"s").unwrap();
-    let _ = cluster.proven("kill n1");
+    request(&mut peer, b"s").unwrap();
+    let _ = cluster.confirmed("kill n1");
     assert_eq!(peer.read(&mut [0]).unwrap(), 0);
 }
 
-fn a_power_loss_of_all_leaves_what_each_has_synced(sandbox: &Sandbox) {
+fn cluster_wide_power_loss_keeps_synced_entries(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     let entries = |synced: &[u8; 1]| {
-        let ask_one = |node| ask(&mut cluster.dial(node), synced).unwrap();
-        Node::first(NODES).map(ask_one).collect::<Vec<_>>()
+        let request_one = |node| request(&mut cluster.dial(node), synced).unwrap();
+        Node::first(NODES).map(request_one).collect::<Vec<_>>()
     };
     for (fault, least) in [
         ("power-loss all", 1),
         ("power-loss all: some", 3),
         ("power-loss all: torn", 5),
     ] {
-        // One synced, then one not: what is there afterwards is one more, or two.
+        // Write one synced and one unsynced entry. The second may or may not survive.
         let before = entries(b"s");
         entries(b"w");
-        // An entry is shorter than a sector, so that it survives whole or not at all.
-        let Proof::PowerLost { nodes } = cluster.proven(fault) else {
-            panic!("of another kind")
+        // An entry is shorter than a sector, so it cannot be torn.
+        let Proof::PowerLost { nodes } = cluster.confirmed(fault) else {
+            panic!("unexpected kind of confirmation")
         };
         assert_eq!(nodes.len(), usize::from(NODES));
         for ((node, before), after) in nodes.iter().zip(before).zip(entries(b"s")) {
@@ -327,121 +332,124 @@ fn a_power_loss_of_all_leaves_what_each_has_synced(sandbox: &Sandbox) {
     }
 }
 
-fn a_node_that_ends_at_a_failed_fsync_is_started_when_the_disk_is_well(sandbox: &Sandbox) {
+fn node_that_exits_on_fsync_error_is_restarted(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     let mut client = cluster.dial(N1);
-    ask(&mut client, b"s").unwrap();
+    request(&mut client, b"s").unwrap();
     let proof = std::thread::scope(|scope| {
-        let faulty = scope.spawn(|| cluster.proven("disk n1: fsync-error"));
+        let faulty = scope.spawn(|| cluster.confirmed("disk n1: fsync-error"));
         support::eventually("fsync fails", || !cluster.disks.ailments().is_empty());
         assert!(
-            ask(&mut client, b"s").is_err(),
-            "it ends instead of answering"
+            request(&mut client, b"s").is_err(),
+            "the node exits without responding"
         );
         faulty.join().unwrap()
     });
     let Proof::DiskMet { nodes } = proof else {
-        panic!("of another kind")
+        panic!("unexpected kind of confirmation")
     };
     assert_eq!((nodes[0].node, nodes[0].requests), (N1, 1));
     let mut client = cluster.dial(N1);
-    let pid = ask(&mut client, b"?").unwrap();
+    let pid = request(&mut client, b"?").unwrap();
     assert_eq!(
         nodes[0].successor.as_ref().map(|s| u64::from(s.pid)),
         Some(pid)
     );
     let deaths = cluster.deaths.lock().unwrap();
     assert_eq!(deaths.len(), 1);
-    let words = deaths[0].log_tail.last().unwrap();
-    assert_eq!(words, "fsync: Input/output error (os error 5)");
+    let last_line = deaths[0].log_tail.last().unwrap();
+    assert_eq!(last_line, "fsync: Input/output error (os error 5)");
 }
 
-fn a_slow_fsync_holds_its_node_up_and_no_longer_than_told(sandbox: &Sandbox) {
+fn slow_fsync_delays_the_node(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     let mut client = cluster.dial(N1);
     let proof = std::thread::scope(|scope| {
-        let faulty = scope.spawn(|| cluster.proven("disk n1: slow-fsync 50ms"));
+        let faulty = scope.spawn(|| cluster.confirmed("disk n1: slow-fsync 50ms"));
         support::eventually("fsync is slow", || !cluster.disks.ailments().is_empty());
         let began = Instant::now();
-        ask(&mut client, b"s").unwrap();
+        request(&mut client, b"s").unwrap();
         assert!(began.elapsed() >= Duration::from_millis(50));
         faulty.join().unwrap()
     });
-    assert_eq!(proof.to_string(), "n1 1 requests met it");
+    let Proof::DiskMet { nodes } = proof else {
+        panic!("{proof}")
+    };
+    let hits: Vec<_> = nodes.iter().map(|hit| (hit.node, hit.requests)).collect();
+    assert_eq!(hits, [(N1, 1)]);
     assert_eq!(cluster.deaths.lock().unwrap().as_slice(), []);
 }
 
-fn an_ailment_that_nobody_meets_has_no_effect(sandbox: &Sandbox) {
+fn disk_fault_without_hits_has_no_effect(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     for record in cluster.run(&["disk n1: lying-fsync", "disk n2: slow-fsync 20ms"]) {
-        let text = record.effect.to_string();
-        assert_eq!(text, "no effect: no request met it while it was there");
+        assert!(matches!(record.effect, Effect::NoEffect(_)), "{record:?}");
         assert!(record.healed);
     }
 }
 
-fn a_damaged_disk_that_the_node_refuses_is_made_whole(sandbox: &Sandbox) {
+fn damage_rejected_at_startup_is_repaired(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     for _ in 0..3 {
-        ask(&mut cluster.dial(N1), b"s").unwrap();
+        request(&mut cluster.dial(N1), b"s").unwrap();
     }
-    let Proof::Damaged { nodes } = cluster.proven("damage n1: bit-flip 1") else {
-        panic!("of another kind")
+    let Proof::Damaged { nodes } = cluster.confirmed("damage n1: bit-flip 1") else {
+        panic!("unexpected kind of confirmation")
     };
     let [node] = nodes.as_slice() else {
         panic!("{nodes:?}")
     };
     assert!(node.refused);
     assert_eq!((node.damaged.bytes, node.damaged.files.len()), (1, 1));
-    assert_eq!(ask(&mut cluster.dial(N1), b"s").unwrap(), 4);
-    let log = fs::read_to_string(cluster.folder.path().join("n1.log")).unwrap();
+    assert_eq!(request(&mut cluster.dial(N1), b"s").unwrap(), 4);
+    let log = fs::read_to_string(cluster.directory.path().join("n1.log")).unwrap();
     assert!(log.contains("the log is damaged"), "{log}");
     assert_eq!(cluster.deaths.lock().unwrap().len(), 1);
     assert!(matches!(cluster.processes.state(N1), State::Running { .. }));
 }
 
-fn a_wiped_disk_that_the_node_refuses_while_it_serves_is_made_whole(sandbox: &Sandbox) {
+fn wipe_rejected_after_startup_is_repaired(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
-    ask(&mut cluster.dial(N1), b"s").unwrap();
-    fs::write(cluster.folder.path().join(LATE), "").unwrap();
-    let Proof::Damaged { nodes } = cluster.proven("damage n1: wipe") else {
-        panic!("of another kind")
+    request(&mut cluster.dial(N1), b"s").unwrap();
+    fs::write(cluster.directory.path().join(LATE), "").unwrap();
+    let Proof::Damaged { nodes } = cluster.confirmed("damage n1: wipe") else {
+        panic!("unexpected kind of confirmation")
     };
     assert!(nodes[0].refused);
-    assert_eq!(ask(&mut cluster.dial(N1), b"s").unwrap(), 2);
+    assert_eq!(request(&mut cluster.dial(N1), b"s").unwrap(), 2);
     assert_eq!(cluster.deaths.lock().unwrap().len(), 1);
     let State::Running { pid } = cluster.processes.state(N1) else {
-        panic!("it does not run")
+        panic!("the node is not running")
     };
     assert_eq!(nodes[0].killed.successor.as_ref().unwrap().pid, pid);
 }
 
-fn a_wiped_disk_that_the_node_takes_stays_empty(sandbox: &Sandbox) {
+fn wipe_accepted_by_the_node_is_not_repaired(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
-    ask(&mut cluster.dial(N1), b"s").unwrap();
-    let Proof::Damaged { nodes } = cluster.proven("damage n1: wipe") else {
-        panic!("of another kind")
+    request(&mut cluster.dial(N1), b"s").unwrap();
+    let Proof::Damaged { nodes } = cluster.confirmed("damage n1: wipe") else {
+        panic!("unexpected kind of confirmation")
     };
     assert!(!nodes[0].refused);
-    assert_eq!(ask(&mut cluster.dial(N1), b"s").unwrap(), 1);
+    assert_eq!(request(&mut cluster.dial(N1), b"s").unwrap(), 1);
 }
 
-fn an_older_copy_is_from_when_faults_began(sandbox: &Sandbox) {
+fn restore_rolls_back_to_before_the_first_fault(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
-    ask(&mut cluster.dial(N1), b"s").unwrap();
+    request(&mut cluster.dial(N1), b"s").unwrap();
     let records = std::thread::scope(|scope| {
         let faulty =
             scope.spawn(|| cluster.run(&["disk n1: slow-fsync 1ms", "damage n1: restore"]));
         support::eventually("faults have begun", || !cluster.disks.ailments().is_empty());
-        assert_eq!(ask(&mut cluster.dial(N1), b"s").unwrap(), 2);
+        assert_eq!(request(&mut cluster.dial(N1), b"s").unwrap(), 2);
         faulty.join().unwrap()
     });
     for record in records {
         assert!(record.effect.is_installed(), "{record:#?}");
     }
     assert_eq!(
-        ask(&mut cluster.dial(N1), b"s").unwrap(),
+        request(&mut cluster.dial(N1), b"s").unwrap(),
         2,
-        "the second is gone"
+        "the second entry was rolled back"
     );
 }

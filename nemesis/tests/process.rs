@@ -1,4 +1,5 @@
-//! Node processes: started in their namespaces, and every signal proven from outside.
+//! Tests starting and signaling node processes, and verifies each effect independently through
+//! `/proc`.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod support;
@@ -6,8 +7,9 @@ mod support;
 mod tree;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs,
+    io::ErrorKind,
     net::TcpListener,
     path::Path,
     process::ExitCode,
@@ -27,46 +29,46 @@ use tree::*;
 
 fn main() -> ExitCode {
     support::main(&cases![
-        Inside a_kill_is_proven_and_a_start_gives_a_new_pid,
-        Inside a_pause_stops_every_thread_and_a_resume_lets_them_go,
-        Inside a_paused_process_can_be_killed,
-        Inside a_stop_lets_the_process_end_by_itself,
-        Inside a_stop_kills_what_does_not_listen,
-        Inside an_unplanned_death_is_reported_with_its_last_words,
-        Inside a_crash_instead_of_a_stop_is_a_death_too,
-        Inside a_killed_process_takes_its_children_along,
-        Inside a_node_behind_a_wrapper_is_paused_slowed_and_killed_with_it,
-        Inside a_process_without_its_main_thread_is_one_like_others,
-        Inside a_server_behind_a_script_ends_in_order_and_is_told_once,
-        Inside what_does_not_end_behind_a_script_is_killed_and_was_not_in_order,
-        Inside a_kill_leaves_nobody_who_starts_another,
-        Inside a_daemon_is_the_node_that_its_starter_leaves,
-        Inside what_a_process_leaves_that_is_no_daemon_does_not_go_on,
-        Inside the_memory_of_a_server_behind_a_script_is_limited,
-        Inside a_server_that_starts_again_has_no_more_memory_than_before,
-        Inside a_server_that_is_started_again_tells_of_its_want_of_memory,
-        Inside every_process_of_a_node_has_its_clock,
-        Inside every_process_behind_the_filter_of_a_disk_has_its_clock,
-        Inside a_process_starts_clean_in_its_own_namespace,
-        Inside what_cannot_be_started_is_named,
-        Inside what_does_not_fit_the_state_is_refused,
+        Inside kill_reaps_and_restart_gets_a_new_pid,
+        Inside pause_and_resume_affect_every_thread,
+        Inside paused_process_can_be_killed,
+        Inside stop_allows_a_graceful_exit,
+        Inside stop_kills_a_process_that_ignores_sigterm,
+        Inside unexpected_exit_is_reported_with_its_panic,
+        Inside crash_during_stop_is_an_unexpected_exit,
+        Inside kill_includes_child_processes,
+        Inside faults_reach_detached_descendants,
+        Inside faults_work_after_the_main_thread_exits,
+        Inside wrapped_server_gets_exactly_one_sigterm,
+        Inside wrapped_server_that_ignores_sigterm_is_killed,
+        Inside kill_prevents_a_supervisor_from_respawning,
+        Inside daemon_keeps_the_node_alive,
+        Inside children_of_a_failed_root_are_killed,
+        Inside memory_limit_reaches_a_wrapped_server,
+        Inside restarted_server_keeps_its_memory_limit,
+        Inside allocation_failure_of_a_respawned_server_is_reported,
+        Inside clock_skew_reaches_every_process,
+        Inside clock_skew_works_with_the_seccomp_disk_backend,
+        Inside process_inherits_no_signals_or_descriptors,
+        Inside start_error_names_the_missing_file,
+        Inside operations_in_the_wrong_state_are_rejected,
         Inside dropping_the_processes_kills_them,
         Program sleeps,
         Program has_threads,
-        Program ends_politely,
+        Program exits_on_sigterm,
         Program ignores_sigterm,
         Program panics,
         Program aborts_on_sigterm,
         Program has_a_child,
-        Program has_a_child_elsewhere,
+        Program has_detached_children,
         Program works,
         Program loses_its_main_thread,
-        Program counts_goodbyes,
+        Program counts_sigterms,
         Program listens,
-        Program eats,
+        Program allocates,
         Program supervises,
-        Program tells_the_time,
-        Program tells_about_itself,
+        Program prints_the_time,
+        Program prints_its_environment,
     ])
 }
 
@@ -95,7 +97,7 @@ fn on_sigterm(then: impl FnOnce()) {
     then();
 }
 
-fn ends_politely(_: &[String]) {
+fn exits_on_sigterm(_: &[String]) {
     on_sigterm(|| println!("goodbye"));
 }
 
@@ -120,9 +122,9 @@ fn has_a_child(args: &[String]) {
     child.wait().unwrap();
 }
 
-/// As `setsid -w` or a script does it: a session of its own for the child, and a grandchild whose
-/// parent has ended.
-fn has_a_child_elsewhere(args: &[String]) {
+/// Starts a child in its own session, as `setsid -w` does, and a grandchild whose parent has
+/// exited.
+fn has_detached_children(args: &[String]) {
     let shell = |script: &str| {
         let mut command = std::process::Command::new("setsid");
         command.args(["sh", "-c", script]);
@@ -146,7 +148,7 @@ fn works(_: &[String]) {
     }
 }
 
-fn tells_about_itself(args: &[String]) {
+fn prints_its_environment(args: &[String]) {
     println!("args {args:?}");
     println!("env {:?}", std::env::var("ORDEAL_TEST").unwrap());
     println!("cwd {}", std::env::current_dir().unwrap().display());
@@ -163,7 +165,7 @@ fn tells_about_itself(args: &[String]) {
         .find_map(|line| line.strip_prefix("SigIgn:\t"))
         .unwrap();
     let ignored = u64::from_str_radix(ignored, 16).unwrap();
-    // Signals 32 and 33 belong to the C library, which lets nobody change them.
+    // Signals 32 and 33 are reserved by the C library and cannot be changed.
     let known = (1..=64).filter(|number| !(32..=33).contains(number));
     let ignored: Vec<u32> = known
         .filter(|number| ignored >> (number - 1) & 1 == 1)
@@ -181,13 +183,13 @@ const N1: Node = Node(1);
 struct Rig {
     processes: Processes,
     deaths: mpsc::Receiver<Death>,
-    folder: TempDir,
+    directory: TempDir,
     _switch: Switch,
 }
 
 impl Rig {
     fn new(sandbox: &Sandbox, program: &str) -> Self {
-        Self::with(sandbox, |folder| command(folder, program))
+        Self::with(sandbox, |directory| command(directory, program))
     }
 
     fn with(sandbox: &Sandbox, command: impl FnOnce(&Path) -> NodeCommand) -> Self {
@@ -196,24 +198,24 @@ impl Rig {
 
     fn fitted(
         sandbox: &Sandbox,
-        fittings: &SpawnOptions,
+        options: &SpawnOptions,
         command: impl FnOnce(&Path) -> NodeCommand,
     ) -> Self {
         let switch = Switch::create(sandbox, 1, &SwitchOptions::default()).unwrap();
-        let folder = tempfile::tempdir().unwrap();
-        let commands = BTreeMap::from([(N1, command(folder.path()))]);
+        let directory = tempfile::tempdir().unwrap();
+        let commands = BTreeMap::from([(N1, command(directory.path()))]);
         let (sender, deaths) = mpsc::channel();
         let on_death = move |death| sender.send(death).unwrap();
-        let processes = Processes::fitted(&switch, commands, on_death, fittings);
+        let processes = Processes::fitted(&switch, commands, on_death, options);
         Self {
             processes,
             deaths,
-            folder,
+            directory,
             _switch: switch,
         }
     }
 
-    /// Starts it and waits until it says that it is ready.
+    /// Starts the node and waits until it prints `ready`.
     fn start(&self) -> u32 {
         let before = self.log().matches("ready").count();
         let pid = self.processes.start(N1).unwrap();
@@ -222,7 +224,7 @@ impl Rig {
     }
 
     fn log(&self) -> String {
-        fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
+        fs::read_to_string(self.directory.path().join("log")).unwrap_or_default()
     }
 
     fn assert_no_deaths(&self) {
@@ -230,22 +232,22 @@ impl Rig {
     }
 }
 
-fn command(folder: &Path, program: &str) -> NodeCommand {
+fn command(directory: &Path, program: &str) -> NodeCommand {
     NodeCommand {
         program: std::env::current_exe().unwrap(),
         args: vec!["--case".into(), program.into()],
         env: Vec::new(),
-        cwd: folder.to_owned(),
-        log: folder.join("log"),
+        cwd: directory.to_owned(),
+        log: directory.join("log"),
     }
 }
 
-/// The state letters of a process's threads, read here and not by the code under test.
-fn letters(pid: u32) -> String {
+/// Returns the state letters of a process's threads, independently of the code under test.
+fn thread_states(pid: u32) -> String {
     let Ok(tasks) = fs::read_dir(format!("/proc/{pid}/task")) else {
         return String::new();
     };
-    // One that has ended since has none.
+    // Skip threads that have exited since the listing.
     let statuses =
         tasks.filter_map(|task| fs::read_to_string(task.ok()?.path().join("status")).ok());
     statuses
@@ -269,13 +271,13 @@ fn exists(pid: u32) -> bool {
 
 // ---------------------------------------------------------------- tests
 
-fn a_kill_is_proven_and_a_start_gives_a_new_pid(sandbox: &Sandbox) {
+fn kill_reaps_and_restart_gets_a_new_pid(sandbox: &Sandbox) {
     let rig = Rig::new(sandbox, "sleeps");
     let pid = rig.start();
     assert!(exists(pid));
     let killed = rig.processes.kill(N1).unwrap();
     assert_eq!(killed.pid, pid);
-    assert!(!exists(pid), "it is reaped, not a zombie");
+    assert!(!exists(pid), "the process was reaped");
     assert_eq!(rig.processes.state(N1), State::Ended { pid });
     let again = rig.start();
     assert_ne!(again, pid);
@@ -284,23 +286,23 @@ fn a_kill_is_proven_and_a_start_gives_a_new_pid(sandbox: &Sandbox) {
     rig.assert_no_deaths();
 }
 
-fn a_pause_stops_every_thread_and_a_resume_lets_them_go(sandbox: &Sandbox) {
+fn pause_and_resume_affect_every_thread(sandbox: &Sandbox) {
     let rig = Rig::new(sandbox, "has_threads");
     let pid = rig.start();
-    support::eventually("five threads", || letters(pid).len() == 5);
+    support::eventually("five threads", || thread_states(pid).len() == 5);
     for _ in 0..20 {
         let paused = rig.processes.pause(N1).unwrap();
         assert_eq!((paused.pid, paused.threads), (pid, 5));
-        assert_eq!(letters(pid), "TTTTT");
+        assert_eq!(thread_states(pid), "TTTTT");
         assert_eq!(rig.processes.state(N1), State::Paused { pid });
         assert_eq!(rig.processes.resume(N1).unwrap(), pid);
-        assert!(!letters(pid).contains('T'));
+        assert!(!thread_states(pid).contains('T'));
         assert_eq!(rig.processes.state(N1), State::Running { pid });
     }
     rig.assert_no_deaths();
 }
 
-fn a_paused_process_can_be_killed(sandbox: &Sandbox) {
+fn paused_process_can_be_killed(sandbox: &Sandbox) {
     let rig = Rig::new(sandbox, "sleeps");
     let pid = rig.start();
     let _ = rig.processes.pause(N1).unwrap();
@@ -309,13 +311,13 @@ fn a_paused_process_can_be_killed(sandbox: &Sandbox) {
     rig.start();
     assert!(
         matches!(rig.processes.state(N1), State::Running { .. }),
-        "not paused any more"
+        "the new process is not paused"
     );
     rig.assert_no_deaths();
 }
 
-fn a_stop_lets_the_process_end_by_itself(sandbox: &Sandbox) {
-    let rig = Rig::new(sandbox, "ends_politely");
+fn stop_allows_a_graceful_exit(sandbox: &Sandbox) {
+    let rig = Rig::new(sandbox, "exits_on_sigterm");
     rig.start();
     let _ = rig.processes.pause(N1).unwrap();
     let status = rig.processes.stop(N1, Duration::from_secs(5)).unwrap();
@@ -324,7 +326,7 @@ fn a_stop_lets_the_process_end_by_itself(sandbox: &Sandbox) {
     rig.assert_no_deaths();
 }
 
-fn a_stop_kills_what_does_not_listen(sandbox: &Sandbox) {
+fn stop_kills_a_process_that_ignores_sigterm(sandbox: &Sandbox) {
     let rig = Rig::new(sandbox, "ignores_sigterm");
     let pid = rig.start();
     let began = Instant::now();
@@ -332,13 +334,13 @@ fn a_stop_kills_what_does_not_listen(sandbox: &Sandbox) {
     assert_eq!(status.to_string(), "signal: 9 (SIGKILL)");
     assert!(
         began.elapsed() >= Duration::from_millis(100),
-        "it had its time"
+        "SIGKILL is sent only after the timeout"
     );
     assert!(!exists(pid));
     rig.assert_no_deaths();
 }
 
-fn an_unplanned_death_is_reported_with_its_last_words(sandbox: &Sandbox) {
+fn unexpected_exit_is_reported_with_its_panic(sandbox: &Sandbox) {
     let rig = Rig::new(sandbox, "panics");
     let pid = rig.processes.start(N1).unwrap();
     let death = rig.deaths.recv_timeout(Duration::from_secs(5)).unwrap();
@@ -346,10 +348,10 @@ fn an_unplanned_death_is_reported_with_its_last_words(sandbox: &Sandbox) {
         (death.node, death.pid, death.status.as_str()),
         (N1, pid, "exit status: 101")
     );
-    let words = death.log_tail.join("\n");
+    let tail = death.log_tail.join("\n");
     assert!(
-        words.starts_with("about to fail") && words.contains("the log is corrupt"),
-        "{words}"
+        tail.starts_with("about to fail") && tail.contains("the log is corrupt"),
+        "{tail}"
     );
     let panic = death.panic.as_deref().unwrap();
     assert!(
@@ -360,13 +362,13 @@ fn an_unplanned_death_is_reported_with_its_last_words(sandbox: &Sandbox) {
     assert_eq!(rig.processes.state(N1), State::Died(death));
 }
 
-fn a_crash_instead_of_a_stop_is_a_death_too(sandbox: &Sandbox) {
+fn crash_during_stop_is_an_unexpected_exit(sandbox: &Sandbox) {
     let rig = Rig::new(sandbox, "aborts_on_sigterm");
     rig.start();
     let error = rig.processes.stop(N1, Duration::from_secs(5)).unwrap_err();
-    assert_eq!(
-        error.to_string(),
-        "cannot stop n1: it died by itself instead"
+    assert!(
+        matches!(error, ProcessError::State { node: N1, .. }),
+        "{error}"
     );
     let death = rig.deaths.recv_timeout(Duration::from_secs(5)).unwrap();
     assert!(
@@ -376,10 +378,10 @@ fn a_crash_instead_of_a_stop_is_a_death_too(sandbox: &Sandbox) {
     );
 }
 
-fn a_killed_process_takes_its_children_along(sandbox: &Sandbox) {
+fn kill_includes_child_processes(sandbox: &Sandbox) {
     let rig = Rig::new(sandbox, "has_a_child");
     rig.start();
-    // Both write to the log, the child only when it runs.
+    // Wait until both the parent and the child have written to the log.
     support::eventually("the child runs too", || {
         rig.log().matches("ready").count() == 2
     });
@@ -388,39 +390,50 @@ fn a_killed_process_takes_its_children_along(sandbox: &Sandbox) {
     let child = child.unwrap().parse().unwrap();
     assert!(exists(child));
     let _ = rig.processes.pause(N1).unwrap();
-    support::eventually("the child is stopped too", || letters(child) == "T");
+    support::eventually("the child is stopped too", || thread_states(child) == "T");
     let _ = rig.processes.kill(N1).unwrap();
     support::eventually("the child is gone too", || !exists(child));
 }
 
-fn a_node_behind_a_wrapper_is_paused_slowed_and_killed_with_it(sandbox: &Sandbox) {
-    let rig = Rig::new(sandbox, "has_a_child_elsewhere");
+fn faults_reach_detached_descendants(sandbox: &Sandbox) {
+    let rig = Rig::new(sandbox, "has_detached_children");
     let first = rig.start();
-    support::eventually("both work", || rig.log().matches("worker ").count() == 2);
+    support::eventually("both workers run", || {
+        rig.log().matches("worker ").count() == 2
+    });
     let log = rig.log();
     let workers = log.lines().filter_map(|line| line.strip_prefix("worker "));
     let workers: Vec<u32> = workers.map(|pid| pid.parse().unwrap()).collect();
-    let letters_of_all = || [letters(first), letters(workers[0]), letters(workers[1])];
+    let all_states = || {
+        [
+            thread_states(first),
+            thread_states(workers[0]),
+            thread_states(workers[1]),
+        ]
+    };
     let paused = rig.processes.pause(N1).unwrap();
-    assert_eq!(letters_of_all(), ["T", "T", "T"]);
+    assert_eq!(all_states(), ["T", "T", "T"]);
     assert_eq!(
         (paused.pid, paused.processes, paused.threads),
         (first, 3, 3)
     );
     rig.processes.resume(N1).unwrap();
-    assert!(!letters_of_all().concat().contains('T'), "they go on");
+    assert!(!all_states().concat().contains('T'), "all processes resume");
     rig.processes.slow(N1, 20).unwrap();
-    support::eventually("they stand still now and then", || {
-        letters_of_all() == ["T", "T", "T"]
+    support::eventually("all processes are stopped periodically", || {
+        all_states() == ["T", "T", "T"]
     });
-    support::eventually("stops are seen", || {
+    support::eventually("stops are counted", || {
         rig.processes
             .slowed(N1)
             .is_some_and(|slowed| slowed.stops > 2)
     });
     let slowed = rig.processes.hasten(N1).unwrap();
-    assert!(slowed.cpu_us > 0, "what the workers had counts: {slowed:?}");
-    assert!(!letters_of_all().concat().contains('T'), "they go on");
+    assert!(
+        slowed.cpu_us > 0,
+        "the workers' CPU time is counted: {slowed:?}"
+    );
+    assert!(!all_states().concat().contains('T'), "all processes resume");
     let _ = rig.processes.pause(N1).unwrap();
     let _ = rig.processes.kill(N1).unwrap();
     for pid in workers {
@@ -429,100 +442,95 @@ fn a_node_behind_a_wrapper_is_paused_slowed_and_killed_with_it(sandbox: &Sandbox
     rig.assert_no_deaths();
 }
 
-fn a_process_starts_clean_in_its_own_namespace(sandbox: &Sandbox) {
-    // What the harness blocks or ignores must not reach the node.
+fn process_inherits_no_signals_or_descriptors(sandbox: &Sandbox) {
+    // The node must not inherit the harness's blocked or ignored signals.
     SigSet::all()
         .thread_swap_mask(SigmaskHow::SIG_BLOCK)
         .unwrap();
-    let rig = Rig::with(sandbox, |folder| {
-        let mut command = command(folder, "tells_about_itself");
+    let rig = Rig::with(sandbox, |directory| {
+        let mut command = command(directory, "prints_its_environment");
         command.args.push("--flag=1 2".into());
         command.env.push(("ORDEAL_TEST".into(), "yes".into()));
         command
     });
     rig.start();
-    let told = rig.log();
-    let cwd = format!("cwd {}", rig.folder.path().display());
+    let output = rig.log();
+    let cwd = format!("cwd {}", rig.directory.path().display());
     for line in [
         "args [\"--flag=1 2\"]",
         "env \"yes\"",
         cwd.as_str(),
         "mask []",
-        // SIGPIPE, which Rust's runtime ignores by itself.
+        // Rust's runtime ignores SIGPIPE itself.
         "ignored [13]",
         "bound 10.77.0.1:7000",
     ] {
         assert!(
-            told.lines().any(|other| other == line),
-            "no `{line}` in:\n{told}"
+            output.lines().any(|other| other == line),
+            "no `{line}` in:\n{output}"
         );
     }
-    // Its descriptors are none of the harness's own: namespaces, devices, pidfds, epoll.
+    // The node must not inherit the harness's namespaces, devices, pidfds or epoll descriptors.
     let State::Running { pid } = rig.processes.state(N1) else {
-        panic!("it does not run")
+        panic!("the node is not running")
     };
     for entry in fs::read_dir(format!("/proc/{pid}/fd")).unwrap() {
         let target = fs::read_link(entry.unwrap().path())
             .unwrap()
             .display()
             .to_string();
-        for ours in ["net:[", "/dev/net/tun", "anon_inode:"] {
-            assert!(!target.starts_with(ours), "the node holds {target}");
+        for prefix in ["net:[", "/dev/net/tun", "anon_inode:"] {
+            assert!(!target.starts_with(prefix), "the node holds {target}");
         }
     }
 }
 
-fn what_cannot_be_started_is_named(sandbox: &Sandbox) {
+fn start_error_names_the_missing_file(sandbox: &Sandbox) {
     let fails = |change: fn(&mut NodeCommand)| {
-        let rig = Rig::with(sandbox, |folder| {
-            let mut command = command(folder, "sleeps");
+        let rig = Rig::with(sandbox, |directory| {
+            let mut command = command(directory, "sleeps");
             change(&mut command);
             command
         });
         let error = rig.processes.start(N1).unwrap_err();
         assert_eq!(rig.processes.state(N1), State::Absent);
-        error.to_string()
+        match error {
+            ProcessError::Start {
+                node: N1,
+                what,
+                source,
+            } if source.kind() == ErrorKind::NotFound => what,
+            other => panic!("{other}"),
+        }
     };
-    let error = fails(|command| command.program = "/no/such/program".into());
-    assert!(
-        error.starts_with("cannot start n1: /no/such/program in /"),
-        "{error}"
-    );
-    let error = fails(|command| command.cwd = "/no/such/folder".into());
-    assert!(
-        error.contains(" in /no/such/folder: No such file"),
-        "{error}"
-    );
-    let error = fails(|command| command.log = "/no/such/log".into());
-    assert!(
-        error.starts_with("cannot start n1: log /no/such/log: No such file"),
-        "{error}"
-    );
+    let file = fails(|command| command.program = "/no/such/program".into());
+    assert!(file.contains("/no/such/program"), "{file}");
+    let file = fails(|command| command.cwd = "/no/such/directory".into());
+    assert!(file.contains("/no/such/directory"), "{file}");
+    let file = fails(|command| command.log = "/no/such/log".into());
+    assert!(file.contains("/no/such/log"), "{file}");
 }
 
-fn what_does_not_fit_the_state_is_refused(sandbox: &Sandbox) {
+fn operations_in_the_wrong_state_are_rejected(sandbox: &Sandbox) {
     let rig = Rig::new(sandbox, "sleeps");
-    let refused = |result: Result<(), ProcessError>| result.unwrap_err().to_string();
-    let kill = || refused(rig.processes.kill(N1).map(drop));
-    let pause = || refused(rig.processes.pause(N1).map(drop));
-    assert_eq!(kill(), "cannot kill n1: it was never started");
-    let pid = rig.start();
-    let start = refused(rig.processes.start(N1).map(drop));
-    assert_eq!(
-        start,
-        format!("cannot start n1: it runs already (pid {pid})")
-    );
-    let resume = refused(rig.processes.resume(N1).map(drop));
-    assert_eq!(resume, "cannot resume n1: it is not paused");
+    let rejected = |result: Result<(), ProcessError>| match result {
+        Err(ProcessError::State { node: N1, is, .. }) => is,
+        other => panic!("{other:?}"),
+    };
+    let kill = || rejected(rig.processes.kill(N1).map(drop));
+    let never_started = kill();
+    let pid = rig.start().to_string();
+    let running = rejected(rig.processes.start(N1).map(drop));
+    let not_paused = rejected(rig.processes.resume(N1).map(drop));
     let _ = rig.processes.pause(N1).unwrap();
-    assert_eq!(pause(), "cannot pause n1: it is paused already");
+    let paused = rejected(rig.processes.pause(N1).map(drop));
     let _ = rig.processes.kill(N1).unwrap();
-    assert_eq!(
-        kill(),
-        format!("cannot kill n1: it does not run (pid {pid} was ended)")
-    );
-    let other = refused(rig.processes.start(Node(2)).map(drop));
-    assert_eq!(other, "there is no n2 in this cluster");
+    let stopped = kill();
+    assert!(running.contains(&pid) && stopped.contains(&pid));
+    let states = BTreeSet::from([never_started, running, not_paused, paused, stopped]);
+    assert_eq!(states.len(), 5, "each state has its own description");
+    let unknown = rig.processes.start(Node(2));
+    assert!(matches!(unknown, Err(ProcessError::NoSuchNode(Node(2)))));
 }
 
 fn dropping_the_processes_kills_them(sandbox: &Sandbox) {
@@ -533,7 +541,7 @@ fn dropping_the_processes_kills_them(sandbox: &Sandbox) {
     } = rig;
     drop(processes);
     assert!(!exists(pid));
-    // The watching thread lets go of the channel, having sent nothing.
+    // The watcher thread drops the channel without reporting an exit.
     let last = deaths.recv_timeout(Duration::from_secs(5));
     assert_eq!(last, Err(mpsc::RecvTimeoutError::Disconnected));
 }

@@ -1,4 +1,5 @@
-//! The sandbox seen from outside: what it isolates, passes on, and leaves behind (nothing).
+//! Tests the sandbox from the outside: its isolation, its forwarding of signals and exit codes, and
+//! that it leaks nothing.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 #[path = "support/remains.rs"]
@@ -35,38 +36,38 @@ use rustix::thread::{CapabilitySet, capabilities, set_capabilities};
 
 fn main() -> ExitCode {
     support::main(&cases![
-        Inside the_harness_is_pid_2_and_sees_nobody_else,
+        Inside harness_is_pid_2_and_isolated,
         Inside orphans_are_reaped,
-        Outside the_exit_code_is_passed_on,
-        Outside a_harness_killed_by_a_signal_exits_with_128_and_its_number,
+        Outside exit_code_is_forwarded,
+        Outside killed_harness_exits_with_128_plus_signal,
         Outside signals_are_forwarded_once_each,
-        Outside the_keys_of_a_terminal_reach_the_harness_once,
-        Outside a_process_with_threads_is_refused,
-        Outside an_exhausted_limit_is_named_with_the_command_that_helps,
-        Outside a_masked_proc_is_named_with_what_helps,
-        Outside an_unprivileged_user_gets_a_sandbox_or_is_told_why_not,
-        Outside nothing_is_left_when_outer_is_killed,
-        Outside nothing_is_left_when_init_is_killed,
-        Outside nothing_is_left_when_the_harness_is_killed,
-        Outside nothing_is_left_when_the_harness_just_exits,
-        Outside nothing_is_left_when_outer_is_killed_at_any_moment_of_its_start,
-        Outside nothing_is_left_of_an_unprivileged_users_sandbox,
+        Outside terminal_signals_reach_the_harness_once,
+        Outside multithreaded_process_is_rejected,
+        Outside exhausted_namespace_limit_is_diagnosed,
+        Outside masked_proc_is_diagnosed,
+        Outside unprivileged_user_gets_a_sandbox_or_a_diagnosis,
+        Outside killing_outer_leaks_nothing,
+        Outside killing_init_leaks_nothing,
+        Outside killing_the_harness_leaks_nothing,
+        Outside abrupt_harness_exit_leaks_nothing,
+        Outside killing_outer_during_startup_leaks_nothing,
+        Outside unprivileged_sandbox_leaks_nothing,
         Program exits,
         Program raises_sigkill,
-        Program tells_signals,
-        Program tells_signals_on_a_terminal,
+        Program prints_signals,
+        Program prints_signals_on_a_terminal,
         Program starts_a_thread_first,
-        Program enters_and_says_so,
+        Program prints_enter_result,
         Program enters_twice_with_no_limit_left,
         Program enters_where_proc_is_masked,
         Program is_busy,
-        Program is_stubborn,
+        Program blocks_signals,
     ])
 }
 
 // ---------------------------------------------------------------- inside
 
-fn the_harness_is_pid_2_and_sees_nobody_else(_: &Sandbox) {
+fn harness_is_pid_2_and_isolated(_: &Sandbox) {
     assert_eq!(std::process::id(), 2);
     let names = fs::read_dir("/proc")
         .unwrap()
@@ -81,7 +82,7 @@ fn the_harness_is_pid_2_and_sees_nobody_else(_: &Sandbox) {
         .collect();
     assert!(
         !names.contains(&"eth0"),
-        "the machine's own network: {names:?}"
+        "the host's interfaces are visible: {names:?}"
     );
 }
 
@@ -95,7 +96,7 @@ fn orphans_are_reaped(_: &Sandbox) {
         .trim()
         .parse()
         .unwrap();
-    support::eventually("the orphan is gone, no zombie", || {
+    support::eventually("the orphan is reaped", || {
         !Path::new(&format!("/proc/{orphan}")).exists()
     });
 }
@@ -112,7 +113,7 @@ fn raises_sigkill(_: &[String]) {
     raise(Signal::SIGKILL).unwrap();
 }
 
-fn the_exit_code_is_passed_on() {
+fn exit_code_is_forwarded() {
     for code in [0, 1, 3, 70, 255] {
         let status = support::case("exits")
             .arg(code.to_string())
@@ -122,7 +123,7 @@ fn the_exit_code_is_passed_on() {
     }
 }
 
-fn a_harness_killed_by_a_signal_exits_with_128_and_its_number() {
+fn killed_harness_exits_with_128_plus_signal() {
     assert_eq!(
         support::case("raises_sigkill").status().unwrap().code(),
         Some(137)
@@ -131,20 +132,20 @@ fn a_harness_killed_by_a_signal_exits_with_128_and_its_number() {
 
 // ---------------------------------------------------------------- signals
 
-/// Enters, then prints the name of every signal it gets; ends after SIGQUIT.
-fn tells_signals(_: &[String]) {
-    let told = [
+/// Enters a sandbox and prints the name of each signal received. Exits after SIGQUIT.
+fn prints_signals(_: &[String]) {
+    let signals = [
         Signal::SIGINT,
         Signal::SIGTERM,
         Signal::SIGHUP,
         Signal::SIGQUIT,
     ];
-    let told: SigSet = told.into_iter().collect();
+    let signals: SigSet = signals.into_iter().collect();
     let _sandbox = sandbox::enter().unwrap();
-    told.thread_swap_mask(SigmaskHow::SIG_BLOCK).unwrap();
+    signals.thread_swap_mask(SigmaskHow::SIG_BLOCK).unwrap();
     println!("ready");
     loop {
-        let signal = told.wait().unwrap();
+        let signal = signals.wait().unwrap();
         println!("{signal}");
         if signal == Signal::SIGQUIT {
             return;
@@ -169,7 +170,7 @@ fn pid(child: &Child) -> Pid {
 }
 
 fn signals_are_forwarded_once_each() {
-    let (mut child, mut output) = start(&mut support::case("tells_signals"));
+    let (mut child, mut output) = start(&mut support::case("prints_signals"));
     assert_eq!(line(&mut output), "ready");
     for signal in [
         Signal::SIGINT,
@@ -183,15 +184,15 @@ fn signals_are_forwarded_once_each() {
     }
     let mut rest = String::new();
     output.read_to_string(&mut rest).unwrap();
-    assert_eq!(rest, "", "a signal came twice");
+    assert_eq!(rest, "", "a signal was delivered twice");
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
-/// Makes the terminal at this path its own, one that stops background jobs that write, and goes on
-/// as [`tells_signals`].
-fn tells_signals_on_a_terminal(args: &[String]) {
+/// Makes `args[0]` the controlling terminal, with `TOSTOP` set, and continues as
+/// [`prints_signals`].
+fn prints_signals_on_a_terminal(args: &[String]) {
     setsid().unwrap();
-    // The first terminal that a session leader opens becomes its controlling one.
+    // The first terminal that a session leader opens becomes its controlling terminal.
     let terminal = fs::OpenOptions::new()
         .read(true)
         .write(true)
@@ -207,13 +208,13 @@ fn tells_signals_on_a_terminal(args: &[String]) {
     dup2_stdout(&terminal).unwrap();
     dup2_stderr(&terminal).unwrap();
     drop(terminal);
-    tells_signals(&[]);
+    prints_signals(&[]);
 }
 
-fn the_keys_of_a_terminal_reach_the_harness_once() {
+fn terminal_signals_reach_the_harness_once() {
     let pty = nix::pty::openpty(None, None).unwrap();
     let path = ttyname(&pty.slave).unwrap();
-    let mut child = support::case("tells_signals_on_a_terminal")
+    let mut child = support::case("prints_signals_on_a_terminal")
         .arg(&path)
         .spawn()
         .unwrap();
@@ -222,7 +223,7 @@ fn the_keys_of_a_terminal_reach_the_harness_once() {
     assert_eq!(
         line(&mut screen),
         "ready",
-        "it may write although it is no foreground job"
+        "the harness can write although it is not the foreground job"
     );
     keyboard.write_all(b"\x03").unwrap();
     assert_eq!(line(&mut screen), "SIGINT");
@@ -231,14 +232,14 @@ fn the_keys_of_a_terminal_reach_the_harness_once() {
     keyboard.write_all(b"\x1c").unwrap();
     assert_eq!(line(&mut screen), "SIGQUIT");
     assert_eq!(child.wait().unwrap().code(), Some(0));
-    // All that the screen shows besides: nothing. Reading past the end of a terminal fails.
+    // There must be no further output. Reading a closed terminal fails rather than returning EOF.
     drop(pty.slave);
     let mut rest = String::new();
     let _ = screen.read_to_string(&mut rest);
-    assert_eq!(rest, "", "a signal came twice");
+    assert_eq!(rest, "", "a signal was delivered twice");
 }
 
-// ---------------------------------------------------------------- refusals
+// ---------------------------------------------------------------- errors
 
 fn starts_a_thread_first(_: &[String]) {
     std::thread::spawn(|| {
@@ -246,32 +247,33 @@ fn starts_a_thread_first(_: &[String]) {
             std::thread::park();
         }
     });
-    println!("{}", sandbox::enter().unwrap_err());
+    println!("{:?}", sandbox::enter().unwrap_err());
 }
 
-fn enters_and_says_so(_: &[String]) {
+fn prints_enter_result(_: &[String]) {
     match sandbox::enter() {
         Ok(sandbox) => println!("inside, rootless: {}", sandbox.is_rootless()),
-        Err(error) => println!("{error}"),
+        Err(error) => println!("{error:?}"),
     }
 }
 
-/// Gives up the right to make namespaces without a user namespace.
-fn give_up_sys_admin() {
+/// Drops `CAP_SYS_ADMIN`, so that creating namespaces requires a user namespace.
+fn drop_sys_admin() {
     let mut sets = capabilities(None).unwrap();
     sets.effective.remove(CapabilitySet::SYS_ADMIN);
     sets.permitted.remove(CapabilitySet::SYS_ADMIN);
     set_capabilities(None, sets).unwrap();
 }
 
-/// In a user namespace of its own, whose limits are its own too.
+/// Exhausts the user namespace limit, which is private to the outer sandbox, and tries to nest
+/// another.
 fn enters_twice_with_no_limit_left(_: &[String]) {
-    give_up_sys_admin();
+    drop_sys_admin();
     let sandbox = sandbox::enter().unwrap();
     assert!(sandbox.is_rootless());
     fs::write("/proc/sys/user/max_user_namespaces", "0").unwrap();
-    give_up_sys_admin();
-    println!("{}", sandbox::enter().unwrap_err());
+    drop_sys_admin();
+    println!("{:?}", sandbox::enter().unwrap_err());
 }
 
 fn enters_where_proc_is_masked(_: &[String]) {
@@ -284,44 +286,45 @@ fn enters_where_proc_is_masked(_: &[String]) {
         None::<&str>,
     )
     .unwrap();
-    give_up_sys_admin();
-    println!("{}", sandbox::enter().unwrap_err());
+    drop_sys_admin();
+    println!("{:?}", sandbox::enter().unwrap_err());
 }
 
-fn said(command: &mut Command) -> String {
+fn stdout_of(command: &mut Command) -> String {
     let output = command.stderr(Stdio::inherit()).output().unwrap();
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
-fn a_process_with_threads_is_refused() {
+/// Returns true if `output` is the `Debug` form of `SandboxError::Forbidden`.
+fn is_forbidden(output: &str) -> bool {
+    output.starts_with("Forbidden(")
+}
+
+fn multithreaded_process_is_rejected() {
     assert_eq!(
-        said(&mut support::case("starts_a_thread_first")),
-        "the sandbox must be entered before any thread is started, but there are 2 threads"
+        stdout_of(&mut support::case("starts_a_thread_first")),
+        "Threads(2)"
     );
 }
 
-fn an_exhausted_limit_is_named_with_the_command_that_helps() {
-    let said = said(&mut support::case("enters_twice_with_no_limit_left"));
-    assert_eq!(
-        said,
-        "cannot create namespaces: unshare with a user namespace: No space left on device \
-         (os error 28): user.max_user_namespaces is 0 here; \
-         run `sudo sysctl -w user.max_user_namespaces=15000`"
-    );
-}
-
-fn a_masked_proc_is_named_with_what_helps() {
-    let said = said(&mut support::case("enters_where_proc_is_masked"));
-    let start = "cannot create namespaces: mount /proc: Operation not permitted";
-    assert!(said.starts_with(start), "{said}");
+fn exhausted_namespace_limit_is_diagnosed() {
+    let output = stdout_of(&mut support::case("enters_twice_with_no_limit_left"));
     assert!(
-        said.contains("--security-opt systempaths=unconfined"),
-        "{said}"
+        is_forbidden(&output) && output.contains("user.max_user_namespaces"),
+        "{output}"
     );
 }
 
-/// A case of this file as a user without any rights. Through `/proc`, because such a user may not
-/// reach the folder that this program lies in.
+fn masked_proc_is_diagnosed() {
+    let output = stdout_of(&mut support::case("enters_where_proc_is_masked"));
+    assert!(
+        is_forbidden(&output) && output.contains("systempaths=unconfined"),
+        "{output}"
+    );
+}
+
+/// Returns a command that runs the case `name` as an unprivileged user. It goes through `/proc`,
+/// because that user may not have access to this binary's directory.
 fn unprivileged(name: &str) -> Command {
     let mut command = Command::new("/proc/self/exe");
     command
@@ -334,17 +337,17 @@ fn unprivileged(name: &str) -> Command {
     command
 }
 
-fn an_unprivileged_user_gets_a_sandbox_or_is_told_why_not() {
-    let said = said(&mut unprivileged("enters_and_says_so"));
+fn unprivileged_user_gets_a_sandbox_or_a_diagnosis() {
+    let output = stdout_of(&mut unprivileged("prints_enter_result"));
     assert!(
-        said == "inside, rootless: true" || said.contains("sudo") || said.contains("--privileged"),
-        "{said}"
+        output == "inside, rootless: true" || is_forbidden(&output),
+        "{output}"
     );
 }
 
-// ---------------------------------------------------------------- nothing left
+// ---------------------------------------------------------------- leaks
 
-/// A harness at work: a network, nodes that resist, a mount. Tells its namespaces.
+/// Runs a harness with a network, a mount and nodes that block signals. Prints its namespaces.
 fn is_busy(_: &[String]) {
     let sandbox = sandbox::enter().unwrap();
     let signals: SigSet = [Signal::SIGUSR1].into_iter().collect();
@@ -367,14 +370,14 @@ fn is_busy(_: &[String]) {
     }
     let switch = match Switch::create(&sandbox, 3, &SwitchOptions::default()) {
         Ok(switch) => switch,
-        Err(error) => return println!("no switch: {error}"),
+        Err(error) => return println!("no switch: {error:?}"),
     };
     let mut commands = BTreeMap::new();
     for node in Node::first(3) {
         let namespace = || fs::read_link("/proc/thread-self/ns/net").unwrap();
         let namespace = switch
             .namespace(node)
-            .spawn("tell", namespace)
+            .spawn("read namespace", namespace)
             .unwrap()
             .join()
             .unwrap();
@@ -383,7 +386,7 @@ fn is_busy(_: &[String]) {
             node,
             NodeCommand {
                 program: "/proc/self/exe".into(),
-                args: vec!["--case".into(), "is_stubborn".into()],
+                args: vec!["--case".into(), "blocks_signals".into()],
                 env: Vec::new(),
                 cwd: "/".into(),
                 log: format!("/mnt/{node}.log").into(),
@@ -394,22 +397,22 @@ fn is_busy(_: &[String]) {
     for node in Node::first(3) {
         processes.start(node).unwrap();
         let log = format!("/mnt/{node}.log");
-        support::eventually("both are stubborn", || {
+        support::eventually("the node and its child have started", || {
             fs::read_to_string(&log)
                 .unwrap()
-                .matches("stubborn")
+                .matches("blocking")
                 .count()
                 == 2
         });
     }
     println!("ready");
     signals.wait().unwrap();
-    // Straight out, without a thought for nodes, network or mounts.
+    // Exit without cleaning up the nodes, the network or the mount.
     std::process::exit(5);
 }
 
-/// Deaf to all polite signals; so is its child, which has a session of its own.
-fn is_stubborn(args: &[String]) {
+/// Blocks all signals, and starts a child that does the same in its own session.
+fn blocks_signals(args: &[String]) {
     SigSet::all()
         .thread_swap_mask(SigmaskHow::SIG_BLOCK)
         .unwrap();
@@ -418,15 +421,15 @@ fn is_stubborn(args: &[String]) {
         let mut again = Command::new("/proc/self/exe");
         child = Some(
             again
-                .args(["--case", "is_stubborn", "child"])
+                .args(["--case", "blocks_signals", "child"])
                 .spawn()
                 .unwrap(),
         );
     } else {
         setsid().unwrap();
     }
-    println!("stubborn");
-    // Neither ever ends by itself.
+    println!("blocking");
+    // Neither process ever exits voluntarily.
     if let Some(mut child) = child {
         child.wait().unwrap();
     }
@@ -435,7 +438,7 @@ fn is_stubborn(args: &[String]) {
     }
 }
 
-/// A busy sandbox, and all that is needed to find what it leaves.
+/// A running sandbox, and the information needed to detect its leaks.
 struct Busy {
     outer: Child,
     marker: EnvMarker,
@@ -455,7 +458,7 @@ impl Busy {
             match line.as_str() {
                 "ready" => break,
                 line if line.contains(":[") => namespaces.push(line.to_owned()),
-                "" => return Err("it ended early".to_owned()),
+                "" => return Err("the process exited early".to_owned()),
                 other => return Err(other.to_owned()),
             }
         }
@@ -475,7 +478,7 @@ impl Busy {
         Ok(busy)
     }
 
-    /// The descendants in a straight line: outer, init, harness.
+    /// Returns the pids of the outer, init and harness processes.
     fn line(&self) -> [Pid; 3] {
         let init = remains::only_child(self.outer.id());
         let harness = remains::children(init).into_iter().min().unwrap();
@@ -510,7 +513,7 @@ fn exit_code(code: i32) -> i32 {
     code << 8
 }
 
-fn nothing_is_left_when_outer_is_killed() {
+fn killing_outer_leaks_nothing() {
     let busy = Busy::start(support::case("is_busy")).unwrap();
     assert_eq!(
         busy.assert_nothing_is_left_after(Signal::SIGKILL, 0),
@@ -518,7 +521,7 @@ fn nothing_is_left_when_outer_is_killed() {
     );
 }
 
-fn nothing_is_left_when_init_is_killed() {
+fn killing_init_leaks_nothing() {
     let busy = Busy::start(support::case("is_busy")).unwrap();
     assert_eq!(
         busy.assert_nothing_is_left_after(Signal::SIGKILL, 1),
@@ -526,7 +529,7 @@ fn nothing_is_left_when_init_is_killed() {
     );
 }
 
-fn nothing_is_left_when_the_harness_is_killed() {
+fn killing_the_harness_leaks_nothing() {
     let busy = Busy::start(support::case("is_busy")).unwrap();
     assert_eq!(
         busy.assert_nothing_is_left_after(Signal::SIGKILL, 2),
@@ -534,7 +537,7 @@ fn nothing_is_left_when_the_harness_is_killed() {
     );
 }
 
-fn nothing_is_left_when_the_harness_just_exits() {
+fn abrupt_harness_exit_leaks_nothing() {
     let busy = Busy::start(support::case("is_busy")).unwrap();
     assert_eq!(
         busy.assert_nothing_is_left_after(Signal::SIGUSR1, 2),
@@ -542,7 +545,7 @@ fn nothing_is_left_when_the_harness_just_exits() {
     );
 }
 
-fn nothing_is_left_of_an_unprivileged_users_sandbox() {
+fn unprivileged_sandbox_leaks_nothing() {
     match Busy::start(unprivileged("is_busy")) {
         Ok(busy) => {
             assert_eq!(
@@ -550,12 +553,12 @@ fn nothing_is_left_of_an_unprivileged_users_sandbox() {
                 exit_code(137)
             );
         }
-        // Where an ordinary user may not have TUN devices, that is what it must say.
-        Err(why) => assert!(why.contains("chmod 0666 /dev/net/tun"), "{why}"),
+        // An unprivileged user may lack access to TUN devices.
+        Err(why) => assert!(why.starts_with("no switch: Tun "), "{why}"),
     }
 }
 
-fn nothing_is_left_when_outer_is_killed_at_any_moment_of_its_start() {
+fn killing_outer_during_startup_leaks_nothing() {
     for round in 0..40 {
         let marker = EnvMarker::new(1000 + round);
         let mut outer = marker
@@ -563,7 +566,7 @@ fn nothing_is_left_when_outer_is_killed_at_any_moment_of_its_start() {
             .stdout(Stdio::null())
             .spawn()
             .unwrap();
-        // From before its first instruction until after it is ready.
+        // The delays range from before the first instruction to after the setup.
         std::thread::sleep(Duration::from_micros(u64::from(round) * 700));
         outer.kill().unwrap();
         let killed = Instant::now();

@@ -1,7 +1,5 @@
-//! Packet faults, measured from outside: numbered datagrams from n1 to n2, and when each arrives.
-//!
-//! No timer decides what is lost: what has no delay is decided about when it is sent, so a fence
-//! sent after the heal arrives behind all that ever will; what has one is awaited by number.
+//! Tests the switch's packet faults from the outside, with numbered datagrams from n1 to n2. See
+//! `support/line.rs` for the method.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod support;
@@ -23,21 +21,21 @@ use support::line::{Line, PORT, Send, assert_pace, median, numbers, quantile};
 
 fn main() -> ExitCode {
     support::main(&cases![
-        Inside a_delay_is_as_long_as_it_says_in_its_direction_only,
-        Inside a_delay_with_jitter_spreads_evenly,
-        Inside one_seed_loses_the_same_packets_and_another_others,
-        Inside doubles_arrive_as_often_as_it_says,
-        Inside those_held_back_are_overtaken,
-        Inside corrupted_packets_are_dropped_by_their_receivers_checksum,
+        Inside delay_applies_in_one_direction_only,
+        Inside jitter_is_uniformly_distributed,
+        Inside lost_packets_are_determined_by_the_seed,
+        Inside duplicates_arrive_at_the_configured_rate,
+        Inside reordered_packets_are_overtaken_and_counted,
+        Inside corrupted_packets_fail_the_receivers_checksum,
         Inside altered_payloads_arrive_with_one_bit_flipped,
-        Inside a_slow_line_carries_what_it_says,
-        Inside a_reset_ends_a_connection_at_both_ends_and_refuses_new_ones,
-        Inside new_connections_are_refused_and_open_ones_go_on,
-        Inside a_reset_back_crosses_no_cut_and_is_as_late_as_any_packet,
-        Inside two_shapings_of_one_edge_add_up_and_heal_separately,
-        Inside a_cut_also_stops_packets_that_are_under_way,
-        Inside a_heal_releases_what_waits_in_order,
-        Inside what_is_not_there_is_refused,
+        Inside rate_limit_paces_packets,
+        Inside reset_aborts_open_and_new_connections,
+        Inside refuse_affects_only_new_connections,
+        Inside forged_reset_obeys_faults_on_the_reverse_edge,
+        Inside overlapping_delays_add_up_and_heal_independently,
+        Inside partition_drops_packets_in_flight,
+        Inside heal_releases_delayed_packets,
+        Inside unknown_nodes_and_fault_ids_are_rejected,
     ])
 }
 
@@ -46,13 +44,13 @@ fn line(sandbox: &Sandbox) -> Line {
     Line::over(Box::new(switch))
 }
 
-/// Of 1000 packets met at 10 %: the mean is 100 and the standard deviation 9.5. Four of them are
-/// exceeded once in 16,000 seeds, and this seed is one.
-fn assert_about_a_hundred(met: usize) {
-    assert!((62..=138).contains(&met), "{met} of 1000 at 10 %");
+/// Asserts that `hits` of 1000 packets at 10% is within four standard deviations (9.5) of the mean
+/// (100). Only one seed in 16,000 falls outside.
+fn assert_about_a_hundred(hits: usize) {
+    assert!((62..=138).contains(&hits), "{hits} of 1000 at 10 %");
 }
 
-fn a_delay_is_as_long_as_it_says_in_its_direction_only(sandbox: &Sandbox) {
+fn delay_applies_in_one_direction_only(sandbox: &Sandbox) {
     let line = line(sandbox);
     for delay_ms in [1, 50] {
         let id = line.shape(&format!("delay {delay_ms}ms"), 1);
@@ -72,18 +70,22 @@ fn a_delay_is_as_long_as_it_says_in_its_direction_only(sandbox: &Sandbox) {
             ..send
         };
         let back = median(&line.measure_quietly(&backwards));
-        assert!(back < most + line.noise(750), "the way back: {back:?}");
+        assert!(
+            back < most + line.noise(750),
+            "the reverse direction is delayed by {back:?}"
+        );
         line.network.unshape(id).unwrap();
         line.assert_clean();
     }
 }
 
-fn a_delay_with_jitter_spreads_evenly(sandbox: &Sandbox) {
+fn jitter_is_uniformly_distributed(sandbox: &Sandbox) {
     let line = line(sandbox);
     let id = line.shape("delay 30ms ±10ms", 1);
     let arrived = line.measure_quietly(&Send::default());
     line.network.unshape(id).unwrap();
-    // Evenly from 20 to 40 ms: a tenth below 22, half below 30, nine tenths below 38.
+    // Delays are uniform from 20 to 40 ms, so the 10th, 50th and 90th percentiles are 22, 30 and 38
+    // ms.
     for (permille, expected_ms) in [(100, 22), (500, 30), (900, 38)] {
         let late = quantile(&arrived, permille);
         let off = late.abs_diff(Duration::from_millis(expected_ms));
@@ -95,7 +97,7 @@ fn a_delay_with_jitter_spreads_evenly(sandbox: &Sandbox) {
     line.assert_clean();
 }
 
-fn one_seed_loses_the_same_packets_and_another_others(sandbox: &Sandbox) {
+fn lost_packets_are_determined_by_the_seed(sandbox: &Sandbox) {
     let line = line(sandbox);
     let survivors = |seed| {
         let id = line.shape("loss 10%", seed);
@@ -114,7 +116,7 @@ fn one_seed_loses_the_same_packets_and_another_others(sandbox: &Sandbox) {
     line.assert_clean();
 }
 
-fn doubles_arrive_as_often_as_it_says(sandbox: &Sandbox) {
+fn duplicates_arrive_at_the_configured_rate(sandbox: &Sandbox) {
     let line = line(sandbox);
     let (arrived, doubled) = line.under("duplicate 10%", PacketEffect::Duplicate);
     let distinct: BTreeSet<u32> = numbers(&arrived).into_iter().collect();
@@ -124,7 +126,7 @@ fn doubles_arrive_as_often_as_it_says(sandbox: &Sandbox) {
     line.assert_clean();
 }
 
-fn those_held_back_are_overtaken(sandbox: &Sandbox) {
+fn reordered_packets_are_overtaken_and_counted(sandbox: &Sandbox) {
     let line = line(sandbox);
     let id = line.shape("reorder 10%", 1);
     let arrived = line.measure(&Send::default(), 1000, || {});
@@ -140,7 +142,7 @@ fn those_held_back_are_overtaken(sandbox: &Sandbox) {
     line.assert_clean();
 }
 
-/// Datagrams that n2's kernel has dropped for their checksum.
+/// Returns the number of datagrams that n2's kernel dropped because of a bad checksum.
 fn checksum_errors(network: &dyn Network) -> usize {
     let read = || std::fs::read_to_string("/proc/thread-self/net/snmp").unwrap();
     let snmp = network.namespace(Node(2)).spawn("snmp", read).unwrap();
@@ -152,12 +154,13 @@ fn checksum_errors(network: &dyn Network) -> usize {
     errors.parse().unwrap()
 }
 
-fn corrupted_packets_are_dropped_by_their_receivers_checksum(sandbox: &Sandbox) {
+fn corrupted_packets_fail_the_receivers_checksum(sandbox: &Sandbox) {
     let line = line(sandbox);
     let (arrived, corrupted) = line.under("corrupt 10%", PacketEffect::Corrupt);
     assert_eq!(1000 - arrived.len(), corrupted);
     assert!(arrived.iter().all(|arrival| arrival.payload == [0; 52]));
-    // A flipped bit of a port, or of the length, has the kernel drop it without counting it so.
+    // If the flipped bit is in a port or the length, the kernel drops the datagram without counting
+    // a checksum error.
     let errors = checksum_errors(&*line.network);
     assert!(
         errors <= corrupted && errors * 2 > corrupted,
@@ -185,10 +188,10 @@ fn altered_payloads_arrive_with_one_bit_flipped(sandbox: &Sandbox) {
     line.assert_clean();
 }
 
-fn a_slow_line_carries_what_it_says(sandbox: &Sandbox) {
+fn rate_limit_paces_packets(sandbox: &Sandbox) {
     let line = line(sandbox);
     let id = line.shape("rate 1mbit", 1);
-    // 1000 bytes with their headers of 28: 8 ms each.
+    // With 28 bytes of headers, each packet has 1000 bytes and takes 8 ms.
     let send = Send {
         count: 50,
         every: Duration::ZERO,
@@ -202,7 +205,7 @@ fn a_slow_line_carries_what_it_says(sandbox: &Sandbox) {
     line.assert_clean();
 }
 
-/// n2 listens, and n1 dials.
+/// Listens on n2. Returns the listener and a function that connects to it from n1.
 fn listen(line: &Line) -> (TcpListener, impl Fn() -> std::io::Result<TcpStream>) {
     let to = SocketAddr::from((address(Node(2)), PORT));
     let bind = move || TcpListener::bind(to).unwrap();
@@ -215,7 +218,7 @@ fn listen(line: &Line) -> (TcpListener, impl Fn() -> std::io::Result<TcpStream>)
     (listener.unwrap().join().unwrap(), dial)
 }
 
-fn a_reset_ends_a_connection_at_both_ends_and_refuses_new_ones(sandbox: &Sandbox) {
+fn reset_aborts_open_and_new_connections(sandbox: &Sandbox) {
     let line = line(sandbox);
     let (listener, dial) = listen(&line);
     let mut near = dial().unwrap();
@@ -241,7 +244,7 @@ fn a_reset_ends_a_connection_at_both_ends_and_refuses_new_ones(sandbox: &Sandbox
     line.assert_clean();
 }
 
-fn new_connections_are_refused_and_open_ones_go_on(sandbox: &Sandbox) {
+fn refuse_affects_only_new_connections(sandbox: &Sandbox) {
     let line = line(sandbox);
     let (listener, dial) = listen(&line);
     let mut near = dial().unwrap();
@@ -261,16 +264,14 @@ fn new_connections_are_refused_and_open_ones_go_on(sandbox: &Sandbox) {
     line.assert_clean();
 }
 
-fn a_reset_back_crosses_no_cut_and_is_as_late_as_any_packet(sandbox: &Sandbox) {
+fn forged_reset_obeys_faults_on_the_reverse_edge(sandbox: &Sandbox) {
     let line = line(sandbox);
-    let way_back = Edge::new(Node(2), Node(1));
-    let dial = |patience: Duration| {
+    let reverse_edge = Edge::new(Node(2), Node(1));
+    let dial = |timeout: Duration| {
         let dialling = line.network.namespace(Node(1)).spawn("dial", move || {
             let began = Instant::now();
             let to = SocketAddr::from((address(Node(2)), PORT));
-            let kind = TcpStream::connect_timeout(&to, patience)
-                .unwrap_err()
-                .kind();
+            let kind = TcpStream::connect_timeout(&to, timeout).unwrap_err().kind();
             (kind, began.elapsed())
         });
         dialling.unwrap().join().unwrap()
@@ -280,15 +281,21 @@ fn a_reset_back_crosses_no_cut_and_is_as_late_as_any_packet(sandbox: &Sandbox) {
         let (refused, _) = dial(Duration::from_secs(10));
         assert_eq!(refused, ErrorKind::ConnectionRefused, "{shaping}");
 
-        let cut = line.network.cut(&[way_back].into_iter().collect()).unwrap();
+        let cut = line
+            .network
+            .cut(&[reverse_edge].into_iter().collect())
+            .unwrap();
         let (silent, _) = dial(Duration::from_millis(300));
         assert_eq!(silent, ErrorKind::TimedOut, "{shaping}");
         assert!(
             line.network.heal(cut).unwrap().total() > 0,
-            "{shaping}: it met the cut"
+            "{shaping}: the partition drops the reset"
         );
 
-        let (back, seed) = (BTreeSet::from([way_back]), PacketSeed { seed: 1, fault: 2 });
+        let (back, seed) = (
+            BTreeSet::from([reverse_edge]),
+            PacketSeed { seed: 1, fault: 2 },
+        );
         let late = line
             .network
             .shape(&back, &"delay 100ms".parse().unwrap(), seed)
@@ -296,10 +303,10 @@ fn a_reset_back_crosses_no_cut_and_is_as_late_as_any_packet(sandbox: &Sandbox) {
         let (refused, after) = dial(Duration::from_secs(10));
         assert_eq!(refused, ErrorKind::ConnectionRefused, "{shaping}");
         assert!(after >= Duration::from_millis(100), "{shaping}: {after:?}");
-        let met = line.network.unshape(late).unwrap().total();
-        assert!(met.effects[&PacketEffect::Delay] > 0, "{shaping}");
+        let hits = line.network.unshape(late).unwrap().total();
+        assert!(hits.effects[&PacketEffect::Delay] > 0, "{shaping}");
 
-        // Where both ways are so, nothing answers a reset of ours.
+        // With the fault in both directions, a forged reset does not trigger another one.
         let both = line
             .network
             .shape(&back, &shaping.parse().unwrap(), seed)
@@ -312,7 +319,7 @@ fn a_reset_back_crosses_no_cut_and_is_as_late_as_any_packet(sandbox: &Sandbox) {
     line.assert_clean();
 }
 
-fn two_shapings_of_one_edge_add_up_and_heal_separately(sandbox: &Sandbox) {
+fn overlapping_delays_add_up_and_heal_independently(sandbox: &Sandbox) {
     let line = line(sandbox);
     let send = Send {
         count: 100,
@@ -333,7 +340,7 @@ fn two_shapings_of_one_edge_add_up_and_heal_separately(sandbox: &Sandbox) {
     line.assert_clean();
 }
 
-fn a_cut_also_stops_packets_that_are_under_way(sandbox: &Sandbox) {
+fn partition_drops_packets_in_flight(sandbox: &Sandbox) {
     let line = line(sandbox);
     let id = line.shape("delay 100ms", 1);
     for _ in 0..10 {
@@ -341,12 +348,12 @@ fn a_cut_also_stops_packets_that_are_under_way(sandbox: &Sandbox) {
             .send_to(b"late", (address(Node(2)), PORT))
             .unwrap();
     }
-    support::eventually("all are under way", || {
+    support::eventually("all packets are in flight", || {
         line.network.shaped(id).unwrap().total().packets == 10
     });
     let grudge: Grudge = [Edge::new(Node(1), Node(2))].into_iter().collect();
     let cut = line.network.cut(&grudge).unwrap();
-    support::eventually("the cut has met all of them", || {
+    support::eventually("the partition drops all packets", || {
         line.network.dropped(cut).unwrap().total() == 10
     });
     line.network.heal(cut).unwrap();
@@ -354,7 +361,7 @@ fn a_cut_also_stops_packets_that_are_under_way(sandbox: &Sandbox) {
     line.assert_clean();
 }
 
-fn a_heal_releases_what_waits_in_order(sandbox: &Sandbox) {
+fn heal_releases_delayed_packets(sandbox: &Sandbox) {
     let line = line(sandbox);
     let id = line.shape("delay 60s ±60s", 1);
     let send = Send {
@@ -369,13 +376,16 @@ fn a_heal_releases_what_waits_in_order(sandbox: &Sandbox) {
     line.assert_clean();
 }
 
-fn what_is_not_there_is_refused(sandbox: &Sandbox) {
+fn unknown_nodes_and_fault_ids_are_rejected(sandbox: &Sandbox) {
     let line = line(sandbox);
     let edges = BTreeSet::from([Edge::new(Node(1), Node(4))]);
     let seed = PacketSeed { seed: 1, fault: 1 };
     let shaping = "loss 5%".parse().unwrap();
     let error = line.network.shape(&edges, &shaping, seed).unwrap_err();
-    assert_eq!(error.to_string(), "there is no n4 in this network");
+    assert!(
+        matches!(error, NetworkError::NoSuchNode(Node(4))),
+        "{error}"
+    );
     let id = line.shape("loss 5%", 1);
     line.network.unshape(id).unwrap();
     for error in [line.network.unshape(id), line.network.shaped(id)] {

@@ -1,7 +1,7 @@
-//! What clocks that can be made wrong cost.
+//! Measures the overhead of clock faults.
 #![allow(
     clippy::disallowed_types,
-    reason = "what is measured is the wall clock"
+    reason = "this benchmark measures the wall clock"
 )]
 
 use std::{
@@ -20,58 +20,58 @@ use ordeal_nemesis::{
 
 use super::{row, switch, timed};
 
-/// The argument with which this program only asks for the time, and says what that takes.
-pub(crate) const ASKS: &str = "--ask-the-time";
+/// The argument that makes this executable run [`read_clock_forever`].
+pub(crate) const READER_FLAG: &str = "--read-clock";
 
-/// Rounds of a thousand questions, for ever: a line each, in nanoseconds a question.
-pub(crate) fn ask_the_time() {
-    const QUESTIONS: u32 = 1000;
+/// Reads the clock in batches of 1000, and prints the nanoseconds per read for each batch.
+pub(crate) fn read_clock_forever() {
+    const READS: u32 = 1000;
     loop {
         let began = Instant::now();
-        for _ in 0..QUESTIONS {
+        for _ in 0..READS {
             std::hint::black_box(SystemTime::now());
         }
-        println!("{}", began.elapsed().as_nanos() / u128::from(QUESTIONS));
+        println!("{}", began.elapsed().as_nanos() / u128::from(READS));
     }
 }
 
-/// What it takes to change a clock and to make it right, and what asking costs: as the kernel has
-/// it, with code of ours in between that changes nothing, and with a clock that is wrong.
+/// Measures the cost of reading the clock without the patch, with the patch and with a skew, and
+/// the cost of applying and removing a skew.
 pub(crate) fn clocks(sandbox: &Sandbox) {
     let switch = switch(sandbox, 1);
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let n1 = Node(1);
     let hour = Skew::Offset {
         ns: 3_600_000_000_000,
     };
-    for (what, with, skew) in [
-        ("ask for the time: as the kernel has it", false, None),
-        ("… through code of ours, right", true, None),
-        ("… through code of ours, an hour ahead", true, Some(hour)),
+    for (label, is_patched, skew) in [
+        ("read the clock, unpatched", false, None),
+        ("… patched, without skew", true, None),
+        ("… patched, one hour ahead", true, Some(hour)),
     ] {
-        let log = folder.path().join(what);
+        let log = directory.path().join(label);
         let command = NodeCommand {
             program: std::env::current_exe().unwrap(),
-            args: vec![ASKS.into()],
+            args: vec![READER_FLAG.into()],
             env: Vec::new(),
-            cwd: folder.path().to_owned(),
+            cwd: directory.path().to_owned(),
             log: log.clone(),
         };
         let clocks = Arc::new(VdsoClocks::new([n1]));
-        let fittings = SpawnOptions {
+        let options = SpawnOptions {
             prepare: None,
-            clocks: with.then(|| Arc::clone(&clocks)),
+            clocks: is_patched.then(|| Arc::clone(&clocks)),
         };
         let commands = BTreeMap::from([(n1, command)]);
-        let processes = Processes::fitted(&switch, commands, |_| {}, &fittings);
+        let processes = Processes::fitted(&switch, commands, |_| {}, &options);
         clocks.set(n1, skew).unwrap();
         processes.start(n1).unwrap();
         std::thread::sleep(Duration::from_millis(500));
         processes.kill(n1).unwrap();
-        let told = fs::read_to_string(&log).unwrap();
-        let whole = told.rsplit_once('\n').map_or("", |(whole, _)| whole);
+        let output = fs::read_to_string(&log).unwrap();
+        let whole = output.rsplit_once('\n').map_or("", |(whole, _)| whole);
         let times = whole.lines().map(|line| line.parse().unwrap());
-        row(what, times.map(Duration::from_nanos).collect());
+        row(label, times.map(Duration::from_nanos).collect());
         if skew.is_some() {
             changes(&processes, &clocks, hour);
         }
@@ -85,13 +85,13 @@ fn changes(processes: &Processes, clocks: &VdsoClocks, skew: Skew) {
         start.push(timed(|| processes.start(n1).unwrap()));
         processes.kill(n1).unwrap();
     }
-    row("start a process whose clock can be made wrong", start);
+    row("start a process with the clock patch", start);
     processes.start(n1).unwrap();
     let (mut install, mut heal) = (vec![], vec![]);
     for _ in 0..1000 {
         install.push(timed(|| clocks.set(n1, Some(skew)).unwrap().unwrap()));
         heal.push(timed(|| clocks.set(n1, None).unwrap().unwrap()));
     }
-    row("make its clock wrong, read back", install);
-    row("make it right, read back", heal);
+    row("skew its clock, confirmed", install);
+    row("remove the skew, confirmed", heal);
 }

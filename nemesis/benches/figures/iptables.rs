@@ -1,4 +1,4 @@
-//! What cuts of the kernel's network cost.
+//! Measures the cost of partitions with the iptables backend.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use ordeal_nemesis::{
 
 use super::{install_and_heal, row, timed};
 
-/// How long the kernel may take to free the rules of a cut that is healed.
+/// The time allowed for the kernel to free the rules of a healed partition.
 const FREED: Duration = Duration::from_millis(30);
 
-/// Cuts of the kernel's network: what a run of one of its programs in each namespace takes, and
-/// one that begins while the kernel still frees what the heal before has removed.
+/// Measures installing and healing partitions, both after a pause and while the kernel is still
+/// freeing the rules of the previous one.
 pub(crate) fn cuts(sandbox: &Sandbox) {
     for variant in [Variant::Nft, Variant::Legacy] {
         let options = IptablesOptions {
@@ -30,26 +30,26 @@ pub(crate) fn cuts(sandbox: &Sandbox) {
             Err(error) => panic!("{variant}: {error}"),
         };
         let halves = Grudge::halves(&[1, 2].map(Node).into(), &[3, 4, 5].map(Node).into());
-        for (what, grudge) in [
+        for (label, grudge) in [
             (
                 "one edge",
                 [Edge::new(Node(1), Node(2))].into_iter().collect(),
             ),
-            ("one of 5 off", Grudge::isolate(Node(1), 5)),
-            ("5 in halves", halves),
+            ("one of 5 nodes", Grudge::isolate(Node(1), 5)),
+            ("5 nodes into halves", halves),
         ] {
             let (install, undo) = (|_| network.cut(&grudge), |id| network.heal(id));
             let (cut, heal) = install_and_heal(50, FREED, install, undo);
-            row(&format!("{variant}: cut {what}"), cut);
+            row(&format!("{variant}: partition {label}"), cut);
             row("… and heal it, verified", heal);
             let (cut, heal) = install_and_heal(50, Duration::ZERO, install, undo);
-            row("… cut it right behind a heal", cut);
-            row("… and heal it at once", heal);
+            row("… partition immediately after a heal", cut);
+            row("… and heal it immediately", heal);
         }
         drop(network);
         let make = || Iptables::create(sandbox, 5, &options).unwrap();
         row(
-            &format!("{variant}: a network of 5 nodes"),
+            &format!("{variant}: create a network of 5 nodes"),
             (0..5).map(|_| timed(make)).collect(),
         );
     }

@@ -1,9 +1,9 @@
-//! A node's clock in every program that its processes execute.
+//! Patches every executable that a node's processes run after the node has started.
 //!
 //! ```text
-//!  node ── execve ──▶ kernel: filter ──▶ a thread of ours: traces it, lets the call go on
-//!                                          │ the program is loaded, and has not run yet
-//!                                          ▼ the code goes into its vdso; it is let go
+//!  node ── execve ──▶ seccomp filter ──▶ listener thread: attaches with ptrace, continues the call
+//!                                          │ the executable is loaded but has not run yet
+//!                                          ▼ patches its vDSO and detaches
 //! ```
 
 use std::{fs, io, os::fd::OwnedFd, process::Command, sync::Arc};
@@ -11,19 +11,20 @@ use std::{fs, io, os::fd::OwnedFd, process::Command, sync::Arc};
 use super::{NodeClock, lock, patch::PatchedProcess};
 use crate::sys::{self, PendingExec, Syscall, SyscallReply};
 
-/// Follows a command that is about to be spawned, unless somebody else's filter is in the way: that
-/// of a disk has its calls answered by [`NodeClock::follow`] too.
+/// Installs a seccomp filter that reports the exec calls of `command`, unless the process gets
+/// another listener. The seccomp disk backend's listener passes exec calls to [`NodeClock::follow`]
+/// itself.
 pub(super) fn start(clock: &Arc<NodeClock>, command: &mut Command) -> io::Result<()> {
     if !sys::can_filter_calls() {
         return Ok(());
     }
-    let (name, clock) = (format!("programs of {}", clock.node), Arc::clone(clock));
+    let (name, clock) = (format!("execs of {}", clock.node), Arc::clone(clock));
     let socket = sys::spawn_listener(name, move |listener| serve(listener, &clock))?;
     sys::follow_before_exec(command, socket);
     Ok(())
 }
 
-/// Answers until the last process with this filter is gone.
+/// Handles notifications until the last process with this filter has exited.
 fn serve(listener: &OwnedFd, clock: &NodeClock) {
     while let Ok(call) = sys::receive_syscall(listener, None) {
         if let Some(call) = call {
@@ -33,34 +34,34 @@ fn serve(listener: &OwnedFd, clock: &NodeClock) {
 }
 
 impl NodeClock {
-    /// Lets a process execute a program, which gets this node's clock before it runs.
+    /// Continues the intercepted exec `call`, and patches the new executable before it runs.
     pub(crate) fn follow(&self, listener: &OwnedFd, call: &Syscall) {
         let traced = i32::try_from(call.thread).ok().and_then(|thread| {
             let (process, parent) = origin(thread)?;
             PendingExec::seize(thread, process, parent == std::process::id())
         });
-        // Nobody is there any more: then nobody waits.
+        // The reply fails only if the caller has exited.
         let _ = sys::reply_to_syscall(listener, call.id, SyscallReply::Continue);
         let Some(traced) = traced.and_then(PendingExec::await_exec) else {
             return;
         };
         let pid = traced.pid();
         let mut state = lock(&self.state);
-        match PatchedProcess::put(&traced, pid, &state.parameters) {
+        match PatchedProcess::inject(&traced, pid, &state.parameters) {
             Ok(patched) => {
-                state.refused.remove(&pid);
+                state.failures.remove(&pid);
                 state.patched.insert(pid, patched);
             }
-            // It runs nevertheless, and is told of when its clock is to be wrong.
-            Err(why) => drop(state.refused.insert(pid, why)),
+            // Let it run unpatched. The failure is reported when a skew is applied.
+            Err(why) => drop(state.failures.insert(pid, why)),
         }
         drop(state);
-        // One that has ended needs not be let go.
+        // Detaching fails harmlessly if the process has exited.
         let _ = traced.detach();
     }
 }
 
-/// The process that a thread belongs to, and that one's parent.
+/// Returns the pid and parent pid of the process that `thread` belongs to.
 fn origin(thread: i32) -> Option<(i32, u32)> {
     let status = fs::read_to_string(format!("/proc/{thread}/status")).ok()?;
     let field = |name| status.lines().find_map(|line| line.strip_prefix(name));

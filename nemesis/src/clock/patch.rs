@@ -1,4 +1,4 @@
-//! One process with the code in its vdso, and the numbers that the code goes by.
+//! Injects the skew code into the vDSO of one process, and reads and writes its parameters.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -10,41 +10,41 @@ use std::{
 use super::{SkewParameters, vdso::Vdso};
 use crate::sys::{TracedProcess, skew::SkewCode, trace_from_exec};
 
-/// A process whose clock can be changed.
+/// A process whose vDSO contains the skew code.
 #[derive(Debug)]
 pub(super) struct PatchedProcess {
-    /// The memory that the process had when it was patched: a later one is not reached by it.
+    /// The address space that was patched. This handle does not follow the process across an exec.
     memory: File,
-    /// Where the code begins.
+    /// The address of the injected code.
     code_at: u64,
-    /// Where the two copies are.
+    /// The address of the two copies of the parameters.
     copies_at: u64,
 }
 
-/// How a copy lies in memory: offset, base, rate, period.
+/// The size of one copy of the parameters: offset, base, rate and period.
 const COPY_BYTES: usize = 32;
 
-/// Makes a process wait for [`PatchedProcess::adopt`].
+/// Configures `command` to stop at its first exec, until [`PatchedProcess::adopt`] resumes it.
 pub(super) fn trace(command: &mut Command) {
     trace_from_exec(command);
 }
 
 impl PatchedProcess {
-    /// Puts the code into a process that this thread has just spawned, which is held at its start,
-    /// and lets it run with this setting.
+    /// Patches the stopped process `pid`, which this thread has just spawned, and resumes it with
+    /// `parameters`.
     pub(super) fn adopt(pid: u32, parameters: &SkewParameters) -> Result<Self, String> {
-        let raw = i32::try_from(pid).map_err(|_| "its pid is none".to_owned())?;
+        let raw = i32::try_from(pid).map_err(|_| "invalid pid".to_owned())?;
         let traced = TracedProcess::await_first_exec(raw)
-            .map_err(|error| format!("it cannot be traced: {error}"))?;
-        let patched = Self::put(&traced, raw, parameters)?;
+            .map_err(|error| format!("cannot trace the process: {error}"))?;
+        let patched = Self::inject(&traced, raw, parameters)?;
         traced
             .detach()
-            .map_err(|error| format!("it cannot be let go: {error}"))?;
+            .map_err(|error| format!("cannot detach from the process: {error}"))?;
         Ok(patched)
     }
 
-    /// Puts the code into a process that is held.
-    pub(super) fn put(
+    /// Patches a process that is stopped under ptrace.
+    pub(super) fn inject(
         traced: &TracedProcess,
         pid: i32,
         parameters: &SkewParameters,
@@ -58,11 +58,12 @@ impl PatchedProcess {
         Ok(Self::at(memory, from + patch.code_at as u64, &code))
     }
 
-    /// Finds the code in a process that was born with it; `thread` is one of it that lives.
+    /// Locates the code in a process that inherited it by forking. `thread` must be a live thread
+    /// of `pid`.
     pub(super) fn find(pid: i32, thread: i32) -> Option<Self> {
         let (from, memory, bytes) = vdso_of(pid, thread).ok()?;
         let code = SkewCode::new();
-        // What is behind the numbers never changes.
+        // Search for the instructions, which never change, unlike the data before them.
         let (numbers, text) = code.bytes.split_at(code.text);
         let text_at = bytes.windows(text.len()).position(|part| part == text)?;
         let code_at = text_at.checked_sub(numbers.len())?;
@@ -77,7 +78,7 @@ impl PatchedProcess {
         }
     }
 
-    /// Changes the clock, from one call of the program to the next.
+    /// Replaces the parameters atomically, by filling the inactive copy and then switching to it.
     pub(super) fn write(&self, parameters: &SkewParameters) -> io::Result<()> {
         let next = self.word(self.code_at)? + 1;
         let copy_at = self.copies_at + (next & 1) * COPY_BYTES as u64;
@@ -85,7 +86,7 @@ impl PatchedProcess {
         self.memory.write_all_at(&next.to_le_bytes(), self.code_at)
     }
 
-    /// What the code in the process goes by now.
+    /// Reads the active copy of the parameters.
     pub(super) fn read(&self) -> io::Result<SkewParameters> {
         let copy_at = self.copies_at + (self.word(self.code_at)? & 1) * COPY_BYTES as u64;
         let mut words = [0; 4];
@@ -119,7 +120,7 @@ fn copy(parameters: &SkewParameters) -> Vec<u8> {
     words.into_iter().flat_map(i64::to_le_bytes).collect()
 }
 
-/// What is to be written where in a vdso, in this order.
+/// The writes that patch a vDSO, as offsets and bytes, in the order in which to apply them.
 struct VdsoPatch {
     writes: Vec<(usize, Vec<u8>)>,
     code_at: usize,
@@ -133,7 +134,7 @@ fn patch(
 ) -> Result<VdsoPatch, String> {
     let vdso = Vdso::new(bytes).map_err(|error| error.to_string())?;
     let functions = vdso.functions().map_err(|error| error.to_string())?;
-    let code_at = vdso.room(code.bytes.len());
+    let code_at = vdso.free_space(code.bytes.len());
     let code_at = code_at.map_err(|error| error.to_string())?;
     let mut blob = code.bytes.to_vec();
     let mut put =
@@ -153,13 +154,13 @@ fn patch(
         ),
         ("time", code.time, None),
     ] {
-        // Some look for the name with a prefix, and some without.
+        // Runtimes look up the symbol with or without the `__vdso_` prefix.
         let named = |symbol: &&super::vdso::Symbol| {
             symbol.name == name || symbol.name.strip_prefix("__vdso_") == Some(name)
         };
         let mut symbols = functions.iter().filter(named).peekable();
         let first = symbols.peek();
-        let first = first.ok_or_else(|| format!("this kernel's vdso has no {name}"))?;
+        let first = first.ok_or_else(|| format!("this kernel's vDSO has no symbol {name}"))?;
         if let Some(real) = real {
             put(real, &(from + first.value).to_le_bytes());
         }
@@ -170,34 +171,34 @@ fn patch(
     Ok(VdsoPatch { writes, code_at })
 }
 
-/// Through `/proc/PID/mem`, which must go on to work while the process runs; the words that a
-/// kernel refuses there say what to allow.
+/// Writes `bytes` through `/proc/PID/mem`, which later updates of the running process also need. If
+/// only ptrace can write there, the error names the boot option to change.
 fn write(memory: &File, traced: &TracedProcess, at: u64, bytes: &[u8]) -> Result<(), String> {
     let Err(error) = memory.write_all_at(bytes, at) else {
         return Ok(());
     };
     let pokes = traced.poke(at, 0).is_ok();
-    let how = if pokes {
-        "; this kernel forbids it for /proc/PID/mem: boot it with \
-                 `proc_mem.force_override=always`"
+    let hint = if pokes {
+        "; the kernel restricts writes through /proc/PID/mem, so boot it with \
+         `proc_mem.force_override=always`"
     } else {
         ""
     };
-    Err(format!("its vdso cannot be written: {error}{how}"))
+    Err(format!("cannot write to the vDSO: {error}{hint}"))
 }
 
-/// Where the vdso of a process lies, the process's memory, and the vdso's bytes.
+/// Returns the address of the vDSO of a process, a handle to its memory, and the vDSO's contents.
 fn vdso_of(pid: i32, thread: i32) -> Result<(u64, File, Vec<u8>), String> {
     let task = format!("/proc/{pid}/task/{thread}");
     let maps = fs::read_to_string(format!("{task}/maps"));
-    let maps = maps.map_err(|error| format!("its memory map cannot be read: {error}"))?;
+    let maps = maps.map_err(|error| format!("cannot read the memory map: {error}"))?;
     let (from, to) = vdso_in(&maps)?;
     let memory = format!("{task}/mem");
     let memory = OpenOptions::new().read(true).write(true).open(memory);
-    let memory = memory.map_err(|error| format!("its memory cannot be opened: {error}"))?;
+    let memory = memory.map_err(|error| format!("cannot open the process's memory: {error}"))?;
     let mut bytes = vec![0; usize::try_from(to - from).expect("64 bits")];
     let read = memory.read_exact_at(&mut bytes, from);
-    read.map_err(|error| format!("its vdso cannot be read: {error}"))?;
+    read.map_err(|error| format!("cannot read the vDSO: {error}"))?;
     Ok((from, memory, bytes))
 }
 
@@ -210,7 +211,9 @@ fn vdso_in(maps: &str) -> Result<(u64, u64), String> {
         Some((number(from)?, number(to)?))
     });
     range.ok_or_else(|| {
-        "it has no vdso: it is a program of 32 bits, or the kernel was booted with `vdso=0`".into()
+        "the process has no vDSO: it is a 32-bit executable, or the kernel was booted with \
+         `vdso=0`"
+            .into()
     })
 }
 
@@ -219,16 +222,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_without_a_vdso_is_refused_with_the_reason() {
+    fn process_without_a_vdso_is_rejected() {
         let with = "7ffd0000-7ffd1000 r--p 00000000 00:00 0    [vvar]\n\
                     7ffd1000-7ffd3000 r-xp 00000000 00:00 0    [vdso]\n";
         assert_eq!(vdso_in(with), Ok((0x7ffd_1000, 0x7ffd_3000)));
-        for without in ["", with.lines().next().unwrap(), "nonsense [vdso]"] {
-            let why = vdso_in(without).unwrap_err();
-            assert!(
-                why.contains("it has no vdso") && why.contains("`vdso=0`"),
-                "{why}"
-            );
-        }
+        let errors = ["", with.lines().next().unwrap(), "nonsense [vdso]"]
+            .map(|without| vdso_in(without).unwrap_err());
+        assert!(errors.iter().all(|error| *error == errors[0]));
+        insta::assert_snapshot!(errors[0]);
     }
 }

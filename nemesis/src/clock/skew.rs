@@ -1,25 +1,25 @@
-//! How wrong a wall clock is: `+288s`, `rate 1.05`, `strobe +200ms every 10ms`.
+//! The kinds of clock skew and their notation: `+288s`, `rate 1.05`, `strobe +200ms every 10ms`.
 
 use std::fmt;
 
-/// How a wall clock is wrong.
+/// A deviation of a wall clock from real time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Skew {
-    /// So far ahead; negative: behind.
+    /// A constant offset.
     Offset {
-        /// In nanoseconds.
+        /// The offset in nanoseconds. It is positive if the clock is ahead.
         ns: i64,
     },
-    /// So fast from now on.
+    /// A clock that runs fast or slow from the time at which the skew is applied.
     Rate {
-        /// A million is right.
+        /// The clock's speed in millionths of real time; 1,000,000 means no drift.
         millionths: u32,
     },
-    /// Wrong and right in turn.
+    /// An offset that is switched on and off periodically.
     Strobe {
-        /// So far ahead while it is wrong, in nanoseconds.
+        /// The offset during the skewed phase, in nanoseconds.
         ns: i64,
-        /// For so long each, in nanoseconds.
+        /// The length of each phase, in nanoseconds.
         period_ns: i64,
     },
 }
@@ -47,7 +47,7 @@ impl fmt::Display for Skew {
     }
 }
 
-/// With its sign, in the larger unit that fits.
+/// Writes `ns` with its sign: in seconds if that is exact, and otherwise in milliseconds.
 fn signed(f: &mut fmt::Formatter<'_>, ns: i64) -> fmt::Result {
     let ms = ns / MS;
     match ms % 1000 {

@@ -1,62 +1,62 @@
-//! The time that a node reports, judged by the skew that its clock was given.
+//! Checks the time that a node reports against the skew that was applied to it.
 //!
 //! ```text
-//!   asked ├───── told, at some moment ─────┤ answered      told: ahead by so much, ± half of this
-//!     set ▲ … since then the clock is ahead by what its setting says of this whole stretch
+//!  skew applied ▲ … request ├──── the node reads its clock at an unknown instant ────┤ response
 //! ```
 //!
-//! No moment is guessed: only what no moment of the stretch allows is another time.
+//! A report contradicts the skew only if no instant between request and response could explain it.
 
 use std::ops::RangeInclusive;
 
 use super::Skew;
 
-/// What a node said of its wall clock.
+/// A node's reading of its own wall clock, from a status poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClockReport {
-    /// When it was asked, in nanoseconds on the harness's clock.
+    /// The time of the request, in nanoseconds on the harness's clock.
     pub asked_ns: u64,
-    /// When it had answered.
+    /// The time of the response, in nanoseconds on the harness's clock.
     pub answered_ns: u64,
-    /// How far ahead it was, in nanoseconds, seen from the middle of asking and answer.
+    /// The node's clock offset in nanoseconds, relative to the midpoint between request and
+    /// response.
     pub ahead_ns: i64,
-    /// By how much that may be wrong: half of the time that the answer took.
+    /// The uncertainty of `ahead_ns` in nanoseconds: half of the round-trip time.
     pub within_ns: u64,
 }
 
-/// What reading two clocks of one kernel one after the other may differ by, and more.
+/// A generous bound on the error from reading two kernel clocks one after the other.
 const SLACK_NS: i128 = 100_000;
 
-/// What a reported time says of the skew.
+/// The relation of a reported time to the applied skew.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TimeVerdict {
-    /// It is wrong by the skew.
+    /// The report matches the skew and differs from real time.
     Skewed,
-    /// So near to the right time that it may be either.
+    /// The report matches both the skew and real time.
     Ambiguous,
-    /// It is another time than its process is told.
+    /// The report does not match the skew.
     Contradictory,
 }
 
-/// What one node has reported while its clock was to be wrong.
+/// A summary of one node's clock reports during a clock fault.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TimeReports {
-    /// Whether it tells the time at all, as far as is known.
+    /// Whether the node has reported its time at all.
     pub(crate) tells: bool,
-    /// How far ahead it said last that it is, where that is wrong.
+    /// The last reported offset that confirmed the skew, in nanoseconds.
     pub(crate) skewed_ns: Option<i64>,
-    /// The same where it is not what its process is told.
+    /// The last reported offset that contradicted the skew, in nanoseconds.
     pub(crate) contradictory_ns: Option<i64>,
 }
 
 impl TimeReports {
-    /// Takes in what the node said last, whose clock was set at some moment of `set_ns`.
+    /// Records `report`. `set_ns` is the interval within which `skew` was applied.
     pub(crate) fn record(&mut self, report: &ClockReport, skew: Skew, set_ns: (u64, u64)) {
         self.tells = true;
         if report.asked_ns <= set_ns.1 {
             return;
         }
-        match judge(report, skew, set_ns) {
+        match classify(report, skew, set_ns) {
             TimeVerdict::Skewed => self.skewed_ns = Some(report.ahead_ns),
             TimeVerdict::Ambiguous => {}
             TimeVerdict::Contradictory => self.contradictory_ns = Some(report.ahead_ns),
@@ -64,8 +64,8 @@ impl TimeReports {
     }
 }
 
-/// Judges the report of a node whose clock was set at some moment of `set_ns`.
-fn judge(report: &ClockReport, skew: Skew, set_ns: (u64, u64)) -> TimeVerdict {
+/// Compares `report` with `skew`, which was applied at some time within `set_ns`.
+fn classify(report: &ClockReport, skew: Skew, set_ns: (u64, u64)) -> TimeVerdict {
     let error = i128::from(report.within_ns) + SLACK_NS;
     let ahead = i128::from(report.ahead_ns);
     let since = (
@@ -83,7 +83,8 @@ fn judge(report: &ClockReport, skew: Skew, set_ns: (u64, u64)) -> TimeVerdict {
     }
 }
 
-/// How far ahead a clock may be that was set between so long and so long ago.
+/// Returns the possible offsets of a clock to which `skew` was applied between `least` and `most`
+/// nanoseconds ago.
 fn expected(skew: Skew, (least, most): (i128, i128)) -> Vec<RangeInclusive<i128>> {
     match skew {
         Skew::Offset { ns } => vec![i128::from(ns)..=i128::from(ns)],
@@ -109,9 +110,9 @@ mod tests {
     const MS: i64 = 1_000_000;
     const SET_NS: (u64, u64) = (5_000_000_000, 5_000_200_000);
 
-    /// What it comes to that a node tells this so long after its clock was set, its answer being
-    /// two milliseconds under way.
-    fn judged(skew: &str, after_ms: u64, ahead_ms: i64) -> TimeVerdict {
+    /// Classifies a report of `ahead_ms`, requested `after_ms` after the skew was applied and with
+    /// a round-trip time of 2 ms.
+    fn verdict_for(skew: &str, after_ms: u64, ahead_ms: i64) -> TimeVerdict {
         let fault: crate::Fault = format!("clock n1: {skew}").parse().unwrap();
         let crate::Fault::Clock(fault) = fault else {
             panic!("{fault}")
@@ -123,11 +124,11 @@ mod tests {
             ahead_ns: ahead_ms * MS,
             within_ns: 1_000_000,
         };
-        judge(&report, fault.skew, SET_NS)
+        classify(&report, fault.skew, SET_NS)
     }
 
     #[test]
-    fn a_time_that_is_right_is_no_wrong_one_however_little_it_was_to_be() {
+    fn classifies_reports_against_each_kind_of_skew() {
         use TimeVerdict::{Ambiguous, Contradictory, Skewed};
         for (skew, after_ms, ahead_ms, verdict) in [
             ("+900ms", 50, 900, Skewed),
@@ -138,36 +139,37 @@ mod tests {
             ("-11ms", 50, 11, Contradictory),
             ("+1ms", 50, 1, Ambiguous),
             ("+3s", 50, 0, Contradictory),
-            // Half a second a second.
+            // The clock gains half a second per second.
             ("rate 1.5", 1, 0, Ambiguous),
             ("rate 1.5", 1000, 500, Skewed),
             ("rate 1.5", 1000, 0, Contradictory),
             ("rate 1.5", 1000, 1000, Contradictory),
             ("rate 0.5", 1000, -500, Skewed),
             ("rate 0.5", 1000, 0, Contradictory),
-            // Wrong for the first 100 ms of each 200.
+            // The clock is skewed for the first 100 ms of every 200 ms.
             ("strobe +200ms every 100ms", 50, 200, Skewed),
             ("strobe +200ms every 100ms", 50, 0, Contradictory),
             ("strobe +200ms every 100ms", 150, 0, Ambiguous),
             ("strobe +200ms every 100ms", 150, 200, Contradictory),
             ("strobe +200ms every 100ms", 250, 0, Contradictory),
-            // While it turns, and where it turns sooner than an answer takes, it may be either.
+            // Both offsets are possible at a phase change, or if phases are shorter than the round
+            // trip.
             ("strobe +200ms every 100ms", 99, 0, Ambiguous),
             ("strobe +200ms every 100ms", 99, 200, Skewed),
             ("strobe +200ms every 100ms", 99, 100, Contradictory),
             ("strobe +200ms every 1ms", 50, 0, Ambiguous),
             ("strobe +200ms every 1ms", 50, 200, Skewed),
         ] {
-            let judged = judged(skew, after_ms, ahead_ms);
+            let actual = verdict_for(skew, after_ms, ahead_ms);
             assert_eq!(
-                judged, verdict,
+                actual, verdict,
                 "{skew}, after {after_ms} ms: {ahead_ms} ms"
             );
         }
     }
 
     #[test]
-    fn what_was_asked_before_says_nothing_of_the_clock() {
+    fn ignores_reports_requested_before_the_skew() {
         let report = ClockReport {
             asked_ns: SET_NS.1,
             answered_ns: SET_NS.1 + 10,

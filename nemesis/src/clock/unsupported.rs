@@ -1,11 +1,11 @@
-//! Where nobody has written the code that makes a clock wrong.
+//! A stub of `patch.rs` for architectures that have no skew code.
 
 use std::{convert::Infallible, io, os::fd::OwnedFd, process::Command};
 
 use super::{NodeClock, SkewParameters};
 use crate::sys::{self, Syscall, SyscallReply};
 
-/// There is none.
+/// An uninhabited type, because no process can be patched.
 #[derive(Debug)]
 pub(super) struct PatchedProcess(Infallible);
 
@@ -13,7 +13,7 @@ pub(super) fn trace(_: &mut Command) {}
 
 impl PatchedProcess {
     pub(super) fn adopt(_: u32, _: &SkewParameters) -> Result<Self, String> {
-        Err("the vdso can be patched on x86_64 only; leave out the faults of clocks".to_owned())
+        Err("clock faults are supported on x86_64 only; remove them from the plan".to_owned())
     }
 
     pub(super) fn find(_: i32, _: i32) -> Option<Self> {

@@ -1,44 +1,44 @@
-//! The vdso as bytes: which names it has, where they point, and where it has room.
+//! Parses a vDSO image to find its function symbols and its free space.
 //!
-//! An ELF file of 64 bits, little-endian, as the kernel maps it. Nothing of it is believed: a place
-//! outside the bytes is an error, never a panic.
+//! The image is a 64-bit little-endian ELF file, as mapped by the kernel. It is not trusted: an
+//! offset outside the image is an error, never a panic.
 
-/// Why a vdso cannot be patched.
+/// The reason why a vDSO cannot be patched.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum VdsoError {
-    #[error("the vdso is not an ELF file of 64 bits")]
+    #[error("the vDSO is not a 64-bit ELF file")]
     NotElf,
-    #[error("the vdso's {0} lies outside of it")]
-    Outside(&'static str),
-    #[error("the vdso has no {0}")]
+    #[error("the vDSO's {0} is out of bounds")]
+    OutOfBounds(&'static str),
+    #[error("the vDSO has no {0}")]
     Missing(&'static str),
-    #[error("the vdso has {free} free bytes at its end, and {needed} are needed")]
-    NoRoom { free: usize, needed: usize },
+    #[error("the vDSO has {free} free bytes at its end, but the patch needs {needed}")]
+    NoSpace { free: usize, needed: usize },
 }
 
-/// A name of a function, and the place of the eight bytes that say where it is.
+/// A function symbol.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Symbol {
     pub(super) name: String,
-    /// Where the function is.
+    /// The offset of the function.
     pub(super) value: u64,
-    /// Where that is written.
+    /// The offset of the eight bytes that store `value`.
     pub(super) value_at: usize,
 }
 
-/// A vdso's bytes, and its sections.
+/// A vDSO image and its section headers.
 pub(super) struct Vdso<'a> {
     bytes: &'a [u8],
     sections: Vec<Section>,
-    /// Where the list of them ends.
+    /// The offset of the end of the section header table.
     list_end: usize,
 }
 
 const SECTION_BYTES: usize = 64;
 const SYMBOL_BYTES: usize = 24;
-/// The type of a section that holds dynamic symbols.
+/// The section type of a dynamic symbol table.
 const DYNSYM: u32 = 11;
-/// The type of a symbol that is a function.
+/// The symbol type of a function.
 const FUNCTION: u8 = 2;
 
 impl<'a> Vdso<'a> {
@@ -48,12 +48,17 @@ impl<'a> Vdso<'a> {
         }
         let header = part(bytes, 0, 64, "header")?;
         let count = usize::from(u16::from_le_bytes([header[60], header[61]]));
-        let list_at = place(&header[40..48]);
-        let list = part(bytes, list_at, count * SECTION_BYTES, "list of sections")?;
+        let list_at = read_offset(&header[40..48]);
+        let list = part(
+            bytes,
+            list_at,
+            count * SECTION_BYTES,
+            "section header table",
+        )?;
         let sections = list.chunks_exact(SECTION_BYTES).map(|section| Section {
             kind: word32(&section[4..8]),
-            offset: place(&section[24..32]),
-            size: place(&section[32..40]),
+            offset: read_offset(&section[24..32]),
+            size: read_offset(&section[32..40]),
             link: word32(&section[40..44]) as usize,
         });
         Ok(Self {
@@ -63,13 +68,13 @@ impl<'a> Vdso<'a> {
         })
     }
 
-    /// The functions that it offers.
+    /// Returns the exported functions.
     pub(super) fn functions(&self) -> Result<Vec<Symbol>, VdsoError> {
         let mut functions = Vec::new();
         for section in self.sections.iter().filter(|it| it.kind == DYNSYM) {
             let strings = self.sections.get(section.link);
-            let strings = strings.ok_or(VdsoError::Missing("table of names"))?.offset;
-            let symbols = part(self.bytes, section.offset, section.size, "table of symbols")?;
+            let strings = strings.ok_or(VdsoError::Missing("string table"))?.offset;
+            let symbols = part(self.bytes, section.offset, section.size, "symbol table")?;
             for (index, symbol) in symbols.chunks_exact(SYMBOL_BYTES).enumerate() {
                 if symbol[4] & 15 == FUNCTION {
                     functions.push(Symbol {
@@ -83,9 +88,9 @@ impl<'a> Vdso<'a> {
         Ok(functions)
     }
 
-    /// A place for `needed` bytes behind everything that the file holds, at a multiple of 16.
-    pub(super) fn room(&self, needed: usize) -> Result<usize, VdsoError> {
-        // What is not zero is used, whatever the file says.
+    /// Returns a 16-byte-aligned offset after all used bytes, at which `needed` bytes are free.
+    pub(super) fn free_space(&self, needed: usize) -> Result<usize, VdsoError> {
+        // Treat all nonzero bytes as used, even if no section covers them.
         let used = self.bytes.iter().rposition(|byte| *byte != 0);
         let mut end = self.list_end.max(used.map_or(0, |last| last + 1));
         for section in &self.sections {
@@ -96,12 +101,12 @@ impl<'a> Vdso<'a> {
         if free >= needed {
             Ok(end)
         } else {
-            Err(VdsoError::NoRoom { free, needed })
+            Err(VdsoError::NoSpace { free, needed })
         }
     }
 
     fn name(&self, at: usize) -> Result<String, VdsoError> {
-        let bytes = self.bytes.get(at..).ok_or(VdsoError::Outside("name"))?;
+        let bytes = self.bytes.get(at..).ok_or(VdsoError::OutOfBounds("name"))?;
         let name = bytes.iter().take_while(|byte| **byte != 0);
         Ok(String::from_utf8_lossy(&name.copied().collect::<Vec<u8>>()).into_owned())
     }
@@ -111,7 +116,7 @@ struct Section {
     kind: u32,
     offset: usize,
     size: usize,
-    /// The section that holds its names.
+    /// The index of the associated string table.
     link: usize,
 }
 
@@ -122,28 +127,28 @@ fn part<'a>(
     what: &'static str,
 ) -> Result<&'a [u8], VdsoError> {
     let end = offset.saturating_add(size);
-    bytes.get(offset..end).ok_or(VdsoError::Outside(what))
+    bytes.get(offset..end).ok_or(VdsoError::OutOfBounds(what))
 }
 
-/// An offset or a size; one that does not fit lies outside of any vdso.
-fn place(bytes: &[u8]) -> usize {
+/// Reads an offset or size. A value that overflows `usize` saturates, which puts it out of bounds.
+fn read_offset(bytes: &[u8]) -> usize {
     usize::try_from(word64(bytes)).unwrap_or(usize::MAX)
 }
 
 fn word32(bytes: &[u8]) -> u32 {
-    u32::from_le_bytes(bytes.try_into().expect("four bytes were cut out"))
+    u32::from_le_bytes(bytes.try_into().expect("the slice has four bytes"))
 }
 
 fn word64(bytes: &[u8]) -> u64 {
-    u64::from_le_bytes(bytes.try_into().expect("eight bytes were cut out"))
+    u64::from_le_bytes(bytes.try_into().expect("the slice has eight bytes"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// What the kernel maps into this very process.
-    fn own() -> Vec<u8> {
+    /// Returns the vDSO of the current process.
+    fn own_vdso() -> Vec<u8> {
         use std::{fs::File, os::unix::fs::FileExt};
         let maps = std::fs::read_to_string("/proc/self/maps").unwrap();
         let line = maps.lines().find(|line| line.ends_with("[vdso]")).unwrap();
@@ -159,8 +164,8 @@ mod tests {
     }
 
     #[test]
-    fn the_functions_of_this_kernels_vdso_are_found_and_there_is_room_behind_them() {
-        let bytes = own();
+    fn finds_functions_and_free_space_in_own_vdso() {
+        let bytes = own_vdso();
         let vdso = Vdso::new(&bytes).unwrap();
         let functions = vdso.functions().unwrap();
         for name in ["__vdso_clock_gettime", "__vdso_gettimeofday", "__vdso_time"] {
@@ -171,27 +176,30 @@ mod tests {
                 symbol.value
             );
         }
-        let room = vdso.room(64).unwrap();
-        assert!(bytes[room..].iter().all(|byte| *byte == 0) && room.is_multiple_of(16));
-        let most = bytes.len() - room;
-        assert!(vdso.room(most).is_ok());
+        let free_space = vdso.free_space(64).unwrap();
+        assert!(bytes[free_space..].iter().all(|byte| *byte == 0) && free_space.is_multiple_of(16));
+        let most = bytes.len() - free_space;
+        assert!(vdso.free_space(most).is_ok());
         let (free, needed) = (most, most + 1);
-        assert_eq!(vdso.room(needed), Err(VdsoError::NoRoom { free, needed }));
+        assert_eq!(
+            vdso.free_space(needed),
+            Err(VdsoError::NoSpace { free, needed })
+        );
     }
 
     #[test]
-    fn bytes_that_lie_are_refused_wherever_they_lie() {
+    fn corrupt_image_never_causes_a_panic() {
         assert_eq!(Vdso::new(b"#!/bin/sh").err(), Some(VdsoError::NotElf));
-        let bytes = own();
+        let bytes = own_vdso();
         for length in [8, 63, 64, 100, bytes.len() / 2] {
             let functions = Vdso::new(&bytes[..length]).and_then(|cut| cut.functions());
             assert!(functions.is_err() || length > 100);
         }
-        // Any byte of the header and of the lists may be wrong: an answer or an error, no panic.
+        // Corrupting any byte must give a result or an error, never a panic.
         for offset in 6..bytes.len() {
             let mut wrong = bytes.clone();
             wrong[offset] ^= 0xff;
-            let _ = Vdso::new(&wrong).map(|vdso| (vdso.functions(), vdso.room(16)));
+            let _ = Vdso::new(&wrong).map(|vdso| (vdso.functions(), vdso.free_space(16)));
         }
     }
 }

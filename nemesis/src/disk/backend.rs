@@ -1,4 +1,4 @@
-//! What makes disks ill: what was asked for, what was chosen, and why.
+//! The disk backends, the user's preference among them, and the resulting choice.
 
 use std::{fmt, str::FromStr};
 
@@ -7,37 +7,36 @@ use serde::{Deserialize, Serialize};
 use crate::text::named_enum;
 
 named_enum! {
-    /// What a plan asks for.
+    /// The disk backend that a plan requests.
     #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
     pub enum DiskWanted {
-        /// FUSE where it was seen to work, else seccomp where all that is planned can be done with
-        /// it.
+        /// Use FUSE if its probes pass, and otherwise seccomp if it supports all planned faults.
         #[default]
         Auto = "auto",
-        /// FUSE, or nothing.
+        /// Use FUSE, with no fallback.
         Fuse = "fuse",
-        /// seccomp, or nothing.
+        /// Use seccomp, with no fallback.
         Seccomp = "seccomp",
     }
 }
 
-/// What makes them ill.
+/// A backend that injects disk faults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskBackend {
-    /// [`super::FuseDisks`].
+    /// A simulated disk mounted through FUSE; see [`super::FuseDisks`].
     Fuse,
-    /// [`super::SeccompDisks`].
+    /// System call interception on the real disk; see [`super::SeccompDisks`].
     Seccomp,
 }
 
-/// A backend, and why it is that one.
+/// The selected disk backend and the reason for selecting it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskChoice {
-    /// Which.
+    /// The selected backend.
     pub backend: DiskBackend,
-    /// Why, in a few words.
+    /// The reason, on one short line.
     pub why: String,
 }
 
@@ -51,9 +50,9 @@ impl fmt::Display for DiskChoice {
     }
 }
 
-/// No name of what makes disks ill.
+/// The error for an unknown disk backend name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` makes no disks ill: use auto, fuse or seccomp")]
+#[error("unknown disk backend `{0}`; expected auto, fuse or seccomp")]
 pub struct DiskNameError(String);
 
 impl FromStr for DiskWanted {

@@ -1,4 +1,4 @@
-//! The bytes of a file: sparse pages that copies share until one of them changes.
+//! The contents of a simulated file, stored as sparse copy-on-write pages.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,10 +8,10 @@ use std::{
 
 use super::page_store::{PAGE, Page, PageStore};
 
-/// As many bytes as its length says; what no page holds reads as zeroes.
+/// A byte sequence of length `len`, in which missing pages read as zeros.
 ///
-/// Invariant: every byte of a page that lies behind the end is zero, so that growing again shows
-/// nothing of what was there before.
+/// Invariant: all bytes of a page beyond `len` are zero, so that extending the file never exposes
+/// old data.
 #[derive(Debug, Clone)]
 pub(super) struct Content {
     store: Arc<PageStore>,
@@ -32,15 +32,15 @@ impl Content {
         self.len
     }
 
-    /// How many bytes its pages take.
+    /// Returns the number of bytes allocated for pages.
     pub(super) fn stored(&self) -> u64 {
         (self.pages.len() * PAGE) as u64
     }
 
-    /// The bytes from `at` on, as many as asked for or as there are.
+    /// Reads `length` bytes at offset `at`, or fewer at the end of the file.
     pub(super) fn read(&self, at: u64, length: usize) -> Vec<u8> {
-        let there = usize::try_from(self.len.saturating_sub(at)).unwrap_or(usize::MAX);
-        let mut bytes = vec![0; length.min(there)];
+        let available = usize::try_from(self.len.saturating_sub(at)).unwrap_or(usize::MAX);
+        let mut bytes = vec![0; length.min(available)];
         for (page, within, part) in parts(at, bytes.len(), PAGE) {
             if let Some(found) = self.pages.get(&page) {
                 found.read(within.start, &mut bytes[part]);
@@ -58,13 +58,13 @@ impl Content {
         }
     }
 
-    /// Keeps pages once that are the same in both, where these bytes lie.
+    /// Deduplicates the pages in the byte range `bytes` that are identical in `other`.
     pub(super) fn share(&mut self, other: &Self, bytes: Range<u64>) {
         let pages = bytes.start / PAGE as u64..bytes.end.div_ceil(PAGE as u64);
         for (number, page) in self.pages.range_mut(pages) {
-            let same = |its: &&Arc<Page>| its.bytes() == page.bytes();
-            if let Some(its) = other.pages.get(number).filter(same) {
-                *page = Arc::clone(its);
+            let same = |theirs: &&Arc<Page>| theirs.bytes() == page.bytes();
+            if let Some(theirs) = other.pages.get(number).filter(same) {
+                *page = Arc::clone(theirs);
             }
         }
     }
@@ -72,13 +72,13 @@ impl Content {
     pub(super) fn resize(&mut self, len: u64) {
         if len < self.len {
             self.zero(len..self.len);
-            // The page in which the new end lies stays.
+            // Keep the page that contains the new end.
             drop(self.pages.split_off(&len.div_ceil(PAGE as u64)));
         }
         self.len = len;
     }
 
-    /// Overwrites with zeroes what of the range lies before the end.
+    /// Fills `range` with zeros, without extending the file.
     pub(super) fn zero(&mut self, range: Range<u64>) {
         let end = range.end.min(self.len);
         let (first, last) = (range.start / PAGE as u64, end.div_ceil(PAGE as u64));
@@ -103,7 +103,8 @@ impl Content {
         }
     }
 
-    /// Where in the pages that hold something the `n`-th byte lies; `None` behind their end.
+    /// Returns the file offset of the `n`-th stored byte, not counting holes, or `None` if there
+    /// are too few.
     pub(super) fn nth_stored(&self, n: u64) -> Option<u64> {
         let inside = |page: u64| self.len.saturating_sub(page * PAGE as u64).min(PAGE as u64);
         let mut left = n;
@@ -116,19 +117,19 @@ impl Content {
         None
     }
 
-    /// How many bytes before the end lie in pages that hold something.
+    /// Returns the length of the file minus its holes.
     pub(super) fn written(&self) -> u64 {
         let inside = |page: &u64| self.len.saturating_sub(page * PAGE as u64).min(PAGE as u64);
         self.pages.keys().map(inside).sum()
     }
 
-    /// Its pages, cut at the end, with where they begin.
+    /// Returns the offset and contents of each stored page, truncated at the end of the file.
     pub(super) fn pieces(&self) -> impl Iterator<Item = (u64, Vec<u8>)> {
         let begins = self.pages.keys().map(|page| page * PAGE as u64);
         begins.map(|begin| (begin, self.read(begin, PAGE)))
     }
 
-    /// How many of its bytes the other has not, or has otherwise.
+    /// Returns the number of this file's bytes that are missing or different in `other`.
     pub(super) fn differ(&self, other: Option<&Self>) -> u64 {
         let Some(other) = other else {
             return self.differ(Some(&Self::new(&self.store)));
@@ -157,7 +158,7 @@ impl Content {
         pages.is_some_and(|(one, other)| Arc::ptr_eq(one, other))
     }
 
-    /// How many pages both keep as one.
+    /// Returns the number of pages shared with `other`.
     #[cfg(test)]
     pub(super) fn shared_with(&self, other: &Self) -> usize {
         let pages = self.pages.keys();
@@ -170,12 +171,12 @@ impl Content {
         if Arc::get_mut(page).is_none() {
             *page = Arc::new(page.duplicate());
         }
-        Arc::get_mut(page).expect("nobody else has it")
+        Arc::get_mut(page).expect("the page was just made unique")
     }
 }
 
-/// Splits `length` bytes from `at` on at the borders of blocks, such as pages: the number of each
-/// block, the range within the block, the range within the bytes.
+/// Splits `length` bytes at offset `at` at multiples of `block`. Yields the block number, the range
+/// within the block and the range within the input for each part.
 pub(super) fn parts(
     at: u64,
     length: usize,
@@ -195,7 +196,7 @@ pub(super) fn parts(
     })
 }
 
-/// An offset within one page.
+/// Converts an offset within a page to `usize`.
 fn index(offset: u64) -> usize {
     usize::try_from(offset).expect("an offset within a page is small")
 }
@@ -205,20 +206,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_cut_off_does_not_come_back() {
-        let mut content = Content::new(&PageStore::of_a_test());
+    fn truncated_data_reads_as_zeros_after_growth() {
+        let mut content = Content::new(&PageStore::for_test());
         content.write(4090, &[7; 20]);
         content.resize(4094);
         content.resize(8000);
         let mut expected = vec![0; 8000];
         expected[4090..4094].fill(7);
         assert_eq!(content.read(0, 9000), expected);
-        assert_eq!(content.stored(), 4096, "the page behind the cut is gone");
+        assert_eq!(
+            content.stored(),
+            4096,
+            "the page after the truncation point is freed"
+        );
     }
 
     #[test]
-    fn zeroing_leaves_both_sides_alone() {
-        let mut content = Content::new(&PageStore::of_a_test());
+    fn zeroing_preserves_surrounding_bytes() {
+        let mut content = Content::new(&PageStore::for_test());
         content.write(0, &[1; 3 * PAGE]);
         content.zero(10..2 * PAGE as u64 + 10);
         let read = content.read(0, 3 * PAGE);
@@ -229,8 +234,8 @@ mod tests {
     }
 
     #[test]
-    fn holes_hold_no_stored_byte() {
-        let mut content = Content::new(&PageStore::of_a_test());
+    fn holes_do_not_count_as_stored() {
+        let mut content = Content::new(&PageStore::for_test());
         content.write(3 * PAGE as u64, &[1; 5]);
         content.write(PAGE as u64, &[1; 1]);
         assert_eq!(content.written(), PAGE as u64 + 5);

@@ -1,4 +1,4 @@
-//! Bytes that change while nobody looks, and how to change them back.
+//! Corrupts the data of a stopped node, and reverts the corruption.
 
 use std::collections::BTreeMap;
 
@@ -13,12 +13,13 @@ use super::{
 };
 use crate::proof::Damaged;
 
-/// Puts back what was there before.
+/// A deferred action that reverts one damage fault.
 pub(super) struct Undo(Box<dyn FnOnce(&mut Volume) + Send>);
 
-/// Changes the volume; `None` when it holds nothing that could be changed.
+/// Applies `damage` to the volume. Returns `None` if there is nothing to damage.
 ///
-/// Only its process was killed: what it wrote is durable by then, fsynced or not.
+/// The node was killed without a power loss, so all of its writes are made durable first, even
+/// those without an fsync.
 pub(super) fn damage(
     state: &mut DiskState,
     damage: Damage,
@@ -29,19 +30,19 @@ pub(super) fn damage(
     match damage {
         Damage::BitFlip(bits) => flip(volume, bits, rng),
         Damage::Truncate => truncate(volume, rng),
-        Damage::Restore => Some(replace(volume, state.older.clone()?)),
-        Damage::Wipe => Some(replace(volume, volume.emptied())),
+        Damage::Restore => Some(replace(volume, state.checkpoint.clone()?)),
+        Damage::Wipe => Some(replace(volume, volume.to_empty())),
     }
 }
 
-/// Everything is durable, and nobody has anything open.
+/// Makes all data durable and drops all open handles.
 fn settle(volume: &mut Volume) {
     volume.sync_all();
     let lost = volume.lose_power(Keep::Nothing, &mut ChaCha8Rng::seed_from_u64(0));
-    assert_eq!(lost.bytes, 0, "all of it was synced");
+    assert_eq!(lost.bytes, 0, "a synced volume loses no data");
 }
 
-/// The files that hold something, with how many bytes of them do.
+/// Returns the path, inode number and stored byte count of each file that contains data.
 fn files(volume: &Volume) -> Vec<(String, u64, u64)> {
     let files = volume.walk().into_iter().filter_map(|(path, number)| {
         let written = volume.file(number).ok()?.current().written();
@@ -50,7 +51,7 @@ fn files(volume: &Volume) -> Vec<(String, u64, u64)> {
     files.collect()
 }
 
-/// Every stored bit has the same chance, and each is hit once at most: of fewer than that, all are.
+/// Flips `bits` distinct stored bits, chosen uniformly, or all stored bits if there are fewer.
 fn flip(volume: &mut Volume, bits: u16, rng: &mut ChaCha8Rng) -> Option<(Damaged, Undo)> {
     let files = files(volume);
     let all: u64 = files.iter().map(|(_, _, written)| written).sum();
@@ -59,38 +60,42 @@ fn flip(volume: &mut Volume, bits: u16, rng: &mut ChaCha8Rng) -> Option<(Damaged
     }
     let mut damaged = Damaged::default();
     let mut flipped = Vec::new();
-    for (position, mask) in drawn(all, bits, rng) {
+    for (position, mask) in sample_bits(all, bits, rng) {
         let mut left = position;
         for (path, number, written) in &files {
             if left >= *written {
                 left -= written;
                 continue;
             }
-            let file = volume.file_mut(*number).expect("found just now");
-            let at = file.current().nth_stored(left).expect("among the written");
-            let was = file.current().read(at, 1)[0];
-            let is = was ^ mask;
-            file.damage(|content| content.write(at, &[is]));
+            let file = volume.file_mut(*number).expect("the file was just listed");
+            let at = file
+                .current()
+                .nth_stored(left)
+                .expect("the index is below the stored size");
+            let original = file.current().read(at, 1)[0];
+            let corrupted = original ^ mask;
+            file.damage(|content| content.write(at, &[corrupted]));
             damaged.bytes += 1;
             damaged.files.insert(path.clone());
-            flipped.push((*number, at, was, is));
+            flipped.push((*number, at, original, corrupted));
             break;
         }
     }
     let undo = move |volume: &mut Volume| {
-        for (number, at, was, is) in flipped {
+        for (number, at, original, corrupted) in flipped {
             if let Ok(file) = volume.file_mut(number)
-                && file.current().read(at, 1) == [is]
+                && file.current().read(at, 1) == [corrupted]
             {
-                file.damage(|content| content.write(at, &[was]));
+                file.damage(|content| content.write(at, &[original]));
             }
         }
     };
     Some((damaged, Undo(Box::new(undo))))
 }
 
-/// So many different bits of so many bytes: which bytes, and which bits of each.
-fn drawn(bytes: u64, bits: u16, rng: &mut ChaCha8Rng) -> BTreeMap<u64, u8> {
+/// Samples `bits` distinct bits from `bytes` bytes. Returns a bit mask for each affected byte
+/// offset.
+fn sample_bits(bytes: u64, bits: u16, rng: &mut ChaCha8Rng) -> BTreeMap<u64, u8> {
     let all = usize::try_from(bytes.saturating_mul(8)).unwrap_or(usize::MAX);
     let mut masks: BTreeMap<u64, u8> = BTreeMap::new();
     for bit in index::sample(rng, all, all.min(usize::from(bits))) {
@@ -105,7 +110,7 @@ fn truncate(volume: &mut Volume, rng: &mut ChaCha8Rng) -> Option<(Damaged, Undo)
         return None;
     }
     let (path, number, _) = &files[rng.random_range(0..files.len())];
-    let file = volume.file_mut(*number).expect("found just now");
+    let file = volume.file_mut(*number).expect("the file was just listed");
     let len = file.current().len();
     let cut_at = len - rng.random_range(1..=len.min(PAGE as u64));
     let bytes = file.current().read(cut_at, PAGE);
@@ -131,13 +136,15 @@ fn replace(volume: &mut Volume, other: Volume) -> (Damaged, Undo) {
     (damaged, Undo(Box::new(|volume| *volume = before)))
 }
 
-/// How many bytes of the one's files the other has not, and in which files.
+/// Returns the bytes and files of `one` that are missing or different in `other`.
 fn difference(one: &Volume, other: &Volume) -> Damaged {
-    let there: BTreeMap<_, _> = other.walk().into_iter().collect();
+    let other_files: BTreeMap<_, _> = other.walk().into_iter().collect();
     let mut damaged = Damaged::default();
     for (path, number) in one.walk() {
         let Ok(file) = one.file(number) else { continue };
-        let found = there.get(&path).and_then(|number| other.file(*number).ok());
+        let found = other_files
+            .get(&path)
+            .and_then(|number| other.file(*number).ok());
         let differ = file.current().differ(found.map(File::current));
         if differ > 0 || found.is_none() {
             damaged.bytes += differ;
@@ -148,7 +155,8 @@ fn difference(one: &Volume, other: &Volume) -> Damaged {
 }
 
 impl Undo {
-    /// Puts back what was there, wherever the damage is still as it was done.
+    /// Reverts the damage, except for bit flips and truncations that the node has since
+    /// overwritten.
     pub(super) fn apply(self, state: &mut DiskState) {
         settle(&mut state.volume);
         (self.0)(&mut state.volume);
@@ -156,14 +164,16 @@ impl Undo {
 }
 
 impl Volume {
-    /// The same disk with nothing on it.
-    fn emptied(&self) -> Self {
+    /// Returns a copy of the volume with no files.
+    fn to_empty(&self) -> Self {
         let mut empty = self.clone();
-        let top = empty.directory_mut(ROOT).expect("always there");
+        let top = empty
+            .directory_mut(ROOT)
+            .expect("the root directory exists");
         top.current.clear();
         top.durable.clear();
         empty.inodes.retain(|number, _| *number == ROOT);
-        empty.nameless.clear();
+        empty.unlinked.clear();
         empty
     }
 }
@@ -173,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn as_many_bits_are_hit_as_asked_for_or_as_there_are() {
+    fn samples_the_requested_number_of_distinct_bits() {
         for (bytes, bits) in [
             (16_384, 65_535),
             (16_384, 3),
@@ -183,7 +193,7 @@ mod tests {
             (2, 15),
         ] {
             for seed in 0..20 {
-                let hit = drawn(bytes, bits, &mut ChaCha8Rng::seed_from_u64(seed));
+                let hit = sample_bits(bytes, bits, &mut ChaCha8Rng::seed_from_u64(seed));
                 let count: u32 = hit.values().map(|mask| mask.count_ones()).sum();
                 assert_eq!(
                     u64::from(count),

@@ -1,4 +1,4 @@
-//! Replies that are delayed: the file system's own thread must not wait.
+//! Delays FUSE replies without blocking the file system's thread.
 
 use std::{
     io,
@@ -15,7 +15,7 @@ enum TimerCommand {
     Quit,
 }
 
-/// Sends replies when their time has come, on a thread of its own.
+/// A background thread that sends each reply when it is due.
 pub(super) struct DelayedReplies {
     sender: Sender<TimerCommand>,
     thread: Option<JoinHandle<()>>,
@@ -25,7 +25,7 @@ impl DelayedReplies {
     pub(super) fn start() -> io::Result<Self> {
         let (sender, receiver) = channel();
         let thread = std::thread::Builder::new()
-            .name("late answers".to_owned())
+            .name("delayed replies".to_owned())
             .spawn(move || run(&receiver))?;
         Ok(Self {
             sender,
@@ -33,7 +33,7 @@ impl DelayedReplies {
         })
     }
 
-    /// Sends `reply` after `delay`; at once where that is nothing.
+    /// Runs `reply` after `delay`, or immediately if `delay` is zero.
     pub(super) fn send_after(&self, delay: Duration, reply: impl FnOnce() + Send + 'static) {
         if delay.is_zero() {
             return reply();
@@ -42,7 +42,7 @@ impl DelayedReplies {
         let _ = self.sender.send(TimerCommand::Reply(due, Box::new(reply)));
     }
 
-    /// What waits goes out now: nothing is slow any more.
+    /// Sends all pending replies immediately. Called when a fault is healed.
     pub(super) fn flush(&self) {
         let _ = self.sender.send(TimerCommand::Flush);
     }

@@ -1,4 +1,4 @@
-//! One node's disk, as its file system and its faults find it: what every request must pass.
+//! The state of one node's simulated disk, and the effect of its active faults on each request.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -6,33 +6,34 @@ use nix::errno::Errno;
 
 use super::{Ailment, AilmentId, volume::Volume};
 
-/// More than any run needs; a node that fills it finds the disk full, not the machine's memory.
+/// The capacity of a disk in bytes. It exceeds the needs of any run, and ensures that a runaway
+/// node gets ENOSPC instead of exhausting the machine's memory.
 pub(super) const CAPACITY: u64 = 4 << 30;
 
 #[derive(Debug)]
 pub(super) struct DiskState {
     pub(super) volume: Volume,
-    /// As it was when faults began: what `restore` brings back.
-    pub(super) older: Option<Volume>,
-    /// Counts how often it was switched on. A file system that was mounted before is dead.
+    /// The checkpoint taken before faults began, to which the `restore` fault rolls back.
+    pub(super) checkpoint: Option<Volume>,
+    /// The number of power cycles. Mounts from an earlier cycle reject all requests.
     pub(super) power: u64,
-    /// How many bits were told wrongly so far.
+    /// The number of bits flipped in reads so far.
     flips: u64,
     ailments: BTreeMap<AilmentId, ActiveAilment>,
 }
 
-/// An ailment in force, on a disk of ours or behind a filter of calls.
+/// An active disk fault, in either the FUSE or the seccomp backend.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ActiveAilment {
     pub(super) ailment: Ailment,
-    /// How many requests met it.
+    /// The number of requests that hit the fault.
     pub(super) met: u64,
-    /// How many bytes the disk has room for, if it is this that limits it.
+    /// The disk's capacity in bytes, if this fault limits it.
     pub(super) capacity: Option<u64>,
 }
 
 impl ActiveAilment {
-    /// `length` tells how long the files of the disk are now, all together.
+    /// Activates `ailment`. `length` returns the current total size of the disk's files.
     pub(super) fn new(ailment: Ailment, length: impl FnOnce() -> u64) -> Self {
         let capacity = match ailment {
             Ailment::Full => Some(0),
@@ -47,13 +48,13 @@ impl ActiveAilment {
     }
 }
 
-/// What becomes of an fsync.
+/// The combined effect of the active faults on one fsync.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct FsyncVerdict {
     pub(super) fails: bool,
-    /// It says that it did, and does nothing.
+    /// Whether the fsync reports success without persisting anything.
     pub(super) fakes_success: bool,
-    /// Its answer comes so much later.
+    /// The delay before the reply is sent.
     pub(super) delay: Duration,
 }
 
@@ -61,7 +62,7 @@ impl DiskState {
     pub(super) fn new(volume: Volume) -> Self {
         Self {
             volume,
-            older: None,
+            checkpoint: None,
             power: 0,
             flips: 0,
             ailments: BTreeMap::new(),
@@ -73,7 +74,7 @@ impl DiskState {
         self.ailments.insert(id, active);
     }
 
-    /// Removes one ailment; returns how many requests met it.
+    /// Removes fault `id`, and returns the number of requests that hit it.
     pub(super) fn remove(&mut self, id: AilmentId) -> Option<u64> {
         self.ailments.remove(&id).map(|active| active.met)
     }
@@ -86,8 +87,8 @@ impl DiskState {
         self.ailments.keys().copied()
     }
 
-    /// Counts the request at each ailment that `concerns` it; returns those.
-    fn meet(&mut self, concerns: impl Fn(&ActiveAilment) -> bool) -> Vec<Ailment> {
+    /// Records a hit on each active fault for which `concerns` is true, and returns those faults.
+    fn record_hits(&mut self, concerns: impl Fn(&ActiveAilment) -> bool) -> Vec<Ailment> {
         let met = self.ailments.values_mut().filter(|active| concerns(active));
         met.map(|active| {
             active.met += 1;
@@ -96,86 +97,91 @@ impl DiskState {
         .collect()
     }
 
-    /// The same for one ailment: whether it is there.
-    fn meets(&mut self, which: Ailment) -> bool {
-        !self.meet(|active| active.ailment == which).is_empty()
+    /// Records a hit on the fault `which`, and returns true if it is active.
+    fn record_hit(&mut self, which: Ailment) -> bool {
+        !self
+            .record_hits(|active| active.ailment == which)
+            .is_empty()
     }
 
-    /// A read: of which bit of what it reads the wrong value is told, if of any.
+    /// Applies the active faults to a read. If a bit must be flipped, returns a number that selects
+    /// it.
     pub(super) fn read(&mut self) -> Result<Option<u64>, Errno> {
-        let flips = self.meets(Ailment::ReadFlip);
-        if self.meets(Ailment::ReadError) {
+        let flips = self.record_hit(Ailment::ReadFlip);
+        if self.record_hit(Ailment::ReadError) {
             return Err(Errno::EIO);
         }
         Ok(flips.then(|| {
             self.flips += 1;
-            // Another place each time, and the same ones again with the same reads.
+            // The position varies between reads, but is deterministic for a sequence of reads.
             self.flips.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16
         }))
     }
 
-    /// Whether the medium gets nothing of a write that was taken.
+    /// Returns true if an acknowledged write must never become durable.
     pub(super) fn lies_about_writes(&mut self) -> bool {
-        self.meets(Ailment::LyingWrite)
+        self.record_hit(Ailment::LyingWrite)
     }
 
-    /// A write of `bytes` bytes that makes its file longer by `grows`, a hole before them included;
-    /// returns how many of them there is room for. One that goes beyond the room is cut short, and
-    /// the next one refused.
+    /// Applies the active faults to a write of `bytes` bytes that extends its file by `grows`
+    /// bytes, including any hole. Returns the number of bytes that fit: a write that crosses the
+    /// capacity is short, and the next one fails with ENOSPC.
     pub(super) fn write(&mut self, bytes: u64, grows: u64) -> Result<u64, Errno> {
-        if self.meets(Ailment::WriteError) {
+        if self.record_hit(Ailment::WriteError) {
             return Err(Errno::EIO);
         }
-        let short = grows - self.room_for(grows);
+        let short = grows - self.space_for(grows);
         match bytes.saturating_sub(short) {
             0 if short > 0 => Err(Errno::ENOSPC),
             fits => Ok(fits),
         }
     }
 
-    /// Room that is asked for as a whole: all of it, or nothing.
+    /// Applies the active faults to an all-or-nothing allocation of `bytes` bytes.
     pub(super) fn allocate(&mut self, bytes: u64) -> Result<(), Errno> {
-        if self.meets(Ailment::WriteError) {
+        if self.record_hit(Ailment::WriteError) {
             return Err(Errno::EIO);
         }
-        if self.room_for(bytes) >= bytes {
+        if self.space_for(bytes) >= bytes {
             Ok(())
         } else {
             Err(Errno::ENOSPC)
         }
     }
 
-    /// How many of `bytes` more bytes there is room for; what lacks room for all of them is met.
-    fn room_for(&mut self, bytes: u64) -> u64 {
+    /// Returns how many of `bytes` additional bytes fit, and records a hit on each fault that
+    /// prevents all of them from fitting.
+    fn space_for(&mut self, bytes: u64) -> u64 {
         if bytes == 0 || self.volume.stored() >= CAPACITY {
             return 0;
         }
-        let Some(length) = self.length_where_it_counts() else {
+        let Some(length) = self.limited_length() else {
             return bytes;
         };
         let left = |active: &ActiveAilment| {
             let capacity = active.capacity;
             capacity.map_or(u64::MAX, |capacity| capacity.saturating_sub(length))
         };
-        let room = self.ailments.values().map(left).min();
-        let _ = self.meet(|active| left(active) < bytes);
-        bytes.min(room.unwrap_or(u64::MAX))
+        let space = self.ailments.values().map(left).min();
+        let _ = self.record_hits(|active| left(active) < bytes);
+        bytes.min(space.unwrap_or(u64::MAX))
     }
 
-    /// How long all files are together, where something limits that.
-    fn length_where_it_counts(&self) -> Option<u64> {
+    /// Returns the total size of all files, if an active fault limits it.
+    fn limited_length(&self) -> Option<u64> {
         let mut ailments = self.ailments.values();
         let counts = ailments.any(|active| active.ailment.is_about_room());
         counts.then(|| self.volume.length())
     }
 
-    /// A new name, and what it is to stand for: takes no bytes, where there is any room.
+    /// Applies the active faults to the creation of a directory entry, which uses no space but
+    /// fails on a full disk.
     pub(super) fn make(&mut self) -> Result<(), Errno> {
-        let Some(length) = self.length_where_it_counts() else {
+        let Some(length) = self.limited_length() else {
             return Ok(());
         };
         let is_full = |active: &ActiveAilment| active.capacity.is_some_and(|most| most <= length);
-        if self.meet(is_full).is_empty() {
+        if self.record_hits(is_full).is_empty() {
             Ok(())
         } else {
             Err(Errno::ENOSPC)
@@ -184,12 +190,12 @@ impl DiskState {
 
     pub(super) fn sync(&mut self) -> FsyncVerdict {
         let mut verdict = FsyncVerdict::default();
-        for ailment in self.meet(|active| active.ailment.is_about_fsync()) {
+        for ailment in self.record_hits(|active| active.ailment.is_about_fsync()) {
             match ailment {
                 Ailment::FsyncError => verdict.fails = true,
                 Ailment::LyingFsync => verdict.fakes_success = true,
                 Ailment::SlowFsync(delay) => verdict.delay += delay,
-                // No fsync meets any of these.
+                // These faults do not affect fsync.
                 Ailment::ReadError | Ailment::WriteError | Ailment::Full => {}
                 Ailment::FullAfter(_) | Ailment::LyingWrite | Ailment::ReadFlip => {}
             }

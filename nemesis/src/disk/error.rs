@@ -1,4 +1,4 @@
-//! What can go wrong with disks.
+//! The error type of the disk backends.
 
 use std::{
     io,
@@ -8,56 +8,87 @@ use std::{
 use super::{AilmentId, Damage};
 use crate::node::Node;
 
-/// A disk that cannot be made or used.
+/// An error from creating a disk or injecting a disk fault.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DiskError {
-    /// There is no disk under this node's data.
-    #[error("there is no disk of ours under the data of {0}")]
+    /// The node's data directory is not managed by this backend.
+    #[error("the data directory of {0} is not managed by the disk backend")]
     NoDisk(Node),
-    /// The ailment was never installed or is healed.
-    #[error("ailment {} is not installed", .0.0)]
+    /// The disk fault was never installed or has been healed.
+    #[error("disk fault {} is not installed", .0.0)]
     NoSuchAilment(AilmentId),
-    /// These disks cannot do this.
-    #[error("{what} cannot be done here: {why}")]
+    /// The backend does not support the operation.
+    #[error("the disk backend does not support {what}: {why}")]
     Unsupported {
-        /// What was asked.
+        /// The requested operation.
         what: String,
-        /// Why not, and what helps.
+        /// The reason and the suggested fix.
         why: &'static str,
     },
-    /// There is nothing that this could damage.
-    #[error("there is nothing on the disk of {node} for {damage}")]
+    /// The disk holds no data to damage.
+    #[error("cannot apply {damage} to the disk of {node}: there is no data to damage")]
     Nothing {
-        /// Whose disk.
+        /// The node that owns the disk.
         node: Node,
-        /// What was asked.
+        /// The requested damage.
         damage: Damage,
     },
-    /// The device node of FUSE is missing or not accessible.
+    /// The FUSE device is missing or inaccessible.
     #[error("cannot open /dev/fuse: {source}; {advice}")]
     Fuse {
-        /// How it failed.
+        /// The underlying error.
         source: io::Error,
-        /// What to do.
+        /// The suggested fix.
         advice: &'static str,
     },
-    /// A system call failed that should not have.
+    /// A system call failed unexpectedly.
     #[error("disk {}: {call}: {source}", .path.display())]
     Call {
-        /// Where it is mounted.
+        /// The disk's mount point.
         path: PathBuf,
-        /// Which call.
+        /// The operation that failed.
         call: &'static str,
-        /// How it failed.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
 impl DiskError {
-    /// For `map_err`: this call failed for the disk at `path`.
+    /// Returns a closure for `map_err` that reports a failed `call` on the disk at `path`.
     pub(super) fn call(path: &Path, call: &'static str) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self::Call { path, call, source }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::{DiskWanted, advice};
+
+    #[test]
+    fn error_messages() {
+        let (node, damage) = (Node(2), Damage::Truncate);
+        let fuse = |errno| {
+            let source = io::Error::from_raw_os_error(errno);
+            let advice = advice(&source);
+            DiskError::Fuse { source, advice }
+        };
+        let errors = [
+            DiskError::NoDisk(node),
+            DiskError::NoSuchAilment(AilmentId(7)),
+            DiskError::Unsupported {
+                what: "power loss".to_owned(),
+                why: "reason",
+            },
+            DiskError::Nothing { node, damage },
+            fuse(libc::ENOENT),
+            fuse(libc::EACCES),
+            DiskError::call(Path::new("/data"), "mount")(io::Error::other("cause")),
+        ];
+        let mut lines = errors.map(|error| error.to_string()).to_vec();
+        lines.push("tape".parse::<DiskWanted>().unwrap_err().to_string());
+        insta::assert_snapshot!(lines.join("\n"));
     }
 }

@@ -1,45 +1,46 @@
-//! How a disk fails: what a power loss takes, requests that go wrong, bytes that change.
+//! The kinds of disk faults: power losses, failing requests and data corruption.
 
 use std::{fmt, time::Duration};
 
-/// What of the unsynced a power loss lets survive.
+/// The unsynced changes that survive a power loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Keep {
-    /// Nothing of it.
+    /// No unsynced change survives.
     Nothing,
-    /// Any write, and the journal up to any point.
+    /// A random subset of the writes survives, and a random prefix of the directory journal.
     Some,
-    /// As `Some`, and writes in part: whole sectors of 512 bytes.
+    /// Like `Some`, but writes can also survive partially, in 512-byte sectors.
     Torn,
 }
 
-/// How a disk fails.
+/// A kind of fault that affects a disk's requests while it is active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Ailment {
     /// Reads fail with EIO.
     ReadError,
     /// Writes fail with EIO.
     WriteError,
-    /// Fsyncs fail with EIO, and what they were to write never will be.
+    /// Fsyncs fail with EIO, and the data that they covered never becomes durable.
     FsyncError,
-    /// What needs room fails with ENOSPC.
+    /// Requests that need disk space fail with ENOSPC.
     Full,
-    /// So many kilobytes of 1024 bytes more fit on it; what needs room beyond that fails with
-    /// ENOSPC. What is deleted makes room.
+    /// The disk has this many KiB of free space, after which requests fail with ENOSPC. Deleting
+    /// data frees space.
     FullAfter(u32),
-    /// Fsyncs take so much longer.
+    /// Each fsync is delayed by this duration.
     SlowFsync(Duration),
-    /// Fsyncs say that they did, and do nothing.
+    /// Fsyncs report success but persist nothing.
     LyingFsync,
-    /// Writes say that they did, and are read back as long as the machine runs; no fsync, also a
-    /// later one, makes them durable.
+    /// Writes succeed and can be read back until the next power loss, but no fsync ever makes them
+    /// durable.
     LyingWrite,
-    /// Reads return one bit that is wrong; what is on the disk is right.
+    /// Each read returns data with one flipped bit. The stored data is unchanged.
     ReadFlip,
 }
 
 impl Ailment {
-    /// The first word of its text: `read-error`, `slow-fsync`, …
+    /// Returns the keyword for this fault in the fault notation, such as `read-error` or
+    /// `slow-fsync`.
     pub fn name(self) -> &'static str {
         match self {
             Self::ReadError => "read-error",
@@ -53,17 +54,19 @@ impl Ailment {
         }
     }
 
-    /// Whether it shows only when the power goes: what was acknowledged is lost then.
+    /// Returns true if the fault silently drops acknowledged data, which becomes visible only after
+    /// a power loss.
     pub fn is_lie(self) -> bool {
         matches!(self, Self::LyingFsync | Self::LyingWrite)
     }
 
-    /// Whether it takes a disk of ours: a filter of calls does not change what they do.
+    /// Returns true if the fault needs the FUSE backend, because seccomp cannot alter the data of a
+    /// call.
     pub fn takes_fuse(self) -> bool {
         matches!(self, Self::LyingWrite | Self::ReadFlip)
     }
 
-    /// Whether it is an fsync that meets it.
+    /// Returns true if the fault affects fsync calls.
     pub fn is_about_fsync(self) -> bool {
         matches!(
             self,
@@ -71,32 +74,32 @@ impl Ailment {
         )
     }
 
-    /// Whether it is room that it lacks, now or in the end.
+    /// Returns true if the fault limits disk space.
     pub fn is_about_room(self) -> bool {
         matches!(self, Self::Full | Self::FullAfter(_))
     }
 
-    /// Whether a node notices, so that ending itself is a right answer.
+    /// Returns true if a node can detect the fault, so that exiting is a legitimate response.
     pub fn is_noticed(self) -> bool {
         !self.is_lie() && !matches!(self, Self::SlowFsync(_))
     }
 }
 
-/// What is done to the bytes of a disk.
+/// A corruption of the data stored on a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Damage {
-    /// So many bits of its files flip.
+    /// Flips this many bits in the disk's files.
     BitFlip(u16),
-    /// The last bytes of one file are gone: one byte to one page.
+    /// Removes between one byte and one page from the end of one file.
     Truncate,
-    /// The whole disk is as it was when faults began.
+    /// Rolls the whole disk back to its state before faults began.
     Restore,
-    /// The whole disk is empty.
+    /// Deletes everything on the disk.
     Wipe,
 }
 
 impl Damage {
-    /// The first word of its text: `bit-flip`, `wipe`, …
+    /// Returns the keyword for this damage in the fault notation, such as `bit-flip` or `wipe`.
     pub fn name(self) -> &'static str {
         match self {
             Self::BitFlip(_) => "bit-flip",

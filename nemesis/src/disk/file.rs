@@ -1,14 +1,15 @@
-//! A file: what its readers see, what a power loss leaves, and the changes between the two.
+//! A simulated file: its visible contents, its durable contents, and the pending changes between
+//! them.
 //!
 //! ```text
 //!  durable ──pending[0]──pending[1]── … ──▶ current
 //!     ▲ fsync: all of them applied here         ▲ read, write
 //! ```
 //!
-//! Invariant: `pending` applied to `durable` gives `current`, unless the medium lies about writes,
-//! or an fsync has failed: what it was to write is in `current` as long as the machine runs, and
-//! will never be in `durable`, as on Linux (Rebello et al., "Can Applications Recover from fsync
-//! Failures?", USENIX ATC 2020).
+//! Invariant: applying `pending` to `durable` gives `current`, except after a lying write or a
+//! failed fsync. The data of a failed fsync stays in `current` until the next power loss but never
+//! reaches `durable`, as on Linux (Rebello et al., "Can Applications Recover from fsync Failures?",
+//! USENIX ATC 2020).
 
 use std::{ops::Range, sync::Arc};
 
@@ -21,11 +22,11 @@ use super::{
 };
 use crate::proof::Lost;
 
-/// What a disk writes as a whole.
+/// The unit of atomic writes, in bytes.
 const SECTOR: usize = 512;
 
-/// So many bytes wait for an fsync at most: the oldest are then written out without one, as a
-/// kernel does in time.
+/// The maximum number of unsynced bytes per file. Beyond it, the oldest changes become durable
+/// without an fsync, as with kernel writeback.
 const PENDING_MAX: u64 = 16 << 20;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,7 +45,7 @@ impl FileChange {
         }
     }
 
-    /// How many bytes were given to write.
+    /// Returns the number of bytes that this change writes.
     fn bytes(&self) -> u64 {
         match self {
             Self::Write { bytes, .. } => bytes.len() as u64,
@@ -58,10 +59,10 @@ pub(super) struct File {
     current: Content,
     durable: Content,
     pending: Vec<FileChange>,
-    /// The sum of their bytes.
+    /// The total number of bytes written by `pending`.
     pending_bytes: u64,
-    /// Bytes in `current` that the medium was never given, though it said so.
-    lied: u64,
+    /// The number of bytes that lying writes have put in `current` only.
+    volatile_bytes: u64,
     failed_syncs: u64,
 }
 
@@ -73,7 +74,7 @@ impl File {
             durable: empty,
             pending: Vec::new(),
             pending_bytes: 0,
-            lied: 0,
+            volatile_bytes: 0,
             failed_syncs: 0,
         }
     }
@@ -89,10 +90,10 @@ impl File {
         });
     }
 
-    /// A write that the medium says it has, and forgets: no fsync will make it durable.
-    pub(super) fn write_in_vain(&mut self, at: u64, bytes: &[u8]) {
+    /// Performs a lying write, which is visible to reads but never becomes durable.
+    pub(super) fn write_volatile(&mut self, at: u64, bytes: &[u8]) {
         self.current.write(at, bytes);
-        self.lied += bytes.len() as u64;
+        self.volatile_bytes += bytes.len() as u64;
     }
 
     pub(super) fn resize(&mut self, len: u64) {
@@ -118,12 +119,12 @@ impl File {
         }
     }
 
-    /// Whether an fdatasync has to write more than bytes in place: then the journal goes with it.
+    /// Returns true if the length has changed, so that an fdatasync must also commit the journal.
     pub(super) fn needs_journal(&self) -> bool {
         self.durable.len() != self.current.len()
     }
 
-    /// Makes everything durable.
+    /// Makes all pending changes durable.
     pub(super) fn sync(&mut self) {
         for change in &self.pending {
             change.apply(&mut self.durable);
@@ -137,19 +138,20 @@ impl File {
         self.pending_bytes = 0;
     }
 
-    /// An fsync that failed: what it was to write never will be. Returns how many bytes.
-    pub(super) fn give_up_pending(&mut self) -> u64 {
+    /// Simulates a failed fsync: the pending changes never become durable. Returns their size in
+    /// bytes.
+    pub(super) fn discard_pending(&mut self) -> u64 {
         self.failed_syncs += 1;
         self.pending_bytes = 0;
         self.pending.drain(..).map(|change| change.bytes()).sum()
     }
 
-    /// The power is gone.
+    /// Simulates a power loss, and adds the discarded data to `lost`.
     pub(super) fn lose_power(&mut self, keep: Keep, rng: &mut ChaCha8Rng, lost: &mut Lost) {
-        let mut dropped = std::mem::take(&mut self.lied);
+        let mut dropped = std::mem::take(&mut self.volatile_bytes);
         let any = dropped > 0 || !self.pending.is_empty();
         for change in std::mem::take(&mut self.pending) {
-            dropped += keep_some(&change, keep, rng, &mut self.durable);
+            dropped += apply_survivors(&change, keep, rng, &mut self.durable);
         }
         self.pending_bytes = 0;
         if any && !self.durable.is_same(&self.current) {
@@ -159,12 +161,12 @@ impl File {
         self.current = self.durable.clone();
     }
 
-    /// How often it has given up what was to be written.
+    /// Returns the number of fsyncs that have failed.
     pub(super) fn failed_syncs(&self) -> u64 {
         self.failed_syncs
     }
 
-    /// What bytes change on the medium itself, under everybody's feet.
+    /// Syncs the file, then applies `change` directly to its durable contents.
     pub(super) fn damage(&mut self, change: impl Fn(&mut Content)) {
         self.sync();
         change(&mut self.durable);
@@ -172,8 +174,13 @@ impl File {
     }
 }
 
-/// Applies as much of the change as survives; returns how many bytes did not.
-fn keep_some(change: &FileChange, keep: Keep, rng: &mut ChaCha8Rng, durable: &mut Content) -> u64 {
+/// Applies the part of `change` that survives a power loss. Returns the number of bytes lost.
+fn apply_survivors(
+    change: &FileChange,
+    keep: Keep,
+    rng: &mut ChaCha8Rng,
+    durable: &mut Content,
+) -> u64 {
     let survives = keep != Keep::Nothing && rng.random_bool(0.5);
     match (change, keep) {
         (FileChange::Write { at, bytes }, Keep::Torn) => {
@@ -208,8 +215,8 @@ mod tests {
     }
 
     #[test]
-    fn what_was_synced_stays_and_nothing_else() {
-        let mut file = File::new(&PageStore::of_a_test());
+    fn only_synced_data_survives_a_power_loss() {
+        let mut file = File::new(&PageStore::for_test());
         file.write(0, b"kept");
         file.sync();
         file.write(2, b"lost");
@@ -222,8 +229,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_durable_takes_no_room_of_its_own() {
-        let mut file = File::new(&PageStore::of_a_test());
+    fn durable_contents_share_pages_with_current() {
+        let mut file = File::new(&PageStore::for_test());
         file.write(100, &[7; 9000]);
         file.sync();
         assert_eq!(file.current.shared_with(&file.durable), 3);
@@ -233,12 +240,12 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_fsync_gives_up_what_it_was_to_write() {
-        let mut file = File::new(&PageStore::of_a_test());
+    fn failed_fsync_discards_pending_writes() {
+        let mut file = File::new(&PageStore::for_test());
         file.write(0, b"aaaa");
         file.sync();
         file.write(0, b"bb");
-        assert_eq!(file.give_up_pending(), 2);
+        assert_eq!(file.discard_pending(), 2);
         assert_eq!(file.current().read(0, 9), b"bbaa", "still in the cache");
         file.write(3, b"c");
         file.sync();
@@ -246,15 +253,15 @@ mod tests {
         assert_eq!(
             file.current().read(0, 9),
             b"aaac",
-            "the later fsync did not bring it"
+            "a later fsync does not persist the discarded write"
         );
     }
 
     #[test]
-    fn a_torn_write_keeps_whole_sectors() {
+    fn torn_write_keeps_whole_sectors() {
         let mut seen = std::collections::BTreeSet::new();
         for seed in 0..1500 {
-            let mut file = File::new(&PageStore::of_a_test());
+            let mut file = File::new(&PageStore::for_test());
             file.write(0, &[b'.'; 2048]);
             file.sync();
             file.write(100, &[b'Z'; 1900]);
@@ -273,8 +280,8 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_are_written_out_in_time() {
-        let mut file = File::new(&PageStore::of_a_test());
+    fn oldest_pending_writes_are_written_back() {
+        let mut file = File::new(&PageStore::for_test());
         for _ in 0..70 {
             file.write(0, &vec![1; 1 << 20]);
         }

@@ -1,11 +1,11 @@
-//! The edge to the kernel: FUSE requests become calls of the volume, and nothing else.
+//! Translates FUSE requests into operations on the simulated volume.
 //!
-//! Pages are cached by the kernel, so that files can be mapped; writes go through at once, so that
-//! what a process wrote is known here even if it is killed in the same moment. Locks are the
-//! kernel's own.
+//! The kernel caches pages, so that files can be memory-mapped. The cache is write-through, so the
+//! volume sees each write even if the process is killed immediately afterward. The kernel handles
+//! file locks itself.
 #![allow(
     clippy::disallowed_types,
-    reason = "files have times of the wall clock; nothing here depends on them"
+    reason = "file timestamps use the wall clock; no logic depends on them"
 )]
 
 mod requests;
@@ -29,10 +29,11 @@ use super::{
 };
 use crate::sync::lock;
 
-/// Nobody but the kernel changes anything while it is mounted.
-const FOR_EVER: Duration = Duration::from_secs(1 << 30);
+/// The cache lifetime of attributes and entries. While a disk is mounted, all changes go through
+/// the kernel.
+const CACHE_FOREVER: Duration = Duration::from_secs(1 << 30);
 
-/// One mount of a disk, until the power is lost.
+/// The server for one mount of a disk. It is valid until the next power loss.
 pub(super) struct FuseServer {
     state: Arc<Mutex<DiskState>>,
     power: u64,
@@ -40,13 +41,14 @@ pub(super) struct FuseServer {
     listings: Mutex<Listings>,
 }
 
-/// The disk, unless it has lost power since it had this one.
+/// Locks the disk, or fails with EIO if it has been power-cycled since cycle `power`.
 fn powered(state: &Mutex<DiskState>, power: u64) -> Result<MutexGuard<'_, DiskState>, Errno> {
     let state = lock(state);
     (state.power == power).then_some(state).ok_or(Errno::EIO)
 }
 
-/// Whether SIGKILL waits for this thread, which then never returns from its system call.
+/// Returns true if `thread` has a pending SIGKILL, so that it will never return from its system
+/// call.
 fn is_killed(thread: u32) -> bool {
     let status = std::fs::read_to_string(format!("/proc/{thread}/status")).unwrap_or_default();
     let pending = status.lines().find_map(|line| line.strip_prefix("SigPnd:"));
@@ -54,7 +56,7 @@ fn is_killed(thread: u32) -> bool {
     pending.is_some_and(|mask| mask & 1 << (libc::SIGKILL - 1) != 0)
 }
 
-/// Directories as they were when they were opened: a listing is not torn by what goes on.
+/// Snapshots of open directories, which keep a listing consistent under concurrent changes.
 #[derive(Default)]
 struct Listings {
     open: BTreeMap<u64, Vec<(u64, FileType, OsString)>>,
@@ -76,12 +78,13 @@ impl FuseServer {
         }
     }
 
-    /// The disk, unless the power was lost since this was mounted.
+    /// Locks the disk, or fails with EIO if this mount predates the last power loss.
     fn state(&self) -> Result<MutexGuard<'_, DiskState>, Errno> {
         powered(&self.state, self.power)
     }
 
-    /// Does something that gives the kernel a file to know.
+    /// Runs `find`, increments the lookup count of the inode that it returns, and returns its
+    /// attributes.
     fn enter(
         &self,
         find: impl FnOnce(&mut DiskState) -> Result<u64, Errno>,
@@ -92,7 +95,7 @@ impl FuseServer {
         Ok(file_attr(number, state.volume.inode(number)?))
     }
 
-    /// Makes a file, a directory or a symbolic link, where the disk has room for a name.
+    /// Creates a file, directory or symbolic link, unless the disk is full.
     fn make(
         &self,
         parent: INodeNo,
@@ -118,7 +121,7 @@ impl FuseServer {
             (directory.parent, FileType::Directory, "..".into()),
         ];
         let entries = directory.current.iter();
-        listing.extend(entries.map(|(name, below)| (*below, kind(*below), name.clone())));
+        listing.extend(entries.map(|(name, child)| (*child, kind(*child), name.clone())));
         let mut listings = lock(&self.listings);
         listings.next += 1;
         let handle = listings.next;
@@ -126,7 +129,7 @@ impl FuseServer {
         Ok(handle)
     }
 
-    /// Returns how many of the bytes were written.
+    /// Writes `bytes` to file `number` at offset `at`. Returns the number of bytes written.
     fn write_at(&self, number: u64, at: u64, bytes: &[u8]) -> Result<usize, Errno> {
         let mut state = self.state()?;
         let (length, count) = (
@@ -135,11 +138,12 @@ impl FuseServer {
         );
         let grows = at.saturating_add(count).saturating_sub(length);
         let fits = state.write(count, grows)?;
-        let bytes = &bytes[..usize::try_from(fits).expect("no more than there are")];
+        let bytes =
+            &bytes[..usize::try_from(fits).expect("the result is at most the write's length")];
         let lies = state.lies_about_writes();
         let file = state.volume.file_mut(number)?;
         if lies {
-            file.write_in_vain(at, bytes);
+            file.write_volatile(at, bytes);
         } else {
             file.write(at, bytes);
         }
@@ -148,9 +152,9 @@ impl FuseServer {
         Ok(bytes.len())
     }
 
-    /// An fsync of the thread `caller`. A slow one makes nothing durable before its end, and
-    /// nothing at all if its caller is killed meanwhile: so a power loss can come in the middle of
-    /// it.
+    /// Handles an fsync by the thread `caller`. A slow fsync persists nothing until its delay has
+    /// elapsed, and nothing at all if the caller is killed first. A power loss can therefore
+    /// interrupt it.
     fn sync(
         &self,
         number: u64,
@@ -166,20 +170,20 @@ impl FuseServer {
         if verdict.fails
             && let Ok(file) = state.volume.file_mut(number)
         {
-            file.give_up_pending();
+            file.discard_pending();
         }
         let failures = move |state: &DiskState| state.volume.file(number).map(File::failed_syncs);
         let failed = failures(&state);
         drop(state);
         let (state, power) = (Arc::clone(&self.state), self.power);
         self.delayed_replies.send_after(verdict.delay, move || {
-            let answer = if verdict.fails || !verdict.delay.is_zero() && is_killed(caller) {
+            let result = if verdict.fails || !verdict.delay.is_zero() && is_killed(caller) {
                 Err(Errno::EIO)
             } else if verdict.fakes_success {
                 Ok(())
             } else {
                 powered(&state, power).and_then(|mut state| {
-                    // One that failed meanwhile has given up what this one was to write.
+                    // If another fsync failed in the meantime, it discarded this one's data.
                     if failures(&state) == failed {
                         make_durable(&mut state.volume)
                     } else {
@@ -187,7 +191,7 @@ impl FuseServer {
                     }
                 })
             };
-            reply_empty(answer, reply);
+            reply_empty(result, reply);
         });
     }
 
@@ -197,12 +201,12 @@ impl FuseServer {
         const ZERO: i32 = libc::FALLOC_FL_ZERO_RANGE;
         let mut state = self.state()?;
         let end = at.checked_add(length).ok_or(Errno::EFBIG)?;
-        let there = state.volume.file(number)?.current().len();
-        // A file system keeps some room for itself whenever it is asked for any.
+        let file_length = state.volume.file(number)?.current().len();
+        // Every allocation needs some space for metadata, even if the file does not grow.
         if mode & PUNCH == PUNCH {
             state.write(0, 0)?;
         } else {
-            state.allocate(end.saturating_sub(there).max(1))?;
+            state.allocate(end.saturating_sub(file_length).max(1))?;
         }
         let file = state.volume.file_mut(number)?;
         if ![0, KEEP_SIZE, PUNCH, ZERO, ZERO | KEEP_SIZE].contains(&mode) {
@@ -246,7 +250,7 @@ fn file_type(inode: &Inode) -> FileType {
     }
 }
 
-/// What `stat` shows.
+/// Returns the attributes that `stat` reports for an inode.
 fn file_attr(number: u64, inode: &Inode) -> FileAttr {
     let (size, stored) = match &inode.kind {
         InodeKind::File(file) => (file.current().len(), file.current().stored()),
@@ -286,7 +290,7 @@ fn reply_empty(result: Result<(), Errno>, reply: ReplyEmpty) {
 
 fn reply_entry(result: Result<FileAttr, Errno>, reply: ReplyEntry) {
     match result {
-        Ok(attributes) => reply.entry(&FOR_EVER, &attributes, Generation(0)),
+        Ok(attributes) => reply.entry(&CACHE_FOREVER, &attributes, Generation(0)),
         Err(errno) => reply.error(fuse_errno(errno)),
     }
 }

@@ -1,13 +1,14 @@
-//! What became of names since they were last durable: the journal, and who commits it.
+//! The journal of directory changes that are not yet durable.
 //!
-//! | directories | an fsync of a file | an fsync of a directory | after a power loss |
+//! | directories | fsync of a file | fsync of a directory | survives a power loss |
 //! |---|---|---|---|
-//! | journalled | commits the journal | commits the journal | a beginning of the journal |
-//! | strict | commits no name | commits the names in it | for each directory a beginning |
+//! | journalled | commits the journal | commits the journal | a prefix of the journal |
+//! | strict | commits no entries | commits its entries | a prefix for each directory |
 //!
-//! Journalled is what ext4 and XFS do: changes of names become durable in the order in which they
-//! were made. Strict is what POSIX promises, and no more: neither the file's own name, nor that a
-//! rename between two directories is whole. One within a directory is: it happens, or it does not.
+//! Journalled mode models ext4 and XFS: directory changes become durable in the order in which they
+//! were made. Strict mode provides only the POSIX guarantees: an fsync of a file does not persist
+//! its directory entry, and a rename between two directories is not atomic. A rename within one
+//! directory is atomic in both modes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,7 +23,7 @@ use super::{
 };
 use crate::proof::Lost;
 
-/// One name, and what it stands for from now on.
+/// A change that points a directory entry to an inode, or removes it if `to` is `None`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct DirectoryEdit {
     pub(super) parent: u64,
@@ -42,7 +43,7 @@ impl DirectoryEdit {
     }
 }
 
-/// Edits that are not durable yet, oldest first; those of one step happen all or not at all.
+/// The edits that are not yet durable, oldest first. The edits of one step are atomic.
 #[derive(Debug, Clone)]
 pub(super) struct Journal {
     directories: Directories,
@@ -59,7 +60,7 @@ impl Journal {
         self.steps.push(edits);
     }
 
-    /// The numbers that it may yet give a name, and the directories in which.
+    /// Returns the inodes that pending edits refer to, as their target or their parent directory.
     pub(super) fn mentioned(&self) -> BTreeSet<u64> {
         let edits = self.steps.iter().flatten();
         edits
@@ -72,7 +73,8 @@ impl Journal {
         edits.any(|edit| edit.to == Some(number))
     }
 
-    /// Takes out what an fsync of the directory `number` (of a file, if `None`) commits.
+    /// Removes and returns the edits that an fsync commits. `number` is the synced directory, or
+    /// `None` for a file.
     fn take(&mut self, number: Option<u64>) -> Vec<DirectoryEdit> {
         match (self.directories, number) {
             (Directories::Journalled, _) => std::mem::take(&mut self.steps).concat(),
@@ -88,56 +90,56 @@ impl Journal {
         }
     }
 
-    /// What of it survives a power loss; counts what does not.
+    /// Returns the edits that survive a power loss, and counts the others in `lost`.
     fn survivors(
         &mut self,
         keep: Keep,
         rng: &mut ChaCha8Rng,
         lost: &mut Lost,
     ) -> Vec<DirectoryEdit> {
-        // One order of all steps, or one for each directory.
+        // Journalled mode has one sequence of steps; strict mode has one per directory.
         let directories = self.directories;
-        let order_of = |edit: &DirectoryEdit| match directories {
+        let sequence_of = |edit: &DirectoryEdit| match directories {
             Directories::Journalled => ROOT,
             Directories::Strict => edit.parent,
         };
-        let mut orders: BTreeMap<u64, Vec<Vec<DirectoryEdit>>> = BTreeMap::new();
+        let mut sequences: BTreeMap<u64, Vec<Vec<DirectoryEdit>>> = BTreeMap::new();
         for step in std::mem::take(&mut self.steps) {
-            // A step has one edit or two, so those of one order stand side by side.
-            for part in step.chunk_by(|one, other| order_of(one) == order_of(other)) {
-                let order = orders.entry(order_of(&part[0])).or_default();
-                order.push(part.to_vec());
+            // A step has at most two edits, so edits of the same sequence are adjacent.
+            for part in step.chunk_by(|one, other| sequence_of(one) == sequence_of(other)) {
+                let sequence = sequences.entry(sequence_of(&part[0])).or_default();
+                sequence.push(part.to_vec());
             }
         }
         let mut kept = Vec::new();
-        for mut order in orders.into_values() {
+        for mut sequence in sequences.into_values() {
             let survive = match keep {
                 Keep::Nothing => 0,
-                Keep::Some | Keep::Torn => rng.random_range(0..=order.len()),
+                Keep::Some | Keep::Torn => rng.random_range(0..=sequence.len()),
             };
-            lost.names += order[survive..].iter().flatten().count() as u64;
-            order.truncate(survive);
-            kept.extend(order.concat());
+            lost.names += sequence[survive..].iter().flatten().count() as u64;
+            sequence.truncate(survive);
+            kept.extend(sequence.concat());
         }
         kept
     }
 }
 
 impl Volume {
-    /// Makes a file durable. `data` only: as fdatasync does, which leaves the journal alone where
-    /// the file keeps its length and had a name before.
+    /// Makes file `number` durable. If `data` is true, behaves like fdatasync, which skips the
+    /// journal if the file's length and directory entry are already durable.
     pub(super) fn sync(&mut self, number: u64, data: bool) -> Result<(), nix::errno::Errno> {
         let file = self.file_mut(number)?;
-        let whole = !data || file.needs_journal();
+        let commits_journal = !data || file.needs_journal();
         file.sync();
-        if whole || self.journal.names(number) {
+        if commits_journal || self.journal.names(number) {
             let edits = self.journal.take(None);
             self.commit(edits);
         }
         Ok(())
     }
 
-    /// Makes a directory durable.
+    /// Makes the entries of directory `number` durable.
     pub(super) fn sync_directory(&mut self, number: u64) -> Result<(), nix::errno::Errno> {
         self.directory(number)?;
         let edits = self.journal.take(Some(number));
@@ -145,7 +147,7 @@ impl Volume {
         Ok(())
     }
 
-    /// Makes everything durable, as a machine does that is left alone.
+    /// Makes everything durable, as background writeback eventually does.
     pub(super) fn sync_all(&mut self) {
         for inode in self.inodes.values_mut() {
             match &mut inode.kind {
@@ -162,7 +164,7 @@ impl Volume {
             return;
         }
         for DirectoryEdit { parent, name, to } in edits {
-            // A directory that was removed since needs no names.
+            // Skip edits to a directory that has since been removed.
             let Ok(directory) = self.directory_mut(parent) else {
                 continue;
             };
@@ -174,8 +176,8 @@ impl Volume {
         self.collect();
     }
 
-    /// The power is gone: what was not durable is lost, but for what `keep` lets survive, and
-    /// nobody has anything open any more.
+    /// Simulates a power loss: discards all data that is not durable, except as allowed by `keep`,
+    /// and drops all open handles.
     pub(super) fn lose_power(&mut self, keep: Keep, rng: &mut ChaCha8Rng) -> Lost {
         let mut lost = Lost::default();
         let kept = self.journal.survivors(keep, rng, &mut lost);
@@ -194,30 +196,34 @@ impl Volume {
         lost
     }
 
-    /// What a file system check does at the next start: each directory has one name, and what has
-    /// none is gone.
+    /// Repairs the tree as fsck would: leaves each directory with one name, and removes unreachable
+    /// inodes.
     fn recover(&mut self) {
         let mut reached = BTreeSet::from([ROOT]);
-        let mut ahead = vec![ROOT];
-        while let Some(number) = ahead.pop() {
+        let mut pending = vec![ROOT];
+        while let Some(number) = pending.pop() {
             let entries = match self.directory(number) {
                 Ok(directory) => directory.current.clone(),
                 Err(_) => continue,
             };
-            for (name, below) in entries {
-                let again = !reached.insert(below);
-                let inode = self.inodes.get_mut(&below);
+            for (name, child) in entries {
+                let is_revisited = !reached.insert(child);
+                let inode = self.inodes.get_mut(&child);
                 match inode {
-                    Some(inode) if !(again && matches!(inode.kind, InodeKind::Directory(_))) => {
+                    Some(inode)
+                        if !(is_revisited && matches!(inode.kind, InodeKind::Directory(_))) =>
+                    {
                         inode.links += 1;
                         if let InodeKind::Directory(directory) = &mut inode.kind {
                             directory.parent = number;
-                            ahead.push(below);
+                            pending.push(child);
                         }
                     }
-                    // A second name of a directory, or a name of nothing.
+                    // The entry is a second name for a directory, or its inode does not exist.
                     _ => {
-                        let directory = self.directory_mut(number).expect("looked at just now");
+                        let directory = self
+                            .directory_mut(number)
+                            .expect("the directory was just read");
                         directory.current.remove(&name);
                         directory.durable.remove(&name);
                     }
@@ -225,6 +231,6 @@ impl Volume {
             }
         }
         self.inodes.retain(|number, _| reached.contains(number));
-        self.nameless.clear();
+        self.unlinked.clear();
     }
 }

@@ -1,4 +1,4 @@
-//! A file system of ours at a path, from mount to unmount. No helper program is run.
+//! Mounts and unmounts the simulated file system directly, without `fusermount`.
 
 use std::{
     fs::OpenOptions,
@@ -14,9 +14,9 @@ use nix::{
 };
 
 use super::{DiskError, advice, fuse_server::FuseServer};
-use crate::allocator::spare_memory;
+use crate::allocator::limit_retention;
 
-/// A mounted file system; dropping it unmounts.
+/// A mounted file system. Dropping it unmounts it.
 pub(super) struct Mount {
     path: PathBuf,
     session: BackgroundSession,
@@ -24,7 +24,7 @@ pub(super) struct Mount {
 
 impl Mount {
     pub(super) fn new(path: &Path, server: FuseServer) -> Result<Self, DiskError> {
-        spare_memory();
+        limit_retention();
         let device = OpenOptions::new().read(true).write(true).open("/dev/fuse");
         let device: OwnedFd = device
             .map_err(|source| {
@@ -52,22 +52,24 @@ impl Mount {
         let session = Session::from_fd(server, device, SessionACL::All, config)
             .and_then(Session::spawn)
             .map_err(|source| {
-                // Nobody would ever answer: it must not stay.
+                // Without a session, every request to the mount would hang.
                 let _ = umount2(path, MntFlags::MNT_DETACH);
-                failed("serve")(source)
+                failed("start the FUSE session")(source)
             })?;
         let path = path.to_owned();
         Ok(Self { path, session })
     }
 
-    /// Makes the kernel drop the pages that it has cached of these files.
-    pub(super) fn forget_pages(&self, files: &[u64]) -> Result<(), DiskError> {
+    /// Invalidates the kernel's page cache for the inodes in `files`.
+    pub(super) fn invalidate_cache(&self, files: &[u64]) -> Result<(), DiskError> {
         let notifier = self.session.notifier();
         for number in files {
             match notifier.inval_inode(INodeNo(*number), 0, 0) {
-                // One that the kernel does not know has nothing cached.
+                // An inode that the kernel does not know has no cached pages.
                 Err(error) if error.kind() != ErrorKind::NotFound => {
-                    return Err(DiskError::call(&self.path, "forget what is cached")(error));
+                    return Err(DiskError::call(&self.path, "invalidate the page cache")(
+                        error,
+                    ));
                 }
                 _ => {}
             }
@@ -78,7 +80,7 @@ impl Mount {
 
 impl Drop for Mount {
     fn drop(&mut self) {
-        // It is ours and there; a second name of it, in a namespace of somebody else, cannot be.
+        // This cannot fail: the mount exists, and no other mount namespace has a copy of it.
         let _ = umount2(&self.path, MntFlags::MNT_DETACH);
     }
 }

@@ -1,7 +1,7 @@
-//! Where a disk's pages are kept: in a file that has no name.
+//! Stores the pages of a simulated disk in an unlinked file.
 //!
-//! On the heap they would take many times their size: each mount has a thread of its own, whose
-//! allocator gives nothing back that lies between two pages in use.
+//! On the heap they would use many times their size: each mount has its own thread, whose allocator
+//! arena cannot release free memory between pages that are in use.
 
 use std::{
     fs::{self, OpenOptions},
@@ -14,19 +14,19 @@ use std::{
 use crate::sync::lock;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 
-/// Bytes in a page.
+/// The page size in bytes.
 pub(super) const PAGE: usize = 4096;
 
 pub(super) type PageBytes = [u8; PAGE];
 
-/// The pages of one disk, and of whatever was copied from it.
+/// The backing store for the pages of one disk and its copies.
 #[derive(Debug)]
 pub(super) struct PageStore {
     file: fs::File,
     slots: Mutex<Slots>,
 }
 
-/// How many pages the file has room for, and which of them nobody uses.
+/// The number of page slots in the file, and the unused ones among them.
 #[derive(Debug, Default)]
 struct Slots {
     count: u64,
@@ -34,10 +34,10 @@ struct Slots {
 }
 
 impl PageStore {
-    /// With a file in this folder, which nobody else can open and which ends with this process; in
-    /// memory where the folder takes none, as that of a probe.
-    pub(super) fn within(folder: &Path) -> io::Result<Arc<Self>> {
-        let file = match nameless_file(folder) {
+    /// Creates a store backed by an unlinked file in `directory`, which disappears when this
+    /// process exits. Falls back to memory if the file cannot be created, as in a probe.
+    pub(super) fn within(directory: &Path) -> io::Result<Arc<Self>> {
+        let file = match unlinked_file(directory) {
             Ok(file) => file,
             Err(_) => memfd_create(c"pages", MFdFlags::MFD_CLOEXEC)?.into(),
         };
@@ -50,13 +50,13 @@ impl PageStore {
     }
 
     #[cfg(test)]
-    pub(super) fn of_a_test() -> Arc<Self> {
+    pub(super) fn for_test() -> Arc<Self> {
         Self::new(tempfile::tempfile().unwrap())
     }
 }
 
-fn nameless_file(folder: &Path) -> io::Result<fs::File> {
-    let path = folder.join(format!(".pages-{}", std::process::id()));
+fn unlinked_file(directory: &Path) -> io::Result<fs::File> {
+    let path = directory.join(format!(".pages-{}", std::process::id()));
     let mut options = OpenOptions::new();
     options.read(true).write(true).create_new(true);
     let file = options.open(&path)?;
@@ -65,7 +65,7 @@ fn nameless_file(folder: &Path) -> io::Result<fs::File> {
 }
 
 impl Slots {
-    /// Keeps these bytes in the file; `None` where it cannot take them.
+    /// Writes `bytes` to a free slot and returns the slot, or `None` if the write fails.
     fn put(&mut self, file: &fs::File, bytes: &PageBytes) -> Option<u64> {
         let slot = self.free.pop().unwrap_or(self.count);
         self.count = self.count.max(slot + 1);
@@ -77,53 +77,53 @@ impl Slots {
     }
 }
 
-/// One page; whoever shares it sees the same bytes.
+/// One page of data, which several files may share.
 #[derive(Debug)]
 pub(super) struct Page {
     store: Arc<PageStore>,
-    place: PageLocation,
+    location: PageLocation,
 }
 
 #[derive(Debug)]
 enum PageLocation {
-    /// The slot in the store's file.
+    /// A slot in the store's file.
     File(u64),
-    /// Where that takes no more, memory has to do.
+    /// Heap memory, used if writing to the file fails.
     Memory(Box<PageBytes>),
 }
 
 impl Page {
     pub(super) fn new(store: &Arc<PageStore>, bytes: &PageBytes) -> Self {
         let slot = lock(&store.slots).put(&store.file, bytes);
-        let place = slot.map_or_else(
+        let location = slot.map_or_else(
             || PageLocation::Memory(Box::new(*bytes)),
             PageLocation::File,
         );
         let store = Arc::clone(store);
-        Self { store, place }
+        Self { store, location }
     }
 
-    /// Fills `bytes` with what lies in it from `from` on.
+    /// Fills `bytes` from the page, starting at offset `from`.
     pub(super) fn read(&self, from: usize, bytes: &mut [u8]) {
-        match &self.place {
+        match &self.location {
             PageLocation::Memory(page) => bytes.copy_from_slice(&page[from..from + bytes.len()]),
             PageLocation::File(slot) => {
                 let at = offset(*slot) + from as u64;
                 let read = self.store.file.read_exact_at(bytes, at);
-                read.unwrap_or_else(|error| give_up(&error));
+                read.unwrap_or_else(|error| abort_on_data_loss(&error));
             }
         }
     }
 
     pub(super) fn write(&mut self, from: usize, bytes: &[u8]) {
-        match &mut self.place {
+        match &mut self.location {
             PageLocation::Memory(page) => page[from..from + bytes.len()].copy_from_slice(bytes),
             PageLocation::File(slot) => {
                 let (slot, at) = (*slot, offset(*slot) + from as u64);
                 if self.store.file.write_all_at(bytes, at).is_err() {
                     let mut page = Box::new(self.bytes());
                     page[from..from + bytes.len()].copy_from_slice(bytes);
-                    self.place = PageLocation::Memory(page);
+                    self.location = PageLocation::Memory(page);
                     lock(&self.store.slots).free.push(slot);
                 }
             }
@@ -136,7 +136,7 @@ impl Page {
         bytes
     }
 
-    /// Another page with the same bytes.
+    /// Returns a copy of the page.
     pub(super) fn duplicate(&self) -> Self {
         Self::new(&self.store, &self.bytes())
     }
@@ -144,7 +144,7 @@ impl Page {
 
 impl Drop for Page {
     fn drop(&mut self) {
-        if let PageLocation::File(slot) = self.place {
+        if let PageLocation::File(slot) = self.location {
             lock(&self.store.slots).free.push(slot);
         }
     }
@@ -154,12 +154,16 @@ fn offset(slot: u64) -> u64 {
     slot * PAGE as u64
 }
 
-/// The machine itself has lost bytes that a node relies on: no verdict about the node may follow.
-#[allow(clippy::print_stderr, reason = "there is nobody left to return it to")]
-fn give_up(error: &io::Error) -> ! {
+/// Aborts the process. The real machine has lost a node's data, so any verdict about that node
+/// would be invalid.
+#[allow(
+    clippy::print_stderr,
+    reason = "the process aborts, so the error cannot be returned"
+)]
+fn abort_on_data_loss(error: &io::Error) -> ! {
     eprintln!(
-        "ordeal: cannot read what the nodes have stored, in a file without a name: {error}; look \
-         at the disk that has the results"
+        "ordeal: cannot read the nodes' data from the simulated disk's backing file: {error}; \
+         check the disk that holds the results directory"
     );
     std::process::abort()
 }
@@ -169,8 +173,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_keeps_what_was_written_and_gives_its_room_back() {
-        let store = PageStore::of_a_test();
+    fn pages_keep_their_data_and_reuse_slots() {
+        let store = PageStore::for_test();
         let page = |byte| Page::new(&store, &[byte; PAGE]);
         let mut pages: Vec<Page> = (0..5).map(page).collect();
         pages[4].write(10, b"other");
@@ -179,21 +183,21 @@ mod tests {
         assert_eq!(&read, b"\x04other\x04");
         pages.drain(..4);
         let again: Vec<Page> = (5..9).map(page).collect();
-        assert_eq!(lock(&store.slots).count, 5, "what was free is used again");
+        assert_eq!(lock(&store.slots).count, 5, "free slots are reused");
         for (page, byte) in again.iter().zip(5..) {
             assert_eq!(page.bytes(), [byte; PAGE]);
         }
     }
 
     #[test]
-    fn a_folder_that_takes_no_file_is_no_obstacle() {
+    fn unwritable_directory_falls_back_to_memfd() {
         let store = PageStore::within(Path::new("/proc")).unwrap();
         assert_eq!(Page::new(&store, &[7; PAGE]).bytes(), [7; PAGE]);
         assert_eq!(lock(&store.slots).count, 1);
     }
 
     #[test]
-    fn memory_has_to_do_where_the_file_takes_nothing() {
+    fn full_file_falls_back_to_the_heap() {
         let full = OpenOptions::new().write(true).open("/dev/full").unwrap();
         let store = PageStore::new(full);
         let page = Page::new(&store, &[7; PAGE]);

@@ -1,4 +1,4 @@
-//! What of a volume can be reached: by a name, by the kernel, or after a power loss.
+//! Traversal, size accounting and garbage collection of a volume's inodes.
 
 use std::path::PathBuf;
 
@@ -8,14 +8,14 @@ use super::{
 };
 
 impl Volume {
-    /// The kernel was told of it once more.
+    /// Increments the FUSE lookup count of inode `number`.
     pub(super) fn look_up(&mut self, number: u64) {
         if let Some(inode) = self.inodes.get_mut(&number) {
             inode.lookups += 1;
         }
     }
 
-    /// The kernel has forgotten it so many times.
+    /// Decrements the FUSE lookup count of inode `number` by `times`.
     pub(super) fn forget(&mut self, number: u64, times: u64) {
         if let Some(inode) = self.inodes.get_mut(&number) {
             inode.lookups = inode.lookups.saturating_sub(times);
@@ -23,10 +23,11 @@ impl Volume {
         self.collect();
     }
 
-    /// Drops what nobody can reach any more, whatever happens.
+    /// Frees the unlinked inodes that the kernel no longer references and that no power loss could
+    /// bring back.
     pub(super) fn collect(&mut self) {
         let unused = |number: &u64| self.inodes[number].lookups == 0;
-        if !self.nameless.iter().any(unused) {
+        if !self.unlinked.iter().any(unused) {
             return;
         }
         let mut needed = self.journal.mentioned();
@@ -35,24 +36,24 @@ impl Volume {
                 needed.extend(directory.durable.values());
             }
         }
-        let gone: Vec<u64> = self
-            .nameless
+        let garbage: Vec<u64> = self
+            .unlinked
             .iter()
             .copied()
             .filter(|number| unused(number) && !needed.contains(number))
             .collect();
-        for number in gone {
-            self.nameless.remove(&number);
+        for number in garbage {
+            self.unlinked.remove(&number);
             self.inodes.remove(&number);
         }
     }
 
-    /// How long its files are, all together.
+    /// Returns the total length of all files in bytes.
     pub(super) fn length(&self) -> u64 {
         self.contents().map(Content::len).sum()
     }
 
-    /// How many bytes its files take.
+    /// Returns the number of bytes allocated for all files.
     pub(super) fn stored(&self) -> u64 {
         self.contents().map(Content::stored).sum()
     }
@@ -64,14 +65,14 @@ impl Volume {
         })
     }
 
-    /// Everything by its path, directories before what is in them.
+    /// Returns the path and inode number of every entry, with directories before their contents.
     pub(super) fn walk(&self) -> Vec<(PathBuf, u64)> {
         let mut found = Vec::new();
-        let mut ahead = vec![(PathBuf::new(), ROOT)];
-        while let Some((path, number)) = ahead.pop() {
+        let mut pending = vec![(PathBuf::new(), ROOT)];
+        while let Some((path, number)) = pending.pop() {
             if let Ok(directory) = self.directory(number) {
-                let below = directory.current.iter().rev();
-                ahead.extend(below.map(|(name, number)| (path.join(name), *number)));
+                let children = directory.current.iter().rev();
+                pending.extend(children.map(|(name, number)| (path.join(name), *number)));
             }
             if number != ROOT {
                 found.push((path, number));

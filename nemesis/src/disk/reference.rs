@@ -1,7 +1,7 @@
-//! The volume against a second, naive one: random work, and power losses in between.
+//! Compares the volume with a naive reference model, under random operations and power losses.
 //!
-//! The reference knows paths instead of directories and whole trees instead of a journal: what is
-//! durable is a copy of the tree as it was at the last fsync that had to write names.
+//! The model has paths instead of directories, and no journal: its durable state is a copy of the
+//! whole tree from the last fsync that committed directory entries.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -49,19 +49,20 @@ type Tree = BTreeMap<String, Entry>;
 struct Model {
     tree: Tree,
     durable_tree: Tree,
-    /// Now, and durably.
+    /// The current and durable contents of each file.
     files: Vec<(Vec<u8>, Vec<u8>)>,
-    /// Files that were given a name since names were last durable.
+    /// The files that have gained a directory entry since the last commit.
     named: BTreeSet<usize>,
 }
 
-fn above(path: &str) -> &str {
-    path.rsplit_once('/').map_or("", |(above, _)| above)
+fn parent_path(path: &str) -> &str {
+    path.rsplit_once('/')
+        .map_or("", |(parent_path, _)| parent_path)
 }
 
 impl Model {
     fn has_parent(&self, path: &str) -> bool {
-        above(path).is_empty() || self.tree.get(above(path)) == Some(&Entry::Directory)
+        parent_path(path).is_empty() || self.tree.get(parent_path(path)) == Some(&Entry::Directory)
     }
 
     fn is_empty(&self, path: &str) -> bool {
@@ -81,14 +82,14 @@ impl Model {
         self.named.clear();
     }
 
-    /// Whether it was possible.
-    fn work(&mut self, work: &FsOp) -> bool {
-        match work {
+    /// Applies `op`, and returns true if it succeeded.
+    fn apply(&mut self, op: &FsOp) -> bool {
+        match op {
             FsOp::Create(path) | FsOp::Mkdir(path) => {
                 if !self.has_parent(path) || self.tree.contains_key(path) {
                     return false;
                 }
-                let entry = if matches!(work, FsOp::Mkdir(_)) {
+                let entry = if matches!(op, FsOp::Mkdir(_)) {
                     Entry::Directory
                 } else {
                     self.files.push(Default::default());
@@ -222,20 +223,20 @@ fn number(volume: &Volume, path: &str) -> Result<u64, Errno> {
     Ok(here)
 }
 
-fn place<'a>(volume: &Volume, path: &'a str) -> Result<(u64, &'a OsStr), Errno> {
+fn parent_and_name<'a>(volume: &Volume, path: &'a str) -> Result<(u64, &'a OsStr), Errno> {
     let name = path.rsplit('/').next().unwrap_or(path);
-    Ok((number(volume, above(path))?, OsStr::new(name)))
+    Ok((number(volume, parent_path(path))?, OsStr::new(name)))
 }
 
-pub(super) fn try_work(volume: &mut Volume, work: &FsOp) -> Result<(), Errno> {
+pub(super) fn apply_op(volume: &mut Volume, op: &FsOp) -> Result<(), Errno> {
     let (by, now) = (Attributes::default(), Duration::ZERO);
-    match work {
+    match op {
         FsOp::Create(path) => {
-            let (parent, name) = place(volume, path)?;
+            let (parent, name) = parent_and_name(volume, path)?;
             volume.make(parent, name, NewInode::File, by).map(drop)
         }
         FsOp::Mkdir(path) => {
-            let (parent, name) = place(volume, path)?;
+            let (parent, name) = parent_and_name(volume, path)?;
             volume.make(parent, name, NewInode::Directory, by).map(drop)
         }
         FsOp::Write(path, at, byte, length) => {
@@ -248,21 +249,21 @@ pub(super) fn try_work(volume: &mut Volume, work: &FsOp) -> Result<(), Errno> {
             volume.file_mut(number).map(|file| file.resize(*len))
         }
         FsOp::Unlink(path) => {
-            let (parent, name) = place(volume, path)?;
+            let (parent, name) = parent_and_name(volume, path)?;
             volume.unlink(parent, name, now)
         }
         FsOp::Rmdir(path) => {
-            let (parent, name) = place(volume, path)?;
+            let (parent, name) = parent_and_name(volume, path)?;
             volume.directory(volume.find(parent, name)?)?;
             volume.rmdir(parent, name, now)
         }
         FsOp::Rename(from, to) => {
-            let (from, to) = (place(volume, from)?, place(volume, to)?);
+            let (from, to) = (parent_and_name(volume, from)?, parent_and_name(volume, to)?);
             volume.rename(from, to, now)
         }
         FsOp::Link(from, to) => {
             let number = number(volume, from)?;
-            let (parent, name) = place(volume, to)?;
+            let (parent, name) = parent_and_name(volume, to)?;
             volume.link(number, parent, name, now)
         }
         FsOp::Fsync(path) => volume.sync(number(volume, path)?, false),
@@ -275,9 +276,9 @@ pub(super) fn try_work(volume: &mut Volume, work: &FsOp) -> Result<(), Errno> {
     }
 }
 
-/// A new disk.
+/// Returns an empty volume.
 pub(super) fn empty(directories: Directories) -> Volume {
-    Volume::new(directories, Attributes::default(), PageStore::of_a_test())
+    Volume::new(directories, Attributes::default(), PageStore::for_test())
 }
 
 pub(super) fn contents(volume: &Volume) -> BTreeMap<String, Option<Vec<u8>>> {
@@ -291,14 +292,12 @@ pub(super) fn contents(volume: &Volume) -> BTreeMap<String, Option<Vec<u8>>> {
     contents.collect()
 }
 
-// ---------------------------------------------------------------- both
-
 fn path() -> impl Strategy<Value = String> {
     let paths = ["a", "b", "d", "d/a", "d/b", "d/e", "d/e/a", "f", "f/a"];
     prop::sample::select(paths.to_vec()).prop_map(str::to_owned)
 }
 
-fn work() -> impl Strategy<Value = FsOp> {
+fn op() -> impl Strategy<Value = FsOp> {
     let write = (path(), 0..20_000_u64, any::<u8>(), 1..6000_usize);
     prop_oneof![
         4 => path().prop_map(FsOp::Create),
@@ -320,28 +319,28 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_work_leaves_what_the_reference_leaves(work in prop::collection::vec(work(), 1..80)) {
+    fn volume_matches_the_reference_model(ops in prop::collection::vec(op(), 1..80)) {
         let mut volume = empty(Directories::Journalled);
         let mut naive = Model::default();
-        for one in &work {
-            let possible = naive.work(one);
-            let done = try_work(&mut volume, one);
+        for one in &ops {
+            let possible = naive.apply(one);
+            let done = apply_op(&mut volume, one);
             prop_assert_eq!(done.is_ok(), possible, "{:?}: {:?}", one, done);
             prop_assert_eq!(contents(&volume), naive.contents(), "after {:?}", one);
         }
     }
 
-    /// Whatever survives, it is a tree that can be walked, and what was synced is in it.
+    /// After any power loss, the tree is consistent and contains the synced data.
     #[test]
-    fn what_was_synced_survives_any_loss(
-        work in prop::collection::vec(work(), 1..60),
+    fn synced_data_survives_any_power_loss(
+        ops in prop::collection::vec(op(), 1..60),
         seed: u64,
         torn: bool,
         strict: bool,
     ) {
         let mut volume = empty([Directories::Journalled, Directories::Strict][usize::from(strict)]);
-        for one in &work {
-            let _ = try_work(&mut volume, one);
+        for one in &ops {
+            let _ = apply_op(&mut volume, one);
         }
         let name = OsStr::new("kept");
         let kept = volume.make(ROOT, name, NewInode::File, Attributes::default()).unwrap();
@@ -360,33 +359,33 @@ proptest! {
             prop_assert!(*number == ROOT || links > 0, "{} has no name", number);
         }
         let _ = again.lose_power(keep, &mut ChaCha8Rng::seed_from_u64(seed));
-        prop_assert_eq!(found, contents(&again), "the same seed loses the same");
+        prop_assert_eq!(found, contents(&again), "the same seed gives the same result");
     }
 }
 
 #[test]
-fn a_strict_directory_forgets_names_that_were_not_synced() {
+fn strict_mode_loses_unsynced_directory_entries() {
     let mut volume = empty(Directories::Strict);
-    let work = [
+    let ops = [
         FsOp::Mkdir("d".into()),
         FsOp::FsyncDirectory(String::new()),
         FsOp::Create("d/a".into()),
         FsOp::Write("d/a".into(), 0, 7, 3),
         FsOp::Fsync("d/a".into()),
     ];
-    for one in &work {
-        try_work(&mut volume, one).unwrap();
+    for one in &ops {
+        apply_op(&mut volume, one).unwrap();
     }
     let mut synced = volume.clone();
-    try_work(&mut volume, &FsOp::LosePower).unwrap();
+    apply_op(&mut volume, &FsOp::LosePower).unwrap();
     assert_eq!(contents(&volume), [("d".to_owned(), None)].into());
-    try_work(&mut synced, &FsOp::FsyncDirectory("d".into())).unwrap();
-    try_work(&mut synced, &FsOp::LosePower).unwrap();
+    apply_op(&mut synced, &FsOp::FsyncDirectory("d".into())).unwrap();
+    apply_op(&mut synced, &FsOp::LosePower).unwrap();
     assert_eq!(contents(&synced)["d/a"], Some(vec![7; 3]));
 }
 
 #[test]
-fn a_file_without_a_name_is_kept_only_as_long_as_somebody_needs_it() {
+fn unlinked_file_is_freed_when_closed() {
     let mut volume = empty(Directories::Journalled);
     let (name, by) = (OsStr::new("a"), Attributes::default());
     let number = volume.make(ROOT, name, NewInode::File, by).unwrap();
@@ -396,5 +395,5 @@ fn a_file_without_a_name_is_kept_only_as_long_as_somebody_needs_it() {
     volume.sync_directory(ROOT).unwrap();
     volume.file_mut(number).unwrap().write(0, b"still open");
     volume.forget(number, 1);
-    assert_eq!(volume.inodes.len(), 1, "the top directory");
+    assert_eq!(volume.inodes.len(), 1, "only the root directory remains");
 }

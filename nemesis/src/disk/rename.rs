@@ -1,4 +1,4 @@
-//! What a power loss leaves of a rename.
+//! Tests of the possible outcomes of a rename that a power loss interrupts.
 
 use std::collections::BTreeSet;
 
@@ -6,24 +6,24 @@ use rand::{SeedableRng, rngs::ChaCha8Rng};
 
 use super::{
     Directories, Keep,
-    reference::{FsOp, contents, empty, try_work},
+    reference::{FsOp, apply_op, contents, empty},
 };
 
-/// What may be left of `new`, which holds four bytes, and of an empty `log` when the power goes
-/// right after the one was renamed to `to`: each outcome once, files with their lengths.
+/// Renames the four-byte file `new` to `to`, next to an empty file `log`, and then loses power.
+/// Returns the distinct outcomes as lists of files and lengths.
 fn after_a_rename(directories: Directories, to: &str) -> Vec<String> {
     let mut volume = empty(directories);
-    let work = [
+    let ops = [
         FsOp::Mkdir("d".into()),
         FsOp::Create("log".into()),
         FsOp::Create("new".into()),
         FsOp::Write("new".into(), 0, 7, 4),
     ];
-    for one in &work {
-        try_work(&mut volume, one).unwrap();
+    for op in &ops {
+        apply_op(&mut volume, op).unwrap();
     }
     volume.sync_all();
-    try_work(&mut volume, &FsOp::Rename("new".into(), to.into())).unwrap();
+    apply_op(&mut volume, &FsOp::Rename("new".into(), to.into())).unwrap();
     let left = |seed| {
         let mut volume = volume.clone();
         let _ = volume.lose_power(Keep::Some, &mut ChaCha8Rng::seed_from_u64(seed));
@@ -36,7 +36,7 @@ fn after_a_rename(directories: Directories, to: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_rename_happens_whole_or_not_at_all_where_it_stays_in_its_directory() {
+fn rename_within_a_directory_is_atomic() {
     use Directories::{Journalled, Strict};
     for directories in [Journalled, Strict] {
         assert_eq!(
@@ -52,7 +52,7 @@ fn a_rename_happens_whole_or_not_at_all_where_it_stays_in_its_directory() {
         after_a_rename(Journalled, "d/new"),
         ["d/new 4, log 0", "log 0, new 4"]
     );
-    // Of two directories each has its own fate: it may have no name any more, or two.
+    // The two directories persist independently, so the file can have no name or both.
     let each = [
         "d/new 4, log 0",
         "d/new 4, log 0, new 4",

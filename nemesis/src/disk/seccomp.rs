@@ -1,19 +1,22 @@
-//! Ill disks without disks of ours: calls that concern the node's data wait for an answer, by a
-//! seccomp filter.
+//! A disk fault backend that intercepts system calls on the real disk with seccomp user
+//! notification.
 //!
 //! ```text
-//!  node ── fsync(fd) ──▶ kernel: filter ──▶ listener ──▶ a thread of ours: whose file is fd?
-//!                            ▲                                │  goes on, fails, waits, or lies
-//!                            └────────────── answer ──────────┘
+//!  node ── fsync(fd) ──▶ seccomp filter ──▶ listener thread: is fd in the data directory?
+//!                            ▲                    │  continue, fail, delay or fake success
+//!                            └────── reply ───────┘
 //! ```
 //!
-//! It takes no root, no device and no mount, and works for any program. What it cannot do: take
-//! back what is on the disk, so no power loss and no damage, and what an fsync that fails was to
-//! write stays; a write of a file that is opened with `O_DSYNC` goes through a lying fsync, since
-//! no filter does the half of a call; and sync(2), which tells of no error, through one that fails.
-//! What is read and written through mapped memory, or through another's descriptor of a socket,
-//! meets no filter. Only calls that some planned fault is about wait at all, but those also
-//! while nothing is ill; for what ails an fsync that is every write too.
+//! It needs no root, device or mount, and works with any executable. Its limits are:
+//!
+//! - It cannot discard stored data. Power loss and damage are unsupported, and the data of a failed
+//!   fsync stays on the disk.
+//! - It cannot execute half of a call, so an `O_DSYNC` write is not affected by a lying fsync.
+//! - sync(2) reports no errors, so it is not affected by a failing fsync.
+//! - I/O through mapped memory or through another process's socket descriptor is not intercepted.
+//!
+//! Only the calls that a planned fault can affect are intercepted, but they are intercepted even
+//! while no fault is active. For failing and slow fsyncs, this includes all writes.
 
 mod growth;
 mod listener;
@@ -41,9 +44,9 @@ use crate::{
     sys,
 };
 
-const NO_POWER: &str = "a filter of calls cannot take back what is on a disk; it takes FUSE";
+const NEEDS_FUSE: &str = "seccomp cannot discard or alter stored data; use `--disk fuse`";
 
-/// Disks of the machine, and a filter between them and the nodes.
+/// A disk backend that injects faults into the nodes' system calls on their real data directories.
 pub struct SeccompDisks {
     disks: BTreeMap<Node, Arc<FilteredDisk>>,
     operations: BTreeSet<DiskOperation>,
@@ -51,34 +54,35 @@ pub struct SeccompDisks {
     clocks: Option<Arc<VdsoClocks>>,
 }
 
-/// What ails one node's disk.
+/// One node's data directory and its active faults.
 struct FilteredDisk {
     path: PathBuf,
     ailments: Mutex<BTreeMap<AilmentId, ActiveAilment>>,
 }
 
 impl SeccompDisks {
-    /// Watches over these directories, for these ailments and no others.
+    /// Creates a backend for the data directories in `paths`. Only the faults in `ailments` can be
+    /// installed later.
     ///
     /// # Errors
     ///
-    /// When a directory is not there, or no filter can be made for this processor.
+    /// Fails if a directory does not exist or the CPU architecture is unsupported.
     pub fn new(
         paths: BTreeMap<Node, PathBuf>,
         ailments: &BTreeSet<Ailment>,
     ) -> Result<Self, DiskError> {
         if !sys::can_filter_calls() {
             return Err(DiskError::Unsupported {
-                what: "a filter of calls".to_owned(),
-                why: "it is made for x86_64 and aarch64 only; use FUSE",
+                what: "this CPU architecture".to_owned(),
+                why: "the seccomp filter exists for x86_64 and aarch64 only; use `--disk fuse`",
             });
         }
         let mut disks = BTreeMap::new();
         for (node, path) in paths {
-            // A descriptor leads to the real path, whatever links the path goes through.
+            // Descriptors resolve to canonical paths, so compare against the canonical path.
             let real = fs::canonicalize(&path);
             let filtered = FilteredDisk {
-                path: real.map_err(DiskError::call(&path, "find its real path"))?,
+                path: real.map_err(DiskError::call(&path, "resolve the path"))?,
                 ailments: Mutex::default(),
             };
             disks.insert(node, Arc::new(filtered));
@@ -87,26 +91,26 @@ impl SeccompDisks {
             disks,
             operations: ailments
                 .iter()
-                .flat_map(|ailment| DiskOperation::met_by(*ailment).iter().copied())
+                .flat_map(|ailment| DiskOperation::affected_by(*ailment).iter().copied())
                 .collect(),
             next: AtomicU64::new(1),
             clocks: None,
         })
     }
 
-    /// The same, of nodes that also have these clocks. A process has one filter whose calls wait:
-    /// it is ours then, and has the clocks follow the node from program to program.
+    /// Makes the filter also report exec calls to `clocks`. This is required if the nodes have
+    /// clock faults too, because a process can have only one seccomp listener.
     #[must_use]
     pub fn with_clocks(self, clocks: Arc<VdsoClocks>) -> Self {
         let clocks = Some(clocks);
         Self { clocks, ..self }
     }
 
-    /// Puts the filter on a command that starts a node, and starts the thread that answers.
+    /// Adds the seccomp filter to `command`, which starts `node`, and starts the listener thread.
     ///
     /// # Errors
     ///
-    /// When there are no sockets or threads to be had.
+    /// Fails if a socket or thread cannot be created.
     pub fn filter(&self, node: Node, command: &mut Command) -> io::Result<()> {
         let Some(filtered) = self.disks.get(&node) else {
             return Ok(());
@@ -130,7 +134,7 @@ impl Disks for SeccompDisks {
     fn remember(&self) {}
 
     fn lose_power(&self, _: Node, _: Keep, _: u64) -> Result<Lost, DiskError> {
-        Err(unsupported("a power loss"))
+        Err(unsupported("power loss"))
     }
 
     fn install(&self, node: Node, ailment: Ailment) -> Result<AilmentId, DiskError> {
@@ -138,13 +142,13 @@ impl Disks for SeccompDisks {
         if ailment.takes_fuse() {
             return Err(unsupported(ailment.name()));
         }
-        if !DiskOperation::met_by(ailment)
+        if !DiskOperation::affected_by(ailment)
             .iter()
             .all(|operation| self.operations.contains(operation))
         {
             return Err(DiskError::Unsupported {
                 what: ailment.to_string(),
-                why: "the nodes were started with a filter that is not about it",
+                why: "the nodes' seccomp filter was not configured for this fault",
             });
         }
         let id = AilmentId(self.next.fetch_add(1, Relaxed));
@@ -178,13 +182,13 @@ impl Disks for SeccompDisks {
     }
 
     fn repair(&self, _: Node) -> Result<(), DiskError> {
-        Err(unsupported("undoing damage"))
+        Err(unsupported("reverting damage"))
     }
 }
 
 fn unsupported(what: &str) -> DiskError {
     DiskError::Unsupported {
         what: what.to_owned(),
-        why: NO_POWER,
+        why: NEEDS_FUSE,
     }
 }

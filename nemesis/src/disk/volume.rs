@@ -1,7 +1,8 @@
-//! A file system as a value: what is there, what would be there after a power loss, no I/O.
+//! An in-memory file system model that tracks both its visible and its durable state. It performs
+//! no I/O.
 //!
-//! Files keep their unsynced changes apart (`file.rs`), directories theirs in one journal
-//! (`journal.rs`). Owners, modes, times and the targets of symbolic links are durable at once.
+//! Each file tracks its own unsynced changes (`file.rs`), and all directories share one journal
+//! (`journal.rs`). Owners, modes, timestamps and symbolic link targets are durable immediately.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,10 +21,10 @@ use super::{
     page_store::PageStore,
 };
 
-/// The number of the top directory.
+/// The inode number of the root directory.
 pub(super) const ROOT: u64 = 1;
 
-/// Names → numbers.
+/// The entries of a directory, from names to inode numbers.
 pub(super) type Entries = BTreeMap<OsString, u64>;
 
 #[derive(Debug, Clone)]
@@ -32,18 +33,17 @@ pub(super) struct Volume {
     pub(super) journal: Journal,
     store: Arc<PageStore>,
     next: u64,
-    /// What no directory names any more, and is there for those who have it open or for the
-    /// journal.
-    pub(super) nameless: BTreeSet<u64>,
+    /// The unlinked inodes, kept while they are open or the journal refers to them.
+    pub(super) unlinked: BTreeSet<u64>,
 }
 
 #[derive(Debug, Clone)]
 pub(super) struct Inode {
     pub(super) kind: InodeKind,
     pub(super) attributes: Attributes,
-    /// How many names it has.
+    /// The number of hard links.
     pub(super) links: u32,
-    /// How often the kernel was told of it and has not forgotten it.
+    /// The FUSE lookup count: the number of references that the kernel holds.
     pub(super) lookups: u64,
 }
 
@@ -54,7 +54,7 @@ pub(super) enum InodeKind {
     Symlink(PathBuf),
 }
 
-/// What [`Volume::make`] is to make.
+/// The kind of inode for [`Volume::make`] to create.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum NewInode<'a> {
     File,
@@ -69,7 +69,7 @@ pub(super) struct Directory {
     pub(super) parent: u64,
 }
 
-/// What `stat` shows besides kind and size. Times count from 1970.
+/// The `stat` attributes other than type and size. Times are relative to the Unix epoch.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Attributes {
     pub(super) mode: u16,
@@ -81,21 +81,21 @@ pub(super) struct Attributes {
 }
 
 impl Volume {
-    /// With nothing in it but its top directory.
+    /// Creates a volume that contains only the root directory.
     pub(super) fn new(directories: Directories, with: Attributes, store: Arc<PageStore>) -> Self {
         let mut volume = Self {
             inodes: BTreeMap::new(),
             journal: Journal::new(directories),
             store,
             next: ROOT,
-            nameless: BTreeSet::new(),
+            unlinked: BTreeSet::new(),
         };
         let top = Directory {
             parent: ROOT,
             ..Directory::default()
         };
         volume.add(InodeKind::Directory(top), with);
-        volume.nameless.clear();
+        volume.unlinked.clear();
         volume
     }
 
@@ -110,7 +110,7 @@ impl Volume {
             lookups: 0,
         };
         self.inodes.insert(number, inode);
-        self.nameless.insert(number);
+        self.unlinked.insert(number);
         number
     }
 
@@ -157,7 +157,7 @@ impl Volume {
         found.copied().ok_or(Errno::ENOENT)
     }
 
-    /// Makes an inode and gives it a name; returns its number.
+    /// Creates an inode and links it as `name` in `parent`. Returns its number.
     pub(super) fn make(
         &mut self,
         parent: u64,
@@ -171,7 +171,7 @@ impl Volume {
         }
         let kind = match new {
             NewInode::File => InodeKind::File(File::new(&self.store)),
-            // It learns its parent with its name.
+            // `edit` sets the parent when it links the directory.
             NewInode::Directory => InodeKind::Directory(Directory::default()),
             NewInode::Symlink(target) => InodeKind::Symlink(target.to_owned()),
         };
@@ -216,7 +216,7 @@ impl Volume {
         Ok(())
     }
 
-    /// Moves `from` to `to`, in one step of the journal, over what was there.
+    /// Moves `from` to `to` in one journal step, replacing any existing entry.
     pub(super) fn rename(
         &mut self,
         from: (u64, &OsStr),
@@ -226,11 +226,11 @@ impl Volume {
         check_length(to.1)?;
         let number = self.find(from.0, from.1)?;
         self.directory(to.0)?;
-        if let Ok(over) = self.find(to.0, to.1) {
-            if over == number {
+        if let Ok(replaced) = self.find(to.0, to.1) {
+            if replaced == number {
                 return Ok(());
             }
-            self.may_replace(number, over)?;
+            self.may_replace(number, replaced)?;
         }
         if self.is_within(to.0, number) {
             return Err(Errno::EINVAL);
@@ -243,9 +243,9 @@ impl Volume {
         Ok(())
     }
 
-    fn may_replace(&self, number: u64, over: u64) -> Result<(), Errno> {
+    fn may_replace(&self, number: u64, replaced: u64) -> Result<(), Errno> {
         let moved = matches!(self.inode(number)?.kind, InodeKind::Directory(_));
-        match (&self.inode(over)?.kind, moved) {
+        match (&self.inode(replaced)?.kind, moved) {
             (InodeKind::Directory(there), true) if there.current.is_empty() => Ok(()),
             (InodeKind::Directory(_), true) => Err(Errno::ENOTEMPTY),
             (InodeKind::Directory(_), false) => Err(Errno::EISDIR),
@@ -254,7 +254,7 @@ impl Volume {
         }
     }
 
-    /// Whether the directory `which` is `top` or lies somewhere below it.
+    /// Returns true if the directory `which` is `top` or one of its descendants.
     fn is_within(&self, which: u64, top: u64) -> bool {
         let mut here = which;
         while here != top && here != ROOT {
@@ -266,7 +266,7 @@ impl Volume {
         here == top
     }
 
-    /// Swaps what two names stand for, in one step of the journal.
+    /// Swaps two directory entries in one journal step.
     pub(super) fn exchange(
         &mut self,
         one: (u64, &OsStr),
@@ -285,22 +285,28 @@ impl Volume {
         Ok(())
     }
 
-    /// Changes what names stand for, now, and after a power loss as soon as the journal is
-    /// committed.
+    /// Applies `edits` to the visible state, and appends them to the journal as one step.
     fn edit(&mut self, edits: Vec<DirectoryEdit>, now: Duration) {
         for DirectoryEdit { parent, name, to } in &edits {
-            let directory = self.directory_mut(*parent).expect("looked at before");
+            let directory = self
+                .directory_mut(*parent)
+                .expect("the caller checked the parent");
             let before = match to {
                 Some(number) => directory.current.insert(name.clone(), *number),
                 None => directory.current.remove(name),
             };
-            let above = self.inode_mut(*parent).expect("looked at before");
-            (above.attributes.modified, above.attributes.changed) = (now, now);
+            let parent_inode = self
+                .inode_mut(*parent)
+                .expect("the caller checked the parent");
+            (
+                parent_inode.attributes.modified,
+                parent_inode.attributes.changed,
+            ) = (now, now);
             if let Some(number) = before {
-                self.count(number, false, now);
+                self.adjust_links(number, false, now);
             }
             if let Some(number) = to {
-                self.count(*number, true, now);
+                self.adjust_links(*number, true, now);
                 if let Ok(directory) = self.directory_mut(*number) {
                     directory.parent = *parent;
                 }
@@ -309,21 +315,21 @@ impl Volume {
         self.journal.append(edits);
     }
 
-    fn count(&mut self, number: u64, more: bool, now: Duration) {
+    fn adjust_links(&mut self, number: u64, is_added: bool, now: Duration) {
         let inode = self
             .inodes
             .get_mut(&number)
-            .expect("a name stands for something");
-        inode.links = if more {
+            .expect("every entry refers to an inode");
+        inode.links = if is_added {
             inode.links + 1
         } else {
             inode.links - 1
         };
         inode.attributes.changed = now;
         if inode.links == 0 {
-            self.nameless.insert(number);
+            self.unlinked.insert(number);
         } else {
-            self.nameless.remove(&number);
+            self.unlinked.remove(&number);
         }
     }
 }

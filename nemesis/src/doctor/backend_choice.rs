@@ -1,25 +1,32 @@
-//! Which network a run gets, given what was asked for and what was seen to work.
+//! Selects the network backend from the user's preference and the probe results.
 
-use super::Row;
+use super::{Row, iptables::NETEM};
 use crate::network::{Backend, Choice, Wanted};
 
-/// Decides. `kernel` is what was tried with iptables and tc: a row for all that the plan needs of
-/// them, none where it needs nothing.
-pub(super) fn decide(wanted: Wanted, kernel: &[Row]) -> Choice {
+/// Selects the backend. `kernel` holds the iptables and tc probe results for the planned faults,
+/// and is empty if the plan has no network faults.
+pub(super) fn decide(preference: Wanted, kernel: &[Row]) -> Choice {
     let missing = kernel.iter().find(|row| !row.is_available());
-    let (backend, why) = match (wanted, missing) {
-        (Wanted::Switch, _) => (Backend::Switch, "as asked for".to_owned()),
-        (Wanted::Iptables, _) => (Backend::Iptables, "as asked for".to_owned()),
+    let (backend, why) = match (preference, missing) {
+        (Wanted::Switch, _) => (Backend::Switch, "as requested".to_owned()),
+        (Wanted::Iptables, _) => (Backend::Iptables, "as requested".to_owned()),
         (Wanted::Auto, Some(row)) => {
-            let why = format!("iptables cannot do all that is planned: {}", row.summary());
+            // The run header prints this. `ordeal doctor` prints the details and the remedy.
+            let why = if row.effects.is_empty() {
+                "iptables is unavailable".to_owned()
+            } else if row.mechanism == NETEM {
+                "netem is unavailable".to_owned()
+            } else {
+                format!("iptables cannot inject {}", row.subject())
+            };
             (Backend::Switch, why)
         }
         (Wanted::Auto, None) if kernel.is_empty() => {
-            let why = "no fault of this plan is one of the network's".to_owned();
+            let why = "no network faults are planned".to_owned();
             (Backend::Switch, why)
         }
         (Wanted::Auto, None) => {
-            let why = "it can do all that is planned, as was tried here".to_owned();
+            let why = "supports all planned faults".to_owned();
             (Backend::Iptables, why)
         }
     };
@@ -45,53 +52,50 @@ mod tests {
         }
     }
 
-    fn decided(wanted: Wanted, kernel: &[Row]) -> String {
-        decide(wanted, kernel).to_string()
-    }
-
     #[test]
-    fn auto_takes_iptables_where_all_that_is_planned_was_seen_to_work() {
-        let cut = row(&[], Ok("stopped"));
+    fn auto_selects_iptables_only_if_all_probes_pass() {
+        let partition = row(&[], Ok("dropped"));
         let loss = row(&[PacketEffect::Loss], Ok("lost"));
-        assert_eq!(
-            decided(Wanted::Auto, &[cut, loss]),
-            "iptables: it can do all that is planned, as was tried here"
-        );
-    }
+        let effects = [PacketEffect::Delay, PacketEffect::Corrupt];
+        let no_netem = Row {
+            mechanism: NETEM,
+            ..row(&effects, Err("no netem\nload the module"))
+        };
+        let no_tee = row(&[PacketEffect::Duplicate], Err("no TEE"));
+        let no_iptables = row(&[], Err("no iptables-restore"));
+        assert_eq!(no_netem.reason(), Some("no netem"));
+        assert_eq!(no_netem.remedy(), Some("load the module"));
+        assert_eq!((loss.reason(), no_iptables.remedy()), (None, None));
 
-    #[test]
-    fn auto_takes_the_switch_where_one_was_not_and_says_which_and_why() {
-        let cut = row(&[], Ok("stopped"));
-        let netem = [PacketEffect::Delay, PacketEffect::Corrupt];
-        let netem = row(
-            &netem,
-            Err("qdisc kind is unknown; this kernel has no netem"),
-        );
-        assert_eq!(
-            decided(Wanted::Auto, &[cut.clone(), netem.clone()]),
-            "switch: iptables cannot do all that is planned: delay, corrupt: qdisc kind is \
-             unknown; this kernel has no netem"
-        );
-        let none = row(&[], Err("there is no iptables-restore here"));
-        assert_eq!(
-            decided(Wanted::Auto, &[none]),
-            "switch: iptables cannot do all that is planned: partition: there is no \
-             iptables-restore here"
-        );
-        // Who asks for one gets it, and the row that says no refuses the plan.
-        assert_eq!(
-            decided(Wanted::Iptables, &[cut, netem]),
-            "iptables: as asked for"
-        );
-    }
-
-    #[test]
-    fn a_plan_without_faults_of_the_network_gets_the_switch() {
-        assert_eq!(
-            decided(Wanted::Auto, &[]),
-            "switch: no fault of this plan is one of the network's"
-        );
-        assert_eq!(decided(Wanted::Switch, &[]), "switch: as asked for");
-        assert_eq!(decided(Wanted::Iptables, &[]), "iptables: as asked for");
+        let cases = [
+            (
+                Wanted::Auto,
+                vec![partition.clone(), loss],
+                Backend::Iptables,
+            ),
+            (
+                Wanted::Auto,
+                vec![partition.clone(), no_netem.clone()],
+                Backend::Switch,
+            ),
+            (Wanted::Auto, vec![no_iptables], Backend::Switch),
+            (Wanted::Auto, vec![no_tee], Backend::Switch),
+            (Wanted::Auto, vec![], Backend::Switch),
+            // An explicit preference is honored. The unavailable row then rejects the plan.
+            (
+                Wanted::Iptables,
+                vec![partition, no_netem],
+                Backend::Iptables,
+            ),
+            (Wanted::Iptables, vec![], Backend::Iptables),
+            (Wanted::Switch, vec![], Backend::Switch),
+        ];
+        let lines = cases.map(|(preference, rows, backend)| {
+            let choice = decide(preference, &rows);
+            assert_eq!(choice.backend, backend, "{preference}: {rows:?}");
+            let available: Vec<bool> = rows.iter().map(Row::is_available).collect();
+            format!("{preference} {available:?} => {choice}")
+        });
+        insta::assert_snapshot!(lines.join("\n"));
     }
 }

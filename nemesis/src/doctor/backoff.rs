@@ -1,4 +1,5 @@
-//! What TCP does when a cut is healed: whether this kernel bounds how long it waits.
+//! Probes how quickly a TCP connection resumes after a partition, and whether the kernel can cap
+//! the retransmission backoff.
 
 use std::{fs, time::Duration};
 
@@ -11,40 +12,42 @@ use crate::{
     sandbox::Sandbox,
 };
 
-/// Long enough that what was sent into it is sent again at least once.
-const CUT_FOR: Duration = Duration::from_millis(300);
+/// The duration of the partition: long enough for at least one retransmission.
+const PARTITION_DURATION: Duration = Duration::from_millis(300);
 
-pub(super) const MECHANISM: &str =
-    "TCP's back-off after it: net.ipv4.tcp_rto_max_ms, else measured";
+pub(super) const MECHANISM: &str = "TCP backoff cap (net.ipv4.tcp_rto_max_ms)";
 
-/// Missing nothing where the kernel cannot: then what it is about is measured.
-pub(super) fn examine(inside: &Sandbox) -> Row {
+/// Runs the probe. It also passes on a kernel without the cap, because runs then measure the
+/// backoff.
+pub(super) fn examine(sandbox: &Sandbox) -> Row {
     Row {
         fault: FaultClass::Partition,
         backend: Some(Backend::Switch),
         effects: Vec::new(),
         mechanism: MECHANISM,
-        probe: "cut n1 off from n2 for 300 ms, heal, see a connection from before go on".to_owned(),
-        result: in_time(|budget| attempt(inside, budget)),
+        probe: "partition n1 from n2 for 300 ms, heal, wait for an open connection to resume"
+            .to_owned(),
+        result: in_time(|budget| attempt(sandbox, budget)),
     }
 }
 
-fn attempt(inside: &Sandbox, budget: &ProbeBudget) -> ProbeResult {
-    let switch = Switch::create(inside, 2, &SwitchOptions::default())?;
+fn attempt(sandbox: &Sandbox, budget: &ProbeBudget) -> ProbeResult {
+    let switch = Switch::create(sandbox, 2, &SwitchOptions::default())?;
     let read = || fs::read_to_string("/proc/sys/net/ipv4/tcp_rto_max_ms");
 
-    let no_thread = |error| ProbeError::Failed(format!("no thread in n1's namespace: {error}"));
+    let no_thread =
+        |error| ProbeError::Failed(format!("cannot start a thread in n1's namespace: {error}"));
     let bound = switch.namespace(N1).run(read).map_err(no_thread)?.ok();
     let resumed = resumed(&switch, budget)?.as_millis();
     Ok(match bound.filter(|_| switch.bounds_tcp_backoff()) {
         Some(ms) => format!(
-            "bounded to {} ms; the connection went on {resumed} ms after the heal",
+            "capped at {} ms; the connection resumed {resumed} ms after the heal",
             ms.trim()
         ),
         None => format!(
-            "the connection went on {resumed} ms after the heal; this kernel does not bound it \
-             (Linux 6.15 does): after a long cut it is measured, told in the proof, and recovery \
-             counts from there"
+            "the connection resumed {resumed} ms after the heal; the cap needs Linux 6.15, so \
+             runs measure the backoff, record it with the fault and exclude it from recovery \
+             time"
         ),
     })
 }
@@ -52,18 +55,18 @@ fn attempt(inside: &Sandbox, budget: &ProbeBudget) -> ProbeResult {
 fn resumed(switch: &Switch, budget: &ProbeBudget) -> Result<Duration, ProbeError> {
     let grudge = Grudge::isolate(N1, 2);
     let old = OldConnection::over(switch, &grudge);
-    let mut old = old.ok_or_else(|| budget.timed_out("no connection from n1 to n2 came about"))?;
+    let mut old = old.ok_or_else(|| budget.timed_out("n1 did not connect to n2"))?;
     let cut = switch.cut(&grudge)?;
     let sent = old.send();
-    std::thread::sleep(CUT_FOR);
+    std::thread::sleep(PARTITION_DURATION);
     let healed = switch.heal(cut)?;
-    let refused =
-        |error| ProbeError::Failed(format!("nothing could be sent into the cut: {error}"));
-    sent.map_err(refused)?;
+    let send_failed =
+        |error| ProbeError::Failed(format!("cannot send during the partition: {error}"));
+    sent.map_err(send_failed)?;
     if healed.total() == 0 {
-        return Err(budget.timed_out("what was sent did not meet the cut"));
+        return Err(budget.timed_out("the partition did not drop a packet"));
     }
-    // No attempt is further away than a second after so short a cut.
+    // After such a short partition, the next retransmission is at most one second away.
     let resumed = old.resumes(3 * budget.wait);
-    resumed.ok_or_else(|| budget.timed_out("the connection did not go on"))
+    resumed.ok_or_else(|| budget.timed_out("the connection did not resume"))
 }

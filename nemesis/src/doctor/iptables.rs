@@ -1,4 +1,5 @@
-//! What iptables and tc can do here, effect by effect: each needs something of its own.
+//! Probes iptables and tc. Each packet effect is probed separately, because each needs its own
+//! kernel module.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +15,11 @@ use crate::{
     sandbox::Sandbox,
 };
 
-const CUT: &str = "iptables: a chain that marks, DROP";
-const NETEM: &str = "tc netem";
+const PARTITION_MECHANISM: &str = "iptables MARK and DROP";
+pub(super) const NETEM: &str = "tc netem";
 
-/// By which means an effect comes about, behind the place of its row in what is printed.
+/// Returns the position of the row for `effect` in the output, and the mechanism that implements
+/// the effect.
 fn mechanism(effect: PacketEffect) -> (u8, &'static str) {
     match effect {
         PacketEffect::Loss => (1, "iptables -m statistic, DROP"),
@@ -31,15 +33,16 @@ fn mechanism(effect: PacketEffect) -> (u8, &'static str) {
     }
 }
 
-/// Tries what these faults need of iptables and tc: a row for each means.
+/// Probes the iptables and tc features that `classes` and `effects` need. Returns one row per
+/// mechanism.
 pub(super) fn examine(
-    inside: &Sandbox,
+    sandbox: &Sandbox,
     classes: &BTreeSet<FaultClass>,
     effects: &BTreeSet<PacketEffect>,
 ) -> Vec<Row> {
     let mut needed = BTreeMap::new();
     if classes.contains(&FaultClass::Partition) {
-        needed.insert((0, CUT), Vec::new());
+        needed.insert((0, PARTITION_MECHANISM), Vec::new());
     }
     if classes.contains(&FaultClass::Packet) {
         for effect in effects {
@@ -49,7 +52,7 @@ pub(super) fn examine(
     if needed.is_empty() {
         return Vec::new();
     }
-    let network = in_time(|_| Ok(Iptables::create(inside, 1, &IptablesOptions::default())?));
+    let network = in_time(|_| Ok(Iptables::create(sandbox, 1, &IptablesOptions::default())?));
     let row = |((_, mechanism), effects): (_, Vec<PacketEffect>)| {
         let (fault, probe) = if effects.is_empty() {
             (FaultClass::Partition, PARTITION.description.to_owned())
@@ -71,26 +74,24 @@ pub(super) fn examine(
     needed.into_iter().map(row).collect()
 }
 
-/// A cut, where there are no effects.
+/// Probes `effects`, or a partition if `effects` is empty.
 fn attempt(network: &Iptables, effects: &[PacketEffect], budget: &ProbeBudget) -> ProbeResult {
     if effects.is_empty() {
         return cut(network, budget);
     }
-    let tried = packets::attempt(network, effects.iter().copied(), budget);
-    tried.map_err(|error| match error {
-        ProbeError::Failed(why) if mechanism(effects[0]).1 == NETEM => {
-            ProbeError::Failed(with_netem(why))
-        }
+    let result = packets::attempt(network, effects.iter().copied(), budget);
+    result.map_err(|error| match error {
+        ProbeError::QdiscRejected(error) if mechanism(effects[0]).1 == NETEM => no_netem(&error),
         other => other,
     })
 }
 
-fn with_netem(why: String) -> String {
-    if !why.contains("qdisc") {
-        return why;
+fn no_netem(error: &str) -> ProbeError {
+    ProbeError::Unsupported {
+        reason: "netem is unavailable".to_owned(),
+        remedy: format!(
+            "run `sudo modprobe sch_netem` (on Ubuntu, first `sudo apt install \
+             linux-modules-extra-$(uname -r)`), or use `--network switch`; the error was: {error}"
+        ),
     }
-    format!(
-        "{why}; this kernel has no netem: try `sudo modprobe sch_netem`, on Ubuntu after `sudo apt \
-         install linux-modules-extra-$(uname -r)`, or use the switch"
-    )
 }

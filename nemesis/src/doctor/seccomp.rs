@@ -1,4 +1,4 @@
-//! What makes disks fail here, and the probe of calls that wait for an answer.
+//! Selects the disk backend, and probes the seccomp backend.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,17 +19,15 @@ use crate::{
     schedule::Schedule,
 };
 
-pub(super) const MECHANISM: &str = "calls that wait for an answer, by a seccomp filter";
-const PROBE: &str = "`sync` a directory, see it fail with EIO, heal, `sync` it";
-const WANTS: &str = "a filter of calls cannot take back what is on a disk: it takes FUSE \
-                     (`--disk fuse`)";
+pub(super) const MECHANISM: &str = "seccomp user notification";
+const PROBE: &str = "make `sync` of a directory fail with EIO, heal, run `sync` again";
 
-/// Chooses what makes disks fail for a schedule, and tries all that the schedule needs of disks
-/// with it. Where a row says no, the schedule cannot be run here as it was asked for. `None`: the
-/// schedule leaves disks alone.
+/// Selects the disk backend for `schedule`, and probes the schedule's disk faults with it. If any
+/// row is unavailable, the schedule cannot run here as requested. The choice is `None` if the
+/// schedule has no disk faults.
 pub fn choose_disk(
-    inside: &Sandbox,
-    wanted: DiskWanted,
+    sandbox: &Sandbox,
+    preference: DiskWanted,
     schedule: &Schedule,
 ) -> (Option<DiskChoice>, Vec<Row>) {
     let mut classes = schedule.classes();
@@ -42,45 +40,55 @@ pub fn choose_disk(
         return (None, Vec::new());
     }
     let takes_fuse = schedule.ailments().into_iter().any(Ailment::takes_fuse);
-    if wanted == DiskWanted::Seccomp {
+    if preference == DiskWanted::Seccomp {
         let rows = classes
             .into_iter()
-            .map(|class| of_class(inside, class, takes_fuse));
-        return (choice(DiskBackend::Seccomp, "as asked for"), rows.collect());
+            .map(|class| probe_class(sandbox, class, takes_fuse));
+        return (choice(DiskBackend::Seccomp, "as requested"), rows.collect());
     }
-    let mut rows = examine(inside, &classes);
+    let mut rows = examine(sandbox, &classes);
     let missing = rows.iter().find(|row| !row.is_available());
-    let why = match (wanted, missing) {
-        (DiskWanted::Fuse, _) => return (choice(DiskBackend::Fuse, "as asked for"), rows),
+    let why = match (preference, missing) {
+        (DiskWanted::Fuse, _) => return (choice(DiskBackend::Fuse, "as requested"), rows),
         (_, None) => {
-            let why = "it can do all that is planned, as was tried here";
+            let why = "supports all planned faults";
             return (choice(DiskBackend::Fuse, why), rows);
         }
-        (_, Some(row)) => format!("there is no FUSE here: {}", row.summary()),
+        (_, Some(_)) => "FUSE is unavailable",
     };
     if classes == BTreeSet::from([FaultClass::Disk]) && !takes_fuse {
-        let row = examine_seccomp(inside);
+        let row = examine_seccomp(sandbox);
         if row.is_available() {
-            return (choice(DiskBackend::Seccomp, &why), vec![row]);
+            return (choice(DiskBackend::Seccomp, why), vec![row]);
         }
         rows.push(row);
     }
-    (choice(DiskBackend::Fuse, "nothing else can do it"), rows)
+    (
+        choice(
+            DiskBackend::Fuse,
+            "no other backend supports the planned faults",
+        ),
+        rows,
+    )
 }
 
-fn of_class(inside: &Sandbox, class: FaultClass, takes_fuse: bool) -> Row {
+fn probe_class(sandbox: &Sandbox, class: FaultClass, takes_fuse: bool) -> Row {
     if class == FaultClass::Disk && !takes_fuse {
-        return examine_seccomp(inside);
+        return examine_seccomp(sandbox);
     }
+    let error = ProbeError::Unsupported {
+        reason: "the seccomp backend cannot discard or alter stored data".to_owned(),
+        remedy: "use `--disk fuse`".to_owned(),
+    };
     Row {
         fault: class,
-        ..row(Err(WANTS.to_owned()))
+        ..row(Err(error.encode()))
     }
 }
 
-pub(super) fn examine_seccomp(inside: &Sandbox) -> Row {
+pub(super) fn examine_seccomp(sandbox: &Sandbox) -> Row {
     row(in_time(|budget| {
-        let switch = Switch::create(inside, 1, &SwitchOptions::default())?;
+        let switch = Switch::create(sandbox, 1, &SwitchOptions::default())?;
         attempt(&switch, budget)
     }))
 }
@@ -96,7 +104,7 @@ fn row(result: Result<String, String>) -> Row {
     }
 }
 
-/// A directory in memory that nobody else sees: what others write to a disk makes `sync` slow.
+/// A private tmpfs mount. On a real disk, writes by other processes would slow down `sync`.
 struct Scratch(&'static Path);
 
 impl Scratch {
@@ -109,14 +117,14 @@ impl Scratch {
             MsFlags::empty(),
             none,
         );
-        let cannot = |errno| ProbeError::Failed(format!("no file system in memory: {errno}"));
+        let cannot = |errno| ProbeError::Failed(format!("cannot mount a tmpfs: {errno}"));
         mounted.map_err(cannot).map(|()| Self(mount_point))
     }
 }
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // It is ours and there.
+        // This cannot fail: the mount exists and belongs to this process.
         let _ = umount2(self.0, MntFlags::MNT_DETACH);
     }
 }
@@ -124,8 +132,8 @@ impl Drop for Scratch {
 fn attempt(switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
     let scratch = Scratch::mount()?;
     let paths = BTreeMap::from([(N1, scratch.0.to_owned())]);
-    let ailments = BTreeSet::from([Ailment::FsyncError]);
-    let disks = Arc::new(SeccompDisks::new(paths, &ailments)?);
+    let faults = BTreeSet::from([Ailment::FsyncError]);
+    let disks = Arc::new(SeccompDisks::new(paths, &faults)?);
 
     let filter = Arc::clone(&disks);
     let processes = Processes::prepared(
@@ -134,25 +142,25 @@ fn attempt(switch: &Switch, budget: &ProbeBudget) -> ProbeResult {
         |_| {},
         Some(Arc::new(move |node, command| filter.filter(node, command))),
     );
-    let ends_with = || {
+    let run_sync = || {
         processes.start(N1)?;
         let ended = || matches!(processes.state(N1), State::Died(_));
-        budget.until("`sync` did not end", ended)?;
+        budget.until("`sync` did not exit", ended)?;
         match processes.state(N1) {
-            State::Died(death) => Ok(death.status),
-            other => cannot(format!("`sync` is {other:?}")),
+            State::Died(death) => Ok(death),
+            other => cannot(format!("`sync` is in the unexpected state {other:?}")),
         }
     };
     let id = disks.install(N1, Ailment::FsyncError)?;
-    let during = ends_with();
-    let met = disks.heal(id)?;
-    let (during, after) = (during?, ends_with()?);
-    match (met, during.as_str(), after.as_str()) {
-        (1.., "exit status: 1", "exit status: 0") => {
-            Ok("failed with EIO, and not after the heal".to_owned())
-        }
+    let during = run_sync();
+    let hits = disks.heal(id)?;
+    let (during, after) = (during?, run_sync()?);
+    match (hits, during.exit_code(), after.exit_code()) {
+        (1.., Some(1), Some(0)) => Ok("failed with EIO, then succeeded after the heal".to_owned()),
         _ => cannot(format!(
-            "{met} calls met it; `sync`: {during}, after the heal {after}"
+            "expected `sync` to fail only during the fault; got {} during it ({hits} calls hit it) \
+         and {} after the heal",
+            during.status, after.status
         )),
     }
 }

@@ -1,7 +1,7 @@
-//! What a user without root depends on: settings of the kernel, and the modes of two devices.
+//! Reports the kernel settings and device permissions that matter when running without root.
 //!
-//! Nothing is concluded from them, the probes are what counts: they say why a probe failed, and
-//! which command helps.
+//! Only probes determine whether a fault is available. These settings explain why a probe failed,
+//! and which command fixes it.
 
 use std::{
     fmt,
@@ -13,14 +13,15 @@ use std::{
 
 use nix::unistd::geteuid;
 
-/// One of them, as it is now.
+/// The current state of a kernel setting or device.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Setting {
-    /// `user.max_user_namespaces`, `/dev/fuse`.
+    /// The sysctl name or device path, such as `user.max_user_namespaces` or `/dev/fuse`.
     pub name: &'static str,
-    /// As it is here: a number, or a device's mode.
+    /// The current value of the setting, or the mode of the device.
     pub value: String,
-    /// What it keeps from working, and the command that changes it; `None` where it is right.
+    /// The consequence of the current value and the command that changes it, or `None` if no change
+    /// is needed.
     pub remedy: Option<String>,
 }
 
@@ -30,9 +31,9 @@ impl fmt::Display for Setting {
     }
 }
 
-/// Settings that forbid a user namespace, its rights, or one of the namespaces that a sandbox is
-/// made of (`sandbox/namespaces.rs`), when they have this value.
-const FORBIDDING: [(&str, &str, &str); 8] = [
+/// Settings that can block user namespaces, their capabilities, or another namespace of the sandbox
+/// (`sandbox/namespaces.rs`). Each entry is the name, the blocking value and the suggested value.
+const SYSCTLS: [(&str, &str, &str); 8] = [
     ("kernel.unprivileged_userns_clone", "0", "1"),
     ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
     ("user.max_user_namespaces", "0", "15000"),
@@ -43,35 +44,37 @@ const FORBIDDING: [(&str, &str, &str); 8] = [
     ("user.max_ipc_namespaces", "0", "15000"),
 ];
 
-/// Devices, and what is done without them.
+/// The devices in use. Each entry is the path, the kernel module and the consequence of its
+/// absence.
 const DEVICES: [(&str, &str, &str); 2] = [
     (
         "/dev/net/tun",
         "tun",
-        "the switch goes over packet sockets instead",
+        "the switch uses packet sockets instead",
     ),
     (
         "/dev/fuse",
         "fuse",
-        "no disk of ours under the nodes' data: no power losses, no damage",
+        "power loss and data damage faults are unavailable",
     ),
 ];
 
-/// All that this kernel has, in the same order always. To be asked outside of any sandbox, which
-/// has limits of its own.
+/// Returns the relevant settings that this kernel has, in a fixed order. Call it outside a sandbox,
+/// which has its own limits.
 pub fn settings() -> Vec<Setting> {
     let read = |path: &str| fs::read_to_string(path).ok();
-    let kernel = FORBIDDING
+    let kernel = SYSCTLS
         .into_iter()
-        .filter_map(|(name, bad, good)| of_kernel(name, bad, good, read));
-    let devices = DEVICES
-        .into_iter()
-        .map(|(path, module, without)| of_device(path, module, without, look(Path::new(path))));
+        .filter_map(|(name, bad, good)| sysctl_setting(name, bad, good, read));
+    let devices = DEVICES.into_iter().map(|(path, module, consequence)| {
+        device_setting(path, module, consequence, inspect_device(Path::new(path)))
+    });
     kernel.chain(devices).collect()
 }
 
-/// Nothing where the kernel has no such setting: most come from one distribution's patches.
-fn of_kernel(
+/// Reads a sysctl. Returns `None` if the kernel lacks it, as several exist only in one
+/// distribution's patches.
+fn sysctl_setting(
     name: &'static str,
     bad: &str,
     good: &str,
@@ -81,8 +84,9 @@ fn of_kernel(
     let value = text.trim().to_owned();
     let remedy = (value == bad).then(|| {
         format!(
-            "no sandbox without root: run as root (sudo), or `sudo sysctl -w {name}={good}`, and \
-             for good `echo {name}={good} | sudo tee /etc/sysctl.d/60-ordeal.conf`"
+            "the sandbox cannot be created without root; use sudo, or run `sudo sysctl -w \
+             {name}={good}` (to persist it: `echo {name}={good} | sudo tee \
+             /etc/sysctl.d/60-ordeal.conf`)"
         )
     });
     Some(Setting {
@@ -92,58 +96,59 @@ fn of_kernel(
     })
 }
 
-/// What comes of opening a device.
+/// The result of opening a device.
 enum DeviceAccess {
-    Given,
-    /// Its mode forbids it to this user.
-    ForOthers,
-    /// Whatever its mode.
-    Refused,
+    Granted,
+    /// The device's mode denies access to this user.
+    DeniedByMode,
+    /// Access was denied although the mode allows it.
+    DeniedByMount,
 }
 
-/// The mode of a device, and whether this user gets it to read and write, as is tried: a mount
-/// with `nodev` refuses what the mode allows.
-fn look(path: &Path) -> io::Result<(u32, DeviceAccess)> {
+/// Returns the mode of the device at `path`, and whether this user can open it for reading and
+/// writing. The device is actually opened, because a `nodev` mount denies access regardless of the
+/// mode.
+fn inspect_device(path: &Path) -> io::Result<(u32, DeviceAccess)> {
     let metadata = fs::metadata(path)?;
     if !metadata.file_type().is_char_device() {
-        return Err(io::Error::other("not a device"));
+        return Err(io::Error::other("not a character device"));
     }
     let mode = metadata.permissions().mode() & 0o7777;
     let access = match OpenOptions::new().read(true).write(true).open(path) {
-        Ok(_) => DeviceAccess::Given,
+        Ok(_) => DeviceAccess::Granted,
         Err(error) if error.kind() != io::ErrorKind::PermissionDenied => return Err(error),
-        Err(_) if mode == 0o666 || geteuid().is_root() => DeviceAccess::Refused,
-        Err(_) => DeviceAccess::ForOthers,
+        Err(_) if mode == 0o666 || geteuid().is_root() => DeviceAccess::DeniedByMount,
+        Err(_) => DeviceAccess::DeniedByMode,
     };
     Ok((mode, access))
 }
 
-fn of_device(
+fn device_setting(
     path: &'static str,
     module: &str,
-    without: &str,
+    consequence: &str,
     found: io::Result<(u32, DeviceAccess)>,
 ) -> Setting {
     let (value, remedy) = match found {
-        Ok((mode, DeviceAccess::Given)) => (format!("{mode:04o}"), None),
-        Ok((mode, DeviceAccess::Refused)) => (
-            format!("{mode:04o}, and is refused all the same"),
+        Ok((mode, DeviceAccess::Granted)) => (format!("{mode:04o}"), None),
+        Ok((mode, DeviceAccess::DeniedByMount)) => (
+            format!("{mode:04o}, but access is denied"),
             Some(format!(
-                "{without}; it is on a mount with `nodev` (`findmnt -T {path}` tells which): mount \
-                 that without, or start the container with `--device {path}`"
+                "{consequence}; the device is on a `nodev` mount (see `findmnt -T {path}`): \
+                 remount it without that option, or start the container with `--device {path}`"
             )),
         ),
-        Ok((mode, DeviceAccess::ForOthers)) => (
-            format!("{mode:04o}, not for this user"),
+        Ok((mode, DeviceAccess::DeniedByMode)) => (
+            format!("{mode:04o}, which denies access to this user"),
             Some(format!(
-                "{without}; run as root (sudo), or `sudo chmod 0666 {path}` (the mode that udev \
-                 gives it)"
+                "{consequence}; use sudo, or run `sudo chmod 0666 {path}` (udev's default mode)"
             )),
         ),
         Err(error) => (
-            format!("not to be had: {error}"),
+            format!("unavailable: {error}"),
             Some(format!(
-                "{without}; `sudo modprobe {module}`, or start the container with `--device {path}`"
+                "{consequence}; run `sudo modprobe {module}`, or start the container with \
+                 `--device {path}`"
             )),
         ),
     };
@@ -158,43 +163,38 @@ fn of_device(
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_setting_that_forbids_is_told_with_the_command_that_changes_it() {
-        for (name, bad, good) in FORBIDDING {
-            let asked = |value: &'static str| {
-                let path = format!("/proc/sys/{}", name.replace('.', "/"));
-                let read = move |asked: &str| (asked == path).then(|| format!("{value}\n"));
-                of_kernel(name, bad, good, read).unwrap()
-            };
-            let told = asked(bad);
-            assert_eq!(told.to_string(), format!("{name} is {bad}"));
-            let command = format!("`sudo sysctl -w {name}={good}`");
-            assert!(told.remedy.unwrap().contains(&command));
-            assert_eq!(asked(good).remedy, None);
-            assert_eq!(of_kernel(name, bad, good, |_| None), None);
-        }
+    fn describe(setting: &Setting) -> String {
+        format!("{setting} => {}", setting.remedy.as_deref().unwrap_or("ok"))
     }
 
     #[test]
-    fn a_device_is_told_with_its_mode() {
-        let [_, (path, module, without)] = DEVICES;
-        let tell = |found| of_device(path, module, without, found);
-        assert_eq!(tell(Ok((0o666, DeviceAccess::Given))).remedy, None);
-        let closed = tell(Ok((0o600, DeviceAccess::ForOthers)));
-        assert_eq!(closed.to_string(), "/dev/fuse is 0600, not for this user");
-        assert!(
-            closed
-                .remedy
-                .unwrap()
-                .contains("`sudo chmod 0666 /dev/fuse`")
-        );
-        let refused = tell(Ok((0o666, DeviceAccess::Refused)));
-        assert_eq!(
-            refused.to_string(),
-            "/dev/fuse is 0666, and is refused all the same"
-        );
-        assert!(refused.remedy.unwrap().contains("`nodev`"));
-        let missing = tell(Err(io::Error::from_raw_os_error(libc::ENOENT)));
-        assert!(missing.remedy.unwrap().contains("`sudo modprobe fuse`"));
+    fn blocking_sysctl_has_a_remedy() {
+        let lines = SYSCTLS.map(|(name, bad, good)| {
+            let setting = |value: &'static str| {
+                let path = format!("/proc/sys/{}", name.replace('.', "/"));
+                let read = move |file: &str| (file == path).then(|| format!("{value}\n"));
+                sysctl_setting(name, bad, good, read).unwrap()
+            };
+            assert!(setting(bad).remedy.is_some());
+            assert_eq!(setting(good).remedy, None);
+            assert_eq!(sysctl_setting(name, bad, good, |_| None), None);
+            describe(&setting(bad))
+        });
+        insta::assert_snapshot!(lines.join("\n"));
+    }
+
+    #[test]
+    fn inaccessible_device_has_a_remedy() {
+        let [_, (path, module, consequence)] = DEVICES;
+        let settings = [
+            Ok((0o666, DeviceAccess::Granted)),
+            Ok((0o600, DeviceAccess::DeniedByMode)),
+            Ok((0o666, DeviceAccess::DeniedByMount)),
+            Err(io::Error::from_raw_os_error(libc::ENOENT)),
+        ]
+        .map(|found| device_setting(path, module, consequence, found));
+        let has_remedy = settings.each_ref().map(|setting| setting.remedy.is_some());
+        assert_eq!(has_remedy, [false, true, true, true]);
+        insta::assert_snapshot!(settings.each_ref().map(describe).join("\n"));
     }
 }

@@ -1,4 +1,4 @@
-//! Which network carries a run's packets: what was asked for, what was chosen, and why.
+//! The network backends, the user's preference among them, and the resulting choice.
 
 use std::{fmt, str::FromStr};
 
@@ -8,49 +8,50 @@ use super::{Iptables, IptablesOptions, Network, NetworkError, Switch, SwitchOpti
 use crate::{sandbox::Sandbox, text::named_enum};
 
 named_enum! {
-    /// What a plan asks for.
+    /// The network backend that a plan requests.
     #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
     pub enum Wanted {
-        /// iptables and tc where all that the plan needs was seen to work with them, else the
-        /// switch.
+        /// Use iptables and tc if probes show that they support all planned faults, and the switch
+        /// otherwise.
         #[default]
         Auto = "auto",
-        /// iptables and tc, or nothing.
+        /// Use iptables and tc, with no fallback.
         Iptables = "iptables",
-        /// The userspace switch.
+        /// Use the userspace switch.
         Switch = "switch",
     }
 }
 
-/// Who carries the packets.
+/// A network backend.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Backend {
-    /// The kernel: [`Iptables`].
+    /// Kernel forwarding with iptables and tc; see [`Iptables`].
     Iptables,
-    /// A thread of ours: [`Switch`].
+    /// Userspace forwarding; see [`Switch`].
     Switch,
 }
 
-/// A backend, and why it is that one.
+/// The selected network backend and the reason for selecting it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Choice {
-    /// Which.
+    /// The selected backend.
     pub backend: Backend,
-    /// Why, in a few words.
+    /// The reason, on one short line.
     pub why: String,
 }
 
 impl Backend {
-    /// Builds a network of this kind, with the usual options but for this.
+    /// Creates a network of `nodes` nodes with this backend, using default options except for
+    /// `backoff`.
     ///
     /// # Errors
     ///
-    /// As [`Switch::create`] and [`Iptables::create`].
+    /// See [`Switch::create`] and [`Iptables::create`].
     pub fn create(
         self,
-        inside: &Sandbox,
+        sandbox: &Sandbox,
         nodes: u16,
         backoff: TcpBackoff,
     ) -> Result<Box<dyn Network>, NetworkError> {
@@ -60,14 +61,14 @@ impl Backend {
                     backoff,
                     ..IptablesOptions::default()
                 };
-                Box::new(Iptables::create(inside, nodes, &options)?)
+                Box::new(Iptables::create(sandbox, nodes, &options)?)
             }
             Self::Switch => {
                 let options = SwitchOptions {
                     backoff,
                     ..SwitchOptions::default()
                 };
-                Box::new(Switch::create(inside, nodes, &options)?)
+                Box::new(Switch::create(sandbox, nodes, &options)?)
             }
         })
     }
@@ -88,9 +89,9 @@ impl fmt::Display for Choice {
     }
 }
 
-/// No name of a network.
+/// The error for an unknown network backend name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is no network: use auto, iptables or switch")]
+#[error("unknown network backend `{0}`; expected auto, iptables or switch")]
 pub struct NetworkNameError(String);
 
 impl FromStr for Wanted {

@@ -1,10 +1,9 @@
-//! Whether TCP's own back-off is bounded in a network, and a connection that shows how long it
-//! outlasts a cut.
+//! The TCP backoff setting of a network, and a test connection that measures the backoff.
 //!
-//! What a connection has sent into a cut is sent again after 0.2 s, 0.4 s, 0.8 s, …: when the cut
-//! is healed, the next attempt may be as far away as the cut was long. Nodes that keep a connection
-//! wait so long, and it is not their fault. During a run nobody connects for that: the timers of
-//! the nodes' own connections are read.
+//! TCP retransmits data lost in a partition after 0.2 s, 0.4 s, 0.8 s and so on. When the partition
+//! heals, the next retransmission can be as far away as the partition was long, and nodes that keep
+//! their connections must wait for it. A run opens no test connection; it reads the timers of the
+//! nodes' own connections instead.
 
 use std::{
     io::{self, Read, Write},
@@ -20,66 +19,66 @@ use crate::{
     node::{Edge, Node},
 };
 
-/// How long TCP may wait before it sends again what was lost, in the namespaces of a network.
+/// The limit on TCP's retransmission backoff in the namespaces of a network.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TcpBackoff {
-    /// A second at most, where the kernel can bound it (Linux 6.15): what comes late after a cut is
-    /// the target's doing. It is sent again the more often, so that a connection lives on for 254 s
-    /// without an answer.
+    /// Cap the backoff at one second if the kernel supports it (Linux 6.15), so that slow recovery
+    /// after a partition can be attributed to the target. The retry count is raised, so that a
+    /// connection survives 254 s without a response.
     #[default]
     Bounded,
-    /// As the kernel has it, as in production: up to 120 s. How long it outlasts a cut is read from
-    /// the kernel's timers.
+    /// Keep the kernel's default of up to 120 s, as in production. The backoff remaining after a
+    /// partition is read from the kernel's timers.
     Kernel,
 }
 
-/// Between two nodes whose way is open takes less.
-const CONNECT_WITHIN: Duration = Duration::from_secs(1);
+/// The connect timeout, which is ample for two nodes that are not partitioned.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A connection from before a cut, for whoever examines a network that carries nothing else: what
-/// it sends meets the cut.
+/// A TCP connection opened before a partition, for measuring how soon it resumes after the heal.
+/// Use it only on an otherwise idle network, because the partition counts its packets.
 #[derive(Debug)]
 pub struct OldConnection {
-    near: TcpStream,
-    far: TcpStream,
+    sender: TcpStream,
+    receiver: TcpStream,
 }
 
 impl OldConnection {
-    /// Connects the ends of one edge that is to be cut; `None` where none of them are two nodes, or
-    /// their way is cut already.
+    /// Connects the endpoints of the first node-to-node edge of `grudge`. Returns `None` if there
+    /// is no such edge or the connection fails, for example because the edge is already blocked.
     pub fn over(network: &dyn Network, grudge: &Grudge) -> Option<Self> {
         let ends = |edge: Edge| Some((edge.from.node()?, edge.to.node()?));
         let (from, to) = grudge.edges().find_map(ends)?;
         Self::between(network, from, to).ok()
     }
 
-    /// From one node's namespace to another's.
+    /// Opens a connection from the namespace of `from` to the namespace of `to`.
     fn between(network: &dyn Network, from: Node, to: Node) -> io::Result<Self> {
         let listen = move || TcpListener::bind((address(to), 0));
         let listener = network.namespace(to).run(listen)??;
         let at: SocketAddr = listener.local_addr()?;
-        let connect = move || TcpStream::connect_timeout(&at, CONNECT_WITHIN);
-        let near = network.namespace(from).run(connect)??;
-        let (far, _) = listener.accept()?;
-        Ok(Self { near, far })
+        let connect = move || TcpStream::connect_timeout(&at, CONNECT_TIMEOUT);
+        let sender = network.namespace(from).run(connect)??;
+        let (receiver, _) = listener.accept()?;
+        Ok(Self { sender, receiver })
     }
 
-    /// Sends into the cut.
+    /// Sends one byte. Call it while the partition is active.
     ///
     /// # Errors
     ///
-    /// When the kernel does not take the byte.
+    /// Fails if the write fails.
     pub fn send(&mut self) -> io::Result<()> {
-        self.near.write_all(&[1])
+        self.sender.write_all(&[1])
     }
 
-    /// How long from now, when the cut was just healed, until what was sent has arrived; `None`:
-    /// not within this time.
-    pub fn resumes(mut self, within: Duration) -> Option<Duration> {
+    /// Waits for the byte to arrive and returns the elapsed time, or `None` after `timeout`. Call
+    /// it immediately after the heal.
+    pub fn resumes(mut self, timeout: Duration) -> Option<Duration> {
         let healed = Instant::now();
-        self.far.set_read_timeout(Some(within)).ok()?;
-        self.far.read_exact(&mut [0]).ok()?;
+        self.receiver.set_read_timeout(Some(timeout)).ok()?;
+        self.receiver.read_exact(&mut [0]).ok()?;
         Some(healed.elapsed())
     }
 }

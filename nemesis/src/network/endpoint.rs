@@ -1,92 +1,91 @@
-//! What every endpoint's namespace needs before its `eth0` comes, whoever carries its packets.
+//! Namespace setup that both network backends perform before they create an endpoint's `eth0`.
 
 use std::{fs, io, time::Duration};
 
 use super::{NetworkError, TcpBackoff};
 use crate::{node::Endpoint, sys};
 
-/// Packets that wait in a queue of an interface before the kernel drops any: enough for every TCP
-/// window of a cluster, so that nothing but a fault loses packets.
+/// The transmit queue length of an interface. It holds the TCP windows of a whole cluster, so that
+/// only injected faults lose packets.
 pub(super) const QUEUE_PACKETS: u32 = 10_000;
 
-/// Where TCP sends again every second at the latest, its usual numbers of attempts are over within
-/// seconds, and a connection that a cut meets with them. These last as long as the usual ones do at
-/// the kernel's own pace: a peer that hears nothing is given up after so many attempts, one that
-/// was never reached, one that asked and fell silent, and one that the process has closed.
-const ATTEMPTS: [(&str, &str); 4] = [
-    // As many as the kernel counts: 254 s. Its own pace makes 924 s of the usual 15. Whoever plans
-    // a longer silence bounds the back-off less: see `backoff_through`.
+/// TCP retry counts to use while the backoff is capped at one second. With the default counts, a
+/// connection would fail within seconds of a partition. These values approximate the default
+/// timeouts for established, connecting, half-open and orphaned connections, in that order.
+const RETRY_COUNTS: [(&str, &str); 4] = [
+    // The kernel's maximum, which gives 254 s. The default of 15 gives 924 s without a cap. For
+    // longer outages, `backoff_through` raises the cap.
     ("tcp_retries2", "255"),
     ("tcp_syn_retries", "127"),
     ("tcp_synack_retries", "63"),
     ("tcp_orphan_retries", "103"),
 ];
 
-/// As long as this, and a little longer, the attempts last that the kernel counts, for each second
-/// that TCP waits at the most.
-const LASTS_PER_SECOND: Duration = Duration::from_secs(250);
+/// A lower bound on how long a connection survives without a response, per second of backoff cap.
+const LIFETIME_PER_CAP_SECOND: Duration = Duration::from_secs(250);
 
-/// With this a connection outlives the 924 s after which the kernel gives it up at its own pace.
+/// The largest cap in seconds. With it, a connection outlives the kernel's default timeout of 924
+/// s.
 const BACKOFF_MAX_S: u64 = 4;
 
-/// How far TCP's back-off is to be bounded so that connections live through a silence of that
-/// length, as far as they would at the kernel's own pace: to a second, unless it is a long one.
+/// Returns the backoff cap with which connections survive an outage of length `silence`, provided
+/// that they would survive it with default settings. The cap is one second unless the outage is
+/// long.
 pub fn backoff_through(silence: Duration) -> Duration {
-    let seconds = 1 + silence.as_secs() / LASTS_PER_SECOND.as_secs();
+    let seconds = 1 + silence.as_secs() / LIFETIME_PER_CAP_SECOND.as_secs();
     Duration::from_secs(seconds.min(BACKOFF_MAX_S))
 }
 
-/// Bounds it in the calling thread's namespace, for sockets that are opened from now on.
+/// Caps the TCP backoff at `to` for sockets subsequently opened in the calling thread's namespace.
 ///
 /// # Errors
 ///
-/// When the kernel has no such setting (before Linux 6.15), or refuses.
+/// Fails if the kernel lacks the setting (before Linux 6.15) or rejects the value.
 pub fn bound_backoff(to: Duration) -> io::Result<()> {
     let ms = to.as_millis().to_string();
     fs::write("/proc/sys/net/ipv4/tcp_rto_max_ms", ms)
 }
 
-/// Has the calling thread's namespace take in what comes over a cable on one processor, in its
-/// order; for interfaces that are made from here on. Cables are spread over the processors by their
-/// `endpoint_index`.
+/// Steers all packets received in the calling thread's namespace to one CPU, to preserve their
+/// order. Applies to interfaces created afterward. `endpoint_index` spreads the endpoints over the
+/// CPUs.
 ///
-/// A veth puts a packet in the queue of the processor that sent it. What one thread sends from two
-/// processors, because it was moved in between, would be taken in by two, and on a busy machine the
-/// later packet before the earlier one: packets would overtake each other without any fault. Where
-/// the kernel has no such setting (before Linux 6.3), they may.
+/// A veth queues each packet on the CPU that sent it. If the sending thread migrates, two CPUs
+/// process its packets, and a busy machine can reorder them without any injected fault. This
+/// remains possible before Linux 6.3, which introduced the setting.
 pub(super) fn steer_to_one_cpu(endpoint_index: u16) {
-    let Ok(processors) = std::thread::available_parallelism() else {
+    let Ok(cpus) = std::thread::available_parallelism() else {
         return;
     };
-    // The mask is read as groups of 32 bits; the first 32 processors are enough to choose from.
-    let chosen = usize::from(endpoint_index) % processors.get().min(32);
+    // The mask is parsed in groups of 32 bits, so choose among the first 32 CPUs.
+    let chosen = usize::from(endpoint_index) % cpus.get().min(32);
     let mask = format!("{:x}", 1_u32 << chosen);
     let _ = fs::write("/proc/sys/net/core/rps_default_mask", mask);
 }
 
-/// Prepares the calling thread's namespace; returns whether it bounds TCP's retransmission
-/// back-off.
+/// Configures the calling thread's namespace. Returns true if the TCP backoff is capped.
 pub(super) fn prepare(of: Endpoint, backoff: TcpBackoff) -> Result<bool, NetworkError> {
     sys::raise_loopback().map_err(|error| failed(of, error))?;
-    // Without IPv6 there are no router solicitations to carry. A kernel without IPv6 has no
-    // such setting, and needs none.
+    // Disabling IPv6 suppresses router solicitations. The write fails harmlessly on a kernel
+    // without IPv6.
     let _ = fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
     if backoff == TcpBackoff::Kernel {
         return Ok(false);
     }
     let set = |(name, value): (&str, &str)| fs::write(format!("/proc/sys/net/ipv4/{name}"), value);
-    // The attempts first: a bound without them would end connections early. Sockets opened later
-    // take it from here; older kernels have none, and keep their usual numbers.
+    // Raise the retry counts before setting the cap, which would otherwise shorten connection
+    // timeouts. Kernels without the cap keep their default counts.
     if !fs::exists("/proc/sys/net/ipv4/tcp_rto_max_ms").unwrap_or(false) {
         return Ok(false);
     }
-    let call = |source| failed(of, ("bound TCP's back-off", source));
-    ATTEMPTS.into_iter().try_for_each(set).map_err(call)?;
+    let call = |source| failed(of, ("cap the TCP backoff", source));
+    RETRY_COUNTS.into_iter().try_for_each(set).map_err(call)?;
     bound_backoff(backoff_through(Duration::ZERO)).map_err(call)?;
     Ok(true)
 }
 
-/// A call that failed at an endpoint. What is busy or exists there already is an earlier network.
+/// Converts a failed call at endpoint `of`. EBUSY and EEXIST mean that an earlier network still
+/// exists.
 pub(super) fn failed(of: Endpoint, (call, source): (&'static str, io::Error)) -> NetworkError {
     match source.kind() {
         io::ErrorKind::ResourceBusy | io::ErrorKind::AlreadyExists => NetworkError::Twice,
@@ -102,21 +101,21 @@ pub(super) fn failed(of: Endpoint, (call, source): (&'static str, io::Error)) ->
 mod tests {
     use super::*;
 
-    /// When the kernel gives up a connection after 255 attempts (`tcp_model_timeout`): it doubles
-    /// 200 ms as long as the bound allows, and then waits that long each time.
-    fn given_up_after(bound: Duration) -> Duration {
+    /// Returns the time after which the kernel drops a connection with 255 retries
+    /// (`tcp_model_timeout`). The interval starts at 200 ms and doubles until it reaches `bound`.
+    fn connection_timeout(bound: Duration) -> Duration {
         let first = Duration::from_millis(200);
         let doubled = (bound.as_millis() / first.as_millis()).ilog2();
         first * ((2 << doubled) - 1) + bound * (255 - doubled)
     }
 
     #[test]
-    fn a_connection_outlives_the_silence_that_is_planned_or_lives_as_long_as_usual() {
+    fn backoff_cap_lets_connections_survive_the_outage() {
         assert_eq!(backoff_through(Duration::from_secs(240)).as_secs(), 1);
         for silence in (0..2_000).map(Duration::from_secs) {
-            let lives = given_up_after(backoff_through(silence));
-            let usual = Duration::from_millis(924_600);
-            assert!(lives > silence.min(usual), "{silence:?}: {lives:?}");
+            let lifetime = connection_timeout(backoff_through(silence));
+            let default = Duration::from_millis(924_600);
+            assert!(lifetime > silence.min(default), "{silence:?}: {lifetime:?}");
         }
     }
 }

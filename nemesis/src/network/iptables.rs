@@ -1,14 +1,15 @@
-//! The kernel's own network: veth pairs and a bridge, cut by iptables, slowed by tc.
+//! The kernel network backend: veth pairs and a bridge, with faults injected by iptables and tc.
 //!
 //! ```text
 //!  n1 eth0 ══ v1 ┐ br0
-//!  n2 eth0 ══ v2 ┤        in every endpoint's namespace: chains of ours, see `rules`,
-//!  clients ══ v0 ┘        and queues at `eth0`, see `queues`
+//!  n2 eth0 ══ v2 ┤        each endpoint's namespace has iptables chains (`rules`)
+//!  clients ══ v0 ┘        and qdiscs on `eth0` (`queues`)
 //! ```
 //!
-//! What people know and can inspect (`nsenter -t PID -n iptables -nvL`), at the kernel's speed. In
-//! return, a cut takes milliseconds rather than a microsecond, reaches one namespace after the
-//! other, the kernel's dice have no seed, and what a machine lacks (netem above all) is refused.
+//! This backend forwards at kernel speed and can be inspected with familiar tools (`nsenter -t PID
+//! -n iptables -nvL`). In exchange, a partition takes milliseconds to install rather than a
+//! microsecond and is not atomic across namespaces, random effects cannot be seeded, and effects
+//! whose kernel module is missing (most often netem) are rejected.
 
 mod bridge;
 mod installed;
@@ -39,33 +40,33 @@ use crate::{
     sync::lock,
 };
 
-/// How to build the kernel's network.
+/// Options for creating an [`Iptables`] network.
 #[derive(Debug, Clone, Default)]
 pub struct IptablesOptions {
-    /// Which iptables to use.
+    /// The iptables variant to use.
     pub variant: Variant,
-    /// How long TCP waits before it sends again.
+    /// The limit on TCP's retransmission backoff.
     pub backoff: TcpBackoff,
 }
 
-/// The network as the kernel has it: needs the programs of `iptables` and `iproute2`.
+/// A network that the kernel forwards. Requires the `iptables` and `iproute2` packages.
 #[derive(Debug)]
 pub struct Iptables {
     veth: VethPairs,
     tools: Tools,
     variant: Variant,
-    /// Held while a fault comes or goes.
+    /// The installed faults. The lock is held while a fault is installed or removed.
     faults: Mutex<IptablesFaults>,
 }
 
 impl Iptables {
-    /// Builds namespaces, veth pairs, the bridge, and the chains that faults are hung into.
+    /// Creates the namespaces, veth pairs, bridge and base iptables chains for `nodes` nodes.
     ///
     /// # Errors
     ///
-    /// When a program is missing, or the kernel refuses a namespace, an interface or a rule.
+    /// Fails if a command is missing, or the kernel rejects a namespace, an interface or a rule.
     pub fn create(
-        _inside: &Sandbox,
+        _sandbox: &Sandbox,
         nodes: u16,
         options: &IptablesOptions,
     ) -> Result<Self, NetworkError> {
@@ -73,7 +74,7 @@ impl Iptables {
             return Err(NetworkError::Nodes(nodes));
         }
         let tools = Tools::find(options.variant)?;
-        let veth = VethPairs::lay(nodes, 1500, true, options.backoff)?;
+        let veth = VethPairs::create(nodes, 1500, true, options.backoff)?;
         bridge::join(&veth.hub, nodes)?;
         veth.await_carrier()?;
         let network = Self {
@@ -83,28 +84,33 @@ impl Iptables {
             faults: Mutex::default(),
         };
         let scaffold = rules::scaffold();
-        // One first, for which the kernel loads its modules: where several ask it to at once, it
-        // may refuse the second.
+        // Set up one namespace first, so that the kernel loads its modules. Concurrent requests to
+        // load a module can fail.
         let mut everywhere: BTreeSet<Endpoint> = endpoints(nodes).collect();
         let first: BTreeSet<Endpoint> = everywhere.pop_first().into_iter().collect();
         for sites in [first, everywhere] {
-            let done =
-                network.at_each(&sites, |inside, _| network.tools.restore(inside, &scaffold));
+            let done = network.at_each(&sites, |namespace, _| {
+                network.tools.restore(namespace, &scaffold)
+            });
             done.into_values().collect::<Result<(), _>>()?;
         }
         Ok(network)
     }
 
-    /// Installs a shaping of these edges, or a cut where there is none; returns its number.
+    /// Installs a packet fault on `edges`, or a partition if `shaping` is `None`. Returns its
+    /// identifier.
     fn inject(&self, edges: BTreeSet<Edge>, shaping: Option<Shaping>) -> Result<u64, NetworkError> {
         let mut faults = lock(&self.faults);
         faults.next += 1;
         let id = faults.next;
-        // Known before it is there, and until nothing of it is.
+        // Track the fault from before its installation until it is completely removed.
         let fault = InstalledFault::new(id, edges, shaping);
         faults.installed.insert(id, fault);
         let queues = faults.queue_changes(id);
-        let fault = faults.installed.get_mut(&id).expect("inserted just now");
+        let fault = faults
+            .installed
+            .get_mut(&id)
+            .expect("the fault was just inserted");
         let installed = self.install(fault, &queues);
         if !matches!(installed, Ok(()) | Err(NetworkError::Half { .. })) {
             faults.installed.remove(&id);
@@ -112,19 +118,26 @@ impl Iptables {
         installed.map(|()| id)
     }
 
-    /// Takes an installed fault away, rules first, and returns it. Where that fails it stays known.
+    /// Removes the rules and then the queues of fault `id`, and returns it. On failure, the fault
+    /// remains listed as installed.
     fn withdraw(
         &self,
         faults: &mut IptablesFaults,
         id: u64,
     ) -> Result<InstalledFault, NetworkError> {
         let queues = faults.queue_changes(id);
-        let fault = faults.installed.get_mut(&id).expect("it is installed");
+        let fault = faults
+            .installed
+            .get_mut(&id)
+            .expect("the fault is installed");
         let (unhooked, removed) = self.remove_rules(fault, &queues);
         faults.disturb(&unhooked);
         removed?;
         self.remove_queues(id, &queues.keys().copied().collect(), &queues)?;
-        Ok(faults.installed.remove(&id).expect("it is installed"))
+        Ok(faults
+            .installed
+            .remove(&id)
+            .expect("the fault is installed"))
     }
 }
 
@@ -148,7 +161,8 @@ impl Network for Iptables {
         self.veth.bounds_tcp_backoff
     }
 
-    /// Each look runs a program in every namespace concerned.
+    /// Returns a longer interval than the default, because each poll runs a command in every
+    /// affected namespace.
     fn look_interval(&self) -> std::time::Duration {
         std::time::Duration::from_millis(50)
     }
@@ -175,7 +189,7 @@ impl Network for Iptables {
         lock(&self.faults).cuts().map(|it| CutId(it.id)).collect()
     }
 
-    /// The kernel's dice have no seed: `_seed` is not used.
+    /// Ignores `_seed`, because the kernel's random number generator cannot be seeded.
     fn shape(
         &self,
         edges: &BTreeSet<Edge>,
@@ -209,7 +223,8 @@ impl Network for Iptables {
 
 impl Drop for Iptables {
     fn drop(&mut self) {
-        // The nodes' namespaces go with all that is in them; the clients' is the harness's own.
+        // The nodes' namespaces are destroyed with their rules, but the clients share the harness's
+        // namespace.
         let _ = self.tools.restore(&self.veth.clients, &rules::dismantle());
     }
 }

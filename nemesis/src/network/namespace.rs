@@ -1,4 +1,4 @@
-//! An unnamed network namespace, and how threads and commands get into it.
+//! Anonymous network namespaces, and running threads and commands inside them.
 
 use std::{
     fs::File,
@@ -14,20 +14,20 @@ use nix::sched::{CloneFlags, setns, unshare};
 use super::{CLIENT_ADDRESS, NetworkError, endpoint::failed};
 use crate::{node::Node, sync::lock, sys};
 
-/// A network namespace without a name: it lives as long as this handle, or a process or a thread
-/// in it. Clones are the same place: where one is renewed, all are.
+/// An anonymous network namespace. It exists as long as a handle, process or thread refers to it.
+/// Clones share their state, so replacing the namespace of one replaces it for all.
 #[derive(Debug, Clone)]
 pub struct Namespace(Arc<Mutex<NamespaceHandle>>);
 
 #[derive(Debug, Clone)]
 struct NamespaceHandle {
     fd: Arc<OwnedFd>,
-    /// How often it was renewed.
+    /// The number of times that the namespace has been replaced.
     renewals: u64,
 }
 
 impl Namespace {
-    /// Makes a namespace and runs `configure` on a thread that lives in it from the start.
+    /// Creates a namespace on a new thread called `name`, and runs `configure` inside it.
     pub(crate) fn create<T, F>(
         name: &str,
         configure: F,
@@ -42,7 +42,7 @@ impl Namespace {
         })
     }
 
-    /// Makes and configures a namespace for each node, in parallel.
+    /// Creates and configures a namespace for each node, in parallel.
     pub(super) fn create_each<T: Send + 'static>(
         nodes: impl IntoIterator<Item = Node>,
         configure: impl Fn(Node) -> Result<T, NetworkError> + Copy + Send + 'static,
@@ -57,7 +57,7 @@ impl Namespace {
         made.collect()
     }
 
-    /// Runs `work` inside the namespace, and waits for it.
+    /// Runs `work` inside the namespace and returns its result.
     pub(crate) fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -66,38 +66,38 @@ impl Namespace {
         Ok(thread.join().expect("work in a namespace does not panic"))
     }
 
-    /// Makes a namespace in which every address of the network is its own: whoever lives there and
-    /// asks for a node gets whoever listens there in its place, and otherwise nobody.
+    /// Creates a namespace in which every cluster address is local. A connection to any node from
+    /// inside it reaches a stub listening in the same namespace, or is refused.
     ///
     /// # Errors
     ///
-    /// When it cannot be made.
+    /// Fails if the namespace cannot be created or configured.
     pub fn stand_in() -> io::Result<Self> {
         let configure = || {
             sys::raise_loopback()?;
-            // A loopback interface takes all of its subnet for itself. This is a second address:
-            // the first one stays 127.0.0.1.
+            // A loopback interface accepts its whole subnet. Add the address as an alias, to keep
+            // 127.0.0.1.
             sys::assign("lo:1", CLIENT_ADDRESS, u16::MAX)
         };
-        let made = Self::create("stand-in", configure)?.join();
-        let (namespace, configured) = made.expect("making a namespace does not panic")?;
+        let made = Self::create("stub namespace", configure)?.join();
+        let (namespace, configured) = made.expect("creating a namespace does not panic")?;
         let call = |(call, source)| io::Error::other(format!("{call}: {source}"));
         configured.map_err(call).map(|()| namespace)
     }
 
-    /// Its descriptor, by which the kernel knows it.
+    /// Returns the namespace's file descriptor.
     pub(crate) fn fd(&self) -> Arc<OwnedFd> {
         self.handle().fd
     }
 
-    /// The namespace that the calling thread is in.
+    /// Returns the namespace of the calling thread.
     pub(crate) fn of_this_thread() -> io::Result<Self> {
         let file = File::open("/proc/thread-self/ns/net")?;
         let (fd, renewals) = (Arc::new(file.into()), 0);
         Ok(Self(Arc::new(Mutex::new(NamespaceHandle { fd, renewals }))))
     }
 
-    /// Puts another namespace in its place, for everybody who enters from now on.
+    /// Replaces this namespace with `with` for all threads and processes that enter it later.
     pub(crate) fn renew(&self, with: &Self) {
         let fd = with.handle().fd;
         let mut handle = lock(&self.0);
@@ -109,26 +109,28 @@ impl Namespace {
         lock(&self.0).clone()
     }
 
-    /// How often it was renewed so far: a thread that sees this change has to enter again.
+    /// Returns the number of times that the namespace has been replaced. A thread inside it must
+    /// enter again when the number changes.
     pub fn renewals(&self) -> u64 {
         self.handle().renewals
     }
 
-    /// Moves the calling thread into the namespace; sockets that it has stay where they were made.
+    /// Moves the calling thread into the namespace. Existing sockets stay in their original
+    /// namespace.
     ///
     /// # Errors
     ///
-    /// When the thread may not enter.
+    /// Fails if the thread lacks permission to enter.
     pub fn enter(&self) -> io::Result<()> {
         Ok(setns(self.handle().fd, CloneFlags::CLONE_NEWNET)?)
     }
 
-    /// Runs `work` on a new thread inside the namespace. Sockets opened there stay there for ever,
-    /// whichever thread uses them later.
+    /// Runs `work` on a new thread inside the namespace. Sockets that it opens stay in the
+    /// namespace, even if another thread uses them later.
     ///
     /// # Errors
     ///
-    /// When the thread cannot be started or may not enter.
+    /// Fails if the thread cannot be started or cannot enter the namespace.
     pub fn spawn<T, F>(&self, name: &str, work: F) -> io::Result<JoinHandle<T>>
     where
         T: Send + 'static,
@@ -138,11 +140,12 @@ impl Namespace {
         let (entered, result) = mpsc::sync_channel(1);
         let thread = Builder::new().name(name.to_owned()).spawn(move || {
             let inside = setns(fd.as_ref(), CloneFlags::CLONE_NEWNET);
-            let refused = inside.is_err();
-            // The receiver waits below; it cannot be gone.
+            let is_denied = inside.is_err();
+            // This cannot fail, because the receiver waits below.
             let _ = entered.send(inside);
-            if refused {
-                // There is no `T` to return, and nobody joins: ends the thread without a message.
+            if is_denied {
+                // There is no `T` to return and the thread is never joined, so unwind without a
+                // panic message.
                 std::panic::resume_unwind(Box::new("not inside"));
             }
             work()
@@ -150,11 +153,14 @@ impl Namespace {
         match result.recv() {
             Ok(Ok(())) => Ok(thread),
             Ok(Err(errno)) => Err(errno.into()),
-            Err(_) => Err(io::Error::other("the thread ended before it entered")),
+            Err(_) => Err(io::Error::other(
+                "the thread exited before entering the namespace",
+            )),
         }
     }
 
-    /// Makes `command` start inside the namespace, with every signal unblocked and at its default.
+    /// Configures `command` to start inside the namespace, with all signals unblocked and at their
+    /// default disposition.
     pub fn contain(&self, command: &mut Command) {
         sys::enter_before_exec(command, self.handle().fd);
     }

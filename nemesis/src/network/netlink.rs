@@ -1,6 +1,6 @@
-//! Requests to rtnetlink (rtnetlink(7)), for what has no ioctl, or one that asks for rights on the
-//! whole machine: queue lengths, veth pairs, bridges. Each is asked in the calling thread's network
-//! namespace, and awaits the kernel's answer.
+//! A minimal rtnetlink(7) client for queue lengths, veth pairs and bridges. These have no ioctl, or
+//! one that requires privileges in the initial user namespace. Each request is synchronous and
+//! applies to the calling thread's network namespace.
 
 use std::{
     io,
@@ -12,15 +12,15 @@ use nix::sys::socket::{AddressFamily, MsgFlags, SockFlag, SockType, recv, send, 
 /// A hardware address.
 pub(super) type Mac = [u8; 6];
 
-/// Sets how many packets wait in the queue of `interface`.
+/// Sets the transmit queue length of `interface` to `packets`.
 pub(super) fn set_queue_length(interface: &str, packets: u32) -> io::Result<()> {
     let mut request = LinkRequest::new(libc::RTM_NEWLINK, 0, interface, 0);
     request.attribute(libc::IFLA_TXQLEN, &packets.to_ne_bytes());
-    request.ask()
+    request.execute()
 }
 
-/// Makes a pair of joined interfaces: `name` here, and `peer` with the hardware address `mac` in
-/// the other namespace.
+/// Creates a veth pair: `name` in the current namespace, and `peer` with hardware address `mac` in
+/// `namespace`.
 pub(super) fn add_veth(
     name: &str,
     peer: &str,
@@ -29,7 +29,7 @@ pub(super) fn add_veth(
 ) -> io::Result<()> {
     const VETH_INFO_PEER: u16 = 1;
     let mut other = vec![0; INTERFACE_INFO];
-    attribute(&mut other, libc::IFLA_IFNAME, &text(peer));
+    attribute(&mut other, libc::IFLA_IFNAME, &c_string(peer));
     attribute(&mut other, libc::IFLA_ADDRESS, &mac);
     let descriptor = namespace.as_raw_fd().to_ne_bytes();
     attribute(&mut other, libc::IFLA_NET_NS_FD, &descriptor);
@@ -38,49 +38,49 @@ pub(super) fn add_veth(
     add(name, "veth", &data)
 }
 
-/// Makes a bridge.
+/// Creates a bridge called `name`.
 pub(super) fn add_bridge(name: &str) -> io::Result<()> {
     add(name, "bridge", &[])
 }
 
-/// Makes `interface` a port of the bridge whose index is given, and raises it.
+/// Attaches `interface` to the bridge with index `bridge`, and brings it up.
 pub(super) fn enslave(interface: &str, bridge: u32) -> io::Result<()> {
     let mut request = LinkRequest::new(libc::RTM_NEWLINK, 0, interface, 0);
     request.attribute(libc::IFLA_MASTER, &bridge.to_ne_bytes());
-    request.ask()?;
+    request.execute()?;
     raise(interface)
 }
 
-/// Raises an interface.
+/// Brings `interface` up.
 pub(super) fn raise(interface: &str) -> io::Result<()> {
-    LinkRequest::new(libc::RTM_NEWLINK, 0, interface, libc::IFF_UP).ask()
+    LinkRequest::new(libc::RTM_NEWLINK, 0, interface, libc::IFF_UP).execute()
 }
 
-/// Has an interface resolve no addresses: whatever it sends is for whoever is at its other end.
+/// Disables ARP on `interface`, so that all its packets go directly to its peer.
 pub(super) fn set_no_arp(interface: &str) -> io::Result<()> {
-    LinkRequest::new(libc::RTM_NEWLINK, 0, interface, libc::IFF_NOARP).ask()
+    LinkRequest::new(libc::RTM_NEWLINK, 0, interface, libc::IFF_NOARP).execute()
 }
 
-/// Whether the kernel has found out that an interface can work, and has its queue take packets:
-/// that is when it says that it is in operation (RFC 2863).
+/// Returns true if the operational state (RFC 2863) of `interface` is up, which means that its
+/// queue accepts packets.
 ///
-/// `IFF_RUNNING` does not tell: until the kernel has looked for the first time, it stands for "not
-/// known to be down", while all that is sent is dropped.
+/// `IFF_RUNNING` is not sufficient. Until the kernel first checks the link, that flag only means
+/// "not known to be down", and packets are dropped.
 pub(super) fn is_in_operation(interface: &str) -> io::Result<bool> {
     const IF_OPER_UP: u8 = 6;
-    let answer = LinkRequest::new(libc::RTM_GETLINK, 0, interface, 0).exchange()?;
-    let kind = answer.get(4..6).unwrap_or_default();
+    let response = LinkRequest::new(libc::RTM_GETLINK, 0, interface, 0).exchange()?;
+    let kind = response.get(4..6).unwrap_or_default();
     if kind == libc::RTM_NEWLINK.to_ne_bytes() {
-        let attributes = answer.get(16 + INTERFACE_INFO..).unwrap_or_default();
+        let attributes = response.get(16 + INTERFACE_INFO..).unwrap_or_default();
         let state = value(attributes, libc::IFLA_OPERSTATE);
         return Ok(state == Some(&[IF_OPER_UP]));
     }
-    acknowledged(&answer).and(Ok(false))
+    parse_ack(&response).and(Ok(false))
 }
 
-/// Removes an interface, and with a veth its peer.
+/// Deletes `interface`. Deleting a veth also deletes its peer.
 pub(super) fn remove(interface: &str) -> io::Result<()> {
-    LinkRequest::new(libc::RTM_DELLINK, 0, interface, 0).ask()
+    LinkRequest::new(libc::RTM_DELLINK, 0, interface, 0).execute()
 }
 
 fn add(name: &str, kind: &str, data: &[u8]) -> io::Result<()> {
@@ -94,32 +94,32 @@ fn add(name: &str, kind: &str, data: &[u8]) -> io::Result<()> {
         attribute(&mut info, INFO_DATA, data);
     }
     request.attribute(libc::IFLA_LINKINFO, &info);
-    request.ask()
+    request.execute()
 }
 
 /// The length of an `ifinfomsg`.
 const INTERFACE_INFO: usize = 16;
 
-/// A message in the making, without its leading length.
+/// A netlink message under construction, without its leading length field.
 struct LinkRequest(Vec<u8>);
 
 impl LinkRequest {
-    /// `flags` are the request's; `set` are those of the interface that it switches on.
+    /// Starts a request. `flags` are netlink flags, and `set` are the interface flags to enable.
     fn new(kind: u16, flags: i32, interface: &str, set: i32) -> Self {
         let flags = flags | libc::NLM_F_REQUEST | libc::NLM_F_ACK;
         let flags = u16::try_from(flags).expect("netlink flags are 16 bits");
         let mut body = Vec::new();
         body.extend(kind.to_ne_bytes());
         body.extend(flags.to_ne_bytes());
-        // Sequence and port: 0, for there is one question and one who asks.
+        // The sequence number and port are 0, because each socket carries one request.
         body.extend([0; 8]);
-        // An `ifinfomsg` without an index: the interface is found by its name.
+        // An `ifinfomsg` with index 0, so that the interface is looked up by name.
         body.extend([0; 8]);
-        // Its flags, and which of them change.
+        // The interface flags and their change mask.
         body.extend(set.to_ne_bytes());
         body.extend(set.to_ne_bytes());
         let mut request = Self(body);
-        request.attribute(libc::IFLA_IFNAME, &text(interface));
+        request.attribute(libc::IFLA_IFNAME, &c_string(interface));
         request
     }
 
@@ -132,36 +132,36 @@ impl LinkRequest {
         [length.to_ne_bytes().as_slice(), &self.0].concat()
     }
 
-    fn ask(&self) -> io::Result<()> {
-        acknowledged(&self.exchange()?)
+    fn execute(&self) -> io::Result<()> {
+        parse_ack(&self.exchange()?)
     }
 
-    /// Asks the kernel, and returns the first message of its answer.
+    /// Sends the request and returns the first message of the response.
     fn exchange(&self) -> io::Result<Vec<u8>> {
-        // No protocol is `NETLINK_ROUTE`, and no address is the kernel.
+        // The default protocol is `NETLINK_ROUTE`, and the default destination is the kernel.
         let flags = SockFlag::SOCK_CLOEXEC;
         let socket = socket(AddressFamily::Netlink, SockType::Raw, flags, None)?;
         send(socket.as_raw_fd(), &self.bytes(), MsgFlags::empty())?;
-        // What is told of one interface is about 1.5 KiB.
-        let mut answer = vec![0; 32 << 10];
-        let length = recv(socket.as_raw_fd(), &mut answer, MsgFlags::empty())?;
-        answer.truncate(length);
-        Ok(answer)
+        // The description of one interface takes about 1.5 KiB.
+        let mut response = vec![0; 32 << 10];
+        let length = recv(socket.as_raw_fd(), &mut response, MsgFlags::empty())?;
+        response.truncate(length);
+        Ok(response)
     }
 }
 
-/// Reads an answer that tells nothing but whether it was done.
-fn acknowledged(answer: &[u8]) -> io::Result<()> {
-    // After the header of 16 bytes: 0, or a negated error number.
-    let code = answer.get(16..20).and_then(|bytes| bytes.try_into().ok());
+/// Parses an acknowledgment into success or an OS error.
+fn parse_ack(response: &[u8]) -> io::Result<()> {
+    // The 16-byte header is followed by 0 or a negated errno.
+    let code = response.get(16..20).and_then(|bytes| bytes.try_into().ok());
     match code.map(i32::from_ne_bytes) {
         Some(0) => Ok(()),
         Some(code) => Err(io::Error::from_raw_os_error(code.saturating_neg())),
-        None => Err(io::Error::other("the kernel's answer is cut short")),
+        None => Err(io::Error::other("truncated netlink response")),
     }
 }
 
-/// The value of the first attribute of a kind.
+/// Returns the value of the first attribute of type `wanted`.
 fn value(mut attributes: &[u8], wanted: u16) -> Option<&[u8]> {
     loop {
         let (length, rest) = attributes.split_first_chunk::<2>()?;
@@ -170,13 +170,13 @@ fn value(mut attributes: &[u8], wanted: u16) -> Option<&[u8]> {
         if u16::from_ne_bytes(*kind) == wanted {
             return attributes.get(4..length);
         }
-        // One that is shorter than its own head has no next one.
+        // Advance by at least the header size, even if the length field is smaller.
         attributes = attributes.get(length.max(4).next_multiple_of(4)..)?;
     }
 }
 
-/// A name as netlink wants it.
-fn text(name: &str) -> Vec<u8> {
+/// Encodes `name` as a NUL-terminated string.
+fn c_string(name: &str) -> Vec<u8> {
     [name.as_bytes(), &[0]].concat()
 }
 
@@ -194,19 +194,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_says_its_own_length_and_is_aligned() {
+    fn request_is_length_prefixed_and_aligned() {
         for name in ["eth0", "lo", "a"] {
             let request = LinkRequest::new(libc::RTM_NEWLINK, 0, name, 0).bytes();
-            let said = u32::from_ne_bytes(request[..4].try_into().unwrap());
-            assert_eq!(usize::try_from(said).unwrap(), request.len());
+            let length = u32::from_ne_bytes(request[..4].try_into().unwrap());
+            assert_eq!(usize::try_from(length).unwrap(), request.len());
             assert_eq!(request.len() % 4, 0);
         }
     }
 
     #[test]
-    fn an_attribute_is_found_by_its_kind_and_a_cut_one_is_none() {
+    fn attribute_lookup_rejects_truncated_input() {
         let mut all = Vec::new();
-        attribute(&mut all, 3, &text("eth0"));
+        attribute(&mut all, 3, &c_string("eth0"));
         attribute(&mut all, 16, &[6]);
         assert_eq!(value(&all, 3), Some(b"eth0\0".as_slice()));
         assert_eq!(value(&all, 16), Some([6].as_slice()));
@@ -216,17 +216,17 @@ mod tests {
     }
 
     #[test]
-    fn the_loopback_interface_says_how_it_is_and_one_that_is_not_there_is_an_error() {
-        // It has no link to be found out about.
+    fn reads_operational_state_of_existing_interfaces_only() {
+        // The loopback interface has no link, so its operational state is "unknown".
         assert!(!is_in_operation("lo").unwrap());
         let error = is_in_operation("no-such-if").unwrap_err();
         assert_eq!(error.raw_os_error(), Some(libc::ENODEV));
     }
 
     #[test]
-    fn an_interface_that_is_not_there_is_an_error() {
+    fn configuring_a_missing_interface_fails() {
         let error = set_queue_length("no-such-if", 1).unwrap_err();
-        // Without the rights to ask, the kernel may refuse before it looks.
+        // Without privileges, the kernel may return EPERM before it looks up the interface.
         assert!(
             matches!(error.raw_os_error(), Some(libc::ENODEV | libc::EPERM)),
             "{error}"

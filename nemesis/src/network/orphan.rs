@@ -1,8 +1,8 @@
-//! The sockets that a killed process leaves: the kernel goes on telling their peers that they end.
+//! Waits out the orphaned sockets of a killed process, so that its peers are never notified.
 //!
-//! A machine without power tells nobody. Where a namespace cannot be replaced by a fresh one, its
-//! orphans are outlived instead: the node is cut off, so that no peer hears them, and the kernel is
-//! told to give up early.
+//! The kernel keeps sending FIN or RST for a dead process, whereas a machine without power sends
+//! nothing. If a namespace cannot be replaced by a new one, the node stays partitioned while the
+//! kernel, configured to give up early, discards the orphans.
 
 use std::{
     fs, io,
@@ -17,28 +17,28 @@ use super::{
 };
 use crate::node::Node;
 
-/// The kernel gives up within a second; more time is for a machine that is busy.
+/// The timeout for orphans to disappear. They take under a second unless the machine is busy.
 const DEADLINE: Duration = Duration::from_secs(5);
 
-/// Each look goes through all connections of the machine.
+/// The polling interval. Each poll makes the kernel walk all connections on the machine.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Waits until no connection of the node to anybody else is left in its namespace.
-pub(super) fn outlive(namespace: &Namespace, node: Node) -> Result<(), NetworkError> {
+/// Waits until `namespace` holds no connection from `node` to another endpoint.
+pub(super) fn await_orphans(namespace: &Namespace, node: Node) -> Result<(), NetworkError> {
     let call = |call| move |source| failed(node.into(), (call, source));
     let own = address(node);
     let waited = namespace.run(move || wait(own));
     let waited = waited.map_err(call("enter the namespace"))?;
-    waited.map_err(call("wait for the end of orphaned connections"))
+    waited.map_err(call("wait for orphaned connections to close"))
 }
 
 fn wait(own: Ipv4Addr) -> io::Result<()> {
     const RETRIES: &str = "/proc/sys/net/ipv4/tcp_orphan_retries";
-    let usual = fs::read_to_string(RETRIES)?;
-    // Once: half a second of silence is the end.
+    let original = fs::read_to_string(RETRIES)?;
+    // With one retry, the kernel gives up after about half a second.
     fs::write(RETRIES, "1")?;
     let began = Instant::now();
-    let gone = loop {
+    let result = loop {
         if !resend::sockets()?.lines().any(|line| is_open(line, own)) {
             break Ok(());
         }
@@ -47,13 +47,13 @@ fn wait(own: Ipv4Addr) -> io::Result<()> {
         }
         std::thread::sleep(POLL_INTERVAL);
     };
-    fs::write(RETRIES, usual.trim())?;
-    gone
+    fs::write(RETRIES, original.trim())?;
+    result
 }
 
-/// Whether this line of `/proc/net/tcp` or `tcp6` is a connection to somebody else that is still
-/// told of. Who knows of the end already, and has not closed its own side, is told nothing more: an
-/// idle client may leave it at that for a minute.
+/// Returns true if `line`, from `/proc/net/tcp` or `tcp6`, is a connection to another endpoint that
+/// the kernel may still send to. FIN_WAIT2 does not count: the peer has seen the FIN, and an idle
+/// client may leave the socket in that state for a minute.
 ///
 /// ```text
 ///   sl  local_address rem_address   st …
@@ -63,8 +63,8 @@ fn is_open(line: &str, own: Ipv4Addr) -> bool {
     const FIN_WAIT_2: &str = "05";
     const TIME_WAIT: &str = "06";
     const LISTEN: &str = "0A";
-    let mut words = line.split_whitespace().skip(2);
-    let (Some(remote), Some(state)) = (words.next(), words.next()) else {
+    let mut fields = line.split_whitespace().skip(2);
+    let (Some(remote), Some(state)) = (fields.next(), fields.next()) else {
         return false;
     };
     let elsewhere = ipv4(remote).is_some_and(|remote| remote != own && !remote.is_loopback());
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_connection_to_somebody_else_is_one() {
+    fn only_live_remote_connections_count_as_open() {
         let own = Ipv4Addr::new(10, 77, 0, 1);
         let word = |address: [u8; 4]| format!("{:08X}", u32::from_ne_bytes(address));
         let line = |remote, state| {
@@ -89,7 +89,7 @@ mod tests {
         assert!(!is_open(&line([10, 77, 0, 2], "06"), own));
         assert!(!is_open(&line([10, 77, 0, 1], "01"), own));
         assert!(!is_open(&line([0, 0, 0, 0], "0A"), own));
-        // Of a socket that is one of IPv6.
+        // IPv4-mapped addresses on an IPv6 socket.
         let mapped = |address, state| {
             let (local, of_ipv4) = (word([10, 77, 0, 1]), word([0, 0, 0xFF, 0xFF]));
             let none = word([0; 4]).repeat(2);

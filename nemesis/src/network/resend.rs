@@ -1,7 +1,6 @@
-//! When connections send again what they lost, by the kernel's own timers.
+//! Reads the kernel's TCP timers to find out when connections will next retransmit.
 //!
-//! Nothing is sent for it, so that no fault meets a packet of ours, and nothing is waited for: how
-//! long a connection waits with its next attempt is known at any time.
+//! This sends no packets, which a fault would count, and does not block.
 //!
 //! ```text
 //!   sl  local_address rem_address   st tx_queue:rx_queue tr:tm->when retrnsmt uid timeout …
@@ -18,22 +17,22 @@ use std::{
 use super::{CLIENT_ADDRESS, Network, NetworkError, endpoint::failed};
 use crate::node::{Edge, Endpoint};
 
-/// The unit of `tm->when`, a hundredth of a second, to which the kernel rounds.
+/// The unit and resolution of `tm->when`.
 const TICK: Duration = Duration::from_millis(10);
 
-/// When the last of the connections over these edges sends again that have done so already; `None`
-/// where there is none.
+/// Returns the time of the latest upcoming retransmission among the connections on `edges` that are
+/// backing off, or `None` if there are none.
 ///
 /// # Errors
 ///
-/// When the connections of an end cannot be read.
+/// Fails if the connections of an endpoint cannot be read.
 pub(crate) fn last_attempt(
     network: &dyn Network,
     edges: impl Iterator<Item = Edge>,
 ) -> Result<Option<Instant>, NetworkError> {
     let mut peers: BTreeMap<Endpoint, BTreeSet<Ipv4Addr>> = BTreeMap::new();
     for Edge { from, to } in edges {
-        // On the one way what it sends is lost, on the other the answer that it has come.
+        // Both ends can be backing off: one loses its data, and the other its acknowledgments.
         for (end, peer) in [(from, to), (to, from)] {
             let address = peer.node().map_or(CLIENT_ADDRESS, |n| network.address(n));
             peers.entry(end).or_default().insert(address);
@@ -45,12 +44,12 @@ pub(crate) fn last_attempt(
             None => read(&peers),
             Some(node) => network.namespace(node).run(move || read(&peers)).flatten(),
         };
-        last = last.max(attempt.map_err(|source| failed(end, ("read its connections", source)))?);
+        last = last.max(attempt.map_err(|source| failed(end, ("list TCP connections", source)))?);
     }
     Ok(last)
 }
 
-/// The last attempt in the calling thread's namespace.
+/// Returns the latest upcoming retransmission to `peers` in the calling thread's namespace.
 fn read(peers: &BTreeSet<Ipv4Addr>) -> io::Result<Option<Instant>> {
     let sockets = sockets()?;
     let now = Instant::now();
@@ -58,10 +57,10 @@ fn read(peers: &BTreeSet<Ipv4Addr>) -> io::Result<Option<Instant>> {
     Ok(waits.max().map(|wait| now + wait))
 }
 
-/// The sockets of the calling thread's namespace, a line each.
+/// Returns the TCP sockets of the calling thread's namespace, one per line.
 pub(crate) fn sockets() -> io::Result<String> {
     let mut sockets = fs::read_to_string("/proc/thread-self/net/tcp")?;
-    // Who listens on `::` has its connections here. A kernel without IPv6 has no such file.
+    // Servers that listen on `::` appear in this file, which a kernel without IPv6 lacks.
     match fs::read_to_string("/proc/thread-self/net/tcp6") {
         Ok(six) => sockets.push_str(&six),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -70,14 +69,14 @@ pub(crate) fn sockets() -> io::Result<String> {
     Ok(sockets)
 }
 
-/// How long the connection of this line waits, if it is to one of these peers, a process still has
-/// it, and it has sent something again.
+/// Returns the time until the connection in `line` retransmits, if it leads to one of `peers`, is
+/// not orphaned, and has already retransmitted.
 fn wait(line: &str, peers: &BTreeSet<Ipv4Addr>) -> Option<Duration> {
     const ESTABLISHED: &str = "01";
     const SYN_SENT: &str = "02";
     const CLOSE_WAIT: &str = "08";
-    let words: Vec<&str> = line.split_whitespace().collect();
-    let [_, _, remote, state, _, timer, resent, _, probes, ..] = words[..] else {
+    let fields: Vec<&str> = line.split_whitespace().collect();
+    let [_, _, remote, state, _, timer, resent, _, probes, ..] = fields[..] else {
         return None;
     };
     let is_peer = ipv4(remote).is_some_and(|remote| peers.contains(&remote));
@@ -85,17 +84,17 @@ fn wait(line: &str, peers: &BTreeSet<Ipv4Addr>) -> Option<Duration> {
         return None;
     }
     let (timer, when) = timer.split_once(':')?;
-    let again = match timer {
+    let retries = match timer {
         "01" => u32::from_str_radix(resent, 16).ok()?,
-        // The peer had no room, and may have told since that it has.
+        // The zero-window probe timer: the peer's window update may have been lost.
         "04" => probes.parse().ok()?,
         _ => 0,
     };
     let ticks = u32::from_str_radix(when, 16).ok()?;
-    (again > 0).then(|| TICK * ticks.saturating_add(1))
+    (retries > 0).then(|| TICK * ticks.saturating_add(1))
 }
 
-/// The address in `ADDRESS:PORT`, where it is one of IPv4, also in the way of IPv6.
+/// Parses the address in `ADDRESS:PORT`, if it is an IPv4 or IPv4-mapped address.
 pub(super) fn ipv4(remote: &str) -> Option<Ipv4Addr> {
     let (address, _) = remote.split_once(':')?;
     let mapped = format!("{:016X}{:08X}", 0, u32::from_ne_bytes([0, 0, 0xFF, 0xFF]));
@@ -123,14 +122,18 @@ mod tests {
     }
 
     #[test]
-    fn who_sends_again_waits_as_long_as_its_timer_says() {
+    fn reads_the_timer_of_retransmitting_connections() {
         let peer = word([10, 77, 0, 2]);
         let [none, one, three] = ["00000000", "00000001", "00000003"];
         for state in ["01", "02", "08"] {
             let resend = waits(&peer, state, "01:0000002A", three, "0");
             assert_eq!(resend, Some(430), "{state}");
         }
-        assert_eq!(waits(&peer, "01", "01:00000014", none, "0"), None, "once");
+        assert_eq!(
+            waits(&peer, "01", "01:00000014", none, "0"),
+            None,
+            "first transmission"
+        );
         assert_eq!(
             waits(&peer, "01", "00:00000000", one, "0"),
             None,
@@ -142,12 +145,12 @@ mod tests {
         assert_eq!(
             waits(&peer, "04", "01:00000014", one, "0"),
             None,
-            "nobody's"
+            "orphaned"
         );
     }
 
     #[test]
-    fn only_connections_over_the_edges_count() {
+    fn ignores_connections_to_other_peers() {
         let resend = |remote: &str| waits(remote, "01", "01:00000000", "00000001", "0");
         assert_eq!(resend(&word([10, 77, 0, 3])), Some(10));
         assert_eq!(resend(&word([10, 77, 0, 4])), None);
@@ -161,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_connection_is_passed_over() {
+    fn ignores_headers_and_malformed_lines() {
         let peers = BTreeSet::new();
         let head = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt";
         for line in [head, "", "0: 1 2 3", "0: a:1 b:2 01 c d e f g h"] {

@@ -1,14 +1,14 @@
-//! The userspace switch: one device per namespace, one thread that carries packets.
+//! The userspace network backend: one device per namespace, and one thread that forwards packets.
 //!
 //! ```text
-//!  n1 eth0 ══ tun ─┐         ┌──────────┐   whose device is it from, whose address is it for?
-//!  n2 eth0 ══ tun ─┼─ epoll ─┤ carrier  │   does a cut block that edge?  yes: count, drop
-//!  clients ══ tun ─┘         └──────────┘   do links shape it?           yes: maybe later
-//!                                           no: write to its device
+//!  n1 eth0 ══ tun ─┐         ┌──────────┐   source: the device; destination: the IP address
+//!  n2 eth0 ══ tun ─┼─ epoll ─┤ carrier  │   partitioned edge: count and drop
+//!  clients ══ tun ─┘         └──────────┘   packet fault: apply its effects
+//!                                           otherwise: write to the destination's device
 //! ```
 //!
-//! The sender is the device a packet came from, never the address it claims. No offloads: a packet
-//! here is a packet on the wire, at most one MTU long.
+//! The sender is identified by its device, never by the source address of the packet. Offloads are
+//! disabled, so each packet is at most one MTU long, as on a physical link.
 
 mod build;
 mod carrier;
@@ -51,14 +51,14 @@ use crate::{
     sync::lock,
 };
 
-/// How to build a switch.
+/// Options for creating a [`Switch`].
 #[derive(Debug, Clone)]
 pub struct SwitchOptions {
-    /// Bytes in a packet, 576 to 65535.
+    /// The maximum packet size in bytes, from 576 to 65535.
     pub mtu: u16,
-    /// By which devices it reaches the namespaces.
+    /// The kind of device that connects the switch to each namespace.
     pub ports: Ports,
-    /// How long TCP waits before it sends again.
+    /// The limit on TCP's retransmission backoff.
     pub backoff: TcpBackoff,
 }
 
@@ -72,42 +72,43 @@ impl Default for SwitchOptions {
     }
 }
 
-/// The devices between the switch and the namespaces.
+/// The kind of device that connects the switch to the namespaces.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Ports {
-    /// TUN where `/dev/net/tun` is accessible, else packet sockets.
+    /// TUN if `/dev/net/tun` is accessible, and otherwise packet sockets.
     #[default]
     Auto,
-    /// TUN devices: need `/dev/net/tun`.
+    /// TUN devices, which require `/dev/net/tun`.
     Tun,
-    /// veth pairs with packet sockets (`AF_PACKET`): need no device node.
+    /// Packet sockets (`AF_PACKET`) on veth pairs, which require no device file.
     Packet,
 }
 
-/// What the switch has done with packets since it was made.
+/// Packet counters of a switch since its creation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// Delivered to their receiver's device.
+    /// The packets delivered to their destination's device.
     pub forwarded: u64,
-    /// Dropped by cuts.
+    /// The packets dropped by partitions.
     pub cut: u64,
-    /// Refused by the receiver's device: not a fault of ours, and never expected.
+    /// The packets lost because the destination's device or the delay queue was full. This is not
+    /// an injected fault, and should be zero.
     pub undelivered: u64,
-    /// Dropped by the kernel before the switch read them, since too many waited for it: the
-    /// switch's own loss, and never expected. Counted ten times a second while packets come.
+    /// The packets that the kernel dropped because the switch did not read them fast enough. This
+    /// should be zero. It is updated every 100 ms while there is traffic.
     pub overrun: u64,
 }
 
-/// The network as a thread of ours: needs no package, and `/dev/net/tun` or the right to make veth
-/// pairs.
+/// A network that a thread of this process forwards. It needs no external commands, only
+/// `/dev/net/tun` or permission to create veth pairs.
 #[derive(Debug)]
 pub struct Switch {
     options: SwitchOptions,
-    /// Held while a fault comes or goes, so that the matrix always matches the faults.
+    /// The installed faults. The lock is held during each change, so that the matrix matches them.
     faults: Mutex<SwitchFaults>,
     shared: Arc<SharedState>,
     thread: Option<JoinHandle<()>>,
-    /// Last, so that the cables are there as long as the switch.
+    /// Declared last, so that the devices outlive the other fields.
     wiring: Wiring,
 }
 
@@ -116,31 +117,31 @@ struct SwitchFaults {
     cuts: BTreeMap<CutId, CutCounters>,
     shapings: BTreeMap<ShapingId, ShapedLinks>,
     next: u64,
-    /// How many shapings were removed so far.
+    /// The number of packet faults removed so far.
     healed: u64,
 }
 
-/// What the carrying thread reads.
+/// The state shared with the forwarding thread.
 #[derive(Debug)]
 struct SharedState {
-    /// Locked by the carrier for one batch of packets, and by others only to swap it.
+    /// The carrier locks this for one batch of packets at a time; other threads only swap it.
     matrix: Mutex<Matrix>,
     quit: AtomicBool,
-    /// An eventfd that wakes the carrier from its wait.
+    /// An eventfd that interrupts the carrier's epoll wait.
     wake: OwnedFd,
-    /// Ports that are to take the place of the old ones, by their index.
+    /// Replacement ports for the carrier to install, with their indexes.
     fresh: Mutex<Vec<(usize, Port)>>,
     counters: carrier::Counters,
 }
 
 impl Switch {
-    /// Builds namespaces and devices and starts carrying packets.
+    /// Creates the namespaces and devices for `nodes` nodes, and starts forwarding packets.
     ///
     /// # Errors
     ///
-    /// When the kernel refuses a namespace or a TUN device.
+    /// Fails if `nodes` is out of range, or the kernel rejects a namespace or a device.
     pub fn create(
-        _inside: &Sandbox,
+        _sandbox: &Sandbox,
         nodes: u16,
         options: &SwitchOptions,
     ) -> Result<Self, NetworkError> {
@@ -175,7 +176,7 @@ impl Switch {
         })
     }
 
-    /// What became of packets so far.
+    /// Returns the current packet counters.
     pub fn traffic(&self) -> Traffic {
         let counters = &self.shared.counters;
         Traffic {
@@ -186,10 +187,10 @@ impl Switch {
         }
     }
 
-    /// Puts the matrix that `faults` ask for in the place of the old one.
+    /// Replaces the matrix with one built from `faults`.
     ///
-    /// It is built beforehand, so that the carrier never waits for more than a swap. Once this has
-    /// returned, every packet that the carrier takes from a device meets the new matrix.
+    /// The new matrix is built before taking the lock, so the carrier waits only for a swap. It
+    /// applies to every packet that the carrier reads after this returns.
     fn apply(&self, faults: &SwitchFaults) {
         let ports = self.wiring.namespaces.len() + 1;
         let mut matrix = Matrix::of(ports, faults.cuts.values(), faults.shapings.values());
@@ -198,7 +199,7 @@ impl Switch {
     }
 
     fn wake(&self) {
-        // An eventfd takes this write unless its counter is full, which takes 2^64 of them.
+        // The write fails only if the eventfd's 64-bit counter overflows.
         let _ = rustix::io::write(&self.shared.wake, &1_u64.to_ne_bytes());
     }
 }
@@ -213,8 +214,8 @@ impl Network for Switch {
     }
 
     fn mechanism(&self) -> String {
-        let over = &self.wiring.over;
-        format!("userspace switch over {over}, a network namespace for each node")
+        let device_kind = &self.wiring.device_kind;
+        format!("userspace switch over {device_kind}, one network namespace per node")
     }
 
     fn bounds_tcp_backoff(&self) -> bool {
@@ -229,7 +230,7 @@ impl Network for Switch {
     fn renew(&self, node: Node) -> Result<(), NetworkError> {
         check_nodes([Edge::new(node, Endpoint::Clients)], self.nodes())?;
         if self.wiring.veth.is_some() {
-            return orphan::outlive(self.namespace(node), node);
+            return orphan::await_orphans(self.namespace(node), node);
         }
         let (namespace, (port, _)) = build::tun_ports([node], &self.options)?.remove(0);
         self.namespace(node).renew(&namespace);

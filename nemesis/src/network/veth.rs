@@ -1,13 +1,14 @@
-//! veth pairs from every endpoint to one namespace in their middle, the hub.
+//! Connects every endpoint by a veth pair to a central namespace, the hub.
 //!
 //! ```text
 //!  n1 eth0 ══ v1 ┐
-//!  n2 eth0 ══ v2 ┤ hub: joined by a bridge (iptables), or by sockets on each (switch)
+//!  n2 eth0 ══ v2 ┤ hub: a bridge (iptables backend) or one packet socket per veth (switch)
 //!  clients ══ v0 ┘
 //! ```
 //!
-//! No offloads: a packet is one on the wire, at most one MTU long and with its checksums complete.
-//! So a corrupted one is found broken, and a lost one is one, not forty merged into one.
+//! Offloads are disabled, so each packet is at most one MTU long and has complete checksums.
+//! Receivers therefore detect corruption, and a loss affects one packet rather than dozens merged
+//! into one.
 
 use std::{
     io,
@@ -26,8 +27,8 @@ use crate::{
     sys,
 };
 
-/// The namespaces of one network, joined to a hub. Dropping it takes the clients' interface away;
-/// all others go with their namespaces.
+/// The namespaces of one network and their veth pairs. Dropping it deletes the clients' interface;
+/// the others disappear with their namespaces.
 #[derive(Debug)]
 pub(super) struct VethPairs {
     pub(super) hub: Namespace,
@@ -39,33 +40,33 @@ pub(super) struct VethPairs {
 /// The name of every endpoint's interface.
 pub(super) const INTERFACE: &str = "eth0";
 
-/// The index of an endpoint among others: clients have the first.
+/// Returns the index of an endpoint: 0 for the clients, and N for node N.
 pub(super) fn endpoint_index(of: Endpoint) -> u16 {
     of.node().map_or(0, |node| node.0)
 }
 
-/// The name of the hub's end of an endpoint's cable.
+/// Returns the interface name of the hub's end of an endpoint's veth pair.
 pub(super) fn hub_end(of: Endpoint) -> String {
     format!("v{}", endpoint_index(of))
 }
 
-/// The hardware address of an endpoint's `eth0`: known beforehand, locally administered.
+/// Returns the fixed, locally administered hardware address of an endpoint's `eth0`.
 pub(super) fn mac(of: Endpoint) -> Mac {
     let [high, low] = endpoint_index(of).to_be_bytes();
     [0x02, 0, 10, 77, high, low]
 }
 
 impl VethPairs {
-    /// Makes the namespaces and lays a cable to each. With `arp`, endpoints ask for each other's
-    /// hardware addresses; without, whatever they send is for the hub.
-    pub(super) fn lay(
+    /// Creates the namespaces and a veth pair for each. If `arp` is false, endpoints send every
+    /// frame to the hub without resolving addresses.
+    pub(super) fn create(
         nodes: u16,
         mtu: u16,
         arp: bool,
         backoff: TcpBackoff,
     ) -> Result<Self, NetworkError> {
         let here = Endpoint::Clients;
-        let call = |of: Endpoint, what| move |source| failed(of, (what, source));
+        let call = |of: Endpoint, step| move |source| failed(of, (step, source));
         let mut bounds_tcp_backoff = prepare(here, backoff)?;
         steer_to_one_cpu(endpoint_index(here));
         let clients = Namespace::of_this_thread().map_err(call(here, "open the namespace"))?;
@@ -77,7 +78,7 @@ impl VethPairs {
         let namespaces: Vec<_> = made.into_iter().map(|(namespace, _)| namespace).collect();
         let all = std::iter::once(&clients).chain(&namespaces).cloned();
         let ends: Vec<_> = endpoints(nodes).zip(all).collect();
-        let hub = lay_from_hub(&ends, mtu)?;
+        let hub = create_hub(&ends, mtu)?;
         let veth = Self {
             hub,
             clients,
@@ -88,8 +89,8 @@ impl VethPairs {
         Ok(veth)
     }
 
-    /// Waits until packets pass every cable, once the hub has raised its ends: the kernel notices
-    /// that both ends are up a little later, and drops what comes before.
+    /// Waits until every veth pair is operational. Call it after bringing up the hub's ends: the
+    /// kernel detects the carrier asynchronously, and drops packets until then.
     pub(super) fn await_carrier(&self) -> Result<(), NetworkError> {
         let nodes = (1..).map(Node).map(Endpoint::Node).zip(&self.nodes);
         let ends = std::iter::once((Endpoint::Clients, &self.clients)).chain(nodes);
@@ -99,14 +100,14 @@ impl VethPairs {
             {
                 let ready = namespace.run(move || await_operation(&interface));
                 let ready = ready.map_err(|source| failed(end, ("start a thread", source)))?;
-                ready.map_err(|source| failed(end, ("await the cable", source)))?;
+                ready.map_err(|source| failed(end, ("wait for the veth's carrier", source)))?;
             }
         }
         Ok(())
     }
 }
 
-/// The kernel takes milliseconds.
+/// The timeout for carrier detection, which normally takes milliseconds.
 const CARRIER_DEADLINE: Duration = Duration::from_secs(5);
 
 fn await_operation(interface: &str) -> io::Result<()> {
@@ -117,41 +118,42 @@ fn await_operation(interface: &str) -> io::Result<()> {
         }
         std::thread::sleep(Duration::from_micros(200));
     }
-    // Says so just before its queue works, in one step that no other request gets into.
+    // The kernel reports the state just before it activates the queue, under a lock that this
+    // request also needs. Once the request returns, the queue is active.
     netlink::set_queue_length(interface, QUEUE_PACKETS)
 }
 
 impl Drop for VethPairs {
     fn drop(&mut self) {
-        // Where it is gone already there is nothing to do.
+        // Removal fails harmlessly if the interface no longer exists.
         let _ = self.clients.run(|| netlink::remove(INTERFACE));
     }
 }
 
-fn lay_from_hub(ends: &[(Endpoint, Namespace)], mtu: u16) -> Result<Namespace, NetworkError> {
+fn create_hub(ends: &[(Endpoint, Namespace)], mtu: u16) -> Result<Namespace, NetworkError> {
     let ends = ends.to_vec();
-    let lay = move || {
+    let create = move || {
         steer_to_one_cpu(0);
         for (end, namespace) in &ends {
             let hub_end = hub_end(*end);
             netlink::add_veth(&hub_end, INTERFACE, mac(*end), namespace.fd().as_fd())
-                .map_err(|source| failed(*end, ("make a veth pair", source)))?;
+                .map_err(|source| failed(*end, ("create a veth pair", source)))?;
             let queue = netlink::set_queue_length(&hub_end, QUEUE_PACKETS);
-            queue.map_err(|source| failed(*end, ("set the queue's length", source)))?;
+            queue.map_err(|source| failed(*end, ("set the queue length", source)))?;
             sys::switch_offloads_off(&hub_end)
                 .and_then(|()| sys::set_mtu(&hub_end, mtu))
                 .map_err(|error| failed(*end, error))?;
         }
         Ok(())
     };
-    let thread = Namespace::create("make the hub", lay);
-    let made = thread.and_then(|thread| thread.join().expect("laying cables does not panic"));
-    let (hub, laid) =
+    let thread = Namespace::create("make the hub", create);
+    let made = thread.and_then(|thread| thread.join().expect("creating veth pairs does not panic"));
+    let (hub, created) =
         made.map_err(|source| failed(Endpoint::Clients, ("unshare the hub", source)))?;
-    laid.map(|()| hub)
+    created.map(|()| hub)
 }
 
-/// Raises every `eth0`, all at once.
+/// Configures and brings up every `eth0`, in parallel.
 fn configure(ends: &[(Endpoint, Namespace)], mtu: u16, arp: bool) -> Result<(), NetworkError> {
     let starting: Vec<_> = ends
         .iter()
@@ -172,11 +174,11 @@ fn configure_one(of: Endpoint, mtu: u16, arp: bool) -> Result<(), NetworkError> 
     sys::switch_offloads_off(INTERFACE)
         .and_then(|()| sys::assign(INTERFACE, address_of(of), mtu))
         .map_err(|error| failed(of, error))?;
-    // Last: raising an interface resets its flags.
+    // Do this last, because bringing an interface up resets its flags.
     if !arp {
         let set = netlink::set_no_arp(INTERFACE);
-        set.map_err(|source| failed(of, ("switch ARP off", source)))?;
+        set.map_err(|source| failed(of, ("disable ARP", source)))?;
     }
     let queue = netlink::set_queue_length(INTERFACE, QUEUE_PACKETS);
-    queue.map_err(|source| failed(of, ("set the queue's length", source)))
+    queue.map_err(|source| failed(of, ("set the queue length", source)))
 }

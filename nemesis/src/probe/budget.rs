@@ -1,7 +1,7 @@
-//! How long a probe waits, and what it comes to when that was not long enough.
+//! Timeouts, retries and errors of probes.
 //!
-//! A machine that is busy is slow, and lacks nothing. So whatever does not come in time is tried
-//! once more with ten times as much, and told with the machine's load.
+//! A probe can time out on a busy machine that supports the fault. It is therefore retried once
+//! with a tenfold timeout, and a second timeout is reported with the load average.
 
 use std::{
     fs, io, thread,
@@ -10,12 +10,12 @@ use std::{
 
 use crate::{disk::DiskError, network::NetworkError, process::ProcessError};
 
-/// The time that a probe is given.
+/// The time limits of one probe attempt.
 #[derive(Debug)]
 pub(crate) struct ProbeBudget {
-    /// For anything that takes milliseconds.
+    /// The timeout for a step that normally takes milliseconds.
     pub(crate) wait: Duration,
-    /// How often it measures what only a busy machine makes longer.
+    /// The maximum number of repetitions of a measurement that machine load can inflate.
     pub(crate) times: u32,
 }
 
@@ -28,59 +28,85 @@ const SECOND: ProbeBudget = ProbeBudget {
     times: 12,
 };
 
-/// Why a probe has not seen what it was to see.
+/// The reason why a probe failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ProbeError {
-    /// It was seen to be otherwise.
+    /// The probe observed an unexpected result.
     #[error("{0}")]
     Failed(String),
-    /// It did not come in time.
+    /// The expected result did not occur in time.
     #[error("{0}")]
     TimedOut(String),
+    /// The machine lacks a feature, and the fix is known.
+    #[error("{reason}; {remedy}")]
+    Unsupported { reason: String, remedy: String },
+    /// `tc` failed with an error about a queueing discipline.
+    #[error("{0}")]
+    QdiscRejected(String),
 }
 
 impl ProbeError {
-    /// The same, told of one part of what was tried.
-    pub(crate) fn of(self, what: &str) -> Self {
+    /// Prefixes the message with `step`, the part of the probe that failed.
+    pub(crate) fn of(self, step: &str) -> Self {
         match self {
-            Self::Failed(why) => Self::Failed(format!("{what}: {why}")),
-            Self::TimedOut(why) => Self::TimedOut(format!("{what}: {why}")),
+            Self::Failed(why) => Self::Failed(format!("{step}: {why}")),
+            Self::TimedOut(why) => Self::TimedOut(format!("{step}: {why}")),
+            // These do not depend on the step.
+            Self::Unsupported { .. } | Self::QdiscRejected(_) => self,
+        }
+    }
+
+    /// Encodes the error for [`crate::doctor::Row::result`]: the reason on the first line, and the
+    /// remedy, if any, on the second. [`split_remedy`] decodes it.
+    pub(crate) fn encode(self) -> String {
+        match self {
+            Self::Unsupported { reason, remedy } => {
+                format!("{}\n{remedy}", reason.replace('\n', " "))
+            }
+            other => other.to_string().replace('\n', " "),
         }
     }
 }
 
+/// Splits the result of [`ProbeError::encode`] into the reason and the remedy.
+pub(crate) fn split_remedy(encoded: &str) -> (&str, Option<&str>) {
+    let parts = encoded.split_once('\n');
+    parts.map_or((encoded, None), |(reason, remedy)| (reason, Some(remedy)))
+}
+
 impl ProbeBudget {
-    /// Waits until something is so, which otherwise is late.
+    /// Polls `condition` until it holds. On timeout, the error message starts with `failure`.
     pub(crate) fn until(
         &self,
-        unless: &str,
+        failure: &str,
         condition: impl Fn() -> bool,
     ) -> Result<(), ProbeError> {
         let until = Instant::now() + self.wait;
         while !condition() {
             if Instant::now() > until {
-                return Err(self.timed_out(unless));
+                return Err(self.timed_out(failure));
             }
             thread::sleep(Duration::from_millis(1));
         }
         Ok(())
     }
 
-    /// What a call of a socket has come to that was to wait so long.
-    pub(crate) fn over(&self, what: &str, error: &io::Error) -> ProbeError {
-        if is_late(error) {
-            self.timed_out(what)
+    /// Converts the error of a socket call that used this budget's timeout. The message starts with
+    /// `failure`.
+    pub(crate) fn over(&self, failure: &str, error: &io::Error) -> ProbeError {
+        if is_timeout(error) {
+            self.timed_out(failure)
         } else {
-            ProbeError::Failed(format!("{what}: {error}"))
+            ProbeError::Failed(format!("{failure}: {error}"))
         }
     }
 
-    pub(crate) fn timed_out(&self, what: &str) -> ProbeError {
-        ProbeError::TimedOut(format!("{what} within {} s", self.wait.as_secs()))
+    pub(crate) fn timed_out(&self, failure: &str) -> ProbeError {
+        ProbeError::TimedOut(format!("{failure} within {} s", self.wait.as_secs()))
     }
 }
 
-fn is_late(error: &io::Error) -> bool {
+fn is_timeout(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock
@@ -89,8 +115,27 @@ fn is_late(error: &io::Error) -> bool {
 
 impl From<NetworkError> for ProbeError {
     fn from(error: NetworkError) -> Self {
-        let late = matches!(&error, NetworkError::Call { source, .. } if is_late(source));
-        probe_error(late, &error)
+        let (reason, remedy) = match &error {
+            NetworkError::Tun { source, advice } => (
+                "/dev/net/tun is unavailable".to_owned(),
+                format!("{advice}; the error was: {source}"),
+            ),
+            NetworkError::Missing { program, package } => (
+                format!("{program} is not installed"),
+                format!("run `sudo apt install {package}`"),
+            ),
+            NetworkError::Cannot { .. } => (
+                "no rule or qdisc has this effect".to_owned(),
+                "use `--network switch`".to_owned(),
+            ),
+            // The word comes from the output of `tc`.
+            NetworkError::Tool { said, .. } if said.contains("qdisc") => {
+                return Self::QdiscRejected(error.to_string());
+            }
+            NetworkError::Call { source, .. } => return probe_error(is_timeout(source), &error),
+            _ => return Self::Failed(error.to_string()),
+        };
+        Self::Unsupported { reason, remedy }
     }
 }
 
@@ -102,55 +147,67 @@ impl From<ProcessError> for ProbeError {
 
 impl From<io::Error> for ProbeError {
     fn from(error: io::Error) -> Self {
-        probe_error(is_late(&error), &error)
+        probe_error(is_timeout(&error), &error)
     }
 }
 
 impl From<DiskError> for ProbeError {
     fn from(error: DiskError) -> Self {
-        Self::Failed(error.to_string())
+        match error {
+            DiskError::Fuse { source, advice } => Self::Unsupported {
+                reason: "/dev/fuse is unavailable".to_owned(),
+                remedy: format!("{advice}; the error was: {source}"),
+            },
+            other => Self::Failed(other.to_string()),
+        }
     }
 }
 
-fn probe_error(late: bool, error: &dyn std::error::Error) -> ProbeError {
-    if late {
+fn probe_error(timed_out: bool, error: &dyn std::error::Error) -> ProbeError {
+    if timed_out {
         ProbeError::TimedOut(error.to_string())
     } else {
         ProbeError::Failed(error.to_string())
     }
 }
 
-/// Tries something; once more, with more patience, where it is late.
+/// Runs `attempt`, and retries it once with a larger budget if it times out. Returns errors in the
+/// form of [`ProbeError::encode`].
 pub(crate) fn in_time<T>(
     attempt: impl Fn(&ProbeBudget) -> Result<T, ProbeError>,
 ) -> Result<T, String> {
-    in_time_under(attempt, &load())
+    retry_with_load(attempt, &load())
 }
 
-fn in_time_under<T>(
+fn retry_with_load<T>(
     attempt: impl Fn(&ProbeBudget) -> Result<T, ProbeError>,
     load: &str,
 ) -> Result<T, String> {
-    match attempt(&FIRST) {
-        Ok(seen) => return Ok(seen),
-        Err(ProbeError::Failed(why)) => return Err(why),
-        Err(ProbeError::TimedOut(_)) => {}
-    }
-    attempt(&SECOND).map_err(|error| match error {
-        ProbeError::Failed(why) => why,
-        ProbeError::TimedOut(why) => format!(
-            "{why}, at the second try: either this machine is too slow for it just now ({load}), \
-             or it cannot do it; try again when it has less to do"
-        ),
+    let result = match attempt(&FIRST) {
+        Err(ProbeError::TimedOut(_)) => attempt(&SECOND),
+        result => result,
+    };
+    result.map_err(|error| match error {
+        ProbeError::TimedOut(why) => ProbeError::Unsupported {
+            reason: format!("{why} (second attempt, {load})"),
+            remedy:
+                "the machine is overloaded or does not support this fault; retry when it is idle"
+                    .to_owned(),
+        }
+        .encode(),
+        other => other.encode(),
     })
 }
 
-/// How much the machine has to do: `a load of 17.2 on 2 processors`.
+/// Describes the machine's load, as in `load average 17.2 on 2 CPUs`.
 fn load() -> String {
-    let told = fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    let load = told.split(' ').next().unwrap_or_default();
-    let processors = thread::available_parallelism().map_or(1, usize::from);
-    format!("a load of {load} on {processors} processors")
+    let cpus = thread::available_parallelism().map_or(1, usize::from);
+    format!("load average {} on {cpus} CPUs", load_average())
+}
+
+fn load_average() -> String {
+    let averages = fs::read_to_string("/proc/loadavg").unwrap_or_default();
+    averages.split(' ').next().unwrap_or_default().to_owned()
 }
 
 #[cfg(test)]
@@ -159,45 +216,69 @@ mod tests {
 
     use super::*;
 
-    /// Tries what is late so often, and then comes to this.
-    fn tried(late: u32, then: Result<u8, &str>) -> (Result<u8, String>, u32) {
-        let tries = Cell::new(0);
+    /// Runs a probe that times out `timeouts` times and then returns `then`. Returns the result and
+    /// the number of attempts.
+    fn run(timeouts: u32, then: Result<u8, &str>) -> (Result<u8, String>, u32) {
+        let attempts = Cell::new(0);
         let attempt = |budget: &ProbeBudget| {
-            tries.set(tries.get() + 1);
-            if tries.get() > late {
+            attempts.set(attempts.get() + 1);
+            if attempts.get() > timeouts {
                 then.map_err(|why| ProbeError::Failed(why.to_owned()))
             } else {
-                Err(budget.timed_out("it did not end"))
+                Err(budget.timed_out("the process did not exit"))
             }
         };
-        let tried = in_time_under(attempt, "a load of 9.5 on 2 processors");
-        (tried, tries.get())
+        let result = retry_with_load(attempt, "load average 9.5 on 2 CPUs");
+        (result, attempts.get())
     }
 
     #[test]
-    fn what_is_late_is_tried_again_and_told_with_the_load_and_what_cannot_be_is_not() {
-        assert_eq!(tried(0, Ok(7)), (Ok(7), 1));
-        assert_eq!(tried(1, Ok(7)), (Ok(7), 2));
-        let cannot = Err("no such call".to_owned());
-        assert_eq!(tried(0, Err("no such call")), (cannot.clone(), 1));
-        assert_eq!(tried(1, Err("no such call")), (cannot, 2));
-        let (tried, tries) = tried(2, Ok(7));
-        let why = tried.unwrap_err();
-        assert_eq!(tries, 2);
-        assert!(
-            why.starts_with("it did not end within 10 s, at the second try"),
-            "{why}"
-        );
-        assert!(why.contains("a load of 9.5 on 2 processors"), "{why}");
+    fn only_timeouts_are_retried() {
+        assert_eq!(run(0, Ok(7)), (Ok(7), 1));
+        assert_eq!(run(1, Ok(7)), (Ok(7), 2));
+        let failure = Err("no such call".to_owned());
+        assert_eq!(run(0, Err("no such call")), (failure.clone(), 1));
+        assert_eq!(run(1, Err("no such call")), (failure, 2));
+        let (result, attempts) = run(2, Ok(7));
+        assert_eq!(attempts, 2);
+        insta::assert_snapshot!(result.unwrap_err());
     }
 
     #[test]
-    fn the_load_of_this_machine_is_a_number() {
-        let load = load();
-        let number = load.strip_prefix("a load of ").unwrap();
-        assert!(
-            number.split(' ').next().unwrap().parse::<f64>().is_ok(),
-            "{load}"
-        );
+    fn reason_is_separate_from_remedy() {
+        let (source, advice) = (|| io::Error::from_raw_os_error(libc::ENOENT), "the advice");
+        let errors: [ProbeError; 5] = [
+            DiskError::Fuse {
+                source: source(),
+                advice,
+            }
+            .into(),
+            NetworkError::Tun {
+                source: source(),
+                advice,
+            }
+            .into(),
+            NetworkError::Missing {
+                program: "tc".to_owned(),
+                package: "iproute2",
+            }
+            .into(),
+            NetworkError::Cannot {
+                effect: crate::PacketEffect::CorruptDeliver,
+            }
+            .into(),
+            ProbeError::Failed("two\nlines".to_owned()),
+        ];
+        let lines = errors.map(|error| {
+            let encoded = error.of("step").encode();
+            let (reason, remedy) = split_remedy(&encoded);
+            format!("{reason} => {remedy:?}")
+        });
+        insta::assert_snapshot!(lines.join("\n"));
+    }
+
+    #[test]
+    fn load_average_is_a_number() {
+        assert!(load_average().parse::<f64>().is_ok(), "{}", load());
     }
 }

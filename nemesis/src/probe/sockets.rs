@@ -1,4 +1,4 @@
-//! What datagrams are sent with, to see what becomes of them.
+//! UDP sockets with which probes observe the effect of network faults.
 
 use std::net::UdpSocket;
 
@@ -8,7 +8,7 @@ use crate::{
     node::{Edge, Endpoint},
 };
 
-/// What datagrams are sent with: a socket at the clients' end, and one at n1's.
+/// A pair of UDP sockets for sending datagrams from the clients' namespace to n1.
 pub(crate) struct ProbeSockets<'a> {
     clients: UdpSocket,
     n1: UdpSocket,
@@ -35,7 +35,7 @@ impl<'a> ProbeSockets<'a> {
             })
         };
         open().map_err(|error: std::io::Error| {
-            ProbeError::Failed(format!("no probe sockets: {error}"))
+            ProbeError::Failed(format!("cannot open the probe sockets: {error}"))
         })
     }
 
@@ -43,13 +43,13 @@ impl<'a> ProbeSockets<'a> {
         Edge::new(Endpoint::Clients, N1)
     }
 
-    pub(crate) fn send(&self, text: &[u8]) -> Result<(), ProbeError> {
-        let sent = self.clients.send(text);
+    pub(crate) fn send(&self, payload: &[u8]) -> Result<(), ProbeError> {
+        let sent = self.clients.send(payload);
         sent.map(drop)
-            .map_err(|error| ProbeError::Failed(format!("a datagram could not be sent: {error}")))
+            .map_err(|error| ProbeError::Failed(format!("cannot send a datagram: {error}")))
     }
 
-    /// The next datagram that arrives.
+    /// Waits for the next datagram at n1 and returns its payload.
     pub(crate) fn receive(&self) -> Result<Vec<u8>, ProbeError> {
         let mut buffer = [0; 1500];
         let length = self.n1.recv(&mut buffer);
@@ -58,12 +58,12 @@ impl<'a> ProbeSockets<'a> {
         Ok(buffer[..length].to_vec())
     }
 
-    /// Sends one datagram; sees it, and nothing else, arrive so many times.
-    pub(crate) fn expect(&self, text: &[u8], times: usize) -> Result<(), ProbeError> {
-        self.send(text)?;
+    /// Sends `payload` once, and checks that the next `times` datagrams to arrive are copies of it.
+    pub(crate) fn expect(&self, payload: &[u8], times: usize) -> Result<(), ProbeError> {
+        self.send(payload)?;
         for _ in 0..times {
-            if self.receive()? != text {
-                let why = "another datagram arrived than was sent".to_owned();
+            if self.receive()? != payload {
+                let why = "the datagram received differs from the one sent".to_owned();
                 return Err(ProbeError::Failed(why));
             }
         }

@@ -1,31 +1,127 @@
-//! What a program says when it ends because of an error of its own, found in its log.
+//! Extracts the panic or fatal error message from the log of a crashed process.
 
-/// More of a panic's text than this is not worth showing.
+use std::ops::Range;
+
+use super::stack_trace::{Line, LineKind, classify};
+
+/// The number of characters after which a quoted message is truncated.
 const MESSAGE_MAX: usize = 600;
 
-/// The text of the last panic, or of whatever else ends a program from inside: Rust, Go, the C++
-/// runtime, C's `assert`, the JVM. On one line.
-pub(super) fn last_panic(log: &str) -> Option<String> {
-    let lines: Vec<&str> = log.lines().collect();
-    let last = (0..lines.len()).rev().find(|index| begins(lines[*index]))?;
-    let mut message = lines[last].trim().to_owned();
-    // Rust says where on one line and why on the next ones; others say all on one.
-    if message.ends_with(':') {
-        let why = lines[last + 1..].iter().map(|line| line.trim());
-        for line in why.take_while(|line| !ends(line)) {
-            message.push(' ');
-            message.push_str(line);
+/// The number of messages that may follow a Python or logged Java exception for it to count as
+/// the cause of the exit. Servers also log exceptions that they handle.
+const TRAILING_MESSAGES_MAX: usize = 3;
+
+/// A crash message, and the indexes of the log lines that it was assembled from.
+struct Crash {
+    message: String,
+    lines: Range<usize>,
+}
+
+/// Returns the last crash message in `log`, on one line and without its stack trace.
+///
+/// Recognizes Rust and Go panics, Java and Python exceptions, uncaught C++ exceptions and failed C
+/// assertions.
+pub fn last_panic(log: &str) -> Option<String> {
+    find_crash(&classify(log.lines())).map(|crash| crash.message)
+}
+
+/// Returns the last `lines_max` lines of `log`, skipping blank lines and stack traces. A crash
+/// message counts as one line.
+pub(super) fn excerpt(log: &str, lines_max: usize) -> Vec<String> {
+    let lines = classify(log.lines());
+    let crash = find_crash(&lines);
+    let quote = |(index, line): (usize, &Line<'_>)| match &crash {
+        Some(crash) if index == crash.lines.start => Some(crash.message.clone()),
+        Some(crash) if crash.lines.contains(&index) => None,
+        _ => line.is_message().then(|| truncate(line.text.to_owned())),
+    };
+    let newest_first = lines.iter().enumerate().rev().filter_map(quote);
+    let mut excerpt: Vec<String> = newest_first.take(lines_max).collect();
+    excerpt.reverse();
+    excerpt
+}
+
+fn find_crash(lines: &[Line<'_>]) -> Option<Crash> {
+    let mut trailing = 0;
+    for (index, line) in lines.iter().enumerate().rev() {
+        if !line.is_message() || is_nested_exception(line.text) {
+            continue;
         }
+        let next = lines.get(index + 1);
+        let is_python = index > 0 && lines[index - 1].kind == LineKind::PythonFrame;
+        let is_java = next.is_some_and(|next| next.kind == LineKind::JavaFrame)
+            && (line.text.contains("Exception") || line.text.contains("Error"));
+        if starts_crash(line.text) || ((is_python || is_java) && trailing <= TRAILING_MESSAGES_MAX)
+        {
+            return Some(assemble(lines, index, is_python));
+        }
+        trailing += 1;
     }
+    None
+}
+
+/// Joins the crash message that starts at `lines[start]` with its continuation lines and, for
+/// Java, its root cause.
+fn assemble(lines: &[Line<'_>], start: usize, is_python: bool) -> Crash {
+    let first = lines[start].text.trim();
+    // Rust prints the location on the first line and the message on the following ones. Go indents
+    // continuation lines with a tab, and C++ prints the exception's `what()`.
+    let is_multiline = is_python || first.ends_with(':');
+    let continues = |line: &&Line<'_>| {
+        let is_marked = line.text.starts_with('\t') || line.text.starts_with("  what():");
+        line.is_message() && (is_multiline || is_marked)
+    };
+    let mut parts = vec![first];
+    let rest = lines[start + 1..].iter().take_while(continues);
+    parts.extend(rest.map(|line| line.text.trim()));
+    let mut end = start + parts.len();
+
+    let mut root_cause = None;
+    while let Some(line) = lines.get(end)
+        && (line.kind == LineKind::JavaFrame || is_nested_exception(line.text))
+    {
+        root_cause = line.text.strip_prefix("Caused by: ").or(root_cause);
+        end += 1;
+    }
+    let mut message = parts.join(" ");
+    if let Some(cause) = root_cause {
+        message = format!("{message}; caused by {cause}");
+    }
+    Crash {
+        message: truncate(message),
+        lines: start..end,
+    }
+}
+
+/// Returns true if `line` is the first line that a language runtime prints for a crash.
+fn starts_crash(line: &str) -> bool {
+    // Go indents the later panics of one crash with a tab.
+    let line = line.trim_start_matches(' ');
+    let rust = line.starts_with("thread '")
+        && (line.contains(" panicked at ") || line.ends_with(" has overflowed its stack"));
+    let go = line.starts_with("panic: ") || line.starts_with("fatal error: ");
+    let runtime = line.starts_with("terminate called ") || line.starts_with("Exception in thread ");
+    let memory = line.starts_with("memory allocation of ") && line.ends_with(" failed");
+    let assert = line.contains("Assertion `") && line.ends_with("failed.");
+    rust || go || runtime || memory || assert
+}
+
+/// Returns true if `line` introduces a Java exception within the trace of another one.
+fn is_nested_exception(line: &str) -> bool {
+    let line = line.trim_start();
+    line.starts_with("Caused by: ") || line.starts_with("Suppressed: ")
+}
+
+fn truncate(mut message: String) -> String {
     if let Some((at, _)) = message.char_indices().nth(MESSAGE_MAX) {
         message.truncate(at);
         message.push('…');
     }
-    Some(message)
+    message
 }
 
-/// Whether a line is about memory that was refused, be it to a heap or to the stack of a thread:
-/// Rust, Go, the C and C++ libraries, the JVM, Python, shells.
+/// Returns true if `line` reports a failure to allocate heap memory or a thread stack. Recognizes
+/// the messages of Rust, Go, the C and C++ libraries, the JVM, Python and shells.
 pub(super) fn is_out_of_memory(line: &str) -> bool {
     const PHRASES: [&str; 14] = [
         "memory allocation of ",
@@ -44,24 +140,9 @@ pub(super) fn is_out_of_memory(line: &str) -> bool {
         "failed to create new os thread",
     ];
     let line = line.to_ascii_lowercase();
-    // Who starts a thread and gets no stack for it hears that it may try again.
+    // `pthread_create` fails with EAGAIN if it cannot allocate a stack.
     let is_stack = line.contains("thread") && line.contains("resource temporarily unavailable");
     is_stack || PHRASES.iter().any(|phrase| line.contains(phrase))
-}
-
-fn begins(line: &str) -> bool {
-    let line = line.trim_start();
-    let rust = line.starts_with("thread '") && line.contains(" panicked at ");
-    let go = line.starts_with("panic: ") || line.starts_with("fatal error: ");
-    let runtime = line.starts_with("terminate called ") || line.starts_with("Exception in thread ");
-    let memory = line.starts_with("memory allocation of ") && line.ends_with(" failed");
-    let assert = line.contains("Assertion `") && line.ends_with("failed.");
-    rust || go || runtime || memory || assert
-}
-
-/// What follows a panic's text.
-fn ends(line: &str) -> bool {
-    line.is_empty() || line.starts_with("note: ") || line.starts_with("stack backtrace:")
 }
 
 #[cfg(test)]
@@ -70,14 +151,16 @@ mod tests {
 
     use super::*;
 
-    /// What logs are made of, where it matters.
+    /// Generates a log line: either part of a crash report or arbitrary text.
     fn line() -> impl Strategy<Value = String> {
         let known = prop::sample::select(vec![
             "thread 'main' (7) panicked at src/log.rs:3:5:",
             "panic: the log is corrupt",
             "memory allocation of 99 bytes failed",
             "stack backtrace:",
-            "note: ",
+            "  File \"node.py\", line 4, in apply",
+            "\tat Node.main(Node.java:8)",
+            "Caused by: java.io.IOException",
             "",
         ]);
         prop_oneof![known.prop_map(str::to_owned), any::<String>()]
@@ -85,11 +168,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_a_log_says_its_panic_is_short_and_on_one_line(
+        fn crash_message_is_one_bounded_line(
             lines in prop::collection::vec(line(), 0..20),
         ) {
             let log = lines.join("\n");
             is_out_of_memory(&log);
+            prop_assert!(excerpt(&log, 3).len() <= 3);
             if let Some(message) = last_panic(&log) {
                 prop_assert!(message.chars().count() <= MESSAGE_MAX + 1);
                 prop_assert!(!message.contains('\n'));
@@ -98,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_is_found_however_long_its_backtrace() {
+    fn finds_rust_panic_before_a_long_backtrace() {
         let backtrace =
             "   3: core::panicking::panic_fmt\n             at library/core\n".repeat(99);
         let log = format!(
@@ -112,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn each_runtime_has_its_own_words() {
+    fn recognizes_single_line_crash_messages() {
         for line in [
             "panic: runtime error: index out of range [3] with length 3",
             "fatal error: all goroutines are asleep - deadlock!",
@@ -127,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_refused_is_told_from_what_was_not_there() {
+    fn distinguishes_allocation_failures_from_other_errors() {
         for line in [
             "memory allocation of 67108864 bytes failed",
             "runtime: out of memory: cannot allocate 4194304-byte block (3768320 in use)",
@@ -151,11 +235,41 @@ mod tests {
     }
 
     #[test]
-    fn the_last_one_counts_and_what_is_none_is_not_taken_for_one() {
+    fn returns_the_last_panic_truncated() {
         let log = "panic: first\npanic: second\nexit status 2\n";
         assert_eq!(last_panic(log).as_deref(), Some("panic: second"));
         assert_eq!(last_panic("I do not panic: never\nlistening\n"), None);
         let long = format!("panic: {}", "ü".repeat(MESSAGE_MAX));
         assert_eq!(last_panic(&long).unwrap().chars().count(), MESSAGE_MAX + 1);
+    }
+
+    #[test]
+    fn quotes_real_crashes_without_their_stack_traces() {
+        let samples = include_str!("crash_message/samples.txt").replace("\\t", "\t");
+        let mut report = Vec::new();
+        for sample in samples.split("=== ").skip(1) {
+            let (name, log) = sample.split_once('\n').unwrap();
+            report.push(format!("{name} => {}", last_panic(log).unwrap()));
+            report.extend(excerpt(log, 3).iter().map(|line| format!("    | {line}")));
+        }
+        insta::assert_snapshot!(report.join("\n"));
+    }
+
+    #[test]
+    fn ignores_exceptions_that_the_process_survived() {
+        for trace in [
+            "java.io.IOException: reset\n\tat Node.main(Node.java:8)\n",
+            "Traceback (most recent call last):\n  File \"a.py\", line 1\nOSError: reset\n",
+        ] {
+            let log = |messages| format!("{trace}{}", "serving\n".repeat(messages));
+            assert!(last_panic(&log(TRAILING_MESSAGES_MAX)).is_some(), "{trace}");
+            assert_eq!(last_panic(&log(TRAILING_MESSAGES_MAX + 1)), None);
+        }
+    }
+
+    #[test]
+    fn excerpt_omits_the_crash_of_an_earlier_process() {
+        let log = "panic: old\n\ngoroutine 1 [running]:\nmain.main()\n\t./main.go:3\none\ntwo\n";
+        assert_eq!(excerpt(log, 2), ["one", "two"]);
     }
 }

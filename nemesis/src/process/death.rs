@@ -1,30 +1,34 @@
-//! The end of a process that nobody had told to end, and what can be said of its reason.
+//! The record of an unexpected process exit, and heuristics for its cause.
 
 use serde::{Deserialize, Serialize};
 
-use super::crash_message;
+use super::{crash_message, stack_trace};
 use crate::node::Node;
 
-/// A process that ended without being told to: a finding about the target.
+/// An unexpected exit of a node's process, reported as a finding about the target.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Death {
-    /// Whose.
+    /// The node that exited.
     pub node: Node,
-    /// The process it was.
+    /// The pid of the node's root process.
     pub pid: u32,
-    /// How: `exit status: 101`, `signal: 6 (SIGABRT)`.
+    /// The exit status as formatted by [`std::process::ExitStatus`], such as `exit status: 101` or
+    /// `signal: 6 (SIGABRT)`. A comma and a remark may follow.
     pub status: String,
-    /// The text of its panic, or of whatever else it says that ended it, if its log has one.
+    /// The panic, exception or fatal error message from the log, if any, on one line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub panic: Option<String>,
     /// The last lines that this process wrote to its log.
     pub log_tail: Vec<String>,
 }
 
-/// What the last lines of a program say of its end: the last that speaks of an error, since some
-/// go on with their version; else the last that says something, and not where to find help.
+/// Returns the line of a process's output that best explains why it exited.
+///
+/// Prefers the last line that mentions an error, because some programs print their version after
+/// the error. Otherwise returns the last line that is not blank, a `--help` hint or part of a stack
+/// trace.
 pub fn telling<'a>(lines: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    const WORDS: [&str; 8] = [
+    const ERROR_KEYWORDS: [&str; 8] = [
         "error",
         "exception",
         "panic",
@@ -34,54 +38,53 @@ pub fn telling<'a>(lines: impl Iterator<Item = &'a str>) -> Option<&'a str> {
         "unknown",
         "invalid",
     ];
-    let says_nothing = |line: &&str| {
-        let line = line.trim().to_ascii_lowercase();
-        line.is_empty() || line.contains("--help")
-    };
     let is_error = |line: &&str| {
         let line = line.to_ascii_lowercase();
-        WORDS.iter().any(|word| line.contains(word))
+        ERROR_KEYWORDS.iter().any(|word| line.contains(word))
     };
-    let lines: Vec<&str> = lines.collect();
-    let said = || {
-        lines
-            .iter()
-            .rev()
-            .copied()
-            .filter(|line| !says_nothing(line))
-    };
-    let last = said().next().or(lines.last().copied());
-    said().find(is_error).or(last)
+    let lines = stack_trace::classify(lines);
+    let mut messages = (lines.iter().rev())
+        .filter(|line| line.is_message() && !line.text.to_ascii_lowercase().contains("--help"))
+        .map(|line| line.text);
+    let last = messages
+        .clone()
+        .next()
+        .or(lines.last().map(|line| line.text));
+    messages.find(is_error).or(last)
 }
 
 impl Death {
-    /// The text of its panic; without one the last line of its log that says something: not an
-    /// empty one, nor where to find help about flags.
+    /// Returns the crash message or, if there is none, the line of the log tail that best explains
+    /// the exit.
     pub fn last_words(&self) -> Option<&str> {
         let tail = self.log_tail.iter().map(String::as_str);
         self.panic.as_deref().or_else(|| telling(tail))
     }
 
-    /// Whether the process ended itself, by its status: it exited, or raised a signal as programs
-    /// do that give up. Others come from outside, or from a defect.
+    /// Returns true if the process terminated itself: it exited, or raised one of the signals that
+    /// programs use to abort. Other signals come from outside or indicate a bug.
     pub fn is_by_itself(&self) -> bool {
-        const GIVES_UP: [i32; 4] = [libc::SIGABRT, libc::SIGBUS, libc::SIGILL, libc::SIGTRAP];
+        const ABORT_SIGNALS: [i32; 4] = [libc::SIGABRT, libc::SIGBUS, libc::SIGILL, libc::SIGTRAP];
         self.signal()
-            .is_none_or(|signal| GIVES_UP.contains(&signal))
+            .is_none_or(|signal| ABORT_SIGNALS.contains(&signal))
     }
 
-    /// The signal that ended it, if one did: also the one that ended a wrapper's server, which a
-    /// shell tells as 128 and its number.
+    /// Returns the signal that terminated the process, if any. Shell wrappers report the signal of
+    /// their child as exit code 128 + signal.
     fn signal(&self) -> Option<i32> {
-        let number = |text: &str| text.split([' ', ',']).next()?.parse::<i32>().ok();
         if let Some(signal) = self.status.strip_prefix("signal: ") {
-            return Some(number(signal).unwrap_or_default());
+            return Some(leading_number(signal).unwrap_or_default());
         }
-        let code = number(self.status.strip_prefix("exit status: ")?)?;
+        let code = self.exit_code()?;
         (129..=128 + 64).contains(&code).then_some(code - 128)
     }
 
-    /// Whether its last words are about memory that it did not get.
+    /// Returns the exit code, or `None` if a signal terminated the process.
+    pub(crate) fn exit_code(&self) -> Option<i32> {
+        leading_number(self.status.strip_prefix("exit status: ")?)
+    }
+
+    /// Returns true if the crash message or the log tail reports a failed memory allocation.
     pub fn tells_of_memory(&self) -> bool {
         let lines = self.log_tail.iter().map(String::as_str);
         let mut lines = self.panic.as_deref().into_iter().chain(lines);
@@ -89,13 +92,23 @@ impl Death {
     }
 }
 
+fn leading_number(text: &str) -> Option<i32> {
+    text.split([' ', ',']).next()?.parse().ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_wrapper_tells_which_signal_ended_its_server() {
-        let ended = |status: &str| Death {
+    fn most_relevant_line_is_not_a_stack_frame() {
+        let output = "disk is broken\n\tat Node.onError(Node.java:8)\ntry --help\n";
+        assert_eq!(telling(output.lines()), Some("disk is broken"));
+    }
+
+    #[test]
+    fn wrapper_exit_code_identifies_the_signal() {
+        let death = |status: &str| Death {
             node: Node(1),
             pid: 7,
             status: status.to_owned(),
@@ -108,7 +121,7 @@ mod tests {
             "exit status: 134",
             "signal: 6 (SIGABRT)",
         ] {
-            assert!(ended(status).is_by_itself(), "{status}");
+            assert!(death(status).is_by_itself(), "{status}");
         }
         for status in [
             "exit status: 137",
@@ -116,7 +129,7 @@ mod tests {
             "signal: 9 (SIGKILL)",
             "signal: ?",
         ] {
-            assert!(!ended(status).is_by_itself(), "{status}");
+            assert!(!death(status).is_by_itself(), "{status}");
         }
     }
 }

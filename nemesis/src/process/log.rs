@@ -1,4 +1,4 @@
-//! A node's log file: opened for appending, and its last lines read back after a death.
+//! Opens a node's log file, and reads its last lines or its crash message.
 
 use std::{
     fs::{File, OpenOptions},
@@ -6,37 +6,60 @@ use std::{
     path::Path,
 };
 
-use super::crash_message;
+use super::{crash_message, stack_trace};
 
-/// As much of the end of a log is searched for a panic: its backtrace may be long.
-const PANIC_BYTES_MAX: u64 = 1 << 20;
+/// The sizes, in bytes, of the log suffixes that are searched for the start of a stack trace. Go
+/// prints the stack of every goroutine, which can take many megabytes.
+const SEARCH_WINDOWS: [u64; 3] = [1 << 20, 8 << 20, 64 << 20];
 
-/// As much of the end of a log as is worth showing.
+/// The maximum size of the tail that is recorded after an unexpected exit.
 const TAIL_BYTES_MAX: u64 = 4096;
 const TAIL_LINES_MAX: usize = 20;
 
-/// Opens a log for appending; returns it with its present length.
+/// Opens a log for appending. Returns the file and its current length.
 pub(super) fn open(path: &Path) -> io::Result<(File, u64)> {
     let file = OpenOptions::new().create(true).append(true).open(path)?;
     let length = file.metadata()?.len();
     Ok((file, length))
 }
 
-/// The last lines written at or after `from`. Empty when the log cannot be read.
+/// Returns the last lines written at or after byte offset `from`, or nothing if the log cannot be
+/// read.
 pub(super) fn tail(path: &Path, from: u64) -> Vec<String> {
-    let text = end(path, from, TAIL_BYTES_MAX);
+    let text = read_end(path, from, TAIL_BYTES_MAX);
     let lines: Vec<&str> = text.lines().collect();
     let first = lines.len().saturating_sub(TAIL_LINES_MAX);
     lines[first..].iter().map(ToString::to_string).collect()
 }
 
-/// The text of the last panic written at or after `from`, if there is one.
+/// Returns the last crash message written at or after byte offset `from`, if any.
 pub(super) fn panic(path: &Path, from: u64) -> Option<String> {
-    crash_message::last_panic(&end(path, from, PANIC_BYTES_MAX))
+    crash_message::last_panic(&read_past_traces(path, from))
 }
 
-/// What was written at or after `from`: at most so many bytes, the last ones.
-fn end(path: &Path, from: u64, bytes_max: u64) -> String {
+/// Returns the last `lines_max` lines of the log at `path`, skipping blank lines and stack traces.
+/// A crash message is joined into one line. Returns an empty string if the log cannot be read.
+pub fn log_excerpt(path: &Path, lines_max: usize) -> String {
+    crash_message::excerpt(&read_past_traces(path, 0), lines_max).join("\n")
+}
+
+/// Reads a suffix of the log after byte offset `from`, extending it while it contains almost
+/// nothing but stack traces.
+fn read_past_traces(path: &Path, from: u64) -> String {
+    let mut text = String::new();
+    for window in SEARCH_WINDOWS {
+        text = read_end(path, from, window);
+        let lines = stack_trace::classify(text.lines());
+        let messages = lines.iter().filter(|line| line.is_message()).count();
+        if (text.len() as u64) < window || messages > TAIL_LINES_MAX {
+            break;
+        }
+    }
+    text
+}
+
+/// Reads at most the last `bytes_max` bytes written at or after byte offset `from`.
+fn read_end(path: &Path, from: u64, bytes_max: u64) -> String {
     let read = || -> io::Result<Vec<u8>> {
         let mut file = File::open(path)?;
         let length = file.metadata()?.len();
@@ -55,9 +78,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tail_holds_the_last_lines_of_this_process_only() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("log");
+    fn tail_excludes_output_of_earlier_processes() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("log");
         let (mut file, from) = open(&path).unwrap();
         assert_eq!(from, 0);
         writeln!(file, "earlier process").unwrap();
@@ -72,7 +95,23 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_log_has_no_tail() {
+    fn finds_panic_before_a_multi_megabyte_trace() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("log");
+        let goroutine = "\ngoroutine 7 [select]:\nmain.serve(0x0)\n\t./main.go:13 +0x25\n";
+        let trace = goroutine.repeat(25_000);
+        assert!(trace.len() as u64 > SEARCH_WINDOWS[0]);
+        std::fs::write(
+            &path,
+            format!("serving\nno entry 9\npanic: corrupt\n{trace}"),
+        )
+        .unwrap();
+        assert_eq!(panic(&path, 0).as_deref(), Some("panic: corrupt"));
+        assert_eq!(log_excerpt(&path, 2), "no entry 9\npanic: corrupt");
+    }
+
+    #[test]
+    fn missing_log_has_an_empty_tail() {
         assert!(tail(Path::new("/nonexistent/log"), 0).is_empty());
     }
 }

@@ -1,13 +1,12 @@
-//! A node that gets no more memory: by limits to its processes' data, as the kernel keeps one for
-//! each.
+//! Limits a node's memory by setting `RLIMIT_DATA` on each of its processes.
 //!
-//! They bound private memory that can be written: heap, stacks of threads, anonymous mappings. What
-//! asks for more is refused, at which most programs end themselves. A control group would kill
-//! instead, but leaves a directory behind: see [`super::throttle`].
+//! The limit covers private writable memory: the heap, thread stacks and anonymous mappings.
+//! Allocations beyond it fail, which makes most programs exit. A cgroup would kill the process
+//! instead, but can leave a directory behind (see [`super::throttle`]).
 //!
-//! Each process may have so much more than it has, and whoever comes of it no more than that. Where
-//! the node is started again within its limits, each program may have what it might before: a
-//! supervisor is often larger than the server that it starts.
+//! Each process may grow by a fixed headroom, and its children inherit its limit. If the node
+//! restarts while limited, each executable gets its previous limit again, because a supervisor is
+//! often larger than the server that it starts.
 
 use std::{collections::BTreeMap, fs, io};
 
@@ -19,37 +18,38 @@ use super::{
 };
 use crate::{process_tree::ProcessTree, proof::Starved, sync::lock};
 
-/// What each program of a node may have, by its name.
+/// The data limit in bytes for each executable of a node, by name.
 pub(super) type ProgramLimits = BTreeMap<String, u64>;
 
-/// The limits that a node's processes got.
+/// The memory limits applied to a node's processes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct MemoryLimits {
-    /// How much more a process may have than it has.
-    room: u64,
-    /// What all of them may have: what they had, and the room for more.
-    all: u64,
-    /// Where the log ended when they came.
+    /// The number of bytes by which each process may grow.
+    headroom: u64,
+    /// The limit for the whole node in bytes: its initial usage plus `headroom`.
+    total: u64,
+    /// The length of the log when the limits were set.
     log_from: u64,
-    /// Each limit, by which a process is known that has it or was born with it; with the one
-    /// before.
+    /// The original limit for each limit that was applied. The applied value also identifies the
+    /// processes that were given it or inherited it.
     before: BTreeMap<u64, Rlimit>,
     programs: ProgramLimits,
 }
 
 impl Supervisor {
-    pub(super) fn limit_memory(&self, room: u64) -> Result<Starved, ProcessError> {
+    pub(super) fn limit_memory(&self, headroom: u64) -> Result<Starved, ProcessError> {
         let mut state = self.lock();
         let process = self.live_process("limit the memory of", &mut state)?;
         if process.limits.is_some() {
-            return Err(self.wrong_state("limit the memory of", "is limited already"));
+            return Err(self.wrong_state("limit the memory of", "is already limited"));
         }
-        let had = data_of(&process.tree).map_err(|source| self.call("read /proc", source))?;
-        let all = had.saturating_add(room);
+        let had =
+            total_data_bytes(&process.tree).map_err(|source| self.call("read /proc", source))?;
+        let total = had.saturating_add(headroom);
         let mut programs = lock(&self.program_limits);
         let limits = process.limits.insert(MemoryLimits {
-            room,
-            all,
+            headroom,
+            total,
             programs: programs.clone(),
             log_from: fs::metadata(&self.command.log).map_or(0, |log| log.len()),
             ..MemoryLimits::default()
@@ -60,7 +60,7 @@ impl Supervisor {
         Ok(Starved {
             node: self.node,
             pid: process.tree.number(),
-            limit: all,
+            limit: total,
             had,
             most: had,
             ended: None,
@@ -68,37 +68,38 @@ impl Supervisor {
         })
     }
 
-    /// How many bytes of data they have now. Where they are limited, one of them may have met its
-    /// limit while others have room: then it is as many as leave the least room of all.
+    /// Returns the node's data memory in bytes. One process can reach its limit while others have
+    /// headroom, so for a limited node this is the total limit minus the smallest headroom.
     pub(super) fn memory(&self) -> Result<u64, ProcessError> {
         let mut state = self.lock();
-        let process = self.live_process("look at", &mut state)?;
+        let process = self.live_process("inspect", &mut state)?;
         let bytes = match &mut process.limits {
-            None => data_of(&process.tree),
+            None => total_data_bytes(&process.tree),
             Some(limits) => limits
                 .set(&process.tree)
-                .and_then(|()| limits.reached(&process.tree)),
+                .and_then(|()| limits.effective_usage(&process.tree)),
         };
         bytes.map_err(|source| self.call("read /proc", source))
     }
 
-    /// The last that was said since of memory that was refused.
+    /// Returns the last allocation failure logged since the limits were set.
     pub(super) fn refused_memory(&self) -> Option<String> {
         let state = self.lock();
         let ProcessState::Live(process) = &*state else {
             return None;
         };
-        let said = log::tail(&self.command.log, process.limits.as_ref()?.log_from);
-        said.into_iter()
+        let lines = log::tail(&self.command.log, process.limits.as_ref()?.log_from);
+        lines
+            .into_iter()
             .rfind(|line| crash_message::is_out_of_memory(line))
     }
 
     pub(super) fn allow_memory(&self) -> Result<(), ProcessError> {
         let mut state = self.lock();
         lock(&self.program_limits).clear();
-        let process = self.live_process("allow memory to", &mut state)?;
+        let process = self.live_process("lift the memory limit of", &mut state)?;
         let Some(limits) = &process.limits else {
-            return Err(self.wrong_state("allow memory to", "is not limited"));
+            return Err(self.wrong_state("lift the memory limit of", "is not limited"));
         };
         let lifted = limits.lift(&process.tree);
         lifted.map_err(|source| self.call("prlimit", source))?;
@@ -108,9 +109,9 @@ impl Supervisor {
 }
 
 impl MemoryLimits {
-    /// Lets each process have as much as its program might before, or else some bytes more than it
-    /// has, until a scan finds nobody who may have more: what one that was not limited yet has
-    /// started is seen by the next scan.
+    /// Limits each process to the previous limit of its executable, or else to its current usage
+    /// plus the headroom. Repeats until a scan finds no process to limit, because a process can
+    /// start a child before it is limited.
     fn set(&mut self, tree: &ProcessTree) -> io::Result<()> {
         let mut programs = ProgramLimits::new();
         loop {
@@ -118,21 +119,21 @@ impl MemoryLimits {
             for (pid, thread) in tree.scan()?.processes() {
                 let known = (data_bytes(pid, thread), limits(pid), program(pid));
                 let (Ok(had), Ok(now), Ok(program)) = known else {
-                    // It has ended since the scan.
+                    // The process has exited since the scan.
                     continue;
                 };
                 let most = self.programs.get(&program).copied();
-                // Its own limit, or that of whoever started it.
-                let ours = now.current.filter(|limit| self.before.contains_key(limit));
-                if ours.is_some_and(|limit| most.is_none_or(|most| limit <= most)) {
+                // A limit set by this module, on the process or on one of its ancestors.
+                let applied = now.current.filter(|limit| self.before.contains_key(limit));
+                if applied.is_some_and(|limit| most.is_none_or(|most| limit <= most)) {
                     continue;
                 }
                 is_done = false;
-                let before = ours.map_or(now, |limit| self.before[&limit]);
-                let wanted = most.unwrap_or(had.saturating_add(self.room));
+                let before = applied.map_or(now, |limit| self.before[&limit]);
+                let wanted = most.unwrap_or(had.saturating_add(self.headroom));
                 let current = Some(before.current.map_or(wanted, |most| most.min(wanted)));
                 let now = set(pid, Rlimit { current, ..before })?;
-                let unchanged = || io::Error::other("the limit is not there after it was set");
+                let unchanged = || io::Error::other("the memory limit did not take effect");
                 let limit = now.current.filter(|limit| *limit <= wanted);
                 let limit = limit.ok_or_else(unchanged)?;
                 self.before.insert(limit, before);
@@ -148,20 +149,20 @@ impl MemoryLimits {
         }
     }
 
-    /// Gives everybody the limit back that was there before, until a scan finds nobody limited.
+    /// Restores the original limits, repeating until a scan finds no limited process.
     fn lift(&self, tree: &ProcessTree) -> io::Result<()> {
         loop {
             let mut is_done = true;
             for (pid, _) in tree.scan()?.processes() {
                 let now = limits(pid).ok().and_then(|now| now.current);
                 let before = now.and_then(|limit| self.before.get(&limit));
-                // One that could have no more in any case keeps its own limit.
+                // If the original limit was already at least as strict, it was never changed.
                 let Some(before) = before.filter(|before| before.current != now) else {
                     continue;
                 };
                 is_done = false;
                 if set(pid, *before)?.current != before.current {
-                    let why = "the limit is still there after it was lifted";
+                    let why = "the memory limit is still set after it was lifted";
                     return Err(io::Error::other(why));
                 }
             }
@@ -171,73 +172,76 @@ impl MemoryLimits {
         }
     }
 
-    /// What all of them may have, but for the least room that one of them has left.
-    fn reached(&self, tree: &ProcessTree) -> io::Result<u64> {
+    /// Returns the total limit minus the smallest headroom of any process.
+    fn effective_usage(&self, tree: &ProcessTree) -> io::Result<u64> {
         let scan = tree.scan()?;
-        let rooms = scan.processes().filter_map(|(pid, thread)| {
+        let headrooms = scan.processes().filter_map(|(pid, thread)| {
             let limit = i128::from(limits(pid).ok()?.current?);
             Some(limit - i128::from(data_bytes(pid, thread).ok()?))
         });
-        let least = rooms.min().ok_or_else(gone)?;
-        Ok(u64::try_from(i128::from(self.all) - least).unwrap_or_default())
+        let least = headrooms.min().ok_or_else(exiting_error)?;
+        Ok(u64::try_from(i128::from(self.total) - least).unwrap_or_default())
     }
 }
 
-/// Sets one process's limit, and reads it back.
+/// Sets the data limit of process `pid` and reads it back.
 fn set(pid: i32, limit: Rlimit) -> io::Result<Rlimit> {
     let before = prlimit(Pid::from_raw(pid), Resource::Data, limit);
     match before {
         Ok(_) => limits(pid).or(Ok(limit)),
-        // It has ended since the scan.
+        // The process has exited since the scan.
         Err(rustix::io::Errno::SRCH) => Ok(limit),
         Err(errno) => Err(errno.into()),
     }
 }
 
-/// How many bytes of data all of them have.
-fn data_of(tree: &ProcessTree) -> io::Result<u64> {
+/// Returns the total data memory of all processes in `tree`, in bytes.
+fn total_data_bytes(tree: &ProcessTree) -> io::Result<u64> {
     let scan = tree.scan()?;
     let each = scan.processes();
     let each: Vec<u64> = each
         .filter_map(|(pid, thread)| data_bytes(pid, thread).ok())
         .collect();
     if each.is_empty() {
-        Err(gone())
+        Err(exiting_error())
     } else {
         Ok(each.into_iter().sum())
     }
 }
 
-/// `VmData:     1234 kB` in `/proc/PID/task/TID/status`: what `RLIMIT_DATA` bounds.
+/// Returns `VmData` from `/proc/PID/task/TID/status` in bytes. `RLIMIT_DATA` limits this value.
 fn data_bytes(pid: i32, thread: i32) -> io::Result<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/task/{thread}/status"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmData:"));
     let kib: Option<u64> = line.and_then(|line| line.trim().strip_suffix(" kB")?.parse().ok());
-    kib.map(|kib| kib << 10).ok_or_else(gone)
+    kib.map(|kib| kib << 10).ok_or_else(exiting_error)
 }
 
-/// The name of the program that a process runs, as `/proc/PID/comm` has it.
+/// Returns the executable name of process `pid` from `/proc/PID/comm`.
 fn program(pid: i32) -> io::Result<String> {
     fs::read_to_string(format!("/proc/{pid}/comm"))
 }
 
-/// A process that has ended and is not reaped yet has no memory.
-fn gone() -> io::Error {
-    io::Error::new(io::ErrorKind::NotFound, "it has no memory: it is ending")
+/// Returns the error for a zombie process, which has no memory statistics.
+fn exiting_error() -> io::Error {
+    io::Error::new(
+        io::ErrorKind::NotFound,
+        "the process is exiting and has no memory statistics",
+    )
 }
 
-/// `Max data size   SOFT   HARD   bytes` in `/proc/PID/limits`.
+/// Parses the line `Max data size   SOFT   HARD   bytes` of `/proc/PID/limits`.
 fn limits(pid: i32) -> io::Result<Rlimit> {
     let text = fs::read_to_string(format!("/proc/{pid}/limits"))?;
-    let odd = || io::Error::other("no line `Max data size` in /proc/PID/limits");
+    let malformed = || io::Error::other("/proc/PID/limits has no valid `Max data size` line");
     let line = text
         .lines()
         .find_map(|line| line.strip_prefix("Max data size"));
-    let mut values = line.ok_or_else(odd)?.split_whitespace();
+    let mut values = line.ok_or_else(malformed)?.split_whitespace();
     let mut next = || match values.next() {
         Some("unlimited") => Ok(None),
-        Some(bytes) => bytes.parse().map(Some).map_err(|_| odd()),
-        None => Err(odd()),
+        Some(bytes) => bytes.parse().map(Some).map_err(|_| malformed()),
+        None => Err(malformed()),
     };
     Ok(Rlimit {
         current: next()?,

@@ -1,4 +1,4 @@
-//! Pausing and resuming a node, each proven by the states of all threads of all its processes.
+//! Pauses and resumes a node, and confirms each change from the states of all its threads.
 
 use std::{
     thread,
@@ -17,26 +17,26 @@ use crate::{
     sync::micros,
 };
 
-/// Between two looks at a condition that the kernel offers no way to wait for with a deadline.
+/// The interval for polling thread states. The kernel cannot wait for them with a timeout.
 const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 impl Supervisor {
     pub(super) fn pause(&self) -> Result<Paused, ProcessError> {
-        // The lock is free while we wait, so that a death or a kill is not held up.
+        // Release the lock before waiting, so that an exit or a kill is not delayed.
         let (tree, sent) = {
             let mut state = self.lock();
             let process = self.live_process("pause", &mut state)?;
             if process.paused {
-                return Err(self.wrong_state("pause", "is paused already"));
+                return Err(self.wrong_state("pause", "is already paused"));
             }
             if process.slowed {
-                return Err(self.wrong_state("pause", "is slowed down"));
+                return Err(self.wrong_state("pause", "is throttled"));
             }
             process.paused = true;
             (process.tree.clone(), Instant::now())
         };
         let scan = self.freeze(&tree, SIGNAL_DEADLINE)?;
-        let count = |number: usize| u32::try_from(number).expect("threads are fewer than pids");
+        let count = |number: usize| u32::try_from(number).expect("the thread count fits in u32");
         Ok(Paused {
             node: self.node,
             pid: tree.number(),
@@ -60,34 +60,35 @@ impl Supervisor {
         Ok(tree.number())
     }
 
-    /// Stops all of them, until no thread of anybody runs. Two looks in a row have to see the same:
-    /// between the list of processes and their states one that still ran may have started another.
+    /// Sends SIGSTOP until every thread in `tree` is stopped. Two consecutive scans must agree,
+    /// because a running process can fork between the listing of processes and the reading of their
+    /// states.
     pub(super) fn freeze(
         &self,
         tree: &ProcessTree,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<ProcessScan, ProcessError> {
         let mut last = None;
-        self.until("stop", tree, within, || {
+        self.poll_until("stop", tree, timeout, || {
             let scan = self.scan(tree)?;
-            let is_as_before = last.as_ref() == Some(&scan);
-            if is_as_before && scan.is_empty() {
-                return Err(self.wrong_state("pause", "has ended meanwhile"));
+            let is_unchanged = last.as_ref() == Some(&scan);
+            if is_unchanged && scan.is_empty() {
+                return Err(self.wrong_state("pause", "has exited"));
             }
             if !scan.is_frozen() {
                 let sent = tree.signal(&scan, Signal::STOP);
                 sent.map_err(|source| self.call("pidfd_send_signal", source))?;
             }
-            let is_still = is_as_before && scan.is_frozen();
+            let is_stopped = is_unchanged && scan.is_frozen();
             last = Some(scan);
-            Ok(is_still)
+            Ok(is_stopped)
         })?;
         Ok(last.unwrap_or_default())
     }
 
-    /// Continues all of them, until no thread of anybody is stopped.
+    /// Sends SIGCONT until no thread in `tree` is stopped.
     pub(super) fn thaw(&self, tree: &ProcessTree) -> Result<(), ProcessError> {
-        self.until("continue", tree, SIGNAL_DEADLINE, || {
+        self.poll_until("resume", tree, SIGNAL_DEADLINE, || {
             let scan = self.scan(tree)?;
             let sent = tree.signal(&scan, Signal::CONT);
             sent.map_err(|source| self.call("pidfd_send_signal", source))?;
@@ -100,8 +101,8 @@ impl Supervisor {
         scan.map_err(|source| self.call("read /proc", source))
     }
 
-    /// Looks at `condition` until it holds or the deadline passes.
-    fn until(
+    /// Polls `condition` until it holds or `deadline` has elapsed.
+    fn poll_until(
         &self,
         verb: &'static str,
         tree: &ProcessTree,
@@ -111,7 +112,7 @@ impl Supervisor {
         let began = Instant::now();
         while !condition()? {
             if began.elapsed() > deadline {
-                return Err(self.too_late(verb, tree, deadline));
+                return Err(self.timeout_error(verb, tree, deadline));
             }
             thread::sleep(POLL_INTERVAL);
         }

@@ -1,15 +1,15 @@
-//! The supervisor of one node: its command, its process now, and the thread that watches that.
+//! Supervises one node: its command, its current process and the thread that watches for its exit.
 //!
 //! ```text
 //!  Absent ──start──▶ Live ──kill, stop──▶ Ended ──start──▶ Live …
-//!                     └──by itself──▶ Died ──start──▶ Live …
+//!                     └──unexpected exit──▶ Died ──start──▶ Live …
 //! ```
 //!
-//! A node is all its processes (`process_tree.rs`): alive as long as the root, or as a daemon that
-//! the root leaves when it ends in order (`watch.rs`), and ended when nobody of them is left. Only
-//! the watching thread reaps the root, as the last of them, and under the lock. So while somebody
-//! else holds the lock and sees `Live`, the pid and its group belong to that process and to nobody
-//! else.
+//! A node is a process tree (`process_tree.rs`). It is live while its root runs, or while a daemon
+//! runs that the root left behind when it exited successfully (`watch.rs`). Only the watcher thread
+//! reaps the root, after all other processes have exited, and under the state lock. Therefore,
+//! while another thread holds the lock and sees `Live`, the pid and the process group cannot be
+//! reused.
 
 use std::{
     io,
@@ -36,12 +36,12 @@ use crate::{
     sync::{lock, micros},
 };
 
-/// How long the kernel is given to carry a signal out. It takes microseconds; only a process stuck
-/// in the kernel takes longer.
+/// The timeout for a signal to take effect. Delivery takes microseconds unless the process is
+/// blocked in the kernel.
 pub(super) const SIGNAL_DEADLINE: Duration = Duration::from_secs(5);
 
-/// How long a node's processes are given to stand still before they are killed all the same.
-const FREEZE_WITHIN: Duration = Duration::from_millis(250);
+/// The timeout for a node's processes to stop before they are killed regardless.
+const FREEZE_TIMEOUT: Duration = Duration::from_millis(250);
 
 pub(super) struct Supervisor {
     pub(super) node: Node,
@@ -53,13 +53,14 @@ pub(super) struct Supervisor {
     state: Mutex<ProcessState>,
     /// Notified when `state` changes.
     pub(super) changed: Condvar,
-    /// Who slows it down. Taken before `state` where both are.
+    /// The active CPU throttle. Lock it before `state`.
     pub(super) throttle: Mutex<Option<Throttle>>,
-    /// For as long as its memory is limited, over several lives. Taken after `state`.
+    /// The memory limit of each executable, kept across restarts until the limit is lifted. Lock it
+    /// after `state`.
     pub(super) program_limits: Mutex<ProgramLimits>,
 }
 
-/// [`State`], with what only the supervisor has to know.
+/// The internal form of [`State`].
 pub(super) enum ProcessState {
     Absent,
     Live(LiveProcess),
@@ -68,7 +69,7 @@ pub(super) enum ProcessState {
 }
 
 impl ProcessState {
-    /// Whether this life of the node still lasts.
+    /// Returns true if the process incarnation identified by `tree` is still live.
     pub(super) fn is_live(&self, tree: &ProcessTree) -> bool {
         matches!(self, Self::Live(process) if process.tree.root() == tree.root())
     }
@@ -77,13 +78,13 @@ impl ProcessState {
 pub(super) struct LiveProcess {
     pub(super) tree: ProcessTree,
     pub(super) paused: bool,
-    /// Whether a [`Throttle`] stops and continues it.
+    /// Whether a [`Throttle`] is periodically stopping the process.
     pub(super) slowed: bool,
-    /// The limits to its processes' data, where they got smaller ones.
+    /// The active memory limits, if any.
     pub(super) limits: Option<MemoryLimits>,
-    /// How it was asked to end, if it was: an end of that kind is no finding.
+    /// The exit that was requested, if any. A matching exit is not reported as unexpected.
     pub(super) exit_request: Option<ExitRequest>,
-    /// Where its part of the log begins.
+    /// The byte offset in the log at which the output of this incarnation starts.
     pub(super) log_from: u64,
 }
 
@@ -134,7 +135,7 @@ impl Supervisor {
     pub(super) fn start(self: &Arc<Self>) -> Result<u32, ProcessError> {
         let mut state = self.lock();
         if let ProcessState::Live(process) = &*state {
-            let is = format!("runs already (pid {})", process.tree.number());
+            let is = format!("is already running (pid {})", process.tree.number());
             return Err(self.wrong_state("start", is));
         }
         let (tree, log_from) = self.spawn()?;
@@ -143,9 +144,9 @@ impl Supervisor {
             .name(format!("watch {}", self.node))
             .spawn(move || supervisor.watch(&watched))
             .map_err(|source| {
-                // Nobody would ever reap it: it must not stay.
+                // Without a watcher thread, the process would never be reaped.
                 reap(tree.root());
-                self.call("start a thread", source)
+                self.call("thread creation", source)
             })?;
         let pid = tree.number();
         *state = ProcessState::Live(LiveProcess {
@@ -181,19 +182,20 @@ impl Supervisor {
             .envs(env.iter().map(|(key, value)| (key, value)))
             .current_dir(cwd);
         command.stdin(Stdio::null()).stdout(stdout).stderr(log);
-        // A group of its own: the kernel signals all of one at once, also who is being born.
+        // With its own process group, the node can be signaled atomically, including children that
+        // are being forked.
         command.process_group(0);
         self.namespace.contain(&mut command);
         if let Some(prepare) = &self.prepare {
             prepare(self.node, &mut command)
-                .map_err(|source| failed("its preparation".to_owned(), source))?;
+                .map_err(|source| failed("command setup".to_owned(), source))?;
         }
         if let Some(clock) = &self.clock {
             clock
                 .trace(&mut command)
-                .map_err(|source| failed("its clock".to_owned(), source))?;
+                .map_err(|source| failed("clock setup".to_owned(), source))?;
         }
-        // What cannot be executed may be the program or the working directory; name both.
+        // The executable or the working directory can cause the error, so name both.
         let both = format!("{} in {}", program.display(), cwd.display());
         let child = command.spawn().map_err(|source| failed(both, source))?;
         let pid = Pid::from_child(&child);
@@ -225,24 +227,25 @@ impl Supervisor {
                 gone_after_us: micros(sent.elapsed()),
                 successor: None,
             }),
-            None => Err(self.wrong_state("kill", "died by itself at that moment")),
+            None => Err(self.wrong_state("kill", "exited unexpectedly at the same time")),
         }
     }
 
-    /// SIGKILL to all of them. Where there are several they are stopped before, so that nobody acts
-    /// on another's end: tells of it, or starts it again.
+    /// Sends SIGKILL to all processes in `tree`. Multiple processes are stopped first, so that none
+    /// can react to the exit of another by reporting it or restarting it.
     pub(super) fn kill_all(&self, tree: &ProcessTree) -> Result<(), ProcessError> {
         let mut scan = tree.scan().unwrap_or_default();
         if scan.process_count() > 1 {
-            // Who does not stand still in time is killed all the same.
-            let stood = self.freeze(tree, FREEZE_WITHIN);
-            scan = stood.or_else(|_| tree.scan()).unwrap_or_default();
+            // Processes that do not stop in time are killed anyway.
+            let frozen = self.freeze(tree, FREEZE_TIMEOUT);
+            scan = frozen.or_else(|_| tree.scan()).unwrap_or_default();
         }
         let killed = tree.signal(&scan, Signal::KILL);
         killed.map_err(|source| self.call("pidfd_send_signal", source))
     }
 
-    /// Waits until nobody is left of the node. `None`: it died in a way that nobody had asked for.
+    /// Waits until all processes in `tree` have exited. Returns the exit status, or `None` if the
+    /// node did not exit in the requested way.
     pub(super) fn await_exit(
         &self,
         tree: &ProcessTree,
@@ -253,13 +256,13 @@ impl Supervisor {
             .wait_timeout_while(self.lock(), deadline, |state| state.is_live(tree))
             .unwrap_or_else(PoisonError::into_inner);
         match &*state {
-            _ if timeout.timed_out() => Err(self.too_late("end", tree, deadline)),
+            _ if timeout.timed_out() => Err(self.timeout_error("exit", tree, deadline)),
             ProcessState::Ended(_, status) => Ok(Some(*status)),
             _ => Ok(None),
         }
     }
 
-    /// The living process, under the lock that keeps its pid from being reused.
+    /// Returns the live process. The lock held in `state` prevents its pid from being reused.
     pub(super) fn live_process<'a>(
         &self,
         verb: &'static str,
@@ -268,14 +271,15 @@ impl Supervisor {
         let is = match &mut **state {
             ProcessState::Live(process) => return Ok(process),
             ProcessState::Absent => "was never started".to_owned(),
-            ProcessState::Ended(pid, _) => format!("does not run (pid {pid} was ended)"),
-            ProcessState::Died(death) => format!("died by itself ({})", death.status),
+            ProcessState::Ended(pid, _) => format!("is not running (pid {pid} was stopped)"),
+            ProcessState::Died(death) => format!("exited unexpectedly ({})", death.status),
         };
         Err(self.wrong_state(verb, is))
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, ProcessState> {
-        // Every change of the state is one assignment: a panic cannot leave half of one.
+        // Every state change is a single assignment, so a panic cannot leave the state
+        // inconsistent.
         lock(&self.state)
     }
 
@@ -287,7 +291,7 @@ impl Supervisor {
         }
     }
 
-    pub(super) fn too_late(
+    pub(super) fn timeout_error(
         &self,
         verb: &'static str,
         tree: &ProcessTree,
@@ -319,7 +323,7 @@ impl std::fmt::Debug for Supervisor {
     }
 }
 
-/// Ends a child that nobody watches.
+/// Kills and reaps a child process that has no watcher thread.
 fn reap(pid: Pid) {
     let _ = kill_process_group(pid, Signal::KILL);
     let _ = waitid(WaitId::Pid(pid), WaitIdOptions::EXITED);

@@ -1,8 +1,8 @@
-//! The termination of a node on request: SIGTERM, a deadline, SIGKILL.
+//! Graceful termination of a node: SIGTERM, then SIGKILL after a timeout.
 //!
-//! The root process gets the signal, as from whoever operates it: a server ends its workers by
-//! itself, a wrapper may pass the signal on. Whoever it leaves gets it too when it has ended, and
-//! everybody when half of the time is over, since many a script does neither.
+//! The root process is signaled first, as an operator would do: a server stops its own workers, and
+//! a wrapper may forward the signal. Many scripts do neither, so the other processes get SIGTERM
+//! when the root exits or half of the timeout has elapsed.
 
 use std::{
     os::unix::process::ExitStatusExt,
@@ -18,12 +18,12 @@ use super::{
 };
 use crate::{proof::Stopped, sync::micros};
 
-/// How a node ended that was asked to.
+/// The outcome of a termination request.
 struct Termination {
     pid: u32,
-    /// `None`: it ended as nobody does who was asked to.
+    /// The exit status, or `None` if it does not match a requested termination.
     status: Option<ExitStatus>,
-    /// Whether somebody of it had to be killed for it.
+    /// Whether any process had to be killed with SIGKILL.
     forced: bool,
 }
 
@@ -31,7 +31,7 @@ impl Supervisor {
     pub(super) fn stop(&self, deadline: Duration) -> Result<ExitStatus, ProcessError> {
         let termination = self.request_exit(deadline)?;
         let status = termination.status;
-        status.ok_or_else(|| self.wrong_state("stop", "died by itself instead"))
+        status.ok_or_else(|| self.wrong_state("stop", "exited unexpectedly instead"))
     }
 
     pub(super) fn terminate(&self, deadline: Duration) -> Result<Stopped, ProcessError> {
@@ -41,7 +41,7 @@ impl Supervisor {
         let killed = |status: ExitStatus| status.signal() == Some(libc::SIGKILL);
         let status = match (&*self.lock(), termination.status) {
             (_, Some(status)) if termination.forced && !killed(status) => {
-                format!("{status}, but others of it had to be killed")
+                format!("{status}, but its child processes had to be killed")
             }
             (_, Some(status)) => status.to_string(),
             (ProcessState::Died(death), None) => death.status.clone(),
@@ -58,7 +58,7 @@ impl Supervisor {
         })
     }
 
-    /// SIGTERM, and SIGKILL after the deadline.
+    /// Sends SIGTERM, then SIGKILL after `deadline`.
     fn request_exit(&self, deadline: Duration) -> Result<Termination, ProcessError> {
         let until = Instant::now() + deadline;
         let tree = {
@@ -72,7 +72,7 @@ impl Supervisor {
             sent.map_err(|source| self.call("pidfd_send_signal", source))
         };
         sent(tree.signal_root(Signal::TERM))?;
-        // A stopped process would keep the signal pending.
+        // A stopped process cannot handle SIGTERM until it is resumed.
         let scan = tree.scan().unwrap_or_default();
         sent(tree.signal(&scan, Signal::CONT))?;
         tree.await_root_exit(Some(deadline / 2));

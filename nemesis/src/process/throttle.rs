@@ -1,10 +1,9 @@
-//! A node that runs a share of the time: stopped and continued, over and over.
+//! Throttles a node's CPU by alternating SIGSTOP and SIGCONT.
 //!
-//! A quota of a control group would do it too, where we may make one. But a control group is a
-//! directory, with a name outside our namespaces: it outlives whoever made it, and when the process
-//! that the user started and the first one of the sandbox are killed together, nobody is left to
-//! remove it. It also does nothing to a node that is idle, which signals slow down as well. So it
-//! is done with signals everywhere, with root and without.
+//! A cgroup quota would also work if the user may create cgroups. However, a cgroup is a directory
+//! outside the sandbox's namespaces, and it leaks if the outer process and the sandbox's init are
+//! killed together. A quota also has no effect on an idle node, whereas signals delay it too.
+//! Signals are therefore used both with and without root.
 
 use std::{
     sync::{Arc, Mutex},
@@ -24,14 +23,14 @@ use crate::{
     sync::{Stop, lock, micros},
 };
 
-/// From one stop to the next: short enough for heartbeats to come late rather than not at all,
-/// long enough for the scheduler to do something in between.
+/// The period of the duty cycle. It is short enough that heartbeats are delayed rather than missed,
+/// and long enough for the scheduler to run the node between stops.
 const PERIOD: Duration = Duration::from_millis(50);
 
-/// The thread that slows one node down.
+/// The background thread that throttles one node.
 pub(super) struct Throttle {
     tree: ProcessTree,
-    over: Stop,
+    stop: Stop,
     stats: Arc<Mutex<ThrottleStats>>,
     thread: JoinHandle<()>,
     began: Instant,
@@ -42,7 +41,7 @@ pub(super) struct Throttle {
 struct ThrottleStats {
     stops: u64,
     stopped: Duration,
-    /// The processor time up to the last scan.
+    /// The node's CPU time at the last scan.
     cpu: Duration,
 }
 
@@ -50,28 +49,29 @@ impl Supervisor {
     pub(super) fn slow(self: &Arc<Self>, percent: u8) -> Result<u32, ProcessError> {
         let mut throttle = lock(&self.throttle);
         let mut state = self.lock();
-        let process = self.live_process("slow down", &mut state)?;
+        let process = self.live_process("throttle", &mut state)?;
         if throttle.is_some() || process.slowed {
-            return Err(self.wrong_state("slow down", "is slowed down already"));
+            return Err(self.wrong_state("throttle", "is already throttled"));
         }
         if process.paused {
-            return Err(self.wrong_state("slow down", "is paused"));
+            return Err(self.wrong_state("throttle", "is paused"));
         }
         let tree = process.tree.clone();
         let cpu_before = self.scan(&tree)?.cpu_time();
-        let over = Stop::new();
+        let stop = Stop::new();
         let stats = Arc::new(Mutex::new(ThrottleStats::default()));
-        let (supervisor, ends, counts) = (Arc::clone(self), over.clone(), Arc::clone(&stats));
+        let (supervisor, thread_stop, counts) =
+            (Arc::clone(self), stop.clone(), Arc::clone(&stats));
         let slowed = tree.clone();
         let thread = thread::Builder::new()
             .name(format!("slow {}", self.node))
-            .spawn(move || supervisor.run_duty_cycle(&slowed, percent, &ends, &counts))
-            .map_err(|source| self.call("start a thread", source))?;
+            .spawn(move || supervisor.run_duty_cycle(&slowed, percent, &thread_stop, &counts))
+            .map_err(|source| self.call("thread creation", source))?;
         process.slowed = true;
         let pid = tree.number();
         *throttle = Some(Throttle {
             tree,
-            over,
+            stop,
             stats,
             thread,
             began: Instant::now(),
@@ -80,18 +80,18 @@ impl Supervisor {
         Ok(pid)
     }
 
-    /// What has come of it so far.
+    /// Returns the measured effect of the throttle so far.
     pub(super) fn slowed(&self) -> Option<Slowed> {
         Some(self.measure(lock(&self.throttle).as_ref()?))
     }
 
-    pub(super) fn hasten(&self) -> Result<Slowed, ProcessError> {
+    pub(super) fn unthrottle(&self) -> Result<Slowed, ProcessError> {
         let Some(throttle) = lock(&self.throttle).take() else {
-            return Err(self.wrong_state("hasten", "is not slowed down"));
+            return Err(self.wrong_state("unthrottle", "is not throttled"));
         };
-        throttle.over.request();
+        throttle.stop.request();
         let last = self.measure(&throttle);
-        // A panic of the thread has left it stopped at worst: what follows continues it.
+        // If the thread panicked, the node may still be stopped. The code below resumes it.
         let _ = throttle.thread.join();
         let stats = *lock(&throttle.stats);
         let slowed = Slowed {
@@ -103,13 +103,13 @@ impl Supervisor {
             ProcessState::Live(process) if process.tree.root() == throttle.tree.root() => {
                 process.slowed = false;
             }
-            // It ended meanwhile: there is nothing to continue.
+            // The node has exited, so there is nothing to resume.
             _ => return Ok(slowed),
         }
         match self.thaw(&throttle.tree) {
-            // It ended just now.
+            // The node exited while it was being resumed.
             Err(ProcessError::Call { .. }) => Ok(slowed),
-            gone_on => gone_on.map(|()| slowed),
+            resumed => resumed.map(|()| slowed),
         }
     }
 
@@ -133,16 +133,16 @@ impl Supervisor {
         &self,
         tree: &ProcessTree,
         percent: u8,
-        over: &Stop,
+        stop: &Stop,
         stats: &Mutex<ThrottleStats>,
     ) {
         let runs = PERIOD * percent.into() / 100;
-        while !over.wait_for(runs) && self.lock().is_live(tree) {
+        while !stop.wait_for(runs) && self.lock().is_live(tree) {
             let Ok(scan) = tree.scan() else { break };
-            // What cannot be stopped is not seen to be.
+            // Errors are ignored: a stop is counted only if the scan below confirms it.
             let _ = tree.signal(&scan, Signal::STOP);
             let stopped = Instant::now();
-            let is_over = over.wait_for(PERIOD - runs);
+            let is_stopping = stop.wait_for(PERIOD - runs);
             let scan = tree.scan().unwrap_or_default();
             if scan.is_frozen() {
                 let mut stats = lock(stats);
@@ -151,7 +151,7 @@ impl Supervisor {
                 stats.cpu = scan.cpu_time();
             }
             let _ = tree.signal(&scan, Signal::CONT);
-            if is_over {
+            if is_stopping {
                 break;
             }
         }

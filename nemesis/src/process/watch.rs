@@ -1,10 +1,10 @@
-//! The end of a node: seen, told and reaped.
+//! Detects a node's exit, reports it and reaps the root process.
 //!
 //! ```text
-//!  the first process ends
-//!    ├─ told to end ───────────────▶ the others take their time ─┐
-//!    ├─ in order, others listen ───▶ the node goes on in them ───┤
-//!    └─ else ──────────────────────▶ the others are killed ──────┴▶ nobody is left: it is reaped
+//!  the root exits
+//!    ├─ on request ─────────────────▶ wait for the other processes ─┐
+//!    ├─ with 0, and others listen ──▶ the node runs as a daemon ────┤
+//!    └─ otherwise ──────────────────▶ kill the other processes ─────┴▶ none left: reap the root
 //! ```
 
 use std::{
@@ -22,23 +22,24 @@ use super::{
 };
 use crate::process_tree::ProcessTree;
 
-/// How long whoever a first process has left has until it listens: as a server takes to come up.
-const DAEMON_UP_WITHIN: Duration = Duration::from_secs(10);
+/// The time that a daemon has to start listening after the root process has exited.
+const DAEMON_STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Between two looks at whether a daemon is up.
+/// The interval for polling whether a daemon is listening.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What is killed goes within microseconds, unless it is stuck in the kernel.
+/// The delay between rounds of SIGKILL. A killed process exits within microseconds unless it is
+/// blocked in the kernel.
 const KILL_INTERVAL: Duration = Duration::from_micros(200);
 
 impl Supervisor {
-    /// Waits until nobody is left of the node, reaps the first one and says how it ended.
+    /// Waits until all processes of the node have exited, reaps the root and records the outcome.
     pub(super) fn watch(&self, tree: &ProcessTree) {
         tree.await_root_exit(None);
         let root_status = status(tree, WaitIdOptions::NOWAIT);
-        let lived_on = self.outlive_root(tree, root_status);
+        let daemonized = self.await_descendants(tree, root_status);
         let mut state = self.lock();
-        // Whoever came of it and is left would hold its ports against its successor.
+        // Leftover descendants would hold ports that the restarted node needs.
         self.kill_descendants(tree);
         let ProcessState::Live(LiveProcess {
             exit_request,
@@ -46,17 +47,17 @@ impl Supervisor {
             ..
         }) = &*state
         else {
-            unreachable!("only the watching thread ends a life, and there is one for each")
+            unreachable!("only this incarnation's watcher thread leaves the Live state")
         };
         let pid = tree.number();
         let ended = status(tree, WaitIdOptions::empty());
-        let status = if lived_on {
-            format!("{ended}, and later what it had left in the background")
+        let status = if daemonized {
+            format!("{ended}, and its background processes exited later")
         } else {
             ended.to_string()
         };
         let was_requested =
-            is_as_requested(*exit_request, ended) || (lived_on && exit_request.is_some());
+            is_as_requested(*exit_request, ended) || (daemonized && exit_request.is_some());
         let death = (!was_requested).then(|| Death {
             node: self.node,
             pid,
@@ -64,7 +65,8 @@ impl Supervisor {
             panic: log::panic(&self.command.log, *log_from),
             log_tail: log::tail(&self.command.log, *log_from),
         });
-        // First the finding, then the state: whoever sees the one can rely on the other.
+        // Report before changing the state, so that a thread that sees `Died` can rely on the
+        // report.
         if let Some(death) = &death {
             (self.on_death)(death.clone());
         }
@@ -72,34 +74,34 @@ impl Supervisor {
         self.changed.notify_all();
     }
 
-    /// Waits as long as those go on that the first process has left, where they may. Returns
-    /// whether it ended in order and left anybody.
-    fn outlive_root(&self, tree: &ProcessTree, root_status: ExitStatus) -> bool {
-        let (ended, mut is_up, mut lived_on) = (Instant::now(), false, false);
-        let mut found_none = 0;
+    /// Waits for the processes that outlive the root, for as long as they are allowed to run.
+    /// Returns true if the root exited successfully and left processes behind.
+    fn await_descendants(&self, tree: &ProcessTree, root_status: ExitStatus) -> bool {
+        let (ended, mut is_up, mut daemonized) = (Instant::now(), false, false);
+        let mut empty_scans = 0;
         loop {
             let exit_request = match &*self.lock() {
                 ProcessState::Live(process) => process.exit_request,
                 _ => None,
             };
-            // Whoever is left is killed.
+            // The caller kills the remaining processes.
             if !root_status.success() && exit_request != Some(ExitRequest::Terminate) {
                 return false;
             }
             let scan = tree.scan().unwrap_or_default();
-            // Between two looks one may have started another, and ended.
-            found_none = if scan.is_empty() { found_none + 1 } else { 0 };
-            lived_on |= root_status.success() && !scan.is_empty();
-            let may_go_on = match exit_request {
+            // One empty scan is not enough: a process can fork and exit during a scan.
+            empty_scans = if scan.is_empty() { empty_scans + 1 } else { 0 };
+            daemonized |= root_status.success() && !scan.is_empty();
+            let may_continue = match exit_request {
                 Some(ExitRequest::Kill) => false,
                 Some(ExitRequest::Terminate) => true,
                 None => {
                     is_up |= !is_up && !scan.is_empty() && self.is_listening().unwrap_or(false);
-                    is_up || ended.elapsed() < DAEMON_UP_WITHIN
+                    is_up || ended.elapsed() < DAEMON_STARTUP_TIMEOUT
                 }
             };
-            if scan.is_over() || found_none == 2 || !may_go_on {
-                return lived_on;
+            if scan.is_finished() || empty_scans == 2 || !may_continue {
+                return daemonized;
             }
             scan.await_any_exit(if is_up {
                 SIGNAL_DEADLINE
@@ -109,16 +111,16 @@ impl Supervisor {
         }
     }
 
-    /// Kills whoever came of a process that has ended, in whatever group or session, until nobody
-    /// is found: what one scan found may have started another before it was killed.
+    /// Kills all descendants of the exited root, in any process group or session. Repeats until
+    /// scans find none, because a process can fork between a scan and the signal.
     fn kill_descendants(&self, tree: &ProcessTree) {
-        let (began, mut found_none) = (Instant::now(), 0);
-        while found_none < 2 && began.elapsed() < SIGNAL_DEADLINE {
+        let (began, mut empty_scans) = (Instant::now(), 0);
+        while empty_scans < 2 && began.elapsed() < SIGNAL_DEADLINE {
             let scan = tree.scan().unwrap_or_default();
-            if scan.is_over() {
+            if scan.is_finished() {
                 return;
             }
-            found_none = if scan.is_empty() { found_none + 1 } else { 0 };
+            empty_scans = if scan.is_empty() { empty_scans + 1 } else { 0 };
             if !scan.is_empty() {
                 tree.signal_others(&scan, Signal::KILL);
                 thread::sleep(KILL_INTERVAL);
@@ -127,7 +129,7 @@ impl Supervisor {
     }
 }
 
-/// How the first process has ended.
+/// Returns the exit status of the root process.
 fn status(tree: &ProcessTree, options: WaitIdOptions) -> ExitStatus {
     let ended = waitid(
         WaitId::PidFd(tree.pidfd().as_fd()),
@@ -138,23 +140,25 @@ fn status(tree: &ProcessTree, options: WaitIdOptions) -> ExitStatus {
             Some(signal) => signal | if status.dumped() { 0x80 } else { 0 },
             None => status.exit_status().unwrap_or(0) << 8,
         },
-        // Somebody reaped our child: we cannot know how it ended, so it counts as unplanned.
+        // The child was reaped elsewhere. Its status is unknown, so the exit counts as unexpected.
         None => 0,
     })
 }
 
-/// What a program that ends because of a signal returns: success, or 128 and SIGINT or SIGTERM.
-const ORDERLY: [i32; 3] = [0, 130, 143];
+/// The exit codes of a graceful shutdown: 0, 128 + SIGINT and 128 + SIGTERM.
+const GRACEFUL_EXIT_CODES: [i32; 3] = [0, 130, 143];
 
-/// Whether a process that ended so did what it was told.
+/// Returns true if `status` is an expected result of `exit_request`.
 fn is_as_requested(exit_request: Option<ExitRequest>, status: ExitStatus) -> bool {
     let by = |signal: Signal| status.signal() == Some(signal.as_raw());
     match exit_request {
         None => false,
         Some(ExitRequest::Kill) => by(Signal::KILL),
         Some(ExitRequest::Terminate) => {
-            let in_order = status.code().is_some_and(|code| ORDERLY.contains(&code));
-            in_order || by(Signal::TERM) || by(Signal::KILL)
+            let is_graceful = status
+                .code()
+                .is_some_and(|code| GRACEFUL_EXIT_CODES.contains(&code));
+            is_graceful || by(Signal::TERM) || by(Signal::KILL)
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Pid 1 of the sandbox: sets it up, starts the harness, reaps, and goes when either side goes.
+//! Pid 1 of the sandbox. It sets up the mounts, forks the harness, reaps orphans, and exits when
+//! the harness or the outer process does.
 
 use std::{
     io::Write,
@@ -24,18 +25,18 @@ use super::{
 };
 use crate::sys;
 
-/// Returns in the harness; in init it never does.
+/// Sets up the sandbox and forks. Returns only in the harness.
 pub(super) fn run(outer: &OwnedFd, watched: &SigSet, report: OwnedFd) {
     let failed = match set_up(outer, watched) {
         Ok(ForkSide::Harness) => return,
         Ok(ForkSide::Init { harness, signals }) => {
             drop(report);
-            attend(outer, &signals, harness)
+            supervise(outer, &signals, harness)
         }
         Err(failed) => failed,
     };
     let text = report_text(failed.0, failed.1);
-    // If outer is gone there is nobody to tell.
+    // If the write fails, outer has exited and the error cannot be reported.
     let _ = std::fs::File::from(report).write_all(text.as_bytes());
     sys::exit_now(70)
 }
@@ -49,13 +50,13 @@ type FailedCall = (&'static str, Errno);
 
 fn set_up(outer: &OwnedFd, watched: &SigSet) -> Result<ForkSide, FailedCall> {
     set_pdeathsig(Signal::SIGKILL).map_err(|e| ("prctl PR_SET_PDEATHSIG", e))?;
-    // Outer may have died before that request. Its pid tells nothing here (the parent of pid 1 is
-    // always 0), its pidfd does; `attend` goes on watching it.
-    if has_ended(outer) {
+    // Outer may have exited before the parent-death signal was set. The parent pid of pid 1 is
+    // always 0, so check the pidfd instead. `supervise` keeps watching it.
+    if has_exited(outer) {
         sys::exit_now(128 + Signal::SIGKILL as i32);
     }
     setsid().map_err(|e| ("setsid", e))?;
-    // Without this, what is mounted here would show up outside.
+    // Keep mounts made in the sandbox from propagating to the host.
     let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
     mount(None::<&str>, "/", None::<&str>, private, None::<&str>)
         .map_err(|e| ("mount private /", e))?;
@@ -76,16 +77,16 @@ fn set_up(outer: &OwnedFd, watched: &SigSet) -> Result<ForkSide, FailedCall> {
     }
 }
 
-/// Waits for signals and for the end of outer or harness, whichever comes first.
-fn attend(outer: &OwnedFd, signals: &SignalFd, harness: Pid) -> ! {
+/// Forwards signals to the harness until it or the outer process exits.
+fn supervise(outer: &OwnedFd, signals: &SignalFd, harness: Pid) -> ! {
     loop {
         let mut fds = [
             PollFd::new(signals.as_fd(), PollFlags::POLLIN),
             PollFd::new(outer.as_fd(), PollFlags::POLLIN),
         ];
-        // An interrupted poll is polled again.
+        // If the poll is interrupted, the loop repeats it.
         let _ = poll(&mut fds, PollTimeout::NONE);
-        if has_ended(outer) {
+        if has_exited(outer) {
             sys::exit_now(128 + Signal::SIGKILL as i32);
         }
         while let Ok(Some(info)) = signals.read_signal() {
@@ -94,7 +95,7 @@ fn attend(outer: &OwnedFd, signals: &SignalFd, harness: Pid) -> ! {
                 .and_then(|n| Signal::try_from(n).ok());
             match signal {
                 Some(Signal::SIGCHLD) => reap(harness),
-                // The harness may be gone already; then SIGCHLD is next.
+                // If the harness has already exited, SIGCHLD follows.
                 Some(signal) => drop(kill(harness, signal)),
                 None => {}
             }
@@ -102,7 +103,8 @@ fn attend(outer: &OwnedFd, signals: &SignalFd, harness: Pid) -> ! {
     }
 }
 
-/// Reaps whoever ended, orphans included; exits with the harness, which ends everything else.
+/// Reaps all exited children, including orphans. If the harness is among them, exits with its code,
+/// which destroys the sandbox.
 fn reap(harness: Pid) {
     loop {
         let status = waitpid(None, Some(WaitPidFlag::WNOHANG));
@@ -116,7 +118,7 @@ fn reap(harness: Pid) {
     }
 }
 
-fn has_ended(process: &OwnedFd) -> bool {
+fn has_exited(process: &OwnedFd) -> bool {
     let mut fds = [PollFd::new(process.as_fd(), PollFlags::POLLIN)];
     matches!(poll(&mut fds, PollTimeout::ZERO), Ok(1..))
 }

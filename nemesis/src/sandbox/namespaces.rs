@@ -1,4 +1,4 @@
-//! Leaving the caller's namespaces, and saying why when that is not allowed.
+//! Creates the sandbox's namespaces, and diagnoses failures to do so.
 
 use std::{fs, io};
 
@@ -10,9 +10,9 @@ use nix::{
 
 use super::SandboxError;
 
-/// Unshares what the sandbox needs; returns whether it took a user namespace to be allowed to.
+/// Unshares the sandbox's namespaces. Returns true if this required a user namespace.
 ///
-/// The pid namespace is entered by the next child only.
+/// The new pid namespace applies only to children forked afterward.
 pub(super) fn unshare_all() -> Result<bool, SandboxError> {
     let wanted = CloneFlags::CLONE_NEWPID
         | CloneFlags::CLONE_NEWNS
@@ -27,7 +27,7 @@ pub(super) fn unshare_all() -> Result<bool, SandboxError> {
     let (user, group) = (geteuid(), getegid());
     unshare(wanted | CloneFlags::CLONE_NEWUSER)
         .map_err(|errno| explain("unshare with a user namespace", errno.into()))?;
-    // Order matters: the group map may be written only once setgroups is denied.
+    // The group map can be written only after setgroups has been denied.
     for (file, text) in [
         ("/proc/self/setgroups", "deny".to_owned()),
         ("/proc/self/uid_map", format!("0 {user} 1")),
@@ -38,12 +38,13 @@ pub(super) fn unshare_all() -> Result<bool, SandboxError> {
     Ok(true)
 }
 
-/// The error for a failed call: where settings of this machine explain it, with what helps.
+/// Returns the error for a failed `call`, with a suggested fix if the machine's settings explain
+/// it.
 pub(super) fn explain(call: &str, source: io::Error) -> SandboxError {
     let errno = Errno::from_raw(source.raw_os_error().unwrap_or(0));
     let advice = match advice(errno, setting) {
-        // Where AppArmor lets a user namespace come about without any rights, this is the first
-        // call that lacks them.
+        // AppArmor can allow a user namespace but withhold its capabilities. Mounting /proc then
+        // fails too, so this explanation takes precedence.
         Some(advice) if advice == APPARMOR => Some(advice),
         _ if call == MOUNT_PROC && errno == Errno::EPERM => Some(MASKED_PROC.to_owned()),
         advice => advice,
@@ -54,18 +55,18 @@ pub(super) fn explain(call: &str, source: io::Error) -> SandboxError {
     }
 }
 
-/// The name under which init reports that it could not mount a /proc of its own.
+/// The name under which init reports a failure to mount the sandbox's /proc.
 pub(super) const MOUNT_PROC: &str = "mount /proc";
 
-/// A user namespace may mount /proc only if it hides no more than the /proc it came from.
-const MASKED_PROC: &str = "parts of /proc are masked here, as container runtimes do; run as root \
-                           outside a container, or start the container with `--privileged` or \
+/// A user namespace may mount /proc only if that does not reveal paths masked in the existing one.
+const MASKED_PROC: &str = "parts of /proc are masked, which container runtimes do by default; run \
+                           as root outside the container, or start it with `--privileged` or \
                            `--security-opt systempaths=unconfined`";
 
-const APPARMOR: &str = "AppArmor restricts unprivileged user namespaces here; run as root (sudo), \
-                        or `sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0`";
+const APPARMOR: &str = "AppArmor restricts unprivileged user namespaces; use sudo, or run \
+                        `sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0`";
 
-/// What explains `errno`, given the machine's settings by path.
+/// Returns the likely cause of `errno` and a fix. `setting` reads a file under `/proc`.
 fn advice(errno: Errno, setting: impl Fn(&str) -> Option<String>) -> Option<String> {
     let is = |path: &str, value: &str| setting(path).as_deref() == Some(value);
     match errno {
@@ -76,19 +77,19 @@ fn advice(errno: Errno, setting: impl Fn(&str) -> Option<String>) -> Option<Stri
             ) {
                 APPARMOR
             } else if is("/proc/sys/kernel/unprivileged_userns_clone", "0") {
-                "unprivileged user namespaces are switched off here; run as root (sudo), or \
-                 `sudo sysctl -w kernel.unprivileged_userns_clone=1`"
+                "unprivileged user namespaces are disabled; use sudo, or run `sudo sysctl -w \
+                 kernel.unprivileged_userns_clone=1`"
             } else if seccomp_filtered(setting("/proc/self/status")) {
-                "a seccomp filter forbids it, as container runtimes install one; start the \
-                 container with `--privileged`, or with \
-                 `--security-opt seccomp=unconfined --security-opt apparmor=unconfined`"
+                "a seccomp filter, probably from a container runtime, blocks the call; start the \
+                 container with `--privileged`, or with `--security-opt seccomp=unconfined \
+                 --security-opt apparmor=unconfined`"
             } else {
-                "neither the capability CAP_SYS_ADMIN nor user namespaces are to be had here; \
-                 run as root (sudo), or in a container started with `--privileged`"
+                "neither CAP_SYS_ADMIN nor user namespaces are available; use sudo, or start the \
+                 container with `--privileged`"
             }
             .to_owned(),
         ),
-        // The kernel's answer to a namespace limit that is used up, of any kind.
+        // The kernel returns these errors when any namespace limit is exhausted.
         Errno::ENOSPC | Errno::EUSERS => Some(exhausted(setting)),
         Errno::EINVAL | Errno::ENOSYS => Some(
             "the kernel was built without pid, mount, network, UTS, IPC or user namespaces".into(),
@@ -97,7 +98,7 @@ fn advice(errno: Errno, setting: impl Fn(&str) -> Option<String>) -> Option<Stri
     }
 }
 
-/// Names the limits that are 0; where none is, all of them.
+/// Returns advice that names the namespace limits set to 0, or general advice if there are none.
 fn exhausted(setting: impl Fn(&str) -> Option<String>) -> String {
     let kinds = ["user", "pid", "mnt", "net", "uts", "ipc"];
     let path = |kind: &str| format!("/proc/sys/user/max_{kind}_namespaces");
@@ -108,13 +109,13 @@ fn exhausted(setting: impl Fn(&str) -> Option<String>) -> String {
         .map(|kind| format!("user.max_{kind}_namespaces"))
         .collect();
     if names.is_empty() {
-        return "a namespace limit is used up; raise user.max_*_namespaces with `sudo sysctl -w`, \
-                or end what holds them"
+        return "a namespace limit is exhausted; raise user.max_*_namespaces with `sudo sysctl -w`, \
+             or stop the processes that hold the namespaces"
             .to_owned();
     }
     let commands: Vec<String> = names.iter().map(|name| format!("{name}=15000")).collect();
     format!(
-        "{} {} 0 here; run `sudo sysctl -w {}`",
+        "{} {} 0; run `sudo sysctl -w {}`",
         names.join(" and "),
         if names.len() == 1 { "is" } else { "are" },
         commands.join(" ")
@@ -139,32 +140,33 @@ fn setting(path: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn advice_where(errno: Errno, path: &str, value: &str) -> String {
-        advice(errno, |asked| (asked == path).then(|| value.to_owned())).unwrap()
+    #[test]
+    fn advice_names_the_responsible_setting() {
+        let cases = [
+            (
+                Errno::EPERM,
+                "/proc/sys/kernel/apparmor_restrict_unprivileged_userns",
+                "1",
+            ),
+            (
+                Errno::EPERM,
+                "/proc/sys/kernel/unprivileged_userns_clone",
+                "0",
+            ),
+            (Errno::EPERM, "/proc/self/status", "Name:\tx\nSeccomp:\t2"),
+            (Errno::EPERM, "/proc/self/status", "Seccomp:\t0"),
+            (Errno::ENOSPC, "/proc/sys/user/max_user_namespaces", "0"),
+            (Errno::ENOSPC, "/proc/sys/user/max_user_namespaces", "7"),
+        ];
+        let lines = cases.map(|(errno, path, value)| {
+            let advice = advice(errno, |file| (file == path).then(|| value.to_owned()));
+            format!("{errno:?}, {path} = {value:?} => {}", advice.unwrap())
+        });
+        insta::assert_snapshot!(lines.join("\n"));
     }
 
     #[test]
-    fn a_refusal_names_the_setting_that_causes_it() {
-        let path = "/proc/sys/kernel/apparmor_restrict_unprivileged_userns";
-        let text = advice_where(Errno::EPERM, path, "1");
-        assert!(text.contains("sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"));
-
-        let path = "/proc/sys/kernel/unprivileged_userns_clone";
-        let text = advice_where(Errno::EPERM, path, "0");
-        assert!(text.contains("sysctl -w kernel.unprivileged_userns_clone=1"));
-
-        let text = advice_where(Errno::EPERM, "/proc/self/status", "Name:\tx\nSeccomp:\t2");
-        assert!(text.contains("--security-opt seccomp=unconfined"));
-
-        let text = advice_where(Errno::ENOSPC, "/proc/sys/user/max_user_namespaces", "0");
-        assert!(
-            text.contains("`sudo sysctl -w user.max_user_namespaces=15000`"),
-            "{text}"
-        );
-    }
-
-    #[test]
-    fn a_failure_that_no_setting_explains_is_told_as_it_is() {
+    fn unexplained_failure_is_a_call_error() {
         assert_eq!(advice(Errno::ENOMEM, |_| None), None);
         let error = explain("fork", io::Error::from_raw_os_error(libc::ENOMEM));
         assert!(matches!(error, SandboxError::Call { .. }));

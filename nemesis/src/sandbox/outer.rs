@@ -1,8 +1,8 @@
-//! The process outside: a shell around the harness that forwards signals and its exit code.
+//! The outer process, which forwards signals to the sandbox and exits with the harness's code.
 //!
-//! After Ctrl-C on a terminal a shell script goes on with its next command unless this one was
-//! killed by that signal: an exit code does not end a loop. So a harness that ends with 130 after
-//! it makes this process die of it.
+//! After Ctrl-C, a shell script continues with its next command unless the current one was killed
+//! by SIGINT; an exit code does not break a loop. If the harness exits with 130 after Ctrl-C, this
+//! process therefore kills itself with SIGINT.
 
 use std::{
     fs::File,
@@ -23,19 +23,20 @@ use nix::{
 use super::SandboxError;
 use crate::sys;
 
-/// Stays until init ends, does `last`, and exits as the harness did. Returns only when init could
-/// not set the sandbox up, with the reason that it reported through `failure`.
-pub(super) fn attend(
+/// Waits for init to exit, runs `cleanup`, and exits with the harness's code. Returns only if the
+/// sandbox could not be set up, with the error that init reported through `failure`.
+pub(super) fn supervise(
     init: Pid,
     watched: &SigSet,
     failure: OwnedFd,
-    last: impl FnOnce(),
+    cleanup: impl FnOnce(),
 ) -> SandboxError {
     let mut report = String::new();
-    // Ends once init and the harness have closed their end: the sandbox stands, or it never will.
+    // The read ends when init and the harness have closed the pipe, after the setup succeeded or
+    // failed.
     let read = File::from(failure).read_to_string(&mut report);
     if let Some(error) = parse_report(&report) {
-        // Best effort: init is on its way out by itself.
+        // Init is already exiting, so reaping it is best effort.
         let _ = waitpid(init, None);
         return error;
     }
@@ -55,7 +56,7 @@ pub(super) fn attend(
         match Signal::try_from(number) {
             Ok(Signal::SIGCHLD) => {
                 if let Some(code) = exit_code(waitpid(init, Some(WaitPidFlag::WNOHANG))) {
-                    last();
+                    cleanup();
                     if is_from_terminal && code == 128 + Signal::SIGINT as i32 {
                         die_interrupted();
                     }
@@ -63,9 +64,10 @@ pub(super) fn attend(
                 }
             }
             Ok(signal) => {
-                // Nobody's, so the kernel's own: it may have no room for a code.
+                // A sender pid of 0 means the terminal. `si_code` is not reliable, because the
+                // kernel may have had no memory to queue it.
                 is_from_terminal |= signal == Signal::SIGINT && info.ssi_pid == 0;
-                // Init may be gone already; then SIGCHLD is next.
+                // If init has already exited, SIGCHLD follows.
                 let _ = kill(init, signal);
             }
             Err(_) => {}
@@ -73,27 +75,29 @@ pub(super) fn attend(
     }
 }
 
-/// Ends this process by SIGINT; where that fails it returns, and an exit code has to do.
+/// Terminates this process with SIGINT. Returns if that fails, so that the caller can exit
+/// normally.
 fn die_interrupted() {
     let interrupt: SigSet = [Signal::SIGINT].into_iter().collect();
-    let is_open = sys::reset_signal(Signal::SIGINT).is_ok() && interrupt.thread_unblock().is_ok();
-    if is_open {
+    let is_deliverable =
+        sys::reset_signal(Signal::SIGINT).is_ok() && interrupt.thread_unblock().is_ok();
+    if is_deliverable {
         let _ = raise(Signal::SIGINT);
     }
 }
 
-/// The exit code that stands for how a child ended; `None` while it has not.
+/// Converts a wait status to a shell-style exit code. Returns `None` if the child is still running.
 pub(super) fn exit_code(status: nix::Result<WaitStatus>) -> Option<i32> {
     match status {
         Ok(WaitStatus::Exited(_, code)) => Some(code),
         Ok(WaitStatus::Signaled(_, signal, _)) => Some(128 + signal as i32),
-        // Nobody left to wait for: somebody else reaped it, so its code is lost.
+        // The child was reaped elsewhere, so its exit code is lost.
         Err(Errno::ECHILD) => Some(70),
         _ => None,
     }
 }
 
-/// What init writes when it fails: `errno call`.
+/// Encodes a setup failure as `errno call`, for init to send to the outer process.
 pub(super) fn report_text(call: &str, errno: Errno) -> String {
     format!("{} {call}", errno as i32)
 }

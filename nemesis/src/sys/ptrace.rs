@@ -1,9 +1,8 @@
-//! Processes that are held where a program is loaded and has not run yet, so that something can be
-//! put into its memory.
+//! Stops a process after exec and before its first instruction, so that its memory can be patched.
 //!
-//! The first program of a node is held by whoever starts it. Those that it and its children execute
-//! later wait at a filter of calls (`seccomp.rs`), and are traced from there to their start: not
-//! before, and not after, since a process that is traced stops at every signal.
+//! The thread that spawns a node traces its first exec. Later execs in the node's process tree are
+//! intercepted by a seccomp filter (`seccomp.rs`), and traced only from there until the new
+//! executable is loaded. Tracing is kept this short because a traced process stops at every signal.
 
 use std::{io, os::unix::process::CommandExt, process::Command, ptr, thread, time::Duration};
 
@@ -17,29 +16,30 @@ use nix::{
     unistd::Pid,
 };
 
-/// Makes the command's process stop when its program is loaded and has not run yet. The thread that
-/// spawns it must go on with [`TracedProcess::await_first_exec`].
+/// Configures `command` to stop after exec. The thread that spawns it must then call
+/// [`TracedProcess::await_first_exec`].
 pub(crate) fn trace_from_exec(command: &mut Command) {
-    let ask = || Ok(ptrace::traceme()?);
-    // SAFETY: between fork and exec the closure makes one system call: no allocation, no lock.
-    unsafe { command.pre_exec(ask) };
+    let trace_me = || Ok(ptrace::traceme()?);
+    // SAFETY: between fork and exec, the closure makes one system call. It does not allocate or
+    // lock.
+    unsafe { command.pre_exec(trace_me) };
 }
 
-/// A process that stands before its first instruction. Dropping it ends it.
+/// A process that is stopped before its first instruction. Dropping it kills the process.
 pub(crate) struct TracedProcess(Pid);
 
 impl TracedProcess {
-    /// Waits until the process that this thread has just spawned stands.
+    /// Waits until the process `pid`, which this thread has just spawned, stops after exec.
     pub(crate) fn await_first_exec(pid: i32) -> io::Result<Self> {
         let pid = Pid::from_raw(pid);
         let traced = Self(pid);
         loop {
             match waitpid(pid, Some(WaitPidFlag::__WALL)) {
                 Ok(WaitStatus::Stopped(_, Signal::SIGTRAP)) => return Ok(traced),
-                // Some other signal came first: it is delivered once the process runs.
+                // Another signal arrived first. Pass it on and keep waiting.
                 Ok(WaitStatus::Stopped(_, signal)) => ptrace::cont(pid, signal)?,
                 Ok(other) => {
-                    let why = format!("it did not stop at its start: {other:?}");
+                    let why = format!("the process did not stop after exec: {other:?}");
                     return Err(io::Error::other(why));
                 }
                 Err(Errno::EINTR) => {}
@@ -48,20 +48,20 @@ impl TracedProcess {
         }
     }
 
-    /// Its number.
+    /// Returns the pid.
     pub(crate) fn pid(&self) -> i32 {
         self.0.as_raw()
     }
 
-    /// Lets it run, for ever on its own.
+    /// Detaches from the process and lets it run.
     pub(crate) fn detach(self) -> io::Result<()> {
         ptrace::detach(self.0, None)?;
         std::mem::forget(self);
         Ok(())
     }
 
-    /// Writes eight bytes where the process itself may not: the way that kernels leave open which
-    /// forbid it through `/proc/PID/mem`.
+    /// Writes eight bytes at `address`, even if the memory is read-only. This works on kernels that
+    /// forbid such writes through `/proc/PID/mem`.
     pub(crate) fn poke(&self, address: u64, word: i64) -> io::Result<()> {
         let address = ptr::with_exposed_provenance_mut(usize::try_from(address).expect("64 bits"));
         Ok(ptrace::write(self.0, address, word)?)
@@ -70,25 +70,26 @@ impl TracedProcess {
 
 impl Drop for TracedProcess {
     fn drop(&mut self) {
-        // It stands, and nobody else knows of it: it must not run with half a patch.
+        // The process is stopped and may be partially patched, so it must not be allowed to run.
         let _ = nix::sys::signal::kill(self.0, Signal::SIGKILL);
         let _ = waitpid(self.0, Some(WaitPidFlag::__WALL));
     }
 }
 
-/// A thread that waits to execute a program, and is traced from now on.
+/// A traced thread that is blocked in an intercepted exec call.
 pub(crate) struct PendingExec {
     thread: Pid,
     process: Pid,
-    /// Whether it is our own child: then somebody else reaps it.
+    /// Whether the process is a child of this one, in which case its supervisor reaps it.
     is_child: bool,
 }
 
-/// Between two looks at how far it is: loading a program takes a fraction of a millisecond.
+/// The interval for polling the traced thread. An exec takes a fraction of a millisecond.
 const POLL_INTERVAL: Duration = Duration::from_micros(50);
 
 impl PendingExec {
-    /// `None`: it is gone, or traced by somebody else, as by whoever has just started it.
+    /// Attaches to `thread`. Returns `None` if it has exited or is already traced, for example by
+    /// the thread that just spawned it.
     pub(crate) fn seize(thread: i32, process: i32, is_child: bool) -> Option<Self> {
         let [thread, process] = [thread, process].map(Pid::from_raw);
         ptrace::seize(thread, Options::PTRACE_O_TRACEEXEC).ok()?;
@@ -99,22 +100,22 @@ impl PendingExec {
         })
     }
 
-    /// To be called once the call goes on, on the thread that holds it: waits until the program
-    /// stands before its first instruction. `None`: none was executed, since there is no such
-    /// program, or it has ended; it is not traced any more.
+    /// Waits until the new executable stops before its first instruction. Call it on the tracing
+    /// thread, after letting the exec continue. Returns `None`, with the thread no longer traced,
+    /// if the exec failed or the process exited.
     pub(crate) fn await_exec(self) -> Option<TracedProcess> {
-        // Where the call fails, it stops at its return.
+        // If the exec fails, the interrupt stops the thread when the call returns.
         let _ = ptrace::interrupt(self.thread);
         loop {
-            // A program that another thread than the main one executes has the process's number:
-            // the thread's is looked at first, so that one of them is always known.
+            // When a non-main thread calls exec, it takes over the pid of the process. Polling the
+            // thread id first ensures that at least one of the two ids is valid.
             let stops = [self.thread, self.process].map(poll_stop);
             for one in &stops {
                 match *one {
                     Ok(WaitStatus::PtraceEvent(pid, _, libc::PTRACE_EVENT_EXEC)) => {
                         return Some(TracedProcess(pid));
                     }
-                    // On its way to a handler.
+                    // A signal-delivery stop: pass the signal on.
                     Ok(WaitStatus::PtraceEvent(pid, signal, 0)) => {
                         let _ = ptrace::cont(pid, signal);
                     }
@@ -133,7 +134,8 @@ impl PendingExec {
         }
     }
 
-    /// A process that ended while it was traced is told to its parent only when we know.
+    /// Collects the exit of a traced process. Its parent is notified only after the tracer has done
+    /// so.
     fn reap(&self) {
         if !self.is_child {
             let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::__WALL;
@@ -142,7 +144,7 @@ impl PendingExec {
     }
 }
 
-/// What a traced thread has stopped at, if it has.
+/// Returns the stop status of the traced thread `pid`, without blocking.
 fn poll_stop(pid: Pid) -> Result<WaitStatus, Errno> {
     let flags = WaitPidFlag::WSTOPPED | WaitPidFlag::WNOHANG | WaitPidFlag::__WALL;
     waitid(Id::Pid(pid), flags)

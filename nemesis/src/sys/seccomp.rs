@@ -1,7 +1,8 @@
-//! Calls of a process that wait for an answer of ours: a seccomp filter with a listener.
+//! Seccomp user notification: a filter that suspends selected system calls until a listener
+//! replies.
 //!
-//! The filter is installed between fork and exec, in the child, which sends the listener's
-//! descriptor through a socket. `linux/seccomp.h`, seccomp_unotify(2).
+//! The child installs the filter between fork and exec, and sends the listener's descriptor to the
+//! parent over a socket. See `linux/seccomp.h` and seccomp_unotify(2).
 
 use std::{
     io::{self, IoSlice, IoSliceMut},
@@ -23,7 +24,7 @@ use rustix::{
     },
 };
 
-/// The architecture whose numbers `libc::SYS_…` are, as the kernel tells a filter: `linux/audit.h`.
+/// The audit architecture (`linux/audit.h`) for which the `libc::SYS_…` numbers are valid.
 #[cfg(target_arch = "x86_64")]
 const AUDIT_ARCH: Option<u32> = Some(0xc000_003e);
 #[cfg(target_arch = "aarch64")]
@@ -31,56 +32,55 @@ const AUDIT_ARCH: Option<u32> = Some(0xc000_00b7);
 #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
 const AUDIT_ARCH: Option<u32> = None;
 
-/// Whether filters can be made for this processor.
+/// Returns true if filters are implemented for this CPU architecture.
 pub(crate) fn can_filter_calls() -> bool {
     AUDIT_ARCH.is_some()
 }
 
-/// A call that waits for an answer.
+/// A suspended system call.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Syscall {
-    /// Under which it is answered.
+    /// The notification id, which the reply must carry.
     pub(crate) id: u64,
-    /// The thread that makes it.
+    /// The id of the calling thread.
     pub(crate) thread: u32,
-    /// Its number: `libc::SYS_…`.
+    /// The system call number, one of `libc::SYS_…`.
     pub(crate) number: i64,
-    /// Its arguments.
+    /// The raw arguments.
     pub(crate) args: [u64; 6],
 }
 
-/// What becomes of a call.
+/// The listener's decision for a suspended call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SyscallReply {
-    /// The kernel does it.
+    /// Execute the call normally.
     Continue,
-    /// It fails with this number, and nothing is done.
+    /// Fail with this errno, without executing the call.
     Errno(i32),
-    /// It returns 0, and nothing is done.
+    /// Return 0 without executing the call.
     FakeSuccess,
 }
 
-/// What executes a program in the place of its caller.
+/// The system calls that replace the calling process's executable.
 pub(crate) const EXEC_CALLS: [i64; 2] = [libc::SYS_execve, libc::SYS_execveat];
 
-/// Makes `command`, and whoever comes of it, wait for an answer before it executes a program; the
-/// listener for that is sent through `socket`. None is sent where there can be none: a process has
-/// one filter with a listener, and may have that of a disk or of a container runtime already.
+/// Configures `command` and its descendants to suspend exec calls, and to send the listener through
+/// `socket`. A process can have only one listener, so nothing is sent if the disk backend or a
+/// container runtime has already installed one.
 #[cfg(target_arch = "x86_64")]
 pub(crate) fn follow_before_exec(command: &mut Command, socket: OwnedFd) {
     let filter = program(&EXEC_CALLS, &[]);
-    let try_to = move || match install(&filter) {
+    let try_install = move || match install(&filter) {
         Ok(listener) => send(&socket, &listener),
         Err(_) => Ok(()),
     };
-    // SAFETY: between fork and exec the closure calls seccomp, sendmsg and close only, on memory
-    // that was allocated before: no allocation, no lock.
-    unsafe { command.pre_exec(try_to) };
+    // SAFETY: between fork and exec, the closure calls only seccomp, sendmsg and close, on memory
+    // that was allocated earlier. It does not allocate or lock.
+    unsafe { command.pre_exec(try_install) };
 }
 
-/// Makes `command` start with a filter that has these calls wait for an answer; the listener for
-/// them is sent through `socket`. Rings of requests, which no filter sees, are refused as if the
-/// kernel had none.
+/// Configures `command` to suspend `calls`, and to send the listener through `socket`. io_uring
+/// would bypass the filter, so its setup fails with ENOSYS.
 pub(crate) fn filter_before_exec(command: &mut Command, calls: &[i64], socket: OwnedFd) {
     let filter = program(calls, &[libc::SYS_io_uring_setup]);
     let install = move || {
@@ -88,14 +88,14 @@ pub(crate) fn filter_before_exec(command: &mut Command, calls: &[i64], socket: O
         let listener = install(&filter)?;
         send(&socket, &listener)
     };
-    // SAFETY: between fork and exec the closure calls prctl, seccomp, sendmsg and close only, on
-    // memory that was allocated before: no allocation, no lock.
+    // SAFETY: between fork and exec, the closure calls only prctl, seccomp, sendmsg and close, on
+    // memory that was allocated earlier. It does not allocate or lock.
     unsafe { command.pre_exec(install) };
 }
 
-/// Loads the architecture and the number, and compares: any of `calls` waits for an answer, and any
-/// of `refused` fails as if the kernel had none.
-fn program(calls: &[i64], refused: &[i64]) -> Vec<libc::sock_filter> {
+/// Builds a BPF program that suspends `calls`, fails `blocked` with ENOSYS, and allows everything
+/// else.
+fn program(calls: &[i64], blocked: &[i64]) -> Vec<libc::sock_filter> {
     const LOAD: u32 = libc::BPF_LD | libc::BPF_W | libc::BPF_ABS;
     const IS: u32 = libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K;
     const RETURN: u32 = libc::BPF_RET | libc::BPF_K;
@@ -103,8 +103,8 @@ fn program(calls: &[i64], refused: &[i64]) -> Vec<libc::sock_filter> {
     const NUMBER: u32 = 0;
     const ARCH: u32 = 4;
     let code = |code: u32| u16::try_from(code).expect("codes are 16 bits");
-    let step = |what: u32, k: u32| libc::sock_filter {
-        code: code(what),
+    let step = |opcode: u32, k: u32| libc::sock_filter {
+        code: code(opcode),
         jt: 0,
         jf: 0,
         k,
@@ -115,19 +115,19 @@ fn program(calls: &[i64], refused: &[i64]) -> Vec<libc::sock_filter> {
     };
     let number = |call: i64| u32::try_from(call).expect("numbers of calls are small");
     let missing = libc::SECCOMP_RET_ERRNO | u32::try_from(libc::ENOSYS).expect("a small number");
-    let answers = refused.iter().map(|call| (*call, missing));
+    let actions = blocked.iter().map(|call| (*call, missing));
     let waits = calls
         .iter()
         .map(|call| (*call, libc::SECCOMP_RET_USER_NOTIF));
-    let answers: Vec<(i64, u32)> = answers.chain(waits).collect();
-    // A process of another architecture counts its calls otherwise: they are let through.
+    let actions: Vec<(i64, u32)> = actions.chain(waits).collect();
+    // Other architectures number their calls differently, so allow all of those.
     let mut steps = vec![
         step(LOAD, ARCH),
-        unless(AUDIT_ARCH.unwrap_or_default(), 1 + 2 * answers.len()),
+        unless(AUDIT_ARCH.unwrap_or_default(), 1 + 2 * actions.len()),
         step(LOAD, NUMBER),
     ];
-    for (call, answer) in answers {
-        steps.extend([unless(number(call), 1), step(RETURN, answer)]);
+    for (call, action) in actions {
+        steps.extend([unless(number(call), 1), step(RETURN, action)]);
     }
     steps.push(step(RETURN, libc::SECCOMP_RET_ALLOW));
     steps
@@ -138,19 +138,19 @@ fn install(filter: &[libc::sock_filter]) -> io::Result<OwnedFd> {
         len: u16::try_from(filter.len()).unwrap_or(u16::MAX),
         filter: filter.as_ptr().cast_mut(),
     };
-    // Where the kernel knows it (5.19), signals do not make a call wait twice.
+    // Since Linux 5.19, the second flag keeps signals from restarting a suspended call.
     let listener = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
     for flags in [
         listener | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV,
         listener,
     ] {
-        // SAFETY: the program points to `filter`, which lives and is only read.
+        // SAFETY: `program` points to `filter`, which is live and only read.
         let fd = unsafe {
             let mode = libc::SECCOMP_SET_MODE_FILTER;
             libc::syscall(libc::SYS_seccomp, mode, flags, &raw const program)
         };
         if let Ok(fd @ 0..) = i32::try_from(fd) {
-            // SAFETY: just opened, and nobody else knows it.
+            // SAFETY: the descriptor was just opened and has no other owner.
             return Ok(unsafe { OwnedFd::from_raw_fd(fd) });
         }
         let error = io::Error::last_os_error();
@@ -161,10 +161,10 @@ fn install(filter: &[libc::sock_filter]) -> io::Result<OwnedFd> {
     Err(io::Error::from_raw_os_error(libc::EINVAL))
 }
 
-/// Room for one descriptor, aligned as control messages are.
+/// The size of a control message with one descriptor, including alignment.
 const CONTROL_BYTES: usize = rustix::cmsg_space!(ScmRights(1));
 
-/// Allocates nothing: it runs between fork and exec.
+/// Sends `descriptor` through `socket`. It runs between fork and exec, so it must not allocate.
 fn send(socket: &OwnedFd, descriptor: &OwnedFd) -> io::Result<()> {
     let descriptors = [descriptor.as_fd()];
     let mut space = [MaybeUninit::uninit(); CONTROL_BYTES];
@@ -175,27 +175,28 @@ fn send(socket: &OwnedFd, descriptor: &OwnedFd) -> io::Result<()> {
     Ok(())
 }
 
-/// Starts a thread that waits for a command's listener and then runs `serve` with it. Returns the
-/// socket that the command is to send it through.
+/// Starts a thread that receives a command's listener and passes it to `serve`. Returns the socket
+/// through which the command must send the listener.
 ///
-/// To be called before the command starts: what it does between the filter and its program waits
-/// for an answer too.
+/// Call it before spawning the command, whose calls between installing the filter and exec can
+/// already be suspended.
 pub(crate) fn spawn_listener(
     name: String,
     serve: impl FnOnce(&OwnedFd) + Send + 'static,
 ) -> io::Result<OwnedFd> {
-    let (ours, theirs) = UnixStream::pair()?;
-    let ours = OwnedFd::from(ours);
+    let (receiver, sender) = UnixStream::pair()?;
+    let receiver = OwnedFd::from(receiver);
     thread::Builder::new().name(name).spawn(move || {
-        // A command that was never executed sends no listener.
-        if let Ok(Some(listener)) = receive_listener(&ours) {
+        // No listener arrives if the command is never spawned.
+        if let Ok(Some(listener)) = receive_listener(&receiver) {
             serve(&listener);
         }
     })?;
-    Ok(theirs.into())
+    Ok(sender.into())
 }
 
-/// Waits for the listener that a started command sends; `None` when it ended without sending one.
+/// Receives the listener from `socket`. Returns `None` if the command closed it without sending
+/// one.
 fn receive_listener(socket: &OwnedFd) -> io::Result<Option<OwnedFd>> {
     let (mut byte, mut space) = ([0], [MaybeUninit::uninit(); CONTROL_BYTES]);
     let mut control = RecvAncillaryBuffer::new(&mut space);
@@ -207,25 +208,26 @@ fn receive_listener(socket: &OwnedFd) -> io::Result<Option<OwnedFd>> {
     })
 }
 
-/// The next call; `None` when none came in time, or whoever made it is gone again. Fails once the
-/// last process with this filter is gone.
+/// Waits up to `timeout` for the next suspended call. Returns `None` on timeout or if its caller
+/// has exited. Fails once the last process with this filter has exited.
 pub(crate) fn receive_syscall(
     listener: &OwnedFd,
-    within: Option<Duration>,
+    timeout: Option<Duration>,
 ) -> io::Result<Option<Syscall>> {
-    let within = within.and_then(|within| Timespec::try_from(within).ok());
+    let timeout = timeout.and_then(|timeout| Timespec::try_from(timeout).ok());
     let mut fds = [PollFd::new(listener, PollFlags::IN)];
-    // Interrupted: the caller asks again.
-    let _ = poll(&mut fds, within.as_ref());
+    // If the poll is interrupted, this returns `None` and the caller retries.
+    let _ = poll(&mut fds, timeout.as_ref());
     if fds[0].revents().intersects(PollFlags::HUP | PollFlags::ERR) {
         return Err(io::ErrorKind::BrokenPipe.into());
     }
     if !fds[0].revents().contains(PollFlags::IN) {
         return Ok(None);
     }
-    // SAFETY: a C struct of integers; all zeroes is a valid value, and what the kernel asks for.
+    // SAFETY: seccomp_notif is a C struct of integers, so all zeros is a valid value. The kernel
+    // also requires it to be zeroed.
     let mut notification: libc::seccomp_notif = unsafe { std::mem::zeroed() };
-    // SAFETY: the request takes a pointer to a seccomp_notif, which is a live local.
+    // SAFETY: the ioctl takes a pointer to a seccomp_notif, and `notification` is a live local.
     let received = unsafe {
         let request = libc::SECCOMP_IOCTL_NOTIF_RECV;
         libc::ioctl(listener.as_raw_fd(), request, &raw mut notification)
@@ -238,7 +240,7 @@ pub(crate) fn receive_syscall(
     }))
 }
 
-/// Answers a call; returns whether whoever made it was still there to get the answer.
+/// Replies to the suspended call `id`. Returns false if its caller has exited.
 pub(crate) fn reply_to_syscall(listener: &OwnedFd, id: u64, reply: SyscallReply) -> bool {
     let continues = u32::try_from(libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE).unwrap_or(1);
     let (error, flags) = match reply {
@@ -252,7 +254,7 @@ pub(crate) fn reply_to_syscall(listener: &OwnedFd, id: u64, reply: SyscallReply)
         error,
         flags,
     };
-    // SAFETY: the request takes a pointer to a seccomp_notif_resp, which is a live local.
+    // SAFETY: the ioctl takes a pointer to a seccomp_notif_resp, and `response` is a live local.
     let sent = unsafe {
         let request = libc::SECCOMP_IOCTL_NOTIF_SEND;
         libc::ioctl(listener.as_raw_fd(), request, &raw mut response)

@@ -1,23 +1,21 @@
-//! The code that is put into a process so that its wall clock can be wrong.
+//! The machine code that is injected into a process to skew its wall clock.
 //!
-//! A program asks for the time through the vdso, a small library that the kernel maps into every
-//! process, and whose functions the C library, Go's runtime and every other one look up by name at
-//! its start. The functions themselves stay as they are; what is changed, before the first
-//! instruction of the program runs, is where their names point: to the code below, which lies in
-//! the unused end of the vdso's last page, calls the function that the name meant before, and moves
-//! the time it gave.
+//! Processes read the time through the vDSO, a small library that the kernel maps into each of
+//! them. The C library, Go and other runtimes look up its functions by name at startup. Before the
+//! first instruction runs, those symbols are redirected to the code below, which is placed in the
+//! unused end of the vDSO's last page. It calls the original function and adjusts the result.
 //!
 //! ```text
-//!  program ──"__vdso_clock_gettime"──▶ entry below ──call──▶ the kernel's own function
+//!  process ──"__vdso_clock_gettime"──▶ entry below ──call──▶ the kernel's function
 //!                                          │ t
 //!                                          ▼
-//!                  t + offset + (t - base) * rate     in every even period since base, or always
+//!                  t + offset + (t - base) * rate     in even periods since base, or always
 //! ```
 //!
-//! How wrong the clock is stands in the same page, twice, with a count in front. Who changes it
-//! writes the copy that is not in use and then the count, eight bytes at once; who reads looks at
-//! the count before and after, and begins again where it has moved. So nobody ever waits, and
-//! nobody sees half a change.
+//! The same page holds a counter and two copies of the skew parameters. The writer fills the
+//! inactive copy, then increments the counter with one 8-byte write. A reader loads the counter
+//! before and after reading a copy, and retries if it changed. Neither side blocks, and a reader
+//! never uses a partial update.
 
 use std::slice;
 
@@ -26,24 +24,24 @@ std::arch::global_asm!(
     .section .rodata.ordeal_skew, "a"
     .balign 16
 ordeal_skew_start:
-    # ---- what the harness writes; see `Layout`
+    # ---- data written by the harness; see `SkewCode`
 ordeal_skew_count:
-    .quad 0                         # changes so far; its lowest bit says which copy counts
+    .quad 0                         # update counter; its lowest bit selects the active copy
 ordeal_skew_copies:
     .quad 0, 0, 0, 0                # offset ns, base ns, rate as 32.32, period ns
     .quad 0, 0, 0, 0
 ordeal_skew_real_clock_gettime:
-    .quad 0                         # where the vdso's own functions are
+    .quad 0                         # addresses of the original vDSO functions
 ordeal_skew_real_gettimeofday:
     .quad 0
 
-    # ---- moves a time: rax = true ns, gives rax = wrong ns; uses rcx rdx rsi rdi r8 r9 r10 r11
+    # ---- applies the skew: real ns in rax, skewed ns in rax; clobbers rcx rdx rsi rdi r8-r11
 ordeal_skew_move:
-    mov  r8, rax                    # r8: the true time
+    mov  r8, rax                    # r8: the real time
 1:  mov  r9, [rip + ordeal_skew_count]
     mov  ecx, r9d
     and  ecx, 1
-    shl  ecx, 5                     # 32 bytes a copy
+    shl  ecx, 5                     # 32 bytes per copy
     lea  rdx, [rip + ordeal_skew_copies]
     add  rcx, rdx
     mov  r10, [rcx]                 # r10: offset
@@ -51,21 +49,21 @@ ordeal_skew_move:
     mov  r11, [rcx + 16]            # r11: rate
     mov  rdi, [rcx + 24]            # rdi: period
     cmp  r9, [rip + ordeal_skew_count]
-    jne  1b                         # changed meanwhile: begin again
+    jne  1b                         # concurrent update: retry
     mov  rax, r8
     sub  rax, rsi                   # rax: since base
     test rdi, rdi
-    jz   2f                         # no period: always wrong
+    jz   2f                         # no period: always skewed
     mov  rcx, rax
     xor  edx, edx
-    div  rdi                        # which period this is
+    div  rdi                        # rax: index of the current period
     test al, 1
     mov  rax, rcx
     jz   2f
-    mov  rax, r8                    # an odd one: the true time
+    mov  rax, r8                    # odd period: return the real time
     ret
 2:  imul r11                        # rdx:rax = since base * rate
-    shrd rax, rdx, 32               # the rate has 32 bits behind the point
+    shrd rax, rdx, 32               # the rate has 32 fractional bits
     add  rax, r8
     add  rax, r10
     ret
@@ -75,19 +73,19 @@ ordeal_skew_clock_gettime:
     endbr64
     push rdi
     push rsi
-    sub  rsp, 8                     # calls want rsp at a multiple of 16
+    sub  rsp, 8                     # align rsp to 16 bytes for the call
     call [rip + ordeal_skew_real_clock_gettime]
     add  rsp, 8
     pop  rsi
     pop  rdi
     test eax, eax
-    jnz  2f                         # it failed: nothing to move
+    jnz  2f                         # the call failed: return its error
     test edi, edi
     jz   1f                         # CLOCK_REALTIME
     cmp  edi, 5
     je   1f                         # CLOCK_REALTIME_COARSE
     cmp  edi, 11
-    jne  2f                         # neither is it CLOCK_TAI: monotonic clocks stay right
+    jne  2f                         # not CLOCK_TAI either: leave other clocks unchanged
 1:  push rsi
     mov  rax, [rsi]
     imul rax, rax, 1000000000
@@ -115,7 +113,7 @@ ordeal_skew_gettimeofday:
     test eax, eax
     jnz  1f
     test rdi, rdi
-    jz   1f                         # only the time zone was asked for
+    jz   1f                         # only the time zone was requested
     push rdi
     mov  rax, [rdi]
     imul rax, rax, 1000000000
@@ -177,23 +175,23 @@ unsafe extern "C" {
     static ordeal_skew_end: u8;
 }
 
-/// The code, and where in it is what; all places count from its start.
+/// The code to inject, and the offsets of its parts from its start.
 pub(crate) struct SkewCode {
-    /// To be copied.
+    /// The bytes to copy into the vDSO.
     pub(crate) bytes: &'static [u8],
-    /// Where the numbers end, and what never changes begins.
+    /// The end of the mutable data and the start of the instructions.
     pub(crate) text: usize,
-    /// The two copies of offset, base, rate and period, behind the count at place 0.
+    /// The two copies of the parameters, which follow the counter at offset 0.
     pub(crate) copies: usize,
-    /// Eight bytes for the address of the true function.
+    /// The 8-byte slot for the address of the original `clock_gettime`.
     pub(crate) real_clock_gettime: usize,
-    /// The same.
+    /// The 8-byte slot for the address of the original `gettimeofday`.
     pub(crate) real_gettimeofday: usize,
-    /// What the name is to point to.
+    /// The entry point of the replacement `clock_gettime`.
     pub(crate) clock_gettime: usize,
-    /// The same.
+    /// The entry point of the replacement `gettimeofday`.
     pub(crate) gettimeofday: usize,
-    /// The same.
+    /// The entry point of the replacement `time`.
     pub(crate) time: usize,
 }
 
@@ -202,8 +200,8 @@ impl SkewCode {
         let start = &raw const ordeal_skew_start;
         let offset = |symbol: *const u8| symbol.addr() - start.addr();
         let length = offset(&raw const ordeal_skew_end);
-        // SAFETY: start and end are labels of one stretch of read-only data of this program, which
-        // nothing ever changes.
+        // SAFETY: start and end are labels around one contiguous block of this executable's
+        // read-only data, which is never modified.
         let bytes = unsafe { slice::from_raw_parts(start, length) };
         Self {
             bytes,

@@ -1,4 +1,4 @@
-//! TUN devices, interface addresses and offloads by ioctl: no program, no netlink.
+//! Configures TUN devices, interface addresses and offloads with ioctls, without external commands.
 
 use std::{
     fs::{File, OpenOptions},
@@ -7,7 +7,7 @@ use std::{
     os::{fd::AsRawFd, fd::OwnedFd, unix::fs::OpenOptionsExt},
 };
 
-/// The name of a call, and its error.
+/// The name of a failed call, and its error.
 type FailedCall = (&'static str, io::Error);
 
 /// Opens the TUN clone device, in the calling thread's network namespace.
@@ -19,8 +19,8 @@ pub(crate) fn open_tun() -> io::Result<File> {
         .open("/dev/net/tun")
 }
 
-/// Turns `tun` into the interface `name`, with an address, a netmask and an MTU, and raises it.
-/// The thread that calls this decides in which namespace.
+/// Turns `tun` into the interface `name` in the calling thread's namespace, configures it and
+/// brings it up.
 pub(crate) fn configure_interface(
     tun: File,
     name: &str,
@@ -32,8 +32,8 @@ pub(crate) fn configure_interface(
     Ok(tun.into())
 }
 
-/// Gives an interface of the calling thread's namespace an address, the netmask /24 and an MTU, and
-/// raises it.
+/// Assigns `address`/24 and `mtu` to interface `name` in the calling thread's namespace, and brings
+/// it up.
 pub(crate) fn assign(name: &str, address: Ipv4Addr, mtu: u16) -> Result<(), FailedCall> {
     let (socket, netmask) = (socket()?, Ipv4Addr::new(255, 255, 255, 0));
     request(&socket, name, InterfaceIoctl::Address(address))?;
@@ -42,7 +42,7 @@ pub(crate) fn assign(name: &str, address: Ipv4Addr, mtu: u16) -> Result<(), Fail
     request(&socket, name, InterfaceIoctl::Up)
 }
 
-/// Raises the loopback interface of the calling thread's namespace.
+/// Brings up the loopback interface of the calling thread's namespace.
 pub(crate) fn raise_loopback() -> Result<(), FailedCall> {
     request(&socket()?, "lo", InterfaceIoctl::Up)
 }
@@ -52,10 +52,11 @@ pub(crate) fn set_mtu(name: &str, mtu: u16) -> Result<(), FailedCall> {
     request(&socket()?, name, InterfaceIoctl::Mtu(mtu))
 }
 
-/// Has an interface of the calling thread's namespace leave nothing to a network card: a packet in
-/// it is one on the wire, at most one MTU long and with its checksums complete.
+/// Disables all offloads on interface `name` in the calling thread's namespace, so that each packet
+/// is at most one MTU long and has complete checksums.
 pub(crate) fn switch_offloads_off(name: &str) -> Result<(), FailedCall> {
-    // linux/ethtool.h. Scatter-gather last of those that need it.
+    // Commands from linux/ethtool.h. Scatter-gather is disabled after the features that depend on
+    // it.
     const TX_CHECKSUMS: u32 = 0x17;
     const SCATTER_GATHER: u32 = 0x19;
     const TCP_SEGMENTATION: u32 = 0x1f;
@@ -82,7 +83,7 @@ struct EthtoolValue {
     value: u32,
 }
 
-/// Interface requests need any socket of the namespace to go through.
+/// Opens a socket in the current namespace, which interface ioctls require.
 fn socket() -> Result<UdpSocket, FailedCall> {
     UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).map_err(|error| ("socket", error))
 }
@@ -94,21 +95,22 @@ enum InterfaceIoctl {
     Netmask(Ipv4Addr),
     Mtu(u16),
     Address(Ipv4Addr),
-    /// Alive as long as the request.
+    /// The pointer must remain valid for the duration of the ioctl.
     Ethtool(*mut EthtoolValue),
 }
 
-fn request(through: &impl AsRawFd, name: &str, what: InterfaceIoctl) -> Result<(), FailedCall> {
+fn request(device: &impl AsRawFd, name: &str, ioctl: InterfaceIoctl) -> Result<(), FailedCall> {
     let name = name.as_bytes();
     assert!(name.len() < libc::IFNAMSIZ, "interface name too long");
-    // SAFETY: ifreq is a C struct of integers and a union of such; all zeroes is a valid value.
+    // SAFETY: ifreq is a C struct of integers and a union of plain data, so all zeros is a valid
+    // value.
     let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
     for (slot, byte) in request.ifr_name.iter_mut().zip(name) {
         *slot = libc::c_char::from_ne_bytes([*byte]);
     }
     let short = |flags| libc::c_short::try_from(flags).expect("interface flags are 16 bits");
     let argument = &mut request.ifr_ifru;
-    match what {
+    match ioctl {
         InterfaceIoctl::Tun => argument.ifru_flags = short(libc::IFF_TUN | libc::IFF_NO_PI),
         InterfaceIoctl::Up => argument.ifru_flags = short(libc::IFF_UP | libc::IFF_RUNNING),
         InterfaceIoctl::Mtu(mtu) => argument.ifru_mtu = mtu.into(),
@@ -117,7 +119,7 @@ fn request(through: &impl AsRawFd, name: &str, what: InterfaceIoctl) -> Result<(
         }
         InterfaceIoctl::Ethtool(value) => argument.ifru_data = value.cast(),
     }
-    let (code, call) = match what {
+    let (code, call) = match ioctl {
         InterfaceIoctl::Tun => (libc::TUNSETIFF, "TUNSETIFF"),
         InterfaceIoctl::Up => (libc::SIOCSIFFLAGS, "SIOCSIFFLAGS"),
         InterfaceIoctl::Mtu(_) => (libc::SIOCSIFMTU, "SIOCSIFMTU"),
@@ -125,10 +127,10 @@ fn request(through: &impl AsRawFd, name: &str, what: InterfaceIoctl) -> Result<(
         InterfaceIoctl::Netmask(_) => (libc::SIOCSIFNETMASK, "SIOCSIFNETMASK"),
         InterfaceIoctl::Ethtool(_) => (libc::SIOCETHTOOL, "SIOCETHTOOL"),
     };
-    // SAFETY: the descriptor is open for the whole call, and each code used here takes a pointer
-    // to an ifreq, which lives on this stack frame and is writable; what it may point to in turn is
-    // an ethtool_value on the caller's frame, as SIOCETHTOOL wants it.
-    let result = unsafe { libc::ioctl(through.as_raw_fd(), code, &raw mut request) };
+    // SAFETY: the descriptor is open for the whole call. Each request used here takes a pointer to
+    // an ifreq, which is a writable local. For SIOCETHTOOL, it points in turn to an ethtool_value
+    // in the caller's frame, as that request requires.
+    let result = unsafe { libc::ioctl(device.as_raw_fd(), code, &raw mut request) };
     if result < 0 {
         Err((call, io::Error::last_os_error()))
     } else {
@@ -136,9 +138,9 @@ fn request(through: &impl AsRawFd, name: &str, what: InterfaceIoctl) -> Result<(
     }
 }
 
-/// A `sockaddr_in` in the shape of a `sockaddr`: family, port 0, address.
+/// Returns a `sockaddr_in` for `address` and port 0, as a generic `sockaddr`.
 fn sockaddr(address: Ipv4Addr) -> libc::sockaddr {
-    // SAFETY: sockaddr is a C struct of integers; all zeroes is a valid value.
+    // SAFETY: sockaddr is a C struct of integers, so all zeros is a valid value.
     let mut generic: libc::sockaddr = unsafe { std::mem::zeroed() };
     generic.sa_family =
         libc::sa_family_t::try_from(libc::AF_INET).expect("AF_INET is a small number");

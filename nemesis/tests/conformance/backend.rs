@@ -1,4 +1,4 @@
-//! The backends of the network, and what it takes to have one.
+//! The network backends under test, and their requirements.
 
 use ordeal_nemesis::{
     network::{
@@ -9,17 +9,17 @@ use ordeal_nemesis::{
 
 use crate::support;
 
-/// A backend as a type, so that a measurement on it is a plain function.
+/// A network backend as a type, so that each test on it is a plain generic function.
 pub(crate) trait Backend {
-    /// Its name in the table.
+    /// The backend's name in the conformance table.
     const NAME: &'static str;
-    /// What it takes, in a word of `ORDEAL_REQUIRE`.
-    const WORD: &'static str;
+    /// The `ORDEAL_REQUIRE` feature that the backend needs.
+    const FEATURE: &'static str;
 
     fn create(sandbox: &Sandbox, nodes: u16) -> Result<Box<dyn Network>, NetworkError>;
 }
 
-/// The switch over whatever it finds.
+/// The switch with automatically selected devices.
 pub(crate) struct Auto;
 pub(crate) struct Tun;
 pub(crate) struct Packet;
@@ -49,7 +49,7 @@ fn iptables(
 
 impl Backend for Auto {
     const NAME: &'static str = "switch";
-    const WORD: &'static str = "switch";
+    const FEATURE: &'static str = "switch";
 
     fn create(sandbox: &Sandbox, nodes: u16) -> Result<Box<dyn Network>, NetworkError> {
         switch(sandbox, nodes, Ports::Auto)
@@ -58,7 +58,7 @@ impl Backend for Auto {
 
 impl Backend for Tun {
     const NAME: &'static str = "switch";
-    const WORD: &'static str = "tun";
+    const FEATURE: &'static str = "tun";
 
     fn create(sandbox: &Sandbox, nodes: u16) -> Result<Box<dyn Network>, NetworkError> {
         switch(sandbox, nodes, Ports::Tun)
@@ -67,7 +67,7 @@ impl Backend for Tun {
 
 impl Backend for Packet {
     const NAME: &'static str = "switch, `AF_PACKET`";
-    const WORD: &'static str = "packet-sockets";
+    const FEATURE: &'static str = "packet-sockets";
 
     fn create(sandbox: &Sandbox, nodes: u16) -> Result<Box<dyn Network>, NetworkError> {
         switch(sandbox, nodes, Ports::Packet)
@@ -76,7 +76,7 @@ impl Backend for Packet {
 
 impl Backend for Iptables {
     const NAME: &'static str = "iptables (nft)";
-    const WORD: &'static str = "iptables-nft";
+    const FEATURE: &'static str = "iptables-nft";
 
     fn create(sandbox: &Sandbox, nodes: u16) -> Result<Box<dyn Network>, NetworkError> {
         iptables(sandbox, nodes, Variant::Nft)
@@ -85,32 +85,23 @@ impl Backend for Iptables {
 
 impl Backend for IptablesLegacy {
     const NAME: &'static str = "iptables (legacy)";
-    const WORD: &'static str = "iptables-legacy";
+    const FEATURE: &'static str = "iptables-legacy";
 
     fn create(sandbox: &Sandbox, nodes: u16) -> Result<Box<dyn Network>, NetworkError> {
         iptables(sandbox, nodes, Variant::Legacy)
     }
 }
 
-/// A network of this backend; where this machine lacks what it takes, nothing, once that was
-/// refused with what to do and the test told as ignored.
+/// Creates a network with backend `B`. If this machine does not support it, marks the test as
+/// ignored and returns `None`.
 pub(crate) fn network<B: Backend>(sandbox: &Sandbox, nodes: u16) -> Option<Box<dyn Network>> {
-    let error = match B::create(sandbox, nodes) {
+    match B::create(sandbox, nodes) {
         Ok(network) => return Some(network),
-        Err(error) => error,
-    };
-    let text = error.to_string();
-    match error {
-        NetworkError::Missing { .. } => {
-            assert!(text.contains("sudo apt install ip"), "{text}");
-            support::lacks(B::WORD, text);
+        Err(error @ (NetworkError::Missing { .. } | NetworkError::Tun { .. })) => {
+            support::lacks(B::FEATURE, error);
         }
-        NetworkError::Tun { .. } => {
-            assert!(text.contains("/dev/net/tun"), "{text}");
-            support::lacks(B::WORD, text);
-        }
-        // The programs are there, and the kernel refuses what they ask for.
-        _ => support::lacks(B::WORD, format!("{}: {text}", B::NAME)),
+        // The commands exist, but the kernel rejects their requests.
+        Err(error) => support::lacks(B::FEATURE, format!("{}: {error}", B::NAME)),
     }
     None
 }

@@ -1,11 +1,12 @@
-//! Wrong clocks, as the processes see them that ask for the time.
+//! Clock faults, as observed by processes that read the time.
 //!
-//! Probe and test ask one kernel: what the probe tells, less what its clock is to be ahead, lies
-//! between two looks of the test's own, to the nanosecond and however late anybody is.
+//! The probe and the test read the same kernel clock. The probe's reading minus the expected offset
+//! must therefore lie between two readings by the test, to the nanosecond and regardless of
+//! scheduling delays.
 
 #![allow(
     clippy::disallowed_types,
-    reason = "what is measured is the wall clock"
+    reason = "these tests measure the wall clock"
 )]
 
 use std::{
@@ -20,9 +21,9 @@ use std::{
 
 use ordeal_nemesis::{
     Proof, Skew,
-    clock::{Clocks, VdsoClocks},
+    clock::{ClockError, Clocks, VdsoClocks},
     network::Network,
-    process::{Lifecycle, NodeCommand, Processes, SpawnOptions, State},
+    process::{Lifecycle, NodeCommand, ProcessError, Processes, SpawnOptions, State},
     sandbox::Sandbox,
 };
 
@@ -35,31 +36,27 @@ use crate::{
 
 pub(crate) fn rows() -> Vec<Measured> {
     measured_here! {
-        "`clock n1: +3600s`": "its time is an hour ahead, to the nanosecond, also in its successor \
-                               after SIGKILL; its monotonic clock and the other node's time are \
-                               right",
-            "vdso": clock::an_hour_ahead;
-        "`clock n1: rate 2`": "its time goes twice as far as its monotonic clock, which is right",
-            "vdso": clock::twice_as_fast;
-        "`clock n1: strobe -5s every 40ms`": "its time is 5 s behind or right, in turn, and \
-                                              nothing else",
-            "vdso": clock::strobes;
-        "`clock n1: +288s`, then others": "each change is there at once, in one process, also \
-                                           while it is paused, and the last is gone",
-            "vdso": clock::changes;
-        "`clock n1: -288s`, programs in C": "`clock_gettime`, `gettimeofday` and `time` of \
-                                             programs linked in both ways agree on it",
-            "vdso": clock::in_c;
-        "`clock n1: +3600s`, a program in Go": "unmodified etcd writes its log an hour ahead from \
-                                                its first line on, and 288 s behind after \
-                                                `clock n1: -288s`",
-            "vdso": clock::in_go;
-        "`clock n1: +3600s`, disk n1: fsync-error": "in one filtered process: EIO for fsync, and \
-                                                     its time an hour ahead",
-            "vdso, seccomp": seccomp::with_a_wrong_clock;
-        "any clock, where there is no vdso of 64 bits": "the start is refused and says why; no \
-                                                         process is left",
-            "vdso": clock::is_refused;
+        "`clock n1: +3600s`": "exactly one hour ahead, also after SIGKILL and restart; the \
+                               monotonic clock and the other node are unaffected",
+            "vdso": clock::applies_offset;
+        "`clock n1: rate 2`": "the wall clock advances twice as fast as the monotonic clock",
+            "vdso": clock::applies_rate;
+        "`clock n1: strobe -5s every 40ms`": "every reading is either correct or 5 s behind",
+            "vdso": clock::applies_strobe;
+        "`clock n1: +288s`, then other offsets": "each change applies immediately, without a \
+                                                  restart and also while paused",
+            "vdso": clock::changes_apply_immediately;
+        "`clock n1: -288s`, C programs": "`clock_gettime`, `gettimeofday` and `time` agree, with \
+                                          static and dynamic linking",
+            "vdso": clock::affects_c_programs;
+        "`clock n1: +3600s`, a Go program": "unmodified etcd logs one hour ahead from its first \
+                                             line, then 288 s behind after `clock n1: -288s`",
+            "vdso": clock::affects_go_programs;
+        "`clock n1: +3600s` and `disk n1: fsync-error`": "one process sees both EIO from fsync and \
+                                                          a clock one hour ahead",
+            "vdso, seccomp": seccomp::combines_with_clock_skew;
+        "any clock fault, 32-bit executable": "the start fails with an error and leaves no process",
+            "vdso": clock::rejects_32_bit_executables;
     }
 }
 
@@ -70,7 +67,7 @@ fn now_ns() -> i64 {
     i64::try_from(since.as_nanos()).unwrap()
 }
 
-/// What a probe saw: its monotonic clock, its time, and the first again.
+/// A probe's wall-clock reading, between two readings of its monotonic clock.
 struct ClockSample {
     before: i64,
     wall: i64,
@@ -78,8 +75,8 @@ struct ClockSample {
 }
 
 fn times(connection: &mut ProbeConnection) -> ClockSample {
-    let answer = connection.must("wall");
-    let numbers: Vec<i64> = answer
+    let response = connection.must("wall");
+    let numbers: Vec<i64> = response
         .split(' ')
         .map(|word| word.parse().unwrap())
         .collect();
@@ -91,14 +88,14 @@ fn times(connection: &mut ProbeConnection) -> ClockSample {
     }
 }
 
-/// Whether its time is ahead by so much.
+/// Returns true if the probe's clock is exactly `ns` nanoseconds ahead.
 fn is_ahead(connection: &mut ProbeConnection, ns: i64) -> bool {
     let before = now_ns();
-    let told = times(connection).wall - ns;
-    (before..=now_ns()).contains(&told)
+    let reported = times(connection).wall - ns;
+    (before..=now_ns()).contains(&reported)
 }
 
-pub(crate) fn an_hour_ahead(sandbox: &Sandbox) {
+pub(crate) fn applies_offset(sandbox: &Sandbox) {
     let rig = Rig::with_clocks(sandbox);
     let (mut connection, mut other) = (rig.dial(N1), rig.dial(N2));
     assert!(is_ahead(&mut connection, 0));
@@ -109,7 +106,7 @@ pub(crate) fn an_hour_ahead(sandbox: &Sandbox) {
         let end = times(&mut connection);
         assert!(
             end.after - start.before <= now_ns() - began,
-            "monotonic clocks are right"
+            "the monotonic clock is unaffected"
         );
         rig.processes.kill(N1).unwrap();
         rig.processes.start(N1).unwrap();
@@ -123,25 +120,25 @@ pub(crate) fn an_hour_ahead(sandbox: &Sandbox) {
     assert_eq!((nodes[0].node, nodes[0].ahead_ns), (N1, 3600 * S));
     assert_eq!(nodes[0].end_ns, Some(3600 * S), "{proof}");
     assert!(is_ahead(&mut rig.dial(N1), 0) && is_ahead(&mut other, 0));
-    // A process that starts afterwards knows nothing of it.
+    // A process started after the heal has the correct time.
     rig.processes.kill(N1).unwrap();
     rig.processes.start(N1).unwrap();
     assert!(is_ahead(&mut rig.dial_again(N1), 0));
 }
 
-pub(crate) fn twice_as_fast(sandbox: &Sandbox) {
+pub(crate) fn applies_rate(sandbox: &Sandbox) {
     let rig = Rig::with_clocks(sandbox);
     let mut connection = rig.dial(N1);
     let proof = rig.during("clock n1: rate 2", || {
         let first = times(&mut connection);
         std::thread::sleep(Duration::from_millis(300));
         let last = times(&mut connection);
-        let went = last.wall - first.wall;
-        // The wall clock may be slewed by 500 millionths at most.
+        let elapsed = last.wall - first.wall;
+        // NTP can slew the wall clock by at most 500 ppm.
         let (least, most) = (last.before - first.after, last.after - first.before);
         assert!(
-            (least * 2 - least / 500..=most * 2 + most / 500).contains(&went),
-            "{went}"
+            (least * 2 - least / 500..=most * 2 + most / 500).contains(&elapsed),
+            "{elapsed}"
         );
     });
     let Proof::Clocks { nodes } = &proof else {
@@ -151,19 +148,19 @@ pub(crate) fn twice_as_fast(sandbox: &Sandbox) {
     assert!(is_ahead(&mut connection, 0));
 }
 
-pub(crate) fn strobes(sandbox: &Sandbox) {
+pub(crate) fn applies_strobe(sandbox: &Sandbox) {
     let rig = Rig::with_clocks(sandbox);
     let mut connection = rig.dial(N1);
     let _ = rig.during("clock n1: strobe -5s every 40ms", || {
         let mut seen = [0; 2];
         while seen.iter().any(|count| *count < 20) {
             let before = now_ns();
-            let told = times(&mut connection).wall;
+            let reported = times(&mut connection).wall;
             let after = now_ns();
             let which = [0, -5 * S]
                 .into_iter()
-                .position(|ahead| (before..=after).contains(&(told - ahead)));
-            seen[which.expect("right, or 5 s behind")] += 1;
+                .position(|ahead| (before..=after).contains(&(reported - ahead)));
+            seen[which.expect("the clock is correct or 5 s behind")] += 1;
             std::thread::sleep(Duration::from_millis(1));
         }
     });
@@ -173,7 +170,7 @@ pub(crate) fn strobes(sandbox: &Sandbox) {
     }
 }
 
-pub(crate) fn changes(sandbox: &Sandbox) {
+pub(crate) fn changes_apply_immediately(sandbox: &Sandbox) {
     let rig = Rig::with_clocks(sandbox);
     let mut connection = rig.dial(N1);
     let pid = connection.must("pid");
@@ -201,7 +198,7 @@ pub(crate) fn changes(sandbox: &Sandbox) {
     assert_eq!(connection.must("pid"), pid);
 }
 
-/// Tells the time in three ways, and waits.
+/// A C program that prints the time from three functions every 5 ms.
 const PROGRAM: &str = r#"
 #include <stdio.h>
 #include <sys/time.h>
@@ -222,30 +219,30 @@ int main(void) {
 }
 "#;
 
-pub(crate) fn in_c(sandbox: &Sandbox) {
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("tell.c"), PROGRAM).unwrap();
+pub(crate) fn affects_c_programs(sandbox: &Sandbox) {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("clock.c"), PROGRAM).unwrap();
     let network = backend::network::<backend::Auto>(sandbox, 1);
-    let network = network.expect("the switch needs no program");
+    let network = network.expect("the switch needs no external commands");
     for (name, flags) in [("dynamic", &[][..]), ("static", &["-static"][..])] {
         let mut compile = Command::new("cc");
-        compile.current_dir(folder.path()).args(flags);
+        compile.current_dir(directory.path()).args(flags);
         compile
-            .args(["-O1", "-o", name, "tell.c"])
+            .args(["-O1", "-o", name, "clock.c"])
             .stderr(Stdio::null());
         if !compile.status().is_ok_and(|status| status.success()) {
-            support::lacks("cc", format!("`cc` makes no {name} program here"));
+            support::lacks("cc", format!("`cc` cannot build a {name} executable"));
             continue;
         }
-        let log = folder.path().join(format!("{name}.log"));
-        let command = command(folder.path().join(name), &[], &log);
+        let log = directory.path().join(format!("{name}.log"));
+        let command = command(directory.path().join(name), &[], &log);
         let (clocks, processes) = fitted(&*network, command);
         processes.start(N1).unwrap();
         for ahead_s in [0, -288, 288, 0] {
             let skew = Skew::Offset { ns: ahead_s * S };
             let skew = (ahead_s != 0).then_some(skew);
             clocks.set(N1, skew).unwrap();
-            all_three_are_ahead(&log, ahead_s);
+            assert_all_functions_ahead(&log, ahead_s);
         }
     }
 }
@@ -260,46 +257,46 @@ fn command(program: PathBuf, args: &[&str], log: &Path) -> NodeCommand {
     }
 }
 
-/// A program of whatever kind as n1, with a clock.
+/// Prepares `command` as node n1, with the clock backend.
 fn fitted(network: &dyn Network, command: NodeCommand) -> (Arc<VdsoClocks>, Processes) {
     let clocks = Arc::new(VdsoClocks::new([N1]));
-    let fittings = SpawnOptions {
+    let options = SpawnOptions {
         prepare: None,
         clocks: Some(Arc::clone(&clocks)),
     };
     let commands = BTreeMap::from([(N1, command)]);
-    let on_death = |death| panic!("nobody told it to: {death:?}");
-    let processes = Processes::fitted(network, commands, on_death, &fittings);
+    let on_death = |death| panic!("unexpected exit: {death:?}");
+    let processes = Processes::fitted(network, commands, on_death, &options);
     (clocks, processes)
 }
 
-/// Looks at the first two lines that are written from now on: the first may be from before.
-fn all_three_are_ahead(log: &Path, ahead_s: i64) {
+/// Checks the second line written from now on, because the first may predate the skew.
+fn assert_all_functions_ahead(log: &Path, ahead_s: i64) {
     let lines = || fs::read_to_string(log).unwrap_or_default().lines().count();
     let (before, seen) = (now_ns(), lines());
-    support::eventually("it tells the time", || lines() >= seen + 3);
+    support::eventually("the program prints the time", || lines() >= seen + 3);
     let text = fs::read_to_string(log).unwrap();
     let after = now_ns();
-    let told: Vec<i64> = text
+    let reported: Vec<i64> = text
         .lines()
         .nth(seen + 1)
         .unwrap()
         .split(' ')
         .map(|word| word.parse().unwrap())
         .collect();
-    for (told, unit) in told.iter().zip([1, 1000, S]) {
-        let true_ns = told * unit - ahead_s * S;
+    for (reported, unit) in reported.iter().zip([1, 1000, S]) {
+        let true_ns = reported * unit - ahead_s * S;
         let range = before - unit + 1..=after;
-        // `time` goes with the kernel's coarse clock, one tick of 10 ms behind at most.
+        // `time` uses the kernel's coarse clock, which lags by at most one 10 ms tick.
         let range = (range.start() - 10_000_000)..=*range.end();
         assert!(
             range.contains(&true_ns),
-            "{told} in units of {unit} ns, {ahead_s} s ahead"
+            "{reported} in units of {unit} ns, {ahead_s} s ahead"
         );
     }
 }
 
-/// etcd as it is installed, or as the node's benchmark has unpacked it.
+/// Finds etcd on the `PATH`, or in the directory into which the node's benchmark unpacks it.
 fn etcd() -> Option<PathBuf> {
     let unpacked = Path::new(env!("CARGO_TARGET_TMPDIR")).join("etcd-server/usr/bin/etcd");
     [PathBuf::from("etcd"), unpacked].into_iter().find(|etcd| {
@@ -309,14 +306,14 @@ fn etcd() -> Option<PathBuf> {
     })
 }
 
-pub(crate) fn in_go(sandbox: &Sandbox) {
+pub(crate) fn affects_go_programs(sandbox: &Sandbox) {
     let Some(etcd) = etcd() else {
-        return support::lacks("etcd", "there is none (Debian: `apt install etcd-server`)");
+        return support::lacks("etcd", "not installed (Debian: `apt install etcd-server`)");
     };
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let network = backend::network::<backend::Auto>(sandbox, 1);
-    let network = network.expect("the switch needs no program");
-    let (data, log) = (folder.path().join("data"), folder.path().join("log"));
+    let network = network.expect("the switch needs no external commands");
+    let (data, log) = (directory.path().join("data"), directory.path().join("log"));
     let args = [
         "--data-dir",
         data.to_str().unwrap(),
@@ -324,7 +321,7 @@ pub(crate) fn in_go(sandbox: &Sandbox) {
         "--log-outputs=stderr",
         "--heartbeat-interval=10",
         "--election-timeout=100",
-        // Each check is a line in its log.
+        // Each corruption check writes a log line.
         "--experimental-corrupt-check-time=50ms",
     ];
     let mut command = command(etcd, &args, &log);
@@ -335,26 +332,28 @@ pub(crate) fn in_go(sandbox: &Sandbox) {
     let began = now_ns();
     processes.start(N1).unwrap();
     let lines = || fs::read_to_string(&log).unwrap();
-    // The last that it says of its start.
+    // The last line that etcd logs during startup.
     let started = "cluster version is updated";
-    support::eventually("it serves", || lines().contains(started));
+    support::eventually("etcd has started", || lines().contains(started));
     assert_log_is_ahead(&lines(), 0, 3600, began);
     let behind = Skew::Offset { ns: -288 * S };
     let changed = now_ns();
     clocks.set(N1, Some(behind)).unwrap();
     let first = lines().lines().count();
-    support::eventually("it goes on", || lines().lines().count() > first + 2);
+    support::eventually("etcd logs more lines", || {
+        lines().lines().count() > first + 2
+    });
     processes.terminate(N1, Duration::from_secs(5)).unwrap();
-    // A line that was begun before the change may have been written after it.
+    // Skip one line, which may have been timestamped before the change.
     assert_log_is_ahead(&lines(), first + 1, -288, changed);
 }
 
-/// Asserts that every line with a time, from the given one on, was written since `began` and by
-/// now, by a clock that is so far ahead: told in milliseconds, and compared within a day.
+/// Asserts that every timestamp in `log`, starting at line `from`, lies between `began` and now on
+/// a clock that is `ahead_s` seconds ahead. Compares milliseconds within a day.
 fn assert_log_is_ahead(log: &str, from: usize, ahead_s: i64, began: i64) {
     const DAY_MS: i64 = 86_400_000;
     let took = now_ns() / 1_000_000 - began / 1_000_000;
-    let told = log.lines().skip(from).filter_map(|line| {
+    let reported = log.lines().skip(from).filter_map(|line| {
         let (_, time) = line.split_once("\"ts\":\"")?;
         let (_, clock) = time.split_once('"')?.0.split_once('T')?;
         let clock = clock.get(..12)?.split([':', '.']);
@@ -365,16 +364,16 @@ fn assert_log_is_ahead(log: &str, from: usize, ahead_s: i64, began: i64) {
         Some((((h * 60 + m) * 60 + s) * 1000 + ms, line))
     });
     let mut count = 0;
-    for (told, line) in told {
+    for (reported, line) in reported {
         count += 1;
-        let since = (told - ahead_s * 1000 - began / 1_000_000).rem_euclid(DAY_MS);
+        let since = (reported - ahead_s * 1000 - began / 1_000_000).rem_euclid(DAY_MS);
         assert!(since <= took, "{ahead_s} s ahead, {since} ms: {line}");
     }
-    assert!(count > 0, "no line tells its time: {log}");
+    assert!(count > 0, "no line has a timestamp: {log}");
 }
 
-/// Ends at once, as a program of 32 bits: `mov $1, %eax; xor %ebx, %ebx; int $0x80`.
-fn program_of_32_bits() -> Vec<u8> {
+/// Returns a 32-bit executable that exits immediately: `mov $1, %eax; xor %ebx, %ebx; int $0x80`.
+fn executable_32_bit() -> Vec<u8> {
     const AT: u32 = 0x0804_8000;
     let code = [0xb8, 1, 0, 0, 0, 0x31, 0xdb, 0xcd, 0x80];
     let mut bytes = b"\x7fELF\x01\x01\x01\0\0\0\0\0\0\0\0\0\x02\0\x03\0\x01\0\0\0".to_vec();
@@ -389,24 +388,31 @@ fn program_of_32_bits() -> Vec<u8> {
     bytes
 }
 
-pub(crate) fn is_refused(sandbox: &Sandbox) {
-    let folder = tempfile::tempdir().unwrap();
-    let program = folder.path().join("of-32-bits");
-    fs::write(&program, program_of_32_bits()).unwrap();
+pub(crate) fn rejects_32_bit_executables(sandbox: &Sandbox) {
+    let directory = tempfile::tempdir().unwrap();
+    let program = directory.path().join("of-32-bits");
+    fs::write(&program, executable_32_bit()).unwrap();
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
     if let Err(error) = Command::new(&program).status() {
-        return support::lacks("ia32", format!("no programs of 32 bits: {error}"));
+        return support::lacks("ia32", format!("cannot run 32-bit executables: {error}"));
     }
     let network = backend::network::<backend::Auto>(sandbox, 1);
-    let network = network.expect("the switch needs no program");
-    let log = folder.path().join("log");
+    let network = network.expect("the switch needs no external commands");
+    let log = directory.path().join("log");
     let (clocks, processes) = fitted(&*network, command(program, &[], &log));
     let error = processes.start(N1).unwrap_err();
-    let words = std::iter::successors(Some(&error as &dyn std::error::Error), |e| e.source());
-    let words: Vec<String> = words.map(ToString::to_string).collect();
-    assert!(words.join(": ").contains("64 bits"), "{words:?}");
+    assert!(
+        matches!(
+            error,
+            ProcessError::Clock {
+                node: N1,
+                source: ClockError::Patch { .. }
+            }
+        ),
+        "{error}"
+    );
     assert_eq!(clocks.read(N1).unwrap(), None);
     assert!(matches!(processes.state(N1), State::Absent));
     let task = fs::read_to_string("/proc/thread-self/children").unwrap();
-    assert_eq!(task.trim(), "", "it was ended and reaped");
+    assert_eq!(task.trim(), "", "the process was killed and reaped");
 }

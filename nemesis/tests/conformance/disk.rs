@@ -1,4 +1,4 @@
-//! What is done to disks, as a program sees it that reads, writes and fsyncs.
+//! Faults of the FUSE backend, as observed by a process that reads, writes and fsyncs.
 
 use std::time::{Duration, Instant};
 
@@ -16,42 +16,41 @@ use crate::{
 
 pub(crate) fn rows() -> Vec<Measured> {
     measured_here! {
-        "`disk n1: read-error`": "reading fails with EIO, also what was just written; writing does \
-                                  not; the other node's disk is well",
+        "`disk n1: read-error`": "reads fail with EIO, even of freshly written data; writes and \
+                                  the other node are unaffected",
             "FUSE": disk::read_error;
-        "`disk n1: write-error`": "writing fails with EIO; reading does not",
+        "`disk n1: write-error`": "writes fail with EIO; reads succeed",
             "FUSE": disk::write_error;
-        "`disk n1: fsync-error`": "fsync fails with EIO; what it was to write is gone after a \
-                                   later fsync and a power loss",
+        "`disk n1: fsync-error`": "fsync fails with EIO; its data is lost at the next power loss, \
+                                   even after a later successful fsync",
             "FUSE": disk::fsync_error;
-        "`disk n1: full`": "what needs room fails with ENOSPC; writing in place does not",
+        "`disk n1: full`": "allocations fail with ENOSPC; overwrites succeed",
             "FUSE": disk::full;
-        "`disk n1: full after 1kb`": "1024 bytes more are taken, also of a write that is longer; \
-                                      then ENOSPC, until some are deleted",
+        "`disk n1: full after 1kb`": "exactly 1024 more bytes fit, with a short write at the \
+                                      limit; then ENOSPC",
             "FUSE": disk::full_after;
-        "`disk n1: slow-fsync 50ms`": "each of ten fsyncs takes 50 ms or longer; afterwards one of \
-                                       ten less than 25 ms",
+        "`disk n1: slow-fsync 50ms`": "ten fsyncs take at least 50 ms each; after the heal, the \
+                                       fastest of ten takes under 25 ms",
             "FUSE": disk::slow_fsync;
-        "`disk n1: lying-fsync`": "fsync succeeds; what it said to have written is gone after a \
-                                   power loss",
+        "`disk n1: lying-fsync`": "fsync succeeds, but its data is lost at the next power loss",
             "FUSE": disk::lying_fsync;
-        "`disk n1: lying-write`": "writing and fsync succeed and are read back; gone after a power \
-                                   loss, also with an fsync after the heal",
+        "`disk n1: lying-write`": "write, fsync and read succeed; the data is lost at the next \
+                                   power loss, even with an fsync after the heal",
             "FUSE": disk::lying_write;
-        "`disk n1: read-flip`": "one bit of each read differs; afterwards none",
+        "`disk n1: read-flip`": "a read has one flipped bit; after the heal, none",
             "FUSE": disk::read_flip;
-        "`damage n1: bit-flip 3`": "exactly three bits of all files differ",
+        "`damage n1: bit-flip 3`": "exactly three bits differ across all files",
             "FUSE": disk::bit_flip;
-        "`damage n1: truncate`": "one file is shorter by 1 to 4096 bytes, and the same up to there",
+        "`damage n1: truncate`": "one file loses its last 1 to 4096 bytes; the rest is intact",
             "FUSE": disk::truncate;
-        "`damage n1: restore`": "files are as they were when faults began",
+        "`damage n1: restore`": "files have their contents from before faults began",
             "FUSE": disk::restore;
-        "`damage n1: wipe`": "the disk is empty, and can be written",
+        "`damage n1: wipe`": "the disk is empty and writable",
             "FUSE": disk::wipe;
     }
 }
 
-/// Probes with disks; n1's holds a file that was synced.
+/// Starts probes on simulated disks, and writes one synced file on n1.
 fn rig(sandbox: &Sandbox) -> Option<(Rig, ProbeConnection)> {
     let rig = Rig::with_disks::<Auto>(sandbox)?;
     let mut probe = rig.dial(N1);
@@ -64,8 +63,8 @@ fn synced(probe: &mut ProbeConnection, name: &str, text: &str) {
     probe.must(&format!("sync {name}"));
 }
 
-/// n1 can do all that one does with a disk, and what it syncs survives a power loss.
-fn assert_well(rig: &Rig) {
+/// Asserts that the disk of n1 works normally, and that synced data survives a power loss.
+fn assert_healthy(rig: &Rig) {
     let mut probe = rig.dial(N1);
     probe.must("make directory");
     synced(&mut probe, "well", "synced");
@@ -74,21 +73,23 @@ fn assert_well(rig: &Rig) {
     assert_eq!(probe.text("well"), "synced");
 }
 
-// Reads go wrong a moment after the ailment has begun: the kernel forgets what it has cached.
+// Read faults take effect after a short delay, while the kernel invalidates its page cache.
 
 pub(crate) fn read_error(sandbox: &Sandbox) {
     let Some((rig, mut probe)) = rig(sandbox) else {
         return;
     };
     let _ = rig.during("disk n1: read-error", || {
-        eventually("an error", || probe.ask("read log").unwrap() == Err(EIO));
+        eventually("a read fails", || {
+            probe.request("read log").unwrap() == Err(EIO)
+        });
         probe.must("append log -more");
         assert_eq!(probe.errno("read log"), EIO);
         synced(&mut rig.dial(N2), "log", "well");
         assert_eq!(rig.dial(N2).text("log"), "well");
     });
     assert_eq!(probe.text("log"), "synced-more");
-    assert_well(&rig);
+    assert_healthy(&rig);
 }
 
 pub(crate) fn write_error(sandbox: &Sandbox) {
@@ -102,7 +103,7 @@ pub(crate) fn write_error(sandbox: &Sandbox) {
     assert_eq!(probe.text("log"), "synced");
     probe.must("append log -later");
     assert_eq!(probe.text("log"), "synced-later");
-    assert_well(&rig);
+    assert_healthy(&rig);
 }
 
 pub(crate) fn fsync_error(sandbox: &Sandbox) {
@@ -116,7 +117,7 @@ pub(crate) fn fsync_error(sandbox: &Sandbox) {
     synced(&mut probe, "log", "-later");
     let _ = rig.during("power-loss n1", || {});
     assert_eq!(rig.dial(N1).text("log"), "synced\0\0\0\0\0-later");
-    assert_well(&rig);
+    assert_healthy(&rig);
 }
 
 pub(crate) fn full(sandbox: &Sandbox) {
@@ -125,8 +126,8 @@ pub(crate) fn full(sandbox: &Sandbox) {
     };
     probe.must("over block 2 a");
     let _ = rig.during("disk n1: full", || {
-        for question in ["append log -more", "append new file", "make other"] {
-            assert_eq!(probe.errno(question), ENOSPC, "{question}");
+        for request in ["append log -more", "append new file", "make other"] {
+            assert_eq!(probe.errno(request), ENOSPC, "{request}");
         }
         probe.must("over block 2 b");
         probe.must("sync block");
@@ -134,7 +135,7 @@ pub(crate) fn full(sandbox: &Sandbox) {
     assert_eq!(probe.bytes("block"), vec![b'b'; 2 * SECTOR]);
     assert_eq!(probe.text("log"), "synced");
     probe.must("append log -more");
-    assert_well(&rig);
+    assert_healthy(&rig);
 }
 
 pub(crate) fn full_after(sandbox: &Sandbox) {
@@ -149,17 +150,17 @@ pub(crate) fn full_after(sandbox: &Sandbox) {
         );
         let expected = ["synced", &"-".repeat(1000), &"+".repeat(24)].concat();
         assert_eq!(probe.text("log"), expected);
-        for question in ["append log x", "append new file", "make other"] {
-            assert_eq!(probe.errno(question), ENOSPC, "{question}");
+        for request in ["append log x", "append new file", "make other"] {
+            assert_eq!(probe.errno(request), ENOSPC, "{request}");
         }
     });
     let Proof::DiskMet { nodes } = &proof else {
         panic!("{proof}")
     };
-    // The one that was cut short, the rest of it, and the three after it.
+    // The short write, the retry of its remainder, and the three later requests.
     assert_eq!(nodes[0].requests, 5, "{proof}");
     probe.must("append log x");
-    assert_well(&rig);
+    assert_healthy(&rig);
 }
 
 pub(crate) fn slow_fsync(sandbox: &Sandbox) {
@@ -181,7 +182,7 @@ pub(crate) fn slow_fsync(sandbox: &Sandbox) {
     });
     let after = fastest_of_ten();
     assert!(after < SLOWER / 2, "{after:?}");
-    assert_well(&rig);
+    assert_healthy(&rig);
 }
 
 pub(crate) fn lying_fsync(sandbox: &Sandbox) {
@@ -194,7 +195,7 @@ pub(crate) fn lying_fsync(sandbox: &Sandbox) {
     assert_eq!(probe.text("log"), "synced-lied");
     let _ = rig.during("power-loss n1", || {});
     assert_eq!(rig.dial(N1).text("log"), "synced");
-    assert_well(&rig);
+    assert_healthy(&rig);
 }
 
 pub(crate) fn lying_write(sandbox: &Sandbox) {
@@ -208,7 +209,7 @@ pub(crate) fn lying_write(sandbox: &Sandbox) {
     assert_eq!(probe.text("log"), "synced-lied-later");
     let _ = rig.during("power-loss n1", || {});
     assert_eq!(rig.dial(N1).text("log"), "synced\0\0\0\0\0-later");
-    assert_well(&rig);
+    assert_healthy(&rig);
 }
 
 pub(crate) fn read_flip(sandbox: &Sandbox) {
@@ -218,17 +219,17 @@ pub(crate) fn read_flip(sandbox: &Sandbox) {
     let right = probe.bytes("log");
     let _ = rig.during("disk n1: read-flip", || {
         let mut wrong = Vec::new();
-        eventually("a wrong read", || {
+        eventually("a read is corrupted", || {
             wrong = probe.bytes("log");
             wrong != right
         });
         assert_eq!(wrong.len(), right.len());
         let bits = wrong.iter().zip(&right).map(|(a, b)| (a ^ b).count_ones());
         assert_eq!(bits.sum::<u32>(), 1);
-        assert_eq!(rig.dial(N2).must("names"), "", "the other node's is well");
+        assert_eq!(rig.dial(N2).must("names"), "", "n2's disk is unaffected");
     });
     assert_eq!(probe.bytes("log"), right);
-    assert_well(&rig);
+    assert_healthy(&rig);
 }
 
 pub(crate) fn bit_flip(sandbox: &Sandbox) {
@@ -248,9 +249,9 @@ pub(crate) fn bit_flip(sandbox: &Sandbox) {
         .zip(&before)
         .map(|(a, b)| (a ^ b).count_ones());
     assert_eq!(bits.sum::<u32>(), 3);
-    // What heals is the node: bytes that it can live with stay as they are.
+    // Healing only restarts the node. Damage that it tolerates is not reverted.
     assert_eq!(read(&mut rig.dial(N1)), flipped);
-    assert_well(&rig);
+    assert_healthy(&rig);
 }
 
 pub(crate) fn truncate(sandbox: &Sandbox) {
@@ -269,7 +270,7 @@ pub(crate) fn truncate(sandbox: &Sandbox) {
         );
         assert!(whole.starts_with(&cut));
     });
-    assert_well(&rig);
+    assert_healthy(&rig);
 }
 
 pub(crate) fn restore(sandbox: &Sandbox) {
@@ -281,7 +282,7 @@ pub(crate) fn restore(sandbox: &Sandbox) {
     let _ = rig.during_after("damage n1: restore", &newer, || {
         assert_eq!(rig.dial_again(N1).text("log"), "synced");
     });
-    assert_well(&rig);
+    assert_healthy(&rig);
 }
 
 pub(crate) fn wipe(sandbox: &Sandbox) {
@@ -295,5 +296,5 @@ pub(crate) fn wipe(sandbox: &Sandbox) {
         synced(&mut probe, "log", "fresh");
     });
     assert_eq!(rig.dial(N1).text("log"), "fresh");
-    assert_well(&rig);
+    assert_healthy(&rig);
 }

@@ -1,21 +1,20 @@
-//! Every fault on every backend, measured from outside: what it does while it is there, and that it
-//! is gone after the heal.
+//! Measures every fault on every backend from the outside: its effect while it is active, and that
+//! the effect is gone after the heal.
 //!
-//! The list in [`measured`] is the one source: it makes the tests, and the table in this crate's
-//! README. To add a fault or a backend:
+//! The list in [`measured`] generates both the tests and the table in this crate's README. To add a
+//! fault or a backend:
 //!
-//! 1. write the measurement, a function that takes the sandbox and panics unless what a probe sees
-//!    is what the fault promises: faults of the network on a [`support::line::Line`], all others on
-//!    a [`rig::Rig`], which does to small programs ([`probe`]) what a plan says;
-//! 2. add it to the list (or to the `rows` of its module, which `measured` joins) with its fault,
-//!    its backend and what is promised, in the words of the table; behind `netem` where it takes
-//!    that;
-//! 3. `INSTA_UPDATE=always cargo test -p ordeal-nemesis --test conformance` runs all and writes the
-//!    table, unless some row was not seen to hold in that very run.
+//! 1. Write a function that takes the sandbox and panics unless the fault has its documented
+//!    effect. Measure network faults on a [`support::line::Line`], and others on a [`rig::Rig`],
+//!    which injects faults into small [`probe`] processes.
+//! 2. Add it to the list, or to the `rows` of its module, with the fault, the backend and the
+//!    expected observation as they should appear in the table. List backends that need netem after
+//!    the keyword `netem`.
+//! 3. Run `INSTA_UPDATE=always cargo test -p ordeal-nemesis --test conformance`. It rewrites the
+//!    table if every row passed in that run.
 //!
-//! What a machine lacks cannot be measured there: such a measurement sees that the backend refuses
-//! it, with what to install, and counts as ignored (`support`). What takes netem is measured by
-//! `.ci/netem`, which runs all of it (`--netem`) on a kernel that has it.
+//! A measurement that this machine does not support is reported as ignored (see `support`).
+//! `.ci/netem` runs those that need netem (`--netem`) on a kernel that has it.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 #[path = "../support/mod.rs"]
@@ -24,9 +23,9 @@ mod support;
 mod backend;
 #[cfg(target_arch = "x86_64")]
 mod clock;
-mod cut;
 mod disk;
 mod packets;
+mod partition;
 mod power;
 mod probe;
 mod process;
@@ -43,43 +42,40 @@ use backend::{Iptables, IptablesLegacy, Packet, Tun};
 use support::{Body, TestCase};
 
 fn main() -> ExitCode {
-    // What `.ci/netem` runs.
+    // `.ci/netem` passes this flag.
     let all = !std::env::args().any(|arg| arg == "--netem");
     let tests = measured().into_iter().filter(|row| all || row.netem);
     let mut cases: Vec<TestCase> = tests
         .map(|row| (row.test, Body::Inside(row.body)))
         .collect();
     if all {
-        cases.extend(refusals());
-        cases.push((
-            "the_readme_has_the_table_that_this_list_yields",
-            Body::Afterwards(table::check),
-        ));
+        cases.extend(rejections());
+        cases.push(("readme_table_is_up_to_date", Body::Afterwards(table::check)));
     }
     cases.push(("probe", Body::Program(probe::probe)));
-    cases.push(("lives", Body::Program(process::lives)));
-    cases.push(("obeys", Body::Program(seccomp::obeys)));
+    cases.push(("lifecycle_node", Body::Program(process::lifecycle_node)));
+    cases.push(("syscall_server", Body::Program(seccomp::syscall_server)));
     support::main(&cases)
 }
 
-/// One measurement: a test, and a row of the table.
+/// One measurement, which is both a test and a row of the table.
 #[derive(Clone)]
 pub(crate) struct Measured {
-    /// The fault, as a plan writes it.
+    /// The fault, in the notation of plans.
     pub(crate) fault: &'static str,
-    /// By which means it is injected.
+    /// The backend that injects the fault.
     pub(crate) backend: &'static str,
-    /// What the probe must see.
+    /// The expected observation.
     pub(crate) promise: &'static str,
     /// The test's name.
     pub(crate) test: &'static str,
-    /// Whether it takes netem, which few kernels here have: then `.ci/netem` measures it.
+    /// Whether the test needs netem, which many kernels lack. `.ci/netem` runs these tests.
     pub(crate) netem: bool,
-    /// The test.
+    /// The test function.
     pub(crate) body: fn(&Sandbox),
 }
 
-/// Measurements of the same fault on several backends of the network, on some by means of netem.
+/// Lists measurements of one fault on several network backends, some of which need netem.
 macro_rules! on_networks {
     ($($fault:literal: $promise:literal,
         $module:ident::$test:ident on $($backend:ident)+ $(, netem $($with_netem:ident)+)?;)+) => {
@@ -101,7 +97,7 @@ macro_rules! on_networks {
     };
 }
 
-/// Measurements by means of which there is one.
+/// Lists measurements that each run on a single backend.
 #[macro_export]
 macro_rules! measured_here {
     ($($fault:literal: $promise:literal, $backend:literal: $module:ident::$test:ident;)+) => {
@@ -118,125 +114,123 @@ macro_rules! measured_here {
 
 fn measured() -> Vec<Measured> {
     [
-        of_networks(),
-        power_losses(),
+        network_rows(),
+        power_loss_rows(),
         disk::rows(),
         signal::rows(),
-        of_processes(),
-        of_filters(),
-        of_clocks(),
+        process_rows(),
+        seccomp_rows(),
+        clock_rows(),
     ]
     .concat()
 }
 
-fn power_losses() -> Vec<Measured> {
+fn power_loss_rows() -> Vec<Measured> {
     let mut rows = on_networks! {
-        "`power-loss n1`": "exactly the unsynced bytes are gone; cut off meanwhile; peers hear \
-                            neither an end nor a reset; afterwards another process serves",
-            power::loses_exactly_the_unsynced on Tun Packet Iptables IptablesLegacy;
+        "`power-loss n1`": "exactly the unsynced bytes are lost; the node is unreachable; peers \
+                            see no FIN or RST; a new process serves afterward",
+            power::power_loss_drops_unsynced_data on Tun Packet Iptables IptablesLegacy;
     };
     rows.extend(measured_here! {
-        "`power-loss n1: some`": "of two unsynced writes any, each whole; the same with one seed",
+        "`power-loss n1: some`": "each unsynced write survives entirely or not at all; the seed \
+                                  decides which",
             "FUSE": power::keeps_some;
-        "`power-loss n1: torn`": "of unsynced writes any whole sectors of 512 bytes; the same with \
-                                  one seed",
+        "`power-loss n1: torn`": "unsynced writes survive in whole 512-byte sectors; the seed \
+                                  decides which",
             "FUSE": power::keeps_sectors;
     });
     rows
 }
 
-fn of_processes() -> Vec<Measured> {
+fn process_rows() -> Vec<Measured> {
     measured_here! {
-        "`stop`": "its own goodbye, then refused connections, then another process that serves",
+        "`stop`": "a graceful exit, then refused connections, then a new process serves",
             "signals": process::stop;
-        "`restart all`": "everybody's goodbye, and everybody's successor serves",
+        "`restart all`": "every node exits gracefully and serves again",
             "signals": process::restart_all;
-        "`crash-loop n1: 3`": "three processes that came up are gone, the fourth serves",
+        "`crash-loop n1: 3`": "three processes start and are killed; the fourth serves",
             "signals": process::crash_loop;
-        "`kill-starting n1: 60ms`": "one process that never came up, and one that serves",
+        "`kill-starting n1: 60ms`": "one process is killed before it listens; the next one serves",
             "signals": process::kill_starting;
-        "`slow-cpu n1: 20%`": "a process that is never idle gets less than 30 % of a processor, \
-                              and then all of it",
+        "`slow-cpu n1: 20%`": "a busy process gets under 30% of a CPU, and recovers after the heal",
             "signals": process::slow_cpu;
-        "`memory n1: 1mb`": "64 MiB are refused and end the process, its successor gets them; who \
-                             needs none lives on, with the limit of before",
+        "`memory n1: 1mb`": "a 64 MiB allocation aborts the process, but succeeds in the next one; \
+                             an idle process survives and regains its original limit",
             "`RLIMIT_DATA`": process::memory;
     }
 }
 
 #[cfg(target_arch = "x86_64")]
-fn of_clocks() -> Vec<Measured> {
+fn clock_rows() -> Vec<Measured> {
     clock::rows()
 }
 
 #[cfg(not(target_arch = "x86_64"))]
-fn of_clocks() -> Vec<Measured> {
-    eprintln!("clocks cannot be made wrong on this architecture: not measured");
+fn clock_rows() -> Vec<Measured> {
+    eprintln!("skipping clock faults, which this architecture does not support");
     Vec::new()
 }
 
-fn of_filters() -> Vec<Measured> {
+fn seccomp_rows() -> Vec<Measured> {
     measured_here! {
-        "`disk n1: read-error`, filtered": "EIO for read and pread, beside the data none",
+        "`disk n1: read-error`": "read and pread fail with EIO, in the data directory only",
             "seccomp": seccomp::read_error;
-        "`disk n1: write-error`, filtered": "EIO for write, pwrite and append; what was there \
-                                             stays",
+        "`disk n1: write-error`": "write, pwrite and append fail with EIO; existing data is kept",
             "seccomp": seccomp::write_error;
-        "`disk n1: fsync-error`, filtered": "EIO for fsync and fdatasync; what was written stays",
+        "`disk n1: fsync-error`": "fsync and fdatasync fail with EIO; written data is kept",
             "seccomp": seccomp::fsync_error;
-        "`disk n1: full`, filtered": "ENOSPC for writes beyond the end; bytes in place can \
-                                      be written",
+        "`disk n1: full`": "writes that extend a file fail with ENOSPC; overwrites succeed",
             "seccomp": seccomp::full;
-        "`disk n1: full after 1kb`, filtered": "1024 bytes more are taken, then ENOSPC; bytes in \
-                                                place can be written",
+        "`disk n1: full after 1kb`": "1024 more bytes fit, then ENOSPC; overwrites succeed",
             "seccomp": seccomp::full_after;
-        "`disk n1: slow-fsync 80ms`, filtered": "80 ms at least; healed, at once, also what waits",
+        "`disk n1: slow-fsync 80ms`": "fsync takes at least 80 ms; the heal releases waiting calls",
             "seccomp": seccomp::slow_fsync;
-        "`disk n1: lying-fsync`, filtered": "says that it did, counted; power loss, damage refused",
+        "`disk n1: lying-fsync`": "fsync succeeds and is counted; power loss and damage are \
+                                   rejected",
             "seccomp": seccomp::lying_fsync;
     }
 }
 
-fn of_networks() -> Vec<Measured> {
+fn network_rows() -> Vec<Measured> {
     on_networks! {
-        "any cut": "no datagram passes in exactly the given directions; all do after the heal",
-            cut::blocks_exactly_its_directions on Tun Packet Iptables IptablesLegacy;
-        "two cuts": "together the union; healed one by one",
-            cut::overlap_as_a_union on Tun Packet Iptables IptablesLegacy;
-        "`delay 50ms`": "median late by 50 to 52 ms, the way back as before",
+        "any partition": "exactly the given directions are blocked; none after the heal",
+            partition::partition_blocks_exactly_its_edges on Tun Packet Iptables IptablesLegacy;
+        "two partitions": "their union is blocked; each heals independently",
+            partition::overlapping_partitions_block_the_union on Tun Packet Iptables IptablesLegacy;
+        "`delay 50ms`": "median latency of 50 to 52 ms; the reverse direction is unaffected",
             packets::delay on Tun Packet, netem Iptables IptablesLegacy;
-        "`delay 30ms ±10ms`": "10, 50 and 90 % quantiles within 3 ms; the half in the middle \
-                               within 8.5 to 11.5 ms",
+        "`delay 30ms ±10ms`": "10th, 50th and 90th percentiles within 3 ms of expected; \
+                               interquartile range of 8.5 to 11.5 ms",
             packets::jitter on Tun Packet, netem Iptables;
-        "`loss 10%`": "62 to 138 of 1000 missing (4 σ), as many as counted",
+        "`loss 10%`": "62 to 138 of 1000 packets lost (4 σ), matching the counter",
             packets::loss on Tun Packet Iptables IptablesLegacy;
-        "`duplicate 10%`": "62 to 138 of 1000 twice, as many as counted",
+        "`duplicate 10%`": "62 to 138 of 1000 packets duplicated, matching the counter",
             packets::duplicate on Tun Packet Iptables IptablesLegacy;
-        "`reorder 10%`": "62 to 138 of 1000 come behind a later one",
+        "`reorder 10%`": "62 to 138 of 1000 packets arrive after a later one",
             packets::reorder on Tun Packet, netem Iptables IptablesLegacy;
-        "`corrupt 10%`": "found broken by its receiver: 55 to 138 of 1000 missing",
+        "`corrupt 10%`": "the receiver discards 55 to 138 of 1000 packets",
             packets::corrupt on Tun Packet, netem Iptables;
         "`corrupt-deliver 100%`": "every payload differs in exactly one bit",
             packets::corrupt_deliver on Tun Packet;
         "`rate 1mbit`": "25 packets of 8 ms take 200 ± 10 ms",
             packets::rate on Tun Packet Iptables IptablesLegacy;
-        "`reset 100%`": "both ends of a connection: reset; a new one: refused",
+        "`reset 100%`": "both ends of an open connection are reset; new ones are refused",
             packets::reset on Tun Packet Iptables IptablesLegacy;
-        "`refuse 100%`": "new connections refused, each counted; an open one goes on",
+        "`refuse 100%`": "new connections are refused and counted; open ones keep working",
             packets::refuse on Tun Packet Iptables IptablesLegacy;
     }
 }
 
-/// What a backend has no means for.
-fn refusals() -> [TestCase; 2] {
+/// Returns the tests that check that backends reject unsupported effects.
+fn rejections() -> [TestCase; 2] {
     let (nft, legacy) = (
-        packets::refuses_corrupt_deliver::<Iptables>,
-        packets::refuses_corrupt_deliver::<IptablesLegacy>,
+        packets::rejects_corrupt_deliver::<Iptables>,
+        packets::rejects_corrupt_deliver::<IptablesLegacy>,
     );
     [
-        ("refuses_corrupt_deliver_on_Iptables", Body::Inside(nft)),
+        ("rejects_corrupt_deliver_on_Iptables", Body::Inside(nft)),
         (
-            "refuses_corrupt_deliver_on_IptablesLegacy",
+            "rejects_corrupt_deliver_on_IptablesLegacy",
             Body::Inside(legacy),
         ),
     ]

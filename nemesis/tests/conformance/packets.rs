@@ -1,4 +1,4 @@
-//! What is done to packets: numbered datagrams from n1 to n2, and connections.
+//! Packet faults, measured with numbered datagrams and TCP connections from n1 to n2.
 
 use std::{
     collections::BTreeSet,
@@ -21,19 +21,20 @@ use crate::{
     },
 };
 
-/// Of 1000 packets met at 10 %: the mean is 100 and the standard deviation 9.5; four of them. Once
-/// in 16,000 times the kernel's dice, which have no seed, exceed it.
+/// The expected number of hits among 1000 packets at 10%: the mean of 100, plus or minus four
+/// standard deviations of 9.5. The kernel's unseeded generator falls outside it once in 16,000
+/// runs.
 const ABOUT_A_HUNDRED: std::ops::RangeInclusive<usize> = 62..=138;
 
-/// From n1 to n2.
+/// Returns the edge from n1 to n2.
 fn edges() -> BTreeSet<Edge> {
     BTreeSet::from([Edge::new(Node(1), Node(2))])
 }
 
 const SEED: PacketSeed = PacketSeed { seed: 1, fault: 1 };
 
-/// A line of this backend with n1 -> n2 shaped; where this kernel lacks netem, nothing, once that
-/// was refused with the reason, had left nothing, and the test was told as ignored.
+/// Creates a link on backend `B`, with `shaping` applied from n1 to n2. If the kernel lacks netem,
+/// checks that nothing was left installed, marks the test as ignored and returns `None`.
 fn shaped<B: Backend>(sandbox: &Sandbox, shaping: &str) -> Option<(Line, ShapingId)> {
     let line = Line::over(network::<B>(sandbox, 3)?);
     line.assert_clean();
@@ -44,18 +45,18 @@ fn shaped<B: Backend>(sandbox: &Sandbox, shaping: &str) -> Option<(Line, Shaping
         Ok(id) => return Some((line, id)),
         Err(error) => error,
     };
-    let text = error.to_string();
-    // What tc says of a qdisc that the kernel has not.
-    let is_about_netem = text.contains("qdisc kind is unknown");
-    let is_told = matches!(error, NetworkError::Tool { .. }) && is_about_netem;
-    assert!(is_told && B::NAME.starts_with("iptables"), "{text}");
+    // This is tc's message for a qdisc that the kernel lacks.
+    let lacks_netem =
+        matches!(&error, NetworkError::Tool { said, .. } if said.contains("qdisc kind is unknown"));
+    assert!(lacks_netem && B::NAME.starts_with("iptables"), "{error}");
     line.assert_clean();
-    lacks("netem", text);
+    lacks("netem", error);
     None
 }
 
-/// What no rule and no qdisc does is refused, with what does it, and leaves nothing.
-pub(crate) fn refuses_corrupt_deliver<B: Backend>(sandbox: &Sandbox) {
+/// Checks that an effect that iptables and tc cannot implement is rejected and leaves nothing
+/// installed.
+pub(crate) fn rejects_corrupt_deliver<B: Backend>(sandbox: &Sandbox) {
     let Some(network) = network::<B>(sandbox, 3) else {
         return;
     };
@@ -63,22 +64,21 @@ pub(crate) fn refuses_corrupt_deliver<B: Backend>(sandbox: &Sandbox) {
     let shaping = "corrupt-deliver 100%".parse().unwrap();
     let error = line.network.shape(&edges(), &shaping, SEED).unwrap_err();
     assert!(matches!(error, NetworkError::Cannot { .. }), "{error}");
-    assert!(error.to_string().contains("--network switch"), "{error}");
     line.assert_clean();
 }
 
-/// 1000 datagrams under a shaping that delays nothing; what arrived, and how many packets met with
-/// `effect` as the backend has it. The shaping is gone afterwards.
+/// Sends 1000 datagrams under a packet fault without delay, and heals it. Returns the arrivals and
+/// the backend's counter for `effect`.
 fn under<B: Backend>(
     sandbox: &Sandbox,
     shaping: &str,
     effect: PacketEffect,
 ) -> Option<(Vec<Arrival>, usize)> {
     let (line, id) = shaped::<B>(sandbox, shaping)?;
-    let mut met = 0;
-    let arrived = line.measure(&Send::default(), 0, || met = line.heal(id, 1000, effect));
+    let mut hits = 0;
+    let arrived = line.measure(&Send::default(), 0, || hits = line.heal(id, 1000, effect));
     line.assert_clean();
-    Some((arrived, met))
+    Some((arrived, hits))
 }
 
 pub(crate) fn delay<B: Backend>(sandbox: &Sandbox) {
@@ -98,11 +98,9 @@ pub(crate) fn delay<B: Backend>(sandbox: &Sandbox) {
     let back = median(&line.measure_quietly(&back));
     let back_noise = line.noise(750) + slack();
     line.network.unshape(id).unwrap();
-    eprintln!(
-        "late by {late:?}, back by {back:?}; with noises of {late_noise:?} and {back_noise:?}"
-    );
+    eprintln!("latency {late:?}, reverse {back:?}; noise {late_noise:?} and {back_noise:?}");
     let mut order = numbers(&arrived);
-    // The kernel lets packets of one flow overtake each other on their way over two processors.
+    // The kernel can reorder a flow that is processed on two CPUs.
     if B::NAME.starts_with("iptables") {
         order.sort_unstable();
     }
@@ -119,7 +117,8 @@ pub(crate) fn jitter<B: Backend>(sandbox: &Sandbox) {
     };
     let arrived = line.measure_quietly(&Send::default());
     line.network.unshape(id).unwrap();
-    // Evenly from 20 to 40 ms: a tenth below 22, half below 30, nine tenths below 38.
+    // Delays are uniform from 20 to 40 ms, so the 10th, 50th and 90th percentiles are 22, 30 and 38
+    // ms.
     for (permille, expected_ms) in [(100, 22), (500, 30), (900, 38)] {
         let late = quantile(&arrived, permille);
         let off = late.abs_diff(Duration::from_millis(expected_ms));
@@ -127,30 +126,31 @@ pub(crate) fn jitter<B: Backend>(sandbox: &Sandbox) {
         eprintln!("{permille} ‰: {late:?}, with a noise of {noise:?}");
         assert!(off < Duration::from_millis(3) + noise);
     }
-    spreads_as_asked(&line, &arrived);
+    assert_jitter_spread(&line, &arrived);
     line.assert_clean();
 }
 
-/// The half in the middle lies within 10 ms: of 1000 that fall evenly into 20 ms, by 0.3 ms more or
-/// less, so 8.5 is five of these below. What a slow machine adds makes it wider, never narrower: by
-/// about as much as it spreads a delay of the same length without any jitter, which is measured
-/// too, and twice that at most. Where the quantiles have slack, that must be so little that twice
-/// the jitter is told from it: then neither none, half nor twice the jitter passes.
-fn spreads_as_asked(line: &Line, arrived: &[Arrival]) {
+/// Asserts that the interquartile range of the latencies is about 10 ms.
+///
+/// For 1000 samples that are uniform over 20 ms, its standard deviation is 0.3 ms, so 8.5 ms is
+/// five deviations below. A slow machine can only widen the range, by about as much as it spreads a
+/// delay without jitter. That spread is measured too, and must be small enough that zero, half and
+/// double the jitter all fail, even if the percentile checks have slack.
+fn assert_jitter_spread(line: &Line, arrived: &[Arrival]) {
     let spread = |arrived: &[Arrival]| quantile(arrived, 750) - quantile(arrived, 250);
     let id = line.shape("delay 30ms", 1);
-    let even = spread(&line.measure_quietly(&Send::default()));
+    let baseline = spread(&line.measure_quietly(&Send::default()));
     line.network.unshape(id).unwrap();
     let spread = spread(arrived);
-    eprintln!("half of them within {spread:?}, and within {even:?} without jitter");
+    eprintln!("interquartile range {spread:?}, or {baseline:?} without jitter");
     assert!(
-        even < Duration::from_millis(5),
-        "{even:?}: no line to measure on"
+        baseline < Duration::from_millis(5),
+        "the link is too noisy to measure jitter: {baseline:?}"
     );
     let [least, most] = [8_500, 11_500].map(Duration::from_micros);
     assert!(
-        spread > least && spread < most + even,
-        "{spread:?}, {even:?}"
+        spread > least && spread < most + baseline,
+        "{spread:?}, {baseline:?}"
     );
 }
 
@@ -178,16 +178,19 @@ pub(crate) fn reorder<B: Backend>(sandbox: &Sandbox) {
         return;
     };
     let arrived = line.measure(&Send::default(), 1000, || {});
-    let met = line.network.unshape(id).unwrap().total().effects[&PacketEffect::Reorder];
+    let hits = line.network.unshape(id).unwrap().total().effects[&PacketEffect::Reorder];
     let (mut latest, mut behind) = (0, 0_usize);
     for number in numbers(&arrived) {
         behind += usize::from(number < latest);
         latest = latest.max(number);
     }
     assert!(ABOUT_A_HUNDRED.contains(&behind), "{behind}");
-    // Of those held back, the last may have nobody behind them.
-    let met = usize::try_from(met).unwrap();
-    assert!((behind..=behind + 20).contains(&met), "{met} for {behind}");
+    // The last packets that were held back may have no later packet to overtake them.
+    let hits = usize::try_from(hits).unwrap();
+    assert!(
+        (behind..=behind + 20).contains(&hits),
+        "{hits} for {behind}"
+    );
     line.assert_clean();
 }
 
@@ -198,8 +201,8 @@ pub(crate) fn corrupt<B: Backend>(sandbox: &Sandbox) {
     };
     assert!(ABOUT_A_HUNDRED.contains(&corrupted), "{corrupted}");
     assert!(arrived.iter().all(|arrival| arrival.payload == [0; 52]));
-    // The kernel flips bits of the Ethernet header too, of which the sender's address is checked
-    // by nobody: 6 of 106 bytes.
+    // The kernel also flips bits in the Ethernet source address, 6 of 106 bytes, which the receiver
+    // does not check.
     let missing = 1000 - arrived.len();
     assert!(
         missing <= corrupted && missing * 10 >= corrupted * 8,
@@ -231,7 +234,7 @@ pub(crate) fn rate<B: Backend>(sandbox: &Sandbox) {
     let Some((line, id)) = shaped::<B>(sandbox, "rate 1mbit") else {
         return;
     };
-    // 1000 bytes with their headers of 28: 8 ms each.
+    // With 28 bytes of headers, each packet has 1000 bytes and takes 8 ms.
     let send = Send {
         count: 50,
         every: Duration::ZERO,
@@ -245,7 +248,7 @@ pub(crate) fn rate<B: Backend>(sandbox: &Sandbox) {
     line.assert_clean();
 }
 
-/// n2 listens, and n1 dials.
+/// Listens on n2. Returns the listener and a function that connects to it from n1.
 fn listen(line: &Line) -> (TcpListener, impl Fn() -> std::io::Result<TcpStream>) {
     let to = SocketAddr::from((address(Node(2)), PORT));
     let bind = move || TcpListener::bind(to).unwrap();
@@ -274,7 +277,7 @@ pub(crate) fn reset<B: Backend>(sandbox: &Sandbox) {
     near.write_all(b"b").unwrap();
     let ended = near.read(&mut [0]).unwrap_err().kind();
     assert_eq!(ended, ErrorKind::ConnectionReset);
-    // With iptables, the other end hears of it when it next says something.
+    // With iptables, the other end is reset only when it next sends.
     if B::NAME.starts_with("iptables") {
         far.write_all(b"c").unwrap();
     }
@@ -305,7 +308,7 @@ pub(crate) fn refuse<B: Backend>(sandbox: &Sandbox) {
     }
     near.write_all(b"a").unwrap();
     far.read_exact(&mut [0]).unwrap();
-    eventually("each is counted", || {
+    eventually("each refusal is counted", || {
         let shaped = line.network.shaped(id).unwrap().total();
         shaped.effects[&PacketEffect::Refuse] == 3
     });

@@ -1,4 +1,4 @@
-//! Power losses, as the machine's own programs see it afterwards, and as its peers do meanwhile.
+//! Power losses, as observed by the node's peers during the fault and by the node afterward.
 
 use std::{io::ErrorKind, time::Duration};
 
@@ -10,10 +10,10 @@ use crate::{
     rig::{N1, N2, Rig},
 };
 
-/// Long enough for what a kernel says at the end of a process.
+/// The time to wait for the FIN or RST that a kernel would send for a dead process.
 const SILENCE: Duration = Duration::from_millis(300);
 
-pub(crate) fn loses_exactly_the_unsynced<B: Backend>(sandbox: &Sandbox) {
+pub(crate) fn power_loss_drops_unsynced_data<B: Backend>(sandbox: &Sandbox) {
     let Some(rig) = Rig::with_disks::<B>(sandbox) else {
         return;
     };
@@ -25,32 +25,37 @@ pub(crate) fn loses_exactly_the_unsynced<B: Backend>(sandbox: &Sandbox) {
     peer.must("append new not");
     rig.dial(N2).must("append log here");
     let _ = rig.during("power-loss n1", || {
-        // The way is cut both ways, for nodes and for clients.
+        // The node is unreachable for both clients and other nodes.
         let dial = || ProbeConnection::dial(N1, SILENCE).err().unwrap().kind();
         assert_eq!(dial(), ErrorKind::TimedOut);
         let dialing = rig.network.namespace(N2).spawn("dial", dial).unwrap();
         assert_eq!(dialing.join().unwrap(), ErrorKind::TimedOut);
     });
     for connection in [&mut client, &mut peer] {
-        connection.patience(SILENCE);
-        let heard = connection.heard().unwrap_err().kind();
-        assert_eq!(heard, ErrorKind::WouldBlock, "neither an end nor a reset");
-        connection.patience(Duration::from_secs(10));
-        let asked = connection.ask("pid").unwrap_err().kind();
+        connection.set_timeout(SILENCE);
+        let error = connection.receive().unwrap_err().kind();
         assert_eq!(
-            asked,
+            error,
+            ErrorKind::WouldBlock,
+            "the peer receives neither FIN nor RST"
+        );
+        connection.set_timeout(Duration::from_secs(10));
+        let error = connection.request("pid").unwrap_err().kind();
+        assert_eq!(
+            error,
             ErrorKind::ConnectionReset,
-            "nobody knows of it any more"
+            "the restarted node does not know the connection"
         );
     }
     let mut probe = rig.dial(N1);
     assert_ne!(probe.must("pid"), before);
     assert_eq!(probe.must("names"), "log");
     assert_eq!(probe.text("log"), "synced");
-    assert_eq!(rig.dial(N2).text("log"), "here", "its power was on");
+    assert_eq!(rig.dial(N2).text("log"), "here", "n2 did not lose power");
 }
 
-/// What each of 16 sectors holds after a power loss that met two writes of eight over them.
+/// Overwrites 16 synced sectors with `a`, then the first 8 with `b`, and loses power. Returns the
+/// letter in each sector.
 fn survivors(rig: &Rig, keep: &str) -> String {
     let mut probe = rig.dial(N1);
     probe.must("over log 16 .");
@@ -63,7 +68,7 @@ fn survivors(rig: &Rig, keep: &str) -> String {
     assert_eq!(bytes.len(), 16 * SECTOR);
     let letter = |sector: &[u8]| {
         let is_whole = sector.iter().all(|byte| *byte == sector[0]);
-        assert!(is_whole, "in whole sectors of {SECTOR} bytes");
+        assert!(is_whole, "each {SECTOR}-byte sector is uniform");
         char::from(sector[0])
     };
     bytes.chunks(SECTOR).map(letter).collect()
@@ -76,7 +81,10 @@ pub(crate) fn keeps_some(sandbox: &Sandbox) {
     let [a, b, old] = ["aaaaaaaa", "bbbbbbbb", "........"];
     let any = [(old, old), (a, a), (b, old), (b, a)].map(|(one, other)| format!("{one}{other}"));
     let first = survivors(&rig, "some");
-    assert!(any.contains(&first), "each write or none of it: {first}");
+    assert!(
+        any.contains(&first),
+        "each write survives entirely or not at all: {first}"
+    );
     assert_eq!(survivors(&rig, "some"), first);
 }
 
@@ -86,6 +94,6 @@ pub(crate) fn keeps_sectors(sandbox: &Sandbox) {
     };
     let first = survivors(&rig, "torn");
     let is_torn = first[..8] != first[..1].repeat(8) || first[8..] != first[8..9].repeat(8);
-    assert!(is_torn, "with this seed, a write in part: {first}");
+    assert!(is_torn, "this seed tears a write: {first}");
     assert_eq!(survivors(&rig, "torn"), first);
 }

@@ -1,26 +1,21 @@
-//! The probe: a small program in a node's place that does what it is asked and says what it saw.
+//! A small server that runs as a node, performs requested operations and reports their results.
 //!
-//! It knows nothing of faults. It is asked over TCP, one line a question, each answered by one line
-//! that starts with `ok` or with the kernel's error number:
+//! It is unaware of faults. Requests and responses are single lines over TCP, and a response is
+//! `ok` followed by the result, or an errno:
 //!
-//! | question | what it does | answer |
+//! | request | action | result |
 //! |---|---|---|
-//! | `pid` | | its process id |
-//! | `append FILE TEXT` | opens, writes at the end, closes | |
-//! | `over FILE SECTORS LETTER` | opens, writes so many sectors of it over the start, closes | |
+//! | `pid` | | the pid |
+//! | `append FILE TEXT` | opens, appends, closes | |
+//! | `over FILE SECTORS LETTER` | overwrites the first `SECTORS` sectors with `LETTER` | |
 //! | `sync FILE` | opens, fsyncs, closes | |
-//! | `read FILE` | | the bytes, in hexadecimal |
-//! | `make DIRECTORY` | | |
-//! | `names` | | what there is, sorted |
-//! | `wall` | | its monotonic clock, its time since 1970, and the first again, in ns |
-//! | `gap` | | the longest time in ms in which its clock thread did not get to run |
-//!
-//! To measure something else, add a question.
+//! | `read FILE` | | the contents in hexadecimal |
+//! | `make DIRECTORY` | creates the directory | |
+//! | `names` | | the sorted directory listing |
+//! | `wall` | | monotonic time, Unix time and monotonic time again, in ns |
+//! | `gap` | | the longest pause of a background thread since the last `gap`, in ms |
 
-#![allow(
-    clippy::disallowed_types,
-    reason = "one question is for the wall clock"
-)]
+#![allow(clippy::disallowed_types, reason = "one request reads the wall clock")]
 
 use std::{
     fs::{self, File},
@@ -41,11 +36,11 @@ use crate::support::line::PORT;
 
 pub(crate) const SECTOR: usize = 512;
 
-/// The program: `probe NODE DIRECTORY`.
+/// Runs the server. The arguments are `NODE DIRECTORY`.
 pub(crate) fn probe(args: &[String]) {
     let node: Node = args[0].parse().unwrap();
     let probe = Probe {
-        folder: args[1].clone().into(),
+        directory: args[1].clone().into(),
         began: Instant::now(),
         gap_ms: Arc::default(),
     };
@@ -67,7 +62,7 @@ pub(crate) fn probe(args: &[String]) {
 
 #[derive(Clone)]
 struct Probe {
-    folder: PathBuf,
+    directory: PathBuf,
     began: Instant,
     gap_ms: Arc<AtomicU64>,
 }
@@ -76,21 +71,21 @@ impl Probe {
     fn serve(&self, stream: &TcpStream) {
         for line in BufReader::new(stream).lines() {
             let Ok(line) = line else { return };
-            let answer = match self.answer(&line) {
+            let response = match self.respond(&line) {
                 Ok(text) => format!("ok {text}\n"),
                 Err(error) => format!("{}\n", error.raw_os_error().unwrap()),
             };
-            // Whoever asked may be gone.
+            // The client may have disconnected.
             let mut stream = stream;
-            let _ = stream.write_all(answer.as_bytes());
+            let _ = stream.write_all(response.as_bytes());
         }
     }
 
-    fn answer(&self, question: &str) -> io::Result<String> {
-        let words: Vec<&str> = question.split(' ').collect();
-        let at = |name: &str| self.folder.join(name);
+    fn respond(&self, request: &str) -> io::Result<String> {
+        let arguments: Vec<&str> = request.split(' ').collect();
+        let at = |name: &str| self.directory.join(name);
         let nothing = |()| String::new();
-        match words.as_slice() {
+        match arguments.as_slice() {
             ["pid"] => Ok(std::process::id().to_string()),
             ["append", name, text] => {
                 let mut file = File::options().create(true).append(true).open(at(name))?;
@@ -109,7 +104,7 @@ impl Probe {
             ["sync", name] => File::open(at(name))?.sync_all().map(nothing),
             ["read", name] => Ok(hex(&fs::read(at(name))?)),
             ["make", name] => fs::create_dir(at(name)).map(nothing),
-            ["names"] => names(&self.folder),
+            ["names"] => names(&self.directory),
             ["wall"] => {
                 let before = self.began.elapsed();
                 let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
@@ -118,13 +113,13 @@ impl Probe {
                 Ok(times.join(" "))
             }
             ["gap"] => Ok(self.gap_ms.swap(0, Relaxed).to_string()),
-            _ => panic!("no such question: {question}"),
+            _ => panic!("unknown request: {request}"),
         }
     }
 }
 
-fn names(folder: &Path) -> io::Result<String> {
-    let entries = fs::read_dir(folder)?.collect::<io::Result<Vec<_>>>()?;
+fn names(directory: &Path) -> io::Result<String> {
+    let entries = fs::read_dir(directory)?.collect::<io::Result<Vec<_>>>()?;
     let names = entries.iter().map(fs::DirEntry::file_name);
     let mut names: Vec<String> = names.map(|name| name.into_string().unwrap()).collect();
     names.sort();
@@ -144,29 +139,31 @@ fn unhex(text: &str) -> Vec<u8> {
 pub(crate) struct ProbeConnection(BufReader<TcpStream>);
 
 impl ProbeConnection {
-    /// From the calling thread's namespace; gives up after `patience`, as each question does.
-    pub(crate) fn dial(node: Node, patience: Duration) -> io::Result<Self> {
+    /// Connects to `node` from the calling thread's namespace. `timeout` applies to the connection
+    /// and to each request.
+    pub(crate) fn dial(node: Node, timeout: Duration) -> io::Result<Self> {
         let to = SocketAddr::from((address(node), PORT));
-        let stream = TcpStream::connect_timeout(&to, patience)?;
-        stream.set_read_timeout(Some(patience))?;
+        let stream = TcpStream::connect_timeout(&to, timeout)?;
+        stream.set_read_timeout(Some(timeout))?;
         Ok(Self(BufReader::new(stream)))
     }
 
-    /// How long it waits for an answer from now on.
-    pub(crate) fn patience(&self, patience: Duration) {
-        self.0.get_ref().set_read_timeout(Some(patience)).unwrap();
+    /// Sets the timeout for subsequent responses.
+    pub(crate) fn set_timeout(&self, timeout: Duration) {
+        self.0.get_ref().set_read_timeout(Some(timeout)).unwrap();
     }
 
-    /// The answer. An error that the probe saw itself is the inner one, by its number.
-    pub(crate) fn ask(&mut self, question: &str) -> io::Result<Result<String, i32>> {
+    /// Sends `request` and returns the response. The inner error is an errno that the probe
+    /// reported.
+    pub(crate) fn request(&mut self, request: &str) -> io::Result<Result<String, i32>> {
         self.0
             .get_mut()
-            .write_all(format!("{question}\n").as_bytes())?;
-        self.heard()
+            .write_all(format!("{request}\n").as_bytes())?;
+        self.receive()
     }
 
-    /// What comes next, unasked.
-    pub(crate) fn heard(&mut self) -> io::Result<Result<String, i32>> {
+    /// Waits for a response without sending a request.
+    pub(crate) fn receive(&mut self) -> io::Result<Result<String, i32>> {
         let mut line = String::new();
         if self.0.read_line(&mut line)? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -178,25 +175,25 @@ impl ProbeConnection {
         })
     }
 
-    /// The answer, where nothing is to go wrong.
-    pub(crate) fn must(&mut self, question: &str) -> String {
-        match self.ask(question) {
+    /// Sends `request` and returns its result. Panics on any error.
+    pub(crate) fn must(&mut self, request: &str) -> String {
+        match self.request(request) {
             Ok(Ok(text)) => text,
-            other => panic!("{question}: {other:?}"),
+            other => panic!("{request}: {other:?}"),
         }
     }
 
-    /// The error that the probe saw.
-    pub(crate) fn errno(&mut self, question: &str) -> i32 {
-        self.ask(question).unwrap().expect_err(question)
+    /// Sends `request`, which must fail, and returns the errno.
+    pub(crate) fn errno(&mut self, request: &str) -> i32 {
+        self.request(request).unwrap().expect_err(request)
     }
 
-    /// The bytes of a file.
+    /// Returns the contents of the file `name`.
     pub(crate) fn bytes(&mut self, name: &str) -> Vec<u8> {
         unhex(&self.must(&format!("read {name}")))
     }
 
-    /// The same as text.
+    /// Returns the contents of the file `name` as a string.
     pub(crate) fn text(&mut self, name: &str) -> String {
         String::from_utf8(self.bytes(name)).unwrap()
     }

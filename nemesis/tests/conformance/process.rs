@@ -1,4 +1,4 @@
-//! What happens to processes, as their own diaries, `/proc` and their clients tell it.
+//! Process faults, as observed in the nodes' own event logs, in `/proc` and by clients.
 
 use std::{
     collections::BTreeMap,
@@ -26,33 +26,34 @@ use crate::support::{case, eventually};
 const PORT: u16 = 9000;
 const N1: Node = Node(1);
 const NODES: u16 = 3;
-/// As long as this a node takes to come up: longer than any kill while it starts may come.
-const STARTS_FOR: Duration = Duration::from_millis(100);
+/// The startup time of a node. It exceeds the delay of any kill-starting fault in these tests.
+const STARTUP_TIME: Duration = Duration::from_millis(100);
 
 // ---------------------------------------------------------------- the program
 
-/// A node with a diary: `born`, `up` and `goodbye` with its pid. Who connects gets its pid, and may
-/// ask it to spin (`s`) or to take 64 MiB (`m`).
-pub(crate) fn lives(args: &[String]) {
+/// Runs a node that logs the events `started`, `listening` and `terminated` with its pid. It
+/// replies to each connection with its pid, after starting a busy loop (request `s`) or allocating
+/// 64 MiB (request `m`).
+pub(crate) fn lifecycle_node(args: &[String]) {
     let own: Node = args[0].parse().unwrap();
     let term: SigSet = [Signal::SIGTERM].into_iter().collect();
     term.thread_swap_mask(SigmaskHow::SIG_BLOCK).unwrap();
-    note(own, "born");
+    log_event(own, "started");
     std::thread::spawn(move || {
         term.wait().unwrap();
-        note(own, "goodbye");
+        log_event(own, "terminated");
         std::process::exit(0);
     });
-    std::thread::sleep(STARTS_FOR);
+    std::thread::sleep(STARTUP_TIME);
     let listener = TcpListener::bind((address(own), PORT)).unwrap();
-    note(own, "up");
+    log_event(own, "listening");
     for stream in listener.incoming() {
         let mut stream = stream.unwrap();
-        let mut what = [0];
-        if stream.read_exact(&mut what).is_err() {
+        let mut code = [0];
+        if stream.read_exact(&mut code).is_err() {
             continue;
         }
-        match &what {
+        match &code {
             b"s" => drop(std::thread::spawn(|| {
                 loop {
                     std::hint::spin_loop();
@@ -68,11 +69,11 @@ pub(crate) fn lives(args: &[String]) {
     }
 }
 
-fn note(own: Node, what: &str) {
+fn log_event(own: Node, event: &str) {
     let mut how = fs::OpenOptions::new();
     how.append(true).create(true);
-    let mut diary = how.open(format!("{own}.diary")).unwrap();
-    writeln!(diary, "{what} {}", std::process::id()).unwrap();
+    let mut events = how.open(format!("{own}.events")).unwrap();
+    writeln!(events, "{event} {}", std::process::id()).unwrap();
 }
 
 // ---------------------------------------------------------------- the cluster
@@ -80,23 +81,23 @@ fn note(own: Node, what: &str) {
 struct Cluster {
     _switch: Switch,
     processes: Arc<Processes>,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Cluster {
     fn start(sandbox: &Sandbox) -> Self {
         let switch = Switch::create(sandbox, NODES, &SwitchOptions::default()).unwrap();
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let command = |node: Node| {
-            let program = case("lives");
+            let program = case("lifecycle_node");
             let mut args: Vec<_> = program.get_args().map(ToOwned::to_owned).collect();
             args.push(node.to_string().into());
             NodeCommand {
                 program: program.get_program().into(),
                 args,
                 env: Vec::new(),
-                cwd: folder.path().to_owned(),
-                log: folder.path().join(format!("{node}.log")),
+                cwd: directory.path().to_owned(),
+                log: directory.path().join(format!("{node}.log")),
             }
         };
         let nodes = Node::first(NODES);
@@ -105,16 +106,16 @@ impl Cluster {
         let cluster = Self {
             _switch: switch,
             processes,
-            folder,
+            directory,
         };
         for node in Node::first(NODES) {
             let pid = cluster.processes.start(node).unwrap();
-            eventually("it serves", || cluster.serving(node, pid));
+            eventually("the node serves", || cluster.serving(node, pid));
         }
         cluster
     }
 
-    /// Injects one fault, for so long and as long as `during` takes, which begins with it.
+    /// Injects `fault` while `during` runs, and for at least `for_ms` milliseconds.
     fn inject(&self, fault: &str, for_ms: u64, during: impl FnOnce() + Send) -> Effect {
         let levers = Levers {
             processes: Some(self.processes.clone()),
@@ -129,7 +130,7 @@ impl Cluster {
         let (began, stop) = (Instant::now(), Stop::new());
         std::thread::scope(|scope| {
             let probe = scope.spawn(|| {
-                // What it measures may fail: the fault is healed nevertheless, so that this ends.
+                // Heal the fault even if the measurement panics, so that the injector returns.
                 let measured = catch_unwind(AssertUnwindSafe(during));
                 let least = Duration::from_millis(for_ms);
                 std::thread::sleep(least.saturating_sub(began.elapsed()));
@@ -156,29 +157,29 @@ impl Cluster {
         })
     }
 
-    fn proven(&self, fault: &str, for_ms: u64, during: impl FnOnce() + Send) -> Proof {
+    fn confirmed(&self, fault: &str, for_ms: u64, during: impl FnOnce() + Send) -> Proof {
         match self.inject(fault, for_ms, during) {
             Effect::Installed(proof) => proof,
             other => panic!("{other}"),
         }
     }
 
-    /// The words of a node's diary, and the pids that belong to them.
-    fn diary(&self, node: Node) -> Vec<(String, u32)> {
-        let path = self.folder.path().join(format!("{node}.diary"));
+    /// Returns the events that `node` has logged, each with its pid.
+    fn events(&self, node: Node) -> Vec<(String, u32)> {
+        let path = self.directory.path().join(format!("{node}.events"));
         let text = fs::read_to_string(path).unwrap();
         let line = |line: &str| {
-            let (word, pid) = line.split_once(' ').unwrap();
-            (word.to_owned(), pid.parse().unwrap())
+            let (name, pid) = line.split_once(' ').unwrap();
+            (name.to_owned(), pid.parse().unwrap())
         };
-        // Who writes the last line may not be done with it.
+        // Ignore a last line that is still being written.
         let whole = text.rsplit_once('\n').map_or("", |(whole, _)| whole);
         whole.lines().map(line).collect()
     }
 
-    fn words(&self, node: Node) -> String {
-        let words = self.diary(node).into_iter().map(|(word, _)| word);
-        words.collect::<Vec<_>>().join(" ")
+    fn event_names(&self, node: Node) -> String {
+        let event_names = self.events(node).into_iter().map(|(name, _)| name);
+        event_names.collect::<Vec<_>>().join(" ")
     }
 
     fn pid(&self, node: Node) -> u32 {
@@ -189,14 +190,14 @@ impl Cluster {
     }
 }
 
-/// Connects, asks for something and gets the pid of who answers.
-fn ask(node: Node, what: &[u8; 1]) -> std::io::Result<u32> {
+/// Sends the request `code` to `node`, and returns the pid of the process that replies.
+fn request(node: Node, code: &[u8; 1]) -> std::io::Result<u32> {
     let to = SocketAddr::from((address(node), PORT));
     let mut stream = TcpStream::connect_timeout(&to, Duration::from_millis(500))?;
-    // Room for 64 MiB takes its time where the machine is busy.
-    let patience_ms = if what == b"m" { 10_000 } else { 500 };
-    stream.set_read_timeout(Some(Duration::from_millis(patience_ms)))?;
-    stream.write_all(what)?;
+    // Allocating 64 MiB can be slow on a busy machine.
+    let timeout_ms = if code == b"m" { 10_000 } else { 500 };
+    stream.set_read_timeout(Some(Duration::from_millis(timeout_ms)))?;
+    stream.write_all(code)?;
     let mut pid = [0; 4];
     stream.read_exact(&mut pid)?;
     Ok(u32::from_ne_bytes(pid))
@@ -208,45 +209,54 @@ impl Observer for Cluster {
     }
 
     fn serving(&self, node: Node, pid: u32) -> bool {
-        ask(node, b"?").is_ok_and(|answered| answered == pid)
+        request(node, b"?").is_ok_and(|responder| responder == pid)
     }
 }
 
-// ---------------------------------------------------------------- what becomes of them
+// ---------------------------------------------------------------- the measurements
+
+/// The events of a node that was terminated gracefully and started again.
+const RESTARTED: &str = "started listening terminated started listening";
 
 pub(crate) fn stop(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
     let first = cluster.pid(N1);
-    let _ = cluster.proven("stop leader", 400, || {
-        eventually("it said goodbye", || cluster.words(N1).ends_with("goodbye"));
-        assert!(ask(N1, b"?").is_err(), "nobody is there");
+    let _ = cluster.confirmed("stop leader", 400, || {
+        eventually("the node handles SIGTERM", || {
+            cluster.event_names(N1).ends_with("terminated")
+        });
+        assert!(request(N1, b"?").is_err(), "the node is down");
     });
-    assert_eq!(cluster.words(N1), "born up goodbye born up");
-    assert_eq!(cluster.diary(N1)[2].1, first);
+    assert_eq!(cluster.event_names(N1), RESTARTED);
+    assert_eq!(cluster.events(N1)[2].1, first);
     assert!(cluster.serving(N1, cluster.pid(N1)));
-    assert_eq!(cluster.words(Node(2)), "born up", "others are left alone");
+    assert_eq!(
+        cluster.event_names(Node(2)),
+        "started listening",
+        "n2 is unaffected"
+    );
 }
 
 pub(crate) fn restart_all(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
-    let _ = cluster.proven("restart all", 1000, || {});
+    let _ = cluster.confirmed("restart all", 1000, || {});
     for node in Node::first(NODES) {
-        assert_eq!(cluster.words(node), "born up goodbye born up");
+        assert_eq!(cluster.event_names(node), RESTARTED);
     }
 }
 
 pub(crate) fn crash_loop(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
-    let _ = cluster.proven("crash-loop n1: 3", 4000, || {});
-    assert_eq!(cluster.words(N1), "born up born up born up born up");
-    let mut pids: Vec<u32> = cluster.diary(N1).into_iter().map(|(_, pid)| pid).collect();
+    let _ = cluster.confirmed("crash-loop n1: 3", 4000, || {});
+    assert_eq!(cluster.event_names(N1), ["started listening"; 4].join(" "));
+    let mut pids: Vec<u32> = cluster.events(N1).into_iter().map(|(_, pid)| pid).collect();
     pids.dedup();
-    assert_eq!(pids.len(), 4, "a process each");
+    assert_eq!(pids.len(), 4, "each start has its own process");
     let last = pids.pop().unwrap();
     for pid in pids {
         assert!(
             !fs::exists(format!("/proc/{pid}")).unwrap(),
-            "{pid} is gone"
+            "process {pid} has exited"
         );
     }
     assert!(cluster.serving(N1, last));
@@ -254,27 +264,31 @@ pub(crate) fn crash_loop(sandbox: &Sandbox) {
 
 pub(crate) fn kill_starting(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
-    let proof = cluster.proven("kill-starting n1: 60ms", 300, || {});
+    let proof = cluster.confirmed("kill-starting n1: 60ms", 300, || {});
     let Proof::StartKilled { processes } = proof else {
         panic!("{proof}")
     };
-    // How far it came depends on the machine: that it was born it may not have written down.
-    let words = cluster.words(N1);
-    assert!(
-        ["born up born born up", "born up born up"].contains(&words.as_str()),
-        "{words}"
-    );
-    let diary = cluster.diary(N1);
-    let up: Vec<u32> = diary
+    // Depending on machine speed, the killed process may not have logged `started`.
+    let event_names = cluster.event_names(N1);
+    let expected = [
+        "started listening started started listening",
+        "started listening started listening",
+    ];
+    assert!(expected.contains(&event_names.as_str()), "{event_names}");
+    let events = cluster.events(N1);
+    let up: Vec<u32> = events
         .iter()
-        .filter(|(word, _)| word == "up")
+        .filter(|(name, _)| name == "listening")
         .map(|(_, pid)| *pid)
         .collect();
-    assert!(!up.contains(&processes[0].pid), "it was up");
+    assert!(
+        !up.contains(&processes[0].pid),
+        "the killed process never listened"
+    );
     assert_eq!(up.last(), Some(&cluster.pid(N1)));
 }
 
-/// Processor time of a process in clock ticks of 10 ms, and its state letter.
+/// Returns the CPU time of a process in 10 ms ticks, and its state letter.
 fn stat(pid: u32) -> (u64, char) {
     stat_at(&format!("/proc/{pid}/stat"))
 }
@@ -288,27 +302,27 @@ fn stat_at(path: &str) -> (u64, char) {
 
 pub(crate) fn slow_cpu(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
-    let pid = ask(N1, b"s").unwrap();
+    let pid = request(N1, b"s").unwrap();
     let mut share = 1.0;
-    let mut still = 0;
-    let _ = cluster.proven("slow-cpu n1: 20%", 1400, || {
-        eventually("it stands still", || stat(pid).1 == 'T');
+    let mut stopped = 0;
+    let _ = cluster.confirmed("slow-cpu n1: 20%", 1400, || {
+        eventually("the process is stopped", || stat(pid).1 == 'T');
         let (before, began) = (stat(pid).0, Instant::now());
         for _ in 0..250 {
-            still += u32::from(stat(pid).1 == 'T');
+            stopped += u32::from(stat(pid).1 == 'T');
             std::thread::sleep(Duration::from_millis(4));
         }
         let ticks = u32::try_from(stat(pid).0 - before).unwrap();
         share = f64::from(ticks) / 100.0 / began.elapsed().as_secs_f64();
     });
-    assert!(share < 0.3, "it had {share} of a processor");
+    assert!(share < 0.3, "the process used {share} of a CPU");
     assert!(
-        (125..=240).contains(&still),
-        "it stood still {still} times of 250"
+        (125..=240).contains(&stopped),
+        "the process was stopped in {stopped} of 250 samples"
     );
-    assert_eq!(cluster.pid(N1), pid, "it is the same process");
-    // As much of one as this thread gets, on a machine that others may keep busy: half, at least.
-    eventually("it has a processor again", || {
+    assert_eq!(cluster.pid(N1), pid, "the process was not restarted");
+    // The machine may be busy, so require half as much CPU time as this thread gets.
+    eventually("the process gets CPU time again", || {
         let ticks = || (stat(pid).0, stat_at("/proc/thread-self/stat").0);
         let (before, began) = (ticks(), Instant::now());
         while began.elapsed() < Duration::from_millis(400) {
@@ -318,7 +332,7 @@ pub(crate) fn slow_cpu(sandbox: &Sandbox) {
         (after.0 - before.0) * 2 >= after.1 - before.1
     });
     for _ in 0..100 {
-        assert_ne!(stat(pid).1, 'T', "it stands still no more");
+        assert_ne!(stat(pid).1, 'T', "the process is no longer stopped");
         std::thread::sleep(Duration::from_millis(1));
     }
 }
@@ -333,18 +347,18 @@ fn data_limit(pid: u32) -> String {
 
 pub(crate) fn memory(sandbox: &Sandbox) {
     let cluster = Cluster::start(sandbox);
-    let pid = ask(N1, b"m").unwrap();
+    let pid = request(N1, b"m").unwrap();
     let before = data_limit(pid);
-    let proof = cluster.proven("memory n1: 1mb", 600, || {
-        eventually("it is limited", || data_limit(pid) != before);
-        assert!(ask(N1, b"m").is_err(), "it gets no 64 MiB");
-        eventually("it is gone", || ask(N1, b"?").is_err());
+    let proof = cluster.confirmed("memory n1: 1mb", 600, || {
+        eventually("the limit is set", || data_limit(pid) != before);
+        assert!(request(N1, b"m").is_err(), "the allocation fails");
+        eventually("the process has exited", || request(N1, b"?").is_err());
     });
     let Proof::Starved { processes } = &proof else {
         panic!("{proof}")
     };
     assert!(processes[0].ended.is_some(), "{proof}");
-    let log = fs::read(cluster.folder.path().join("n1.log")).unwrap();
+    let log = fs::read(cluster.directory.path().join("n1.log")).unwrap();
     let log = String::from_utf8_lossy(&log);
     assert!(
         log.contains("memory allocation of 67108864 bytes failed"),
@@ -352,12 +366,16 @@ pub(crate) fn memory(sandbox: &Sandbox) {
     );
     let next = cluster.pid(N1);
     assert_ne!(next, pid);
-    assert_eq!(ask(N1, b"m").unwrap(), next, "it gets them again");
+    assert_eq!(
+        request(N1, b"m").unwrap(),
+        next,
+        "the allocation succeeds again"
+    );
 
-    // One that asks for nothing meets nothing, and is as it was.
+    // A process that allocates nothing never hits the limit, and is left unchanged.
     let effect = cluster.inject("memory n1: 512mb", 200, || {});
     assert!(matches!(effect, Effect::NoEffect(_)), "{effect}");
     assert_eq!(cluster.pid(N1), next);
     assert_eq!(data_limit(next), before);
-    assert_eq!(ask(N1, b"m").unwrap(), next);
+    assert_eq!(request(N1, b"m").unwrap(), next);
 }

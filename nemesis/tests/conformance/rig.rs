@@ -1,11 +1,11 @@
-//! Probes in the places of nodes, and a way to do something to them as a plan does it: through the
-//! injector, with the fault as a plan writes it.
+//! A test cluster of probe processes, into which faults are injected as in a real run: through the
+//! injector, in plan notation.
 //!
 //! ```rust,ignore
 //! let rig = Rig::start(network, None);
 //! let mut probe = rig.dial(N1);
-//! let proof = rig.during("pause n1", || assert!(probe.ask("pid").is_err()));
-//! probe.heard().unwrap(); // and it is gone
+//! let proof = rig.during("pause n1", || assert!(probe.request("pid").is_err()));
+//! probe.receive().unwrap(); // the fault has been healed
 //! ```
 
 use std::{
@@ -38,63 +38,70 @@ pub(crate) const N1: Node = Node(1);
 pub(crate) const N2: Node = Node(2);
 const NODES: u16 = 2;
 
-/// Two nodes, each a probe.
+/// A cluster of two probe processes.
 pub(crate) struct Rig {
     pub(crate) network: Arc<dyn Network>,
     pub(crate) disks: Option<Arc<FuseDisks>>,
     pub(crate) clocks: Option<Arc<VdsoClocks>>,
     pub(crate) processes: Arc<Processes>,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 impl Rig {
-    /// Probes with plain directories, on the switch.
+    /// Starts probes on the switch, with ordinary directories.
     pub(crate) fn plain(sandbox: &Sandbox) -> Self {
         let network = network::<crate::backend::Auto>(sandbox, NODES);
-        Self::start(network.expect("the switch needs no program").into(), None)
+        Self::start(
+            network
+                .expect("the switch needs no external commands")
+                .into(),
+            None,
+        )
     }
 
-    /// The same with clocks that can be made wrong.
+    /// Starts probes on the switch, with the clock backend.
     #[cfg(target_arch = "x86_64")]
     pub(crate) fn with_clocks(sandbox: &Sandbox) -> Self {
         let network = network::<crate::backend::Auto>(sandbox, NODES);
-        let network = network.expect("the switch needs no program").into();
+        let network = network
+            .expect("the switch needs no external commands")
+            .into();
         let clocks = VdsoClocks::new(Node::first(NODES));
         Self::start(network, Some(Arc::new(clocks)))
     }
 
-    /// Probes with disks of ours, on any network; nothing where one of the two is not to be had,
-    /// once that was refused with what to do.
+    /// Starts probes with simulated disks on network backend `B`. If either is unavailable, marks
+    /// the test as ignored and returns `None`.
     pub(crate) fn with_disks<B: crate::backend::Backend>(sandbox: &Sandbox) -> Option<Self> {
         let network = network::<B>(sandbox, NODES)?;
         if !support::has_disks(sandbox) {
             return None;
         }
-        let folder = tempfile::tempdir().unwrap();
-        let data = |node: Node| folder.path().join(node.to_string());
+        let directory = tempfile::tempdir().unwrap();
+        let data = |node: Node| directory.path().join(node.to_string());
         Node::first(NODES).for_each(|node| fs::create_dir(data(node)).unwrap());
         let paths = Node::first(NODES).map(|node| (node, data(node))).collect();
         let disks = FuseDisks::mount(sandbox, paths, Directories::Journalled).unwrap();
-        Some(Self::over(
+        Some(Self::with_backends(
             network.into(),
             Some(Arc::new(disks)),
             None,
-            folder,
+            directory,
         ))
     }
 
     fn start(network: Arc<dyn Network>, clocks: Option<Arc<VdsoClocks>>) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let data = |node: Node| folder.path().join(node.to_string());
+        let directory = tempfile::tempdir().unwrap();
+        let data = |node: Node| directory.path().join(node.to_string());
         Node::first(NODES).for_each(|node| fs::create_dir(data(node)).unwrap());
-        Self::over(network, None, clocks, folder)
+        Self::with_backends(network, None, clocks, directory)
     }
 
-    fn over(
+    fn with_backends(
         network: Arc<dyn Network>,
         disks: Option<Arc<FuseDisks>>,
         clocks: Option<Arc<VdsoClocks>>,
-        folder: TempDir,
+        directory: TempDir,
     ) -> Self {
         let command = |node: Node| NodeCommand {
             program: std::env::current_exe().unwrap(),
@@ -102,64 +109,65 @@ impl Rig {
                 "--case".into(),
                 "probe".into(),
                 node.to_string().into(),
-                folder.path().join(node.to_string()).into(),
+                directory.path().join(node.to_string()).into(),
             ],
             env: Vec::new(),
             cwd: "/".into(),
-            log: folder.path().join(format!("{node}.log")),
+            log: directory.path().join(format!("{node}.log")),
         };
         let commands: BTreeMap<_, _> = Node::first(NODES).map(|n| (n, command(n))).collect();
-        let on_death = |death| panic!("nobody told it to: {death:?}");
-        let fittings = SpawnOptions {
+        let on_death = |death| panic!("unexpected exit: {death:?}");
+        let options = SpawnOptions {
             prepare: None,
             clocks: clocks.clone(),
         };
-        let processes = Processes::fitted(&*network, commands, on_death, &fittings);
+        let processes = Processes::fitted(&*network, commands, on_death, &options);
         let processes = Arc::new(processes);
         let rig = Self {
             network,
             disks,
             clocks,
             processes,
-            _folder: folder,
+            _directory: directory,
         };
         for node in Node::first(NODES) {
             let pid = rig.processes.start(node).unwrap();
-            support::eventually("it serves", || rig.serving(node, pid));
+            support::eventually("the node serves", || rig.serving(node, pid));
         }
         rig
     }
 
-    /// A connection from the clients' namespace.
+    /// Connects to `node` from the clients' namespace.
     pub(crate) fn dial(&self, node: Node) -> ProbeConnection {
         ProbeConnection::dial(node, Duration::from_secs(10)).unwrap()
     }
 
-    /// A connection from the other node's.
+    /// Connects to `to` from the namespace of `from`.
     pub(crate) fn dial_from(&self, from: Node, to: Node) -> ProbeConnection {
         let dial = move || ProbeConnection::dial(to, Duration::from_secs(10)).unwrap();
         let dialing = self.network.namespace(from).spawn("dial", dial).unwrap();
         dialing.join().unwrap()
     }
 
-    /// The same, once there is somebody again who serves.
+    /// Connects to `node` from the clients' namespace, retrying until it is listening.
     pub(crate) fn dial_again(&self, node: Node) -> ProbeConnection {
         let mut connection = None;
-        support::eventually("it serves again", || {
+        support::eventually("the node serves again", || {
             connection = ProbeConnection::dial(node, Duration::from_secs(10)).ok();
             connection.is_some()
         });
-        connection.expect("just seen")
+        connection.expect("the connection succeeded")
     }
 
-    /// Injects the fault, does `body` while it is in force, and heals it; returns its proof. It is
-    /// seen to be in force by its own word or, where a disk waits to be asked, on the disk: `body`
-    /// is what measures.
+    /// Injects `fault`, runs `body` while it is active, heals it and returns its confirmation. A
+    /// disk fault is confirmed only once `body` hits it, so it counts as active as soon as the
+    /// backend lists it.
     pub(crate) fn during(&self, fault: &str, body: impl FnOnce()) -> Proof {
         self.during_after(fault, &|| {}, body)
     }
 
-    /// The same, and does `first` before, when the injector has begun and not yet pulled the lever.
+    /// Injects `fault` like [`Rig::during`], and runs `first` after the injector has started but
+    /// before the fault is installed.
     pub(crate) fn during_after(
         &self,
         fault: &str,
@@ -184,12 +192,12 @@ impl Rig {
         };
         let records = std::thread::scope(|scope| {
             let running = scope.spawn(|| self.inject(&schedule, &stop, &sink));
-            // What it measures may fail: the fault is healed nevertheless, so that this ends.
+            // Heal the fault even if the measurement panics, so that the injector returns.
             let measured = catch_unwind(AssertUnwindSafe(|| {
                 support::eventually(fault, || {
                     let disks = self.disks.as_ref();
-                    let is_ill = disks.is_some_and(|disks| !disks.ailments().is_empty());
-                    installed.load(Relaxed) || is_ill || running.is_finished()
+                    let has_disk_fault = disks.is_some_and(|disks| !disks.ailments().is_empty());
+                    installed.load(Relaxed) || has_disk_fault || running.is_finished()
                 });
                 body();
             }));
@@ -244,7 +252,7 @@ impl Rig {
 }
 
 impl Observer for Rig {
-    /// n1, or who else is there.
+    /// Returns n1 if it is running, and otherwise n2.
     fn leader(&self) -> Option<Node> {
         match self.processes.state(N1) {
             State::Running { .. } | State::Paused { .. } => Some(N1),
@@ -253,11 +261,15 @@ impl Observer for Rig {
     }
 
     fn serving(&self, node: Node, pid: u32) -> bool {
-        let look = move || {
+        let poll = move || {
             let mut connection = ProbeConnection::dial(node, Duration::from_millis(500)).ok()?;
-            connection.ask("pid").ok()?.ok()?.parse().ok()
+            connection.request("pid").ok()?.ok()?.parse().ok()
         };
-        let looking = self.network.namespace(node).spawn("look", look).unwrap();
-        looking.join().unwrap() == Some(pid)
+        let polling = self
+            .network
+            .namespace(node)
+            .spawn("status poll", poll)
+            .unwrap();
+        polling.join().unwrap() == Some(pid)
     }
 }

@@ -1,4 +1,4 @@
-//! Ill disks by a filter of calls, as a program that writes, syncs and reads meets them.
+//! Faults of the seccomp backend, as observed by a process that reads, writes and syncs.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +13,7 @@ use std::{
 use ordeal_nemesis::{
     Ailment, Damage, Keep, Node, Skew,
     clock::{Clocks, VdsoClocks},
-    disk::{Disks, SeccompDisks},
+    disk::{DiskError, Disks, SeccompDisks},
     network::{Switch, SwitchOptions},
     process::{Lifecycle, NodeCommand, Processes, SpawnOptions, State},
     sandbox::Sandbox,
@@ -26,40 +26,44 @@ const N1: Node = Node(1);
 
 // ---------------------------------------------------------------- the program
 
-/// Does what it is told through a pipe, `ORDER FILE`, and says in another one how it went: `0`, or
-/// the number of the error, and how many milliseconds it took; `tell` answers with its time.
-pub(crate) fn obeys(_: &[String]) {
-    let mut orders = String::new();
+/// Runs a server that reads `OPERATION FILE` requests from one named pipe. It writes 0 or an errno
+/// to another, followed by the elapsed milliseconds or, for the operation `time`, the current time.
+pub(crate) fn syscall_server(_: &[String]) {
+    let mut request = String::new();
     loop {
-        orders.clear();
-        // A file that is opened once more each time: the test writes one order into it.
-        let mut pipe = File::open("orders").unwrap();
-        pipe.read_to_string(&mut orders).unwrap();
-        // The next order must find no reader that is about to go.
+        request.clear();
+        // The pipe is reopened for each request.
+        let mut pipe = File::open("requests").unwrap();
+        pipe.read_to_string(&mut request).unwrap();
+        // Close the pipe now, so that the next request is not written to a reader that is about to
+        // close.
         drop(pipe);
-        let (order, path) = orders.trim().rsplit_once(' ').unwrap();
+        let (operation, path) = request.trim().rsplit_once(' ').unwrap();
         let began = Instant::now();
-        let number = match obey(order, Path::new(path)) {
+        let number = match perform(operation, Path::new(path)) {
             Ok(()) => 0,
             Err(error) => error.raw_os_error().unwrap(),
         };
-        let ms = match order {
-            "tell" => now_ms(),
+        let ms = match operation {
+            "time" => now_ms(),
             _ => u64::try_from(began.elapsed().as_millis()).unwrap(),
         };
-        let answer = format!("{number} {ms}");
-        let mut pipe = OpenOptions::new().write(true).open("answers").unwrap();
-        pipe.write_all(answer.as_bytes()).unwrap();
+        let response = format!("{number} {ms}");
+        let mut pipe = OpenOptions::new().write(true).open("responses").unwrap();
+        pipe.write_all(response.as_bytes()).unwrap();
     }
 }
 
-#[allow(clippy::disallowed_types, reason = "it is asked for the wall clock")]
+#[allow(
+    clippy::disallowed_types,
+    reason = "one operation reads the wall clock"
+)]
 fn now_ms() -> u64 {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     u64::try_from(now.unwrap().as_millis()).unwrap()
 }
 
-fn obey(order: &str, path: &Path) -> io::Result<()> {
+fn perform(operation: &str, path: &Path) -> io::Result<()> {
     let opened = |flags: i32| {
         let mut options = OpenOptions::new();
         options
@@ -69,10 +73,10 @@ fn obey(order: &str, path: &Path) -> io::Result<()> {
             .open(path)
     };
     let mut file = opened(0)?;
-    let beside = || File::open("source");
-    // Made, and gone again.
+    let source = || File::open("source");
+    // Operations that create this entry also remove it.
     let new = path.with_file_name("new");
-    match order {
+    match operation {
         "read" => file.read_exact(&mut [0; 4]),
         "pread" => file.read_exact_at(&mut [0; 4], 0),
         "write" => file.write_all(b"over"),
@@ -87,14 +91,14 @@ fn obey(order: &str, path: &Path) -> io::Result<()> {
         "longer" => file.set_len(1 << 17),
         "longer by name" => Ok(nix::unistd::truncate(path, 1 << 18)?),
         "shorter" => file.set_len(4),
-        "copy" => sys::copy(&beside()?, &file, 1 << 19),
-        "copy in place" => sys::copy(&beside()?, &file, 0),
+        "copy" => sys::copy(&source()?, &file, 1 << 19),
+        "copy in place" => sys::copy(&source()?, &file, 0),
         "send" => {
             file.seek(SeekFrom::End(0))?;
-            sys::send(&beside()?, &file)
+            sys::send(&source()?, &file)
         }
-        "send in place" => sys::send(&beside()?, &file),
-        "folder" => fs::create_dir(&new).and_then(|()| fs::remove_dir(&new)),
+        "send in place" => sys::send(&source()?, &file),
+        "mkdir" => fs::create_dir(&new).and_then(|()| fs::remove_dir(&new)),
         "file" => File::create_new(&new).and_then(|_| fs::remove_file(&new)),
         "link" => symlink("file", &new).and_then(|()| fs::remove_file(&new)),
         "name" => fs::hard_link(path, &new).and_then(|()| fs::remove_file(&new)),
@@ -102,22 +106,22 @@ fn obey(order: &str, path: &Path) -> io::Result<()> {
         "O_SYNC" => opened(libc::O_SYNC)?.write_all_at(b"over", 0),
         "RWF_DSYNC" => sys::write_and_sync(&file, b"over"),
         "msync" => sys::map_and_sync(&file),
-        "syncfs" => sys::sync_all_beside(&file),
+        "syncfs" => sys::sync_file_system(&file),
         "sync" => {
             nix::unistd::sync();
             Ok(())
         }
-        "tell" => Ok(()),
+        "time" => Ok(()),
         other => panic!("{other}"),
     }
 }
 
-/// Calls that the standard library does not make.
+/// System calls that the standard library does not expose.
 #[allow(unsafe_code, reason = "no safe wrapper makes these calls")]
 mod sys {
     use std::{fs::File, io, os::fd::AsRawFd};
 
-    fn known(result: i64) -> io::Result<()> {
+    fn check(result: i64) -> io::Result<()> {
         match result {
             ..0 => Err(io::Error::last_os_error()),
             _ => Ok(()),
@@ -126,14 +130,14 @@ mod sys {
 
     pub(super) fn send(from: &File, to: &File) -> io::Result<()> {
         let (from, to) = (from.as_raw_fd(), to.as_raw_fd());
-        // SAFETY: two open descriptors, and no place in memory.
-        known(unsafe { libc::sendfile(to, from, std::ptr::null_mut(), 4) } as i64)
+        // SAFETY: both descriptors are open, and the offset pointer is null.
+        check(unsafe { libc::sendfile(to, from, std::ptr::null_mut(), 4) } as i64)
     }
 
     pub(super) fn copy(from: &File, to: &File, mut at: i64) -> io::Result<()> {
-        let (from, to, nowhere) = (from.as_raw_fd(), to.as_raw_fd(), std::ptr::null_mut());
-        // SAFETY: two open descriptors, and a place in one of them that is a live local.
-        known(unsafe { libc::copy_file_range(from, nowhere, to, &raw mut at, 4, 0) } as i64)
+        let (from, to, null) = (from.as_raw_fd(), to.as_raw_fd(), std::ptr::null_mut());
+        // SAFETY: both descriptors are open, and the only non-null pointer refers to a live local.
+        check(unsafe { libc::copy_file_range(from, null, to, &raw mut at, 4, 0) } as i64)
     }
 
     pub(super) fn write_and_sync(file: &File, bytes: &'static [u8]) -> io::Result<()> {
@@ -141,30 +145,30 @@ mod sys {
             iov_base: bytes.as_ptr().cast_mut().cast(),
             iov_len: bytes.len(),
         };
-        // SAFETY: one piece of memory that lives as long as the program, and is only read.
-        known(
+        // SAFETY: the single buffer is static and is only read.
+        check(
             unsafe { libc::pwritev2(file.as_raw_fd(), &raw const piece, 1, 0, libc::RWF_DSYNC) }
                 as i64,
         )
     }
 
-    pub(super) fn sync_all_beside(file: &File) -> io::Result<()> {
-        // SAFETY: an open descriptor.
-        known(unsafe { libc::syncfs(file.as_raw_fd()) }.into())
+    pub(super) fn sync_file_system(file: &File) -> io::Result<()> {
+        // SAFETY: the descriptor is open.
+        check(unsafe { libc::syncfs(file.as_raw_fd()) }.into())
     }
 
-    /// Changes the first byte of a file in memory.
+    /// Modifies the first byte of `file` through a memory mapping, and syncs the mapping.
     pub(super) fn map_and_sync(file: &File) -> io::Result<()> {
         let (protection, length) = (libc::PROT_READ | libc::PROT_WRITE, 4096);
-        let nowhere = std::ptr::null_mut();
-        // SAFETY: a fresh mapping of a file that holds its first byte, which nobody else uses, and
-        // which is gone when this returns.
+        let null = std::ptr::null_mut();
+        // SAFETY: the mapping is new and the file contains the byte that is written. Nothing else
+        // uses the mapping, and it is unmapped before returning.
         unsafe {
             let fd = file.as_raw_fd();
-            let map = libc::mmap(nowhere, length, protection, libc::MAP_SHARED, fd, 0);
+            let map = libc::mmap(null, length, protection, libc::MAP_SHARED, fd, 0);
             assert_ne!(map, libc::MAP_FAILED);
             map.cast::<u8>().write_volatile(b'o');
-            let synced = known(libc::msync(map, length, libc::MS_SYNC).into());
+            let synced = check(libc::msync(map, length, libc::MS_SYNC).into());
             assert_eq!(libc::munmap(map, length), 0);
             synced
         }
@@ -175,7 +179,7 @@ struct Rig {
     _switch: Switch,
     processes: Processes,
     disks: Arc<SeccompDisks>,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Rig {
@@ -185,75 +189,80 @@ impl Rig {
 
     fn fitted(sandbox: &Sandbox, ailments: &[Ailment], clocks: Option<Arc<VdsoClocks>>) -> Self {
         let switch = Switch::create(sandbox, 1, &SwitchOptions::default()).unwrap();
-        let folder = tempfile::tempdir().unwrap();
-        for pipe in ["orders", "answers"] {
-            let path = folder.path().join(pipe);
+        let directory = tempfile::tempdir().unwrap();
+        for pipe in ["requests", "responses"] {
+            let path = directory.path().join(pipe);
             nix::unistd::mkfifo(&path, nix::sys::stat::Mode::S_IRWXU).unwrap();
         }
         for name in ["data", "beside"] {
-            fs::create_dir(folder.path().join(name)).unwrap();
+            fs::create_dir(directory.path().join(name)).unwrap();
         }
         for file in ["data/file", "beside/file", "source"] {
-            fs::write(folder.path().join(file), "file").unwrap();
+            fs::write(directory.path().join(file), "file").unwrap();
         }
-        let program = case("obeys");
+        let program = case("syscall_server");
         let command = NodeCommand {
             program: program.get_program().into(),
             args: program.get_args().map(ToOwned::to_owned).collect(),
             env: Vec::new(),
-            cwd: folder.path().to_owned(),
-            log: folder.path().join("log"),
+            cwd: directory.path().to_owned(),
+            log: directory.path().join("log"),
         };
-        let paths = BTreeMap::from([(N1, folder.path().join("data"))]);
+        let paths = BTreeMap::from([(N1, directory.path().join("data"))]);
         let ailments: BTreeSet<Ailment> = ailments.iter().copied().collect();
         let disks = Arc::new(SeccompDisks::new(paths, &ailments).unwrap());
         let filter = Arc::clone(&disks);
-        let fittings = SpawnOptions {
+        let options = SpawnOptions {
             prepare: Some(Arc::new(move |node, command| filter.filter(node, command))),
             clocks,
         };
         let commands = BTreeMap::from([(N1, command)]);
-        let processes = Processes::fitted(&switch, commands, |_| {}, &fittings);
+        let processes = Processes::fitted(&switch, commands, |_| {}, &options);
         processes.start(N1).unwrap();
         Self {
             _switch: switch,
             processes,
             disks,
-            folder,
+            directory,
         }
     }
 
-    /// How an order went: the number of its error, and how many milliseconds it took.
-    fn order(&self, order: &str, file: &str) -> (i32, u64) {
-        let path = |name: &str| self.folder.path().join(name);
-        fs::write(path("orders"), format!("{order} {file}")).unwrap();
-        let answer = fs::read_to_string(path("answers")).unwrap();
-        let (number, ms) = answer.split_once(' ').unwrap();
+    /// Performs `operation` on `file`. Returns the errno, or 0, and the elapsed milliseconds.
+    fn operation(&self, operation: &str, file: &str) -> (i32, u64) {
+        let path = |name: &str| self.directory.path().join(name);
+        fs::write(path("requests"), format!("{operation} {file}")).unwrap();
+        let response = fs::read_to_string(path("responses")).unwrap();
+        let (number, ms) = response.split_once(' ').unwrap();
         (number.parse().unwrap(), ms.parse().unwrap())
     }
 
-    /// While the disk is ill these fail so, each counted, and the others do not; afterwards none.
+    /// Asserts that while `ailment` is active, the operations in `fail` fail with errno `number`
+    /// and are counted, and those in `others` succeed. After the heal, all must succeed.
     fn fails(&self, ailment: Ailment, number: i32, fail: &[&str], others: &[&str]) {
         let id = self.disks.install(N1, ailment).unwrap();
-        for order in fail {
-            assert_eq!(self.order(order, "data/file").0, number, "{order}");
+        for operation in fail {
             assert_eq!(
-                self.order(order, "beside/file").0,
+                self.operation(operation, "data/file").0,
+                number,
+                "{operation}"
+            );
+            assert_eq!(
+                self.operation(operation, "beside/file").0,
                 0,
-                "{order} beside the data"
+                "{operation} outside the data directory"
             );
         }
-        for order in others {
-            assert_eq!(self.order(order, "data/file").0, 0, "{order}");
+        for operation in others {
+            assert_eq!(self.operation(operation, "data/file").0, 0, "{operation}");
         }
         assert_eq!(self.disks.met(id).unwrap(), fail.len() as u64);
         assert_eq!(self.disks.heal(id).unwrap(), fail.len() as u64);
         assert_eq!(self.disks.ailments(), []);
-        for order in fail.iter().chain(others) {
+        for operation in fail.iter().chain(others) {
             assert_eq!(
-                self.order(order, "data/file").0,
+                self.operation(operation, "data/file").0,
                 0,
-                "{order} after the heal"
+                "{operation} after the heal"
             );
         }
     }
@@ -285,7 +294,7 @@ pub(crate) fn write_error(sandbox: &Sandbox) {
         "append",
     ];
     rig.fails(Ailment::WriteError, libc::EIO, &fail, &["read", "fsync"]);
-    let data = fs::read_to_string(rig.folder.path().join("data/file")).unwrap();
+    let data = fs::read_to_string(rig.directory.path().join("data/file")).unwrap();
     assert!(data.starts_with("over"), "{data}");
 }
 
@@ -304,20 +313,24 @@ pub(crate) fn full(sandbox: &Sandbox) {
         "longer by name",
         "copy",
         "send",
-        "folder",
+        "mkdir",
         "file",
         "link",
         "name",
     ];
-    for order in GROW {
-        assert_eq!(rig.order(order, "data/file").0, libc::ENOSPC, "{order}");
+    for operation in GROW {
         assert_eq!(
-            rig.order(order, "beside/file").0,
+            rig.operation(operation, "data/file").0,
+            libc::ENOSPC,
+            "{operation}"
+        );
+        assert_eq!(
+            rig.operation(operation, "beside/file").0,
             0,
-            "{order} beside the data"
+            "{operation} outside the data directory"
         );
     }
-    for order in [
+    for operation in [
         "write",
         "pwrite",
         "copy in place",
@@ -325,15 +338,19 @@ pub(crate) fn full(sandbox: &Sandbox) {
         "shorter",
         "fsync",
     ] {
-        assert_eq!(rig.order(order, "data/file").0, 0, "{order}");
+        assert_eq!(rig.operation(operation, "data/file").0, 0, "{operation}");
     }
-    let length = fs::metadata(rig.folder.path().join("data/file"))
+    let length = fs::metadata(rig.directory.path().join("data/file"))
         .unwrap()
         .len();
-    assert_eq!(length, 4, "bytes in place only");
+    assert_eq!(length, 4, "the file did not grow");
     assert_eq!(rig.disks.heal(id).unwrap(), 10);
-    for order in GROW {
-        assert_eq!(rig.order(order, "data/file").0, 0, "{order} after the heal");
+    for operation in GROW {
+        assert_eq!(
+            rig.operation(operation, "data/file").0,
+            0,
+            "{operation} after the heal"
+        );
     }
 }
 
@@ -341,18 +358,18 @@ pub(crate) fn full_after(sandbox: &Sandbox) {
     let kilobyte = Ailment::FullAfter(1);
     let rig = Rig::start(sandbox, &[kilobyte]);
     let id = rig.disks.install(N1, kilobyte).unwrap();
-    let append = || rig.order("append", "data/file").0;
-    assert_eq!(rig.order("grow", "data/file").0, libc::ENOSPC);
+    let append = || rig.operation("append", "data/file").0;
+    assert_eq!(rig.operation("grow", "data/file").0, libc::ENOSPC);
     for already in (0..1024).step_by(4) {
-        assert_eq!(append(), 0, "with {already} bytes more than at first");
+        assert_eq!(append(), 0, "after growing by {already} bytes");
     }
     assert_eq!(append(), libc::ENOSPC);
-    for (order, file) in [("write", "data/file"), ("append", "beside/file")] {
-        assert_eq!(rig.order(order, file).0, 0);
+    for (operation, file) in [("write", "data/file"), ("append", "beside/file")] {
+        assert_eq!(rig.operation(operation, file).0, 0);
     }
-    let path = rig.folder.path().join("data/file");
+    let path = rig.directory.path().join("data/file");
     assert_eq!(fs::metadata(&path).unwrap().len(), 4 + 1024);
-    // What becomes shorter makes room.
+    // Truncating a file frees space.
     let file = OpenOptions::new().write(true).open(&path).unwrap();
     file.set_len(1024).unwrap();
     assert_eq!((append(), append()), (0, libc::ENOSPC));
@@ -364,26 +381,29 @@ pub(crate) fn slow_fsync(sandbox: &Sandbox) {
     let slow = Ailment::SlowFsync(Duration::from_millis(80));
     let rig = Rig::start(sandbox, &[slow]);
     let id = rig.disks.install(N1, slow).unwrap();
-    for order in SYNC {
-        let (number, ms) = rig.order(order, "data/file");
-        assert!(number == 0 && ms >= 80, "{order}: {number} after {ms} ms");
+    for operation in SYNC {
+        let (number, ms) = rig.operation(operation, "data/file");
+        assert!(
+            number == 0 && ms >= 80,
+            "{operation}: {number} after {ms} ms"
+        );
     }
-    assert_eq!(rig.order("write", "data/file").0, 0);
+    assert_eq!(rig.operation("write", "data/file").0, 0);
     assert_eq!(rig.disks.heal(id).unwrap(), SYNC.len() as u64);
-    // What still waits goes on at once when it is healed.
+    // The heal releases a delayed call immediately.
     let slowest = Ailment::SlowFsync(Duration::from_millis(2000));
     let id = rig.disks.install(N1, slowest).unwrap();
     std::thread::scope(|scope| {
-        let waits = scope.spawn(|| rig.order("fsync", "data/file"));
-        eventually("it waits", || rig.disks.met(id).unwrap() == 1);
+        let waits = scope.spawn(|| rig.operation("fsync", "data/file"));
+        eventually("the call is delayed", || rig.disks.met(id).unwrap() == 1);
         rig.disks.heal(id).unwrap();
         let (number, ms) = waits.join().unwrap();
         assert!(number == 0 && ms < 1500, "{number} after {ms} ms");
     });
-    // Who waits can be paused and killed.
+    // A process with a delayed call can be killed.
     let id = rig.disks.install(N1, slowest).unwrap();
-    fs::write(rig.folder.path().join("orders"), "fsync data/file").unwrap();
-    eventually("it waits", || rig.disks.met(id).unwrap() == 1);
+    fs::write(rig.directory.path().join("requests"), "fsync data/file").unwrap();
+    eventually("the call is delayed", || rig.disks.met(id).unwrap() == 1);
     let _ = rig.processes.kill(N1).unwrap();
     assert!(matches!(rig.processes.state(N1), State::Ended { .. }));
     rig.disks.heal(id).unwrap();
@@ -393,54 +413,43 @@ pub(crate) fn lying_fsync(sandbox: &Sandbox) {
     let both = [Ailment::LyingFsync, Ailment::FsyncError];
     let rig = Rig::start(sandbox, &both);
     let id = rig.disks.install(N1, Ailment::LyingFsync).unwrap();
-    for order in SYNC {
-        assert_eq!(rig.order(order, "data/file").0, 0);
+    for operation in SYNC {
+        assert_eq!(rig.operation(operation, "data/file").0, 0);
     }
-    assert_eq!(rig.order("sync", "data/file").0, 0);
-    // A write that is one with its fsync is no call that can be left out by half.
+    assert_eq!(rig.operation("sync", "data/file").0, 0);
+    // The three synchronous writes are not affected, because their sync cannot be skipped
+    // separately.
     assert_eq!(rig.disks.heal(id).unwrap(), 5);
-    // What it cannot do is refused, with what can.
-    let power = rig
-        .disks
-        .lose_power(N1, Keep::Nothing, 0)
-        .unwrap_err()
-        .to_string();
-    assert!(
-        power.contains("a power loss cannot be done here") && power.contains("FUSE"),
-        "{power}"
-    );
-    let damage = rig
-        .disks
-        .damage(N1, Damage::Wipe, 0)
-        .unwrap_err()
-        .to_string();
-    assert!(damage.contains("wipe cannot be done here"), "{damage}");
-    let other = rig
-        .disks
-        .install(N1, Ailment::ReadError)
-        .unwrap_err()
-        .to_string();
-    assert!(other.contains("a filter that is not about it"), "{other}");
-    // A process that takes the place of another has the filter too.
+    // Faults that need FUSE, or that the filter was not configured for, are rejected.
+    let rejected = |error| match error {
+        DiskError::Unsupported { why, .. } => why,
+        other => panic!("{other}"),
+    };
+    let power = rejected(rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap_err());
+    let damage = rejected(rig.disks.damage(N1, Damage::Wipe, 0).unwrap_err());
+    let unfiltered = rejected(rig.disks.install(N1, Ailment::ReadError).unwrap_err());
+    assert!(power == damage && power != unfiltered);
+    // A restarted process gets the filter too.
     let _ = rig.processes.kill(N1).unwrap();
     rig.processes.start(N1).unwrap();
     rig.fails(Ailment::FsyncError, libc::EIO, &SYNC, &IO);
 }
 
-/// A filter and a clock of ours in one process: both are put in before its first instruction.
+/// Checks a process with both a seccomp filter and a clock patch, each installed before its first
+/// instruction.
 #[cfg(target_arch = "x86_64")]
-pub(crate) fn with_a_wrong_clock(sandbox: &Sandbox) {
+pub(crate) fn combines_with_clock_skew(sandbox: &Sandbox) {
     const HOUR_MS: u64 = 3_600_000;
     let clocks = Arc::new(VdsoClocks::new([N1]));
     let rig = Rig::fitted(sandbox, &[Ailment::FsyncError], Some(Arc::clone(&clocks)));
     let is_ahead = |ms| {
         let before = now_ms();
-        let (_, told) = rig.order("tell", "data/file");
-        (before..=now_ms()).contains(&(told - ms))
+        let (_, reported) = rig.operation("time", "data/file");
+        (before..=now_ms()).contains(&(reported - ms))
     };
-    let fsync = || rig.order("fsync", "data/file").0;
+    let fsync = || rig.operation("fsync", "data/file").0;
     assert!(is_ahead(0) && fsync() == 0);
-    let ill = rig.disks.install(N1, Ailment::FsyncError).unwrap();
+    let id = rig.disks.install(N1, Ailment::FsyncError).unwrap();
     let hour = Skew::Offset {
         ns: 3_600_000_000_000,
     };
@@ -448,12 +457,12 @@ pub(crate) fn with_a_wrong_clock(sandbox: &Sandbox) {
     for _ in 0..2 {
         assert!(is_ahead(HOUR_MS));
         assert_eq!(fsync(), libc::EIO);
-        // Its successor has both too.
+        // A restarted process has both too.
         rig.processes.kill(N1).unwrap();
         rig.processes.start(N1).unwrap();
     }
     clocks.set(N1, None).unwrap();
     assert_eq!((is_ahead(0), fsync()), (true, libc::EIO));
-    rig.disks.heal(ill).unwrap();
+    rig.disks.heal(id).unwrap();
     assert_eq!((is_ahead(0), fsync()), (true, 0));
 }

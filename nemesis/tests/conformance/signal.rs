@@ -1,4 +1,4 @@
-//! Kills and pauses, as those see it who talk to them, and as `/proc` tells it.
+//! Kills and pauses, as observed by the node's clients and in `/proc`.
 
 use std::{fs, io::ErrorKind, path::Path, time::Duration};
 
@@ -12,10 +12,10 @@ use crate::{
 
 pub(crate) fn rows() -> Vec<Measured> {
     measured_here! {
-        "`kill n1`": "its connections end, new ones are refused; afterwards another process serves",
+        "`kill n1`": "open connections close and new ones are refused; then a new process serves",
             "signals": signal::kill;
-        "`pause n1`": "every thread in state T, no answer; afterwards the same process answers, \
-                       its clock stood still for as long",
+        "`pause n1`": "every thread is in state T and requests time out; then the same process \
+                       responds, with a matching gap in its execution",
             "signals": signal::pause;
     }
 }
@@ -27,7 +27,7 @@ pub(crate) fn kill(sandbox: &Sandbox) {
     assert_eq!(peer.must("pid"), before);
     let _ = rig.during("kill n1", || {
         for connection in [&mut client, &mut peer] {
-            let ended = connection.heard().unwrap_err().kind();
+            let ended = connection.receive().unwrap_err().kind();
             assert_eq!(ended, ErrorKind::UnexpectedEof);
         }
         assert!(!Path::new("/proc").join(&before).exists());
@@ -40,8 +40,8 @@ pub(crate) fn kill(sandbox: &Sandbox) {
     assert_ne!(rig.dial(N1).must("pid"), before);
 }
 
-/// The state letters of a process's threads.
-fn letters(pid: &str) -> Vec<char> {
+/// Returns the state letter of each thread of `pid`.
+fn states(pid: &str) -> Vec<char> {
     let tasks = fs::read_dir(format!("/proc/{pid}/task")).unwrap();
     let letter = |task: fs::DirEntry| {
         let stat = fs::read_to_string(task.path().join("stat")).unwrap();
@@ -57,15 +57,18 @@ pub(crate) fn pause(sandbox: &Sandbox) {
     let before = client.must("pid");
     client.must("gap");
     let _ = rig.during("pause n1", || {
-        let letters = letters(&before);
-        assert!(letters.len() > 1 && letters.iter().all(|letter| *letter == 'T'));
-        // Its kernel accepts, and it does not answer.
+        let states = states(&before);
+        assert!(states.len() > 1 && states.iter().all(|letter| *letter == 'T'));
+        // The kernel accepts the connection, but the process does not respond.
         let mut new = ProbeConnection::dial(N1, SILENCE).unwrap();
-        assert_eq!(new.ask("pid").unwrap_err().kind(), ErrorKind::WouldBlock);
+        assert_eq!(
+            new.request("pid").unwrap_err().kind(),
+            ErrorKind::WouldBlock
+        );
         rig.dial(N2).must("pid");
     });
     assert_eq!(client.must("pid"), before);
     let gap_ms: u128 = client.must("gap").parse().unwrap();
     assert!(gap_ms >= SILENCE.as_millis(), "{gap_ms} ms");
-    assert!(!letters(&before).contains(&'T'));
+    assert!(!states(&before).contains(&'T'));
 }

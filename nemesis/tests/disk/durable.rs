@@ -1,4 +1,4 @@
-//! Which calls make bytes durable on a disk of ours.
+//! Tests which system calls make data durable on a simulated disk.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -19,7 +19,7 @@ fn write(file: &File) -> io::Result<()> {
     file.write_all_at(b"new", 0)
 }
 
-fn known(result: i64) -> io::Result<()> {
+fn check(result: i64) -> io::Result<()> {
     match result {
         ..0 => Err(io::Error::last_os_error()),
         _ => Ok(()),
@@ -32,33 +32,33 @@ fn write_with_a_flag(file: &File) -> io::Result<()> {
         iov_len: 3,
     };
     let fd = file.as_raw_fd();
-    // SAFETY: one piece of memory that lives as long as the program, and is only read.
-    known(unsafe { libc::pwritev2(fd, &raw const piece, 1, 0, libc::RWF_DSYNC) } as i64)
+    // SAFETY: the single buffer is static and is only read.
+    check(unsafe { libc::pwritev2(fd, &raw const piece, 1, 0, libc::RWF_DSYNC) } as i64)
 }
 
 fn write_in_memory(file: &File) -> io::Result<()> {
     let (protection, length) = (libc::PROT_READ | libc::PROT_WRITE, 4096);
-    // SAFETY: a fresh mapping of a file of three bytes, which nobody else uses, and which is gone
-    // when this returns.
+    // SAFETY: the mapping is new and the file has the three bytes that are written. Nothing else
+    // uses the mapping, and it is unmapped before returning.
     unsafe {
-        let (nowhere, fd) = (std::ptr::null_mut(), file.as_raw_fd());
-        let map = libc::mmap(nowhere, length, protection, libc::MAP_SHARED, fd, 0);
+        let (null, fd) = (std::ptr::null_mut(), file.as_raw_fd());
+        let map = libc::mmap(null, length, protection, libc::MAP_SHARED, fd, 0);
         assert_ne!(map, libc::MAP_FAILED, "{}", io::Error::last_os_error());
         std::slice::from_raw_parts_mut(map.cast::<u8>(), 3).copy_from_slice(b"new");
-        let synced = known(libc::msync(map, length, libc::MS_SYNC).into());
+        let synced = check(libc::msync(map, length, libc::MS_SYNC).into());
         assert_eq!(libc::munmap(map, length), 0);
         synced
     }
 }
 
 fn sync_the_file_system(file: &File) -> io::Result<()> {
-    // SAFETY: an open descriptor.
-    known(unsafe { libc::syncfs(file.as_raw_fd()) }.into())
+    // SAFETY: the descriptor is open.
+    check(unsafe { libc::syncfs(file.as_raw_fd()) }.into())
 }
 
-/// The kernel tells a file system of FUSE about none but fsync(2) and what is made of it: sync(2)
-/// and syncfs(2) ask it for nothing, unless it is one of virtiofs or of a block device.
-pub(crate) fn fsync_and_what_is_made_of_it_make_bytes_durable_and_nothing_else(inside: &Sandbox) {
+/// The kernel forwards only fsync(2) and its variants to a FUSE file system. It forwards sync(2)
+/// and syncfs(2) only for virtiofs and block-backed mounts.
+pub(crate) fn only_fsync_variants_make_data_durable(sandbox: &Sandbox) {
     let calls: [(&str, i32, bool, Write); 8] = [
         ("fsync", 0, true, |file| {
             write(file).and_then(|()| file.sync_all())
@@ -75,7 +75,7 @@ pub(crate) fn fsync_and_what_is_made_of_it_make_bytes_durable_and_nothing_else(i
             write(file).and_then(|()| sync_the_file_system(file))
         }),
     ];
-    let rig = rig(inside);
+    let rig = rig(sandbox);
     let mut open = Vec::new();
     for (call, flags, _, write) in calls {
         drop(rig.synced(call, b"old"));
@@ -83,7 +83,7 @@ pub(crate) fn fsync_and_what_is_made_of_it_make_bytes_durable_and_nothing_else(i
         let options = options.read(true).write(true).custom_flags(flags);
         let file = options.open(rig.at(call)).unwrap();
         write(&file).unwrap_or_else(|error| panic!("{call}: {error}"));
-        // Closing would not make it durable either; what is open then is dead.
+        // Keep the file open until the power loss, although closing it would not make it durable.
         open.push(file);
     }
     let _ = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();

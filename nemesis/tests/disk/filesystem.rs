@@ -1,4 +1,4 @@
-//! A disk of ours and the kernel's own file system in memory do the same for the same calls.
+//! Compares the behavior of a simulated disk with tmpfs, for the same system calls.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -12,19 +12,19 @@ use ordeal_nemesis::sandbox::Sandbox;
 
 use super::rig;
 
-pub(crate) fn a_disk_is_a_file_system_like_others(inside: &Sandbox) {
-    let rig = rig(inside);
-    let ours = everything(&rig.path);
-    let theirs = tempfile::tempdir_in("/dev/shm").unwrap();
-    assert_eq!(ours, everything(theirs.path()));
+pub(crate) fn simulated_disk_behaves_like_tmpfs(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
+    let simulated = exercise(&rig.path);
+    let tmpfs = tempfile::tempdir_in("/dev/shm").unwrap();
+    assert_eq!(simulated, exercise(tmpfs.path()));
 }
 
-/// Does what file systems are for; returns what was seen.
-fn everything(top: &Path) -> Vec<String> {
+/// Performs a series of file system operations under `top`, and returns their results.
+fn exercise(top: &Path) -> Vec<String> {
     let mut seen = Vec::new();
-    let mut record = |what: &str, result: Result<String, io::Error>| {
+    let mut record = |operation: &str, result: Result<String, io::Error>| {
         let result = result.map_err(|error| error.raw_os_error());
-        seen.push(format!("{what}: {result:?}"));
+        seen.push(format!("{operation}: {result:?}"));
     };
     let unit = |()| String::new();
     let at = |name: &str| top.join(name);
@@ -39,7 +39,10 @@ fn everything(top: &Path) -> Vec<String> {
         fs::set_permissions(at("d/a"), fs::Permissions::from_mode(0o640)).unwrap();
         fs::metadata(at("d/a")).map(|m| format!("{:o}", m.mode()))
     });
-    record("rmdir of a full one", fs::remove_dir(at("d")).map(unit));
+    record(
+        "rmdir of a non-empty directory",
+        fs::remove_dir(at("d")).map(unit),
+    );
     record("link", fs::hard_link(at("d/a"), at("b")).map(unit));
     record(
         "names",
@@ -59,13 +62,13 @@ fn everything(top: &Path) -> Vec<String> {
         "rename into itself",
         fs::rename(at("d"), at("d/d")).map(unit),
     );
-    more(top, &mut record);
+    exercise_files(top, &mut record);
     seen
 }
 
 type Record<'a> = dyn FnMut(&str, io::Result<String>) + 'a;
 
-fn more(top: &Path, record: &mut Record<'_>) {
+fn exercise_files(top: &Path, record: &mut Record<'_>) {
     let unit = |()| String::new();
     let at = |name: &str| top.join(name);
     record("append and sparse", {

@@ -1,4 +1,4 @@
-//! Disks of ours as programs find them: through the kernel, with the calls that databases use.
+//! Tests the simulated disks through the kernel, with the system calls that databases use.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 #![allow(
     unsafe_code,
@@ -23,8 +23,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use durable::fsync_and_what_is_made_of_it_make_bytes_durable_and_nothing_else;
-use filesystem::a_disk_is_a_file_system_like_others;
+use durable::only_fsync_variants_make_data_durable;
+use filesystem::simulated_disk_behaves_like_tmpfs;
 use nix::fcntl::{FallocateFlags, Flock, FlockArg, OFlag, fallocate};
 use ordeal_nemesis::{
     Ailment, Damage, Keep, Node,
@@ -35,28 +35,28 @@ use tempfile::TempDir;
 
 fn main() -> ExitCode {
     support::main(&cases![
-        OnDisks a_disk_is_a_file_system_like_others,
-        OnDisks files_can_be_mapped_locked_preallocated_and_read_directly,
-        OnDisks exactly_the_unsynced_bytes_are_gone,
-        OnDisks fsync_and_what_is_made_of_it_make_bytes_durable_and_nothing_else,
-        OnDisks a_rename_survives_once_it_is_synced,
-        OnDisks a_strict_disk_forgets_names,
-        OnDisks what_survives_in_part_is_drawn_from_the_seed,
-        OnDisks a_file_that_was_open_before_the_power_loss_is_dead,
+        OnDisks simulated_disk_behaves_like_tmpfs,
+        OnDisks supports_mmap_flock_fallocate_and_direct_io,
+        OnDisks power_loss_drops_exactly_the_unsynced_bytes,
+        OnDisks only_fsync_variants_make_data_durable,
+        OnDisks rename_survives_only_after_a_sync,
+        OnDisks strict_mode_loses_unsynced_directory_entries,
+        OnDisks partial_survival_is_determined_by_the_seed,
+        OnDisks open_file_returns_eio_after_a_power_loss,
         OnDisks reads_fail_until_healed,
         OnDisks writes_fail_until_healed,
-        OnDisks a_failed_fsync_loses_what_it_was_to_write,
-        OnDisks a_full_disk_takes_no_more_until_healed,
+        OnDisks failed_fsync_loses_its_data,
+        OnDisks full_disk_rejects_allocations_until_healed,
         OnDisks fsync_is_slower_until_healed,
-        OnDisks a_power_loss_during_a_slow_fsync_takes_what_it_was_to_write,
-        OnDisks a_lying_fsync_keeps_nothing,
-        OnDisks a_bit_flips_and_flips_back,
-        OnDisks a_file_is_cut_and_made_whole,
-        OnDisks an_older_copy_is_restored,
-        OnDisks a_wiped_disk_is_empty,
-        OnDisks without_fuse_the_error_says_what_to_do,
-        OnDisks an_unloaded_disk_leaves_its_files,
-        Outside the_mount_is_the_sandboxes_own,
+        OnDisks interrupted_slow_fsync_persists_nothing,
+        OnDisks lying_fsync_persists_nothing,
+        OnDisks bit_flips_can_be_repaired,
+        OnDisks truncation_can_be_repaired,
+        OnDisks restore_rolls_back_to_the_checkpoint,
+        OnDisks wiped_disk_is_empty_and_writable,
+        OnDisks mount_fails_without_a_fuse_device,
+        OnDisks unload_copies_files_to_the_real_directory,
+        Outside mount_is_invisible_to_the_host,
         OnDisks mounts_and_waits,
     ])
 }
@@ -66,22 +66,22 @@ const N1: Node = Node(1);
 struct Rig {
     disks: FuseDisks,
     path: PathBuf,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
-fn rig(inside: &Sandbox) -> Rig {
-    rig_with(inside, Directories::Journalled)
+fn rig(sandbox: &Sandbox) -> Rig {
+    rig_with(sandbox, Directories::Journalled)
 }
 
-fn rig_with(inside: &Sandbox, directories: Directories) -> Rig {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("data");
+fn rig_with(sandbox: &Sandbox, directories: Directories) -> Rig {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("data");
     fs::create_dir(&path).unwrap();
     let paths = BTreeMap::from([(N1, path.clone())]);
     Rig {
-        disks: FuseDisks::mount(inside, paths, directories).unwrap(),
+        disks: FuseDisks::mount(sandbox, paths, directories).unwrap(),
         path,
-        _folder: folder,
+        _directory: directory,
     }
 }
 
@@ -113,8 +113,8 @@ fn errno(result: io::Result<impl Sized>) -> Option<i32> {
 
 // ---------------------------------------------------------------- a file system
 
-fn files_can_be_mapped_locked_preallocated_and_read_directly(inside: &Sandbox) {
-    let rig = rig(inside);
+fn supports_mmap_flock_fallocate_and_direct_io(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
     let file = File::options()
         .read(true)
         .write(true)
@@ -123,7 +123,8 @@ fn files_can_be_mapped_locked_preallocated_and_read_directly(inside: &Sandbox) {
         .unwrap();
     fallocate(&file, FallocateFlags::empty(), 0, 64 << 20).unwrap();
     assert_eq!(file.metadata().unwrap().len(), 64 << 20);
-    // SAFETY: a fresh mapping of 8 KiB of a longer file, unmapped only at the end of the process.
+    // SAFETY: this is a new 8 KiB mapping of a longer file, and it is not used after the munmap
+    // below.
     let map = unsafe {
         let protection = libc::PROT_READ | libc::PROT_WRITE;
         let fd = file.as_raw_fd();
@@ -145,7 +146,7 @@ fn files_can_be_mapped_locked_preallocated_and_read_directly(inside: &Sandbox) {
     let mut byte = [0];
     file.read_exact_at(&mut byte, 5000).unwrap();
     assert_eq!(byte, [42]);
-    // SAFETY: exactly the mapping from above, and nobody uses it any more.
+    // SAFETY: this is exactly the mapping created above, and it is not used afterward.
     assert_eq!(unsafe { libc::munmap(map.as_mut_ptr().cast(), 8192) }, 0);
 
     let lock = Flock::lock(file, FlockArg::LockExclusiveNonblock).unwrap();
@@ -164,15 +165,15 @@ fn files_can_be_mapped_locked_preallocated_and_read_directly(inside: &Sandbox) {
     assert_eq!((read, buffer[from + 5000]), (8192, 42));
     drop(lock);
     drop(direct);
-    // What was mapped and synced is durable like anything else.
+    // Data written through a mapping is durable after an fsync.
     let _ = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
     assert_eq!(fs::read(rig.at("db")).unwrap()[5000], 42);
 }
 
 // ---------------------------------------------------------------- power
 
-fn exactly_the_unsynced_bytes_are_gone(inside: &Sandbox) {
-    let rig = rig(inside);
+fn power_loss_drops_exactly_the_unsynced_bytes(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
     let mut file = rig.synced("log", b"synced");
     file.write_all(b" unsynced").unwrap();
     fs::write(rig.at("new"), "never synced").unwrap();
@@ -185,8 +186,8 @@ fn exactly_the_unsynced_bytes_are_gone(inside: &Sandbox) {
     assert_eq!((lost.files, lost.bytes, lost.names), (0, 0, 0));
 }
 
-fn a_rename_survives_once_it_is_synced(inside: &Sandbox) {
-    let rig = rig(inside);
+fn rename_survives_only_after_a_sync(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
     rig.synced("old", b"old");
     rig.synced("new", b"new");
     fs::rename(rig.at("new"), rig.at("old")).unwrap();
@@ -200,8 +201,8 @@ fn a_rename_survives_once_it_is_synced(inside: &Sandbox) {
     assert_eq!(fs::read(rig.at("old")).unwrap(), b"new");
 }
 
-fn a_strict_disk_forgets_names(inside: &Sandbox) {
-    let rig = rig_with(inside, Directories::Strict);
+fn strict_mode_loses_unsynced_directory_entries(sandbox: &Sandbox) {
+    let rig = rig_with(sandbox, Directories::Strict);
     rig.synced("lost", b"bytes");
     let _ = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
     assert_eq!(rig.names(), [""; 0]);
@@ -211,11 +212,12 @@ fn a_strict_disk_forgets_names(inside: &Sandbox) {
     assert_eq!(rig.names(), ["kept"]);
 }
 
-fn what_survives_in_part_is_drawn_from_the_seed(inside: &Sandbox) {
-    let rig = rig(inside);
-    // In memory before they are written: a write from pages that are not may reach us in two.
+fn partial_survival_is_determined_by_the_seed(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
+    // Allocate the buffers first, because the kernel may split a write whose source pages are not
+    // resident.
     let [old, z, y] = [b'.', b'Z', b'Y'].map(|byte| vec![byte; 4096]);
-    // Each sector as one letter: what it holds throughout.
+    // Returns one letter per sector: the byte with which the sector is filled.
     let tear = |seed, keep| {
         let file = rig.synced("log", &[&old[..], &old].concat());
         file.write_all_at(&z, 0).unwrap();
@@ -227,7 +229,7 @@ fn what_survives_in_part_is_drawn_from_the_seed(inside: &Sandbox) {
         let letter = |sector: &[u8]| {
             assert!(
                 sector.iter().all(|byte| *byte == sector[0]),
-                "written as a whole"
+                "each sector is written atomically"
             );
             char::from(sector[0])
         };
@@ -239,10 +241,10 @@ fn what_survives_in_part_is_drawn_from_the_seed(inside: &Sandbox) {
     let is_torn = |letters: &String| letters[..8].contains('.') && letters[..8].contains('Z');
     assert!(
         torn.iter().any(is_torn),
-        "in eight losses one write is torn: {torn:?}"
+        "one of eight power losses tears a write: {torn:?}"
     );
     let some = all(Keep::Some);
-    assert!(!some.iter().any(is_torn), "writes survive whole: {some:?}");
+    assert!(!some.iter().any(is_torn), "no write is torn: {some:?}");
     assert!(
         some.iter().any(|letters| letters.starts_with('Z')),
         "{some:?}"
@@ -253,8 +255,8 @@ fn what_survives_in_part_is_drawn_from_the_seed(inside: &Sandbox) {
     );
 }
 
-fn a_file_that_was_open_before_the_power_loss_is_dead(inside: &Sandbox) {
-    let rig = rig(inside);
+fn open_file_returns_eio_after_a_power_loss(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
     let mut file = rig.synced("log", b"synced");
     let _ = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
     assert_eq!(errno(file.write_all(b"late")), Some(libc::EIO));
@@ -262,61 +264,61 @@ fn a_file_that_was_open_before_the_power_loss_is_dead(inside: &Sandbox) {
     assert_eq!(fs::read(rig.at("log")).unwrap(), b"synced");
 }
 
-// ---------------------------------------------------------------- ailments
+// ---------------------------------------------------------------- disk faults
 
-/// Installs it, lets `during` meet it, heals it; returns how many requests met it.
-fn while_ill(rig: &Rig, ailment: Ailment, during: impl FnOnce()) -> u64 {
+/// Runs `during` while `ailment` is active. Returns the number of requests that hit the fault.
+fn with_fault(rig: &Rig, ailment: Ailment, during: impl FnOnce()) -> u64 {
     let id = rig.disks.install(N1, ailment).unwrap();
     assert_eq!(rig.disks.met(id).unwrap(), 0);
     during();
-    let met = rig.disks.met(id).unwrap();
-    assert_eq!(rig.disks.heal(id).unwrap(), met);
+    let hits = rig.disks.met(id).unwrap();
+    assert_eq!(rig.disks.heal(id).unwrap(), hits);
     assert_eq!(rig.disks.ailments(), []);
     let twice = rig.disks.heal(id).unwrap_err();
     assert!(matches!(twice, DiskError::NoSuchAilment(_)));
-    met
+    hits
 }
 
-fn reads_fail_until_healed(inside: &Sandbox) {
-    let rig = rig(inside);
+fn reads_fail_until_healed(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
     let _open = rig.synced("log", b"bytes");
     assert_eq!(
         fs::read(rig.at("log")).unwrap(),
         b"bytes",
-        "now in the kernel's cache"
+        "this read fills the page cache"
     );
-    let met = while_ill(&rig, Ailment::ReadError, || {
+    let hits = with_fault(&rig, Ailment::ReadError, || {
         assert_eq!(errno(fs::read(rig.at("log"))), Some(libc::EIO));
         fs::write(rig.at("other"), "can be written").unwrap();
     });
-    assert!(met > 0);
+    assert!(hits > 0);
     assert_eq!(fs::read(rig.at("log")).unwrap(), b"bytes");
 }
 
-fn writes_fail_until_healed(inside: &Sandbox) {
-    let rig = rig(inside);
+fn writes_fail_until_healed(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
     let mut file = rig.synced("log", b"bytes");
-    let met = while_ill(&rig, Ailment::WriteError, || {
+    let hits = with_fault(&rig, Ailment::WriteError, || {
         assert_eq!(errno(file.write_all(b"more")), Some(libc::EIO));
     });
-    assert!(met > 0);
+    assert!(hits > 0);
     assert_eq!(fs::read(rig.at("log")).unwrap(), b"bytes");
     file.write_all(b" more").unwrap();
     assert_eq!(fs::read(rig.at("log")).unwrap(), b"bytes more");
 }
 
-fn a_failed_fsync_loses_what_it_was_to_write(inside: &Sandbox) {
-    let rig = rig(inside);
+fn failed_fsync_loses_its_data(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
     let mut file = rig.synced("log", b"synced");
-    let met = while_ill(&rig, Ailment::FsyncError, || {
+    let hits = with_fault(&rig, Ailment::FsyncError, || {
         file.write_all(b" lost").unwrap();
         assert_eq!(errno(file.sync_data()), Some(libc::EIO));
     });
-    assert_eq!(met, 1);
+    assert_eq!(hits, 1);
     assert_eq!(
         fs::read(rig.at("log")).unwrap(),
         b"synced lost",
-        "in the cache as long as it runs"
+        "the data stays readable until the power loss"
     );
     file.write_all(b" later").unwrap();
     file.sync_all().unwrap();
@@ -325,31 +327,31 @@ fn a_failed_fsync_loses_what_it_was_to_write(inside: &Sandbox) {
     assert_eq!(
         fs::read(rig.at("log")).unwrap(),
         b"synced\0\0\0\0\0 later",
-        "exactly what the failed fsync was to write is gone"
+        "exactly the data of the failed fsync is lost"
     );
 }
 
-fn a_full_disk_takes_no_more_until_healed(inside: &Sandbox) {
-    let rig = rig(inside);
+fn full_disk_rejects_allocations_until_healed(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
     let mut file = rig.synced("log", b"bytes");
-    let met = while_ill(&rig, Ailment::Full, || {
+    let hits = with_fault(&rig, Ailment::Full, || {
         assert_eq!(errno(file.write_all(b"more")), Some(libc::ENOSPC));
         assert_eq!(errno(fs::create_dir(rig.at("d"))), Some(libc::ENOSPC));
         let grown = fallocate(&file, FallocateFlags::empty(), 0, 9999);
         assert_eq!(grown.unwrap_err(), nix::errno::Errno::ENOSPC);
         file.write_all_at(b"BYTES", 0).unwrap();
     });
-    assert_eq!(met, 3);
+    assert_eq!(hits, 3);
     file.seek(SeekFrom::End(0)).unwrap();
     file.write_all(b" more").unwrap();
     assert_eq!(fs::read(rig.at("log")).unwrap(), b"BYTES more");
 }
 
-fn fsync_is_slower_until_healed(inside: &Sandbox) {
-    let rig = rig(inside);
+fn fsync_is_slower_until_healed(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
     let mut file = rig.synced("log", b"bytes");
     let slow = Ailment::SlowFsync(Duration::from_millis(50));
-    let met = while_ill(&rig, slow, || {
+    let hits = with_fault(&rig, slow, || {
         for _ in 0..3 {
             file.write_all(b"x").unwrap();
             let began = Instant::now();
@@ -357,8 +359,8 @@ fn fsync_is_slower_until_healed(inside: &Sandbox) {
             assert!(began.elapsed() >= Duration::from_millis(50));
         }
     });
-    assert_eq!(met, 3);
-    // What still waits when it heals goes out at once.
+    assert_eq!(hits, 3);
+    // The heal releases a delayed fsync immediately.
     let id = rig
         .disks
         .install(N1, Ailment::SlowFsync(Duration::from_secs(2)))
@@ -366,23 +368,23 @@ fn fsync_is_slower_until_healed(inside: &Sandbox) {
     let began = Instant::now();
     std::thread::scope(|scope| {
         let waits = scope.spawn(|| file.sync_all().unwrap());
-        support::eventually("it waits", || rig.disks.met(id).unwrap() == 1);
+        support::eventually("the fsync is delayed", || rig.disks.met(id).unwrap() == 1);
         rig.disks.heal(id).unwrap();
         waits.join().unwrap();
     });
     assert!(began.elapsed() < Duration::from_millis(1500));
 }
 
-fn a_power_loss_during_a_slow_fsync_takes_what_it_was_to_write(inside: &Sandbox) {
+fn interrupted_slow_fsync_persists_nothing(sandbox: &Sandbox) {
     for (is_killed, left) in [(true, "synced"), (false, "synced and more")] {
-        let rig = rig(inside);
+        let rig = rig(sandbox);
         rig.synced("log", b"synced")
             .write_all(b" and more")
             .unwrap();
         let slow = Ailment::SlowFsync(Duration::from_secs(2));
         let id = rig.disks.install(N1, slow).unwrap();
         let mut sync = Command::new("sync").arg(rig.at("log")).spawn().unwrap();
-        support::eventually("it waits", || rig.disks.met(id).unwrap() == 1);
+        support::eventually("the fsync is delayed", || rig.disks.met(id).unwrap() == 1);
         if is_killed {
             sync.kill().unwrap();
         }
@@ -393,14 +395,14 @@ fn a_power_loss_during_a_slow_fsync_takes_what_it_was_to_write(inside: &Sandbox)
     }
 }
 
-fn a_lying_fsync_keeps_nothing(inside: &Sandbox) {
-    let rig = rig(inside);
+fn lying_fsync_persists_nothing(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
     let mut file = rig.synced("log", b"synced");
-    let met = while_ill(&rig, Ailment::LyingFsync, || {
+    let hits = with_fault(&rig, Ailment::LyingFsync, || {
         file.write_all(b" lied").unwrap();
         file.sync_all().unwrap();
     });
-    assert_eq!(met, 1);
+    assert_eq!(hits, 1);
     drop(file);
     let lost = rig.disks.lose_power(N1, Keep::Nothing, 0).unwrap();
     assert_eq!(fs::read(rig.at("log")).unwrap(), b"synced");
@@ -418,12 +420,12 @@ fn bits(bytes: &[u8]) -> u32 {
     bytes.iter().map(|byte| byte.count_ones()).sum()
 }
 
-fn a_bit_flips_and_flips_back(inside: &Sandbox) {
-    let rig = rig(inside);
+fn bit_flips_can_be_repaired(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
     let empty = rig.disks.damage(N1, Damage::BitFlip(1), 0).unwrap_err();
-    assert_eq!(
-        empty.to_string(),
-        "there is nothing on the disk of n1 for bit-flip 1"
+    assert!(
+        matches!(empty, DiskError::Nothing { node: N1, .. }),
+        "{empty}"
     );
     drop(rig.synced("a", &[0; 5000]));
     fs::write(rig.at("b"), [0; 5000]).unwrap();
@@ -435,7 +437,7 @@ fn a_bit_flips_and_flips_back(inside: &Sandbox) {
     for (name, bytes) in ["a", "b"].iter().zip(&flipped) {
         assert_eq!(damaged.files.contains(*name), bits(bytes) > 0);
     }
-    // One of them is written over: that one stays as it is.
+    // Overwrite one damaged byte. The repair must leave it alone.
     let over = flipped.iter().position(|bytes| bits(bytes) > 0).unwrap();
     let at = flipped[over].iter().position(|byte| *byte != 0).unwrap();
     let file = OpenOptions::new()
@@ -447,7 +449,7 @@ fn a_bit_flips_and_flips_back(inside: &Sandbox) {
     rig.disks.repair(N1).unwrap();
     let left = read();
     assert_eq!((bits(&left[0]) + bits(&left[1]), left[over][at]), (8, 255));
-    // Of more than there are, all: none is hit twice, and whole again.
+    // If more bits are requested than exist, each is flipped once, and the repair restores all.
     fs::remove_file(rig.at("a")).unwrap();
     fs::write(rig.at("b"), [0; 1000]).unwrap();
     let damaged = rig.disks.damage(N1, Damage::BitFlip(u16::MAX), 7).unwrap();
@@ -457,8 +459,8 @@ fn a_bit_flips_and_flips_back(inside: &Sandbox) {
     assert_eq!(fs::read(rig.at("b")).unwrap(), [0; 1000]);
 }
 
-fn a_file_is_cut_and_made_whole(inside: &Sandbox) {
-    let rig = rig(inside);
+fn truncation_can_be_repaired(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
     let whole: Vec<u8> = (0..=255).cycle().take(10_000).collect();
     drop(rig.synced("a", &whole));
     let damaged = rig.disks.damage(N1, Damage::Truncate, 7).unwrap();
@@ -470,8 +472,8 @@ fn a_file_is_cut_and_made_whole(inside: &Sandbox) {
     assert_eq!(fs::read(rig.at("a")).unwrap(), whole);
 }
 
-fn an_older_copy_is_restored(inside: &Sandbox) {
-    let rig = rig(inside);
+fn restore_rolls_back_to_the_checkpoint(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
     drop(rig.synced("a", b"older"));
     rig.disks.remember();
     fs::write(rig.at("a"), "newer").unwrap();
@@ -485,8 +487,8 @@ fn an_older_copy_is_restored(inside: &Sandbox) {
     assert_eq!(fs::read(rig.at("b")).unwrap(), b"new");
 }
 
-fn a_wiped_disk_is_empty(inside: &Sandbox) {
-    let rig = rig(inside);
+fn wiped_disk_is_empty_and_writable(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
     fs::create_dir(rig.at("d")).unwrap();
     drop(rig.synced("d/a", b"bytes"));
     let damaged = rig.disks.damage(N1, Damage::Wipe, 0).unwrap();
@@ -498,28 +500,26 @@ fn a_wiped_disk_is_empty(inside: &Sandbox) {
 
 // ---------------------------------------------------------------- mounts
 
-fn without_fuse_the_error_says_what_to_do(inside: &Sandbox) {
+fn mount_fails_without_a_fuse_device(sandbox: &Sandbox) {
     use nix::mount::{MsFlags, mount};
     let none = None::<&str>;
     mount(Some("/dev/null"), "/dev/fuse", none, MsFlags::MS_BIND, none).unwrap();
-    let folder = tempfile::tempdir().unwrap();
-    let paths = BTreeMap::from([(N1, folder.path().to_owned())]);
-    // A device that opens and is none of FUSE's: the kernel says so at the mount.
-    let error = FuseDisks::mount(inside, paths.clone(), Directories::Journalled);
-    let text = error.err().unwrap().to_string();
-    assert!(text.contains(": mount: "), "{text}");
+    let directory = tempfile::tempdir().unwrap();
+    let paths = BTreeMap::from([(N1, directory.path().to_owned())]);
+    // The device can be opened but is not FUSE, so the mount call fails.
+    let result = FuseDisks::mount(sandbox, paths.clone(), Directories::Journalled);
+    assert!(matches!(result, Err(DiskError::Call { call: "mount", .. })));
     let flags = MsFlags::empty();
     mount(Some("tmpfs"), "/dev", Some("tmpfs"), flags, none).unwrap();
-    let error = FuseDisks::mount(inside, paths, Directories::Journalled);
-    assert_eq!(
-        error.err().unwrap().to_string(),
-        "cannot open /dev/fuse: No such file or directory (os error 2); load the module (`sudo \
-         modprobe fuse`), or start the container with `--device /dev/fuse`"
-    );
+    let result = FuseDisks::mount(sandbox, paths, Directories::Journalled);
+    let Err(DiskError::Fuse { source, .. }) = result else {
+        panic!("expected DiskError::Fuse")
+    };
+    assert_eq!(source.kind(), io::ErrorKind::NotFound);
 }
 
-fn an_unloaded_disk_leaves_its_files(inside: &Sandbox) {
-    let rig = rig(inside);
+fn unload_copies_files_to_the_real_directory(sandbox: &Sandbox) {
+    let rig = rig(sandbox);
     fs::create_dir(rig.at("d")).unwrap();
     drop(rig.synced("d/a", b"synced"));
     fs::write(rig.at("b"), "not synced").unwrap();
@@ -532,57 +532,57 @@ fn an_unloaded_disk_leaves_its_files(inside: &Sandbox) {
     assert_eq!(fs::read(rig.at("s")).unwrap(), b"not synced");
 }
 
-/// Shows where it is mounted, and stays.
-fn mounts_and_waits(inside: &Sandbox) {
+/// Mounts a disk, prints `mounted`, and keeps writing to it until killed.
+fn mounts_and_waits(sandbox: &Sandbox) {
     if std::env::var_os("ORDEAL_TEST_WAITS").is_none() {
-        // As a test of its own it has nothing to say.
+        // Do nothing unless `mount_is_invisible_to_the_host` started this case.
         return;
     }
-    let folder = PathBuf::from(std::env::var("ORDEAL_TEST_FOLDER").unwrap());
-    let paths = BTreeMap::from([(N1, folder.clone())]);
-    let _disks = FuseDisks::mount(inside, paths, Directories::Journalled).unwrap();
-    fs::write(folder.join("inside"), "seen by the sandbox only").unwrap();
+    let directory = PathBuf::from(std::env::var("ORDEAL_TEST_DIRECTORY").unwrap());
+    let paths = BTreeMap::from([(N1, directory.clone())]);
+    let _disks = FuseDisks::mount(sandbox, paths, Directories::Journalled).unwrap();
+    fs::write(directory.join("inside"), "seen by the sandbox only").unwrap();
     println!("mounted");
-    // Not from this process: a thread of the one that serves a disk waits for an answer that nobody
-    // gives any more, when both are killed, and nothing ends it.
+    // Write from a child process. A thread of the serving process that is killed during a request
+    // would wait forever for the reply.
     let busy = "while :; do echo busy >busy && sync busy; done";
     let mut writer = Command::new("sh");
-    writer.args(["-c", busy]).current_dir(&folder);
+    writer.args(["-c", busy]).current_dir(&directory);
     let _ = writer.status().unwrap();
 }
 
-fn the_mount_is_the_sandboxes_own() {
-    let folder = tempfile::tempdir().unwrap();
+fn mount_is_invisible_to_the_host() {
+    let directory = tempfile::tempdir().unwrap();
     let before = fs::read_to_string("/proc/self/mounts").unwrap();
     let mut child = support::case("mounts_and_waits")
         .env("ORDEAL_TEST_WAITS", "1")
-        .env("ORDEAL_TEST_FOLDER", folder.path())
+        .env("ORDEAL_TEST_DIRECTORY", directory.path())
         .stdout(std::process::Stdio::piped())
         .spawn()
         .unwrap();
-    let mut said = [0; 8];
+    let mut prefix = [0; 8];
     child
         .stdout
         .as_mut()
         .unwrap()
-        .read_exact(&mut said)
+        .read_exact(&mut prefix)
         .unwrap();
-    if &said == b"lacking:" {
+    if &prefix == b"lacking:" {
         let mut why = String::new();
         let mut rest = child.stdout.take().unwrap();
         rest.read_to_string(&mut why).unwrap();
         child.wait().unwrap();
         return support::lacks("fuse", why.trim());
     }
-    assert_eq!(&said, b"mounted\n");
+    assert_eq!(&prefix, b"mounted\n");
     assert_eq!(
-        fs::read_dir(folder.path()).unwrap().count(),
+        fs::read_dir(directory.path()).unwrap().count(),
         0,
-        "the host sees nothing of it"
+        "the host does not see the mount's contents"
     );
     assert_eq!(fs::read_to_string("/proc/self/mounts").unwrap(), before);
     child.kill().unwrap();
     child.wait().unwrap();
     assert_eq!(fs::read_to_string("/proc/self/mounts").unwrap(), before);
-    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
+    assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
 }

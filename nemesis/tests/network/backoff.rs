@@ -1,5 +1,5 @@
-//! TCP's own back-off, where nothing bounds it: what a cut tells of it, and what it does not do for
-//! that.
+//! Tests that partitions report the remaining TCP backoff if it is not capped, without sending
+//! packets or waiting in order to measure it.
 
 use std::{
     io::{Read, Write},
@@ -21,14 +21,14 @@ use ordeal_nemesis::{
 };
 
 use crate::{
-    echo, half, serve_echo, support,
+    echo, partial_install, serve_echo, support,
     support::probes::{at, set},
     switch,
 };
 
 const RTO_MAX: &str = "/proc/sys/net/ipv4/tcp_rto_max_ms";
 
-/// A network that leaves it to the kernel, whose default is 120 s.
+/// Creates a network that keeps the kernel's default backoff limit of 120 s.
 fn unbounded(sandbox: &Sandbox) -> Arc<Switch> {
     let options = SwitchOptions {
         backoff: TcpBackoff::Kernel,
@@ -39,7 +39,7 @@ fn unbounded(sandbox: &Sandbox) -> Arc<Switch> {
     Arc::new(switch)
 }
 
-/// A connection from n2 to n1 that has carried data, as nodes keep it.
+/// Opens a connection from n2 to n1 and uses it once, like a long-lived connection between nodes.
 fn own_connection(network: &Switch) -> TcpStream {
     serve_echo(network, Node(1));
     let dial = || TcpStream::connect(at(Node(1).into())).unwrap();
@@ -51,38 +51,42 @@ fn own_connection(network: &Switch) -> TcpStream {
     own
 }
 
-pub(crate) fn tcp_backoff_outlasts_a_cut_where_it_is_not_bounded(sandbox: &Sandbox) {
+pub(crate) fn uncapped_backoff_outlasts_a_partition(sandbox: &Sandbox) {
     let switch = unbounded(sandbox);
     let grudge = Grudge::one_way(&set(&[1]), &set(&[2]));
     let mut old = OldConnection::over(&*switch, &grudge).unwrap();
     let cut = switch.cut(&grudge).unwrap();
     old.send().unwrap();
-    // Sent after 0, 0.2, 0.6 and 1.4 s: healed in between, it is seen by the next attempt.
-    support::eventually("the attempt at 0.6 s", || {
+    // Transmissions occur at 0, 0.2, 0.6 and 1.4 s. After a heal between the last two, the fourth
+    // succeeds.
+    support::eventually("the retransmission at 0.6 s is dropped", || {
         switch.dropped(cut).unwrap().total() >= 3
     });
     let unhealed = OldConnection::over(&*switch, &grudge);
-    assert!(unhealed.is_none(), "nobody connects over a cut");
+    assert!(unhealed.is_none(), "connecting fails during the partition");
     let _ = switch.heal(cut).unwrap();
     let resumed = old.resumes(Duration::from_secs(30));
-    assert!(resumed.is_some(), "it carries data again");
+    assert!(resumed.is_some(), "the connection resumes");
     let edge = Grudge::clients(&set(&[1]));
-    assert!(OldConnection::over(&*switch, &edge).is_none(), "only nodes");
+    assert!(
+        OldConnection::over(&*switch, &edge).is_none(),
+        "client edges are not used"
+    );
 }
 
-/// Two cuts of the same edges: the second begins when it is planned to, however short, and the
-/// first is healed before the connection goes on, which is when it said.
-pub(crate) fn a_cut_is_over_at_its_heal_and_tells_the_backoff(sandbox: &Sandbox) {
+/// Runs two partitions of the same edges. The second must start on schedule, and the first must be
+/// healed before the connection resumes, at the time that it reported.
+pub(crate) fn heal_reports_the_backoff_without_waiting(sandbox: &Sandbox) {
     let bounded = switch(sandbox, 2);
     assert!(bounded.bounds_tcp_backoff() || !Path::new(RTO_MAX).exists());
     if bounded.bounds_tcp_backoff() {
         let run = Run::of(&[("isolate n1", 0, 300)]);
-        let report = speaking(&Arc::new(bounded), |network| run.inject(network, |_| {}));
+        let report = with_traffic(&Arc::new(bounded), |network| run.inject(network, |_| {}));
         assert_eq!(report.resumed_after(0), None);
     }
     let network = unbounded(sandbox);
     let mut own = own_connection(&network);
-    // Sent after 0, 0.2, 0.6 and 1.4 s, and healed in between.
+    // Transmissions occur at 0, 0.2, 0.6 and 1.4 s, and the heal falls between the last two.
     let sending = Mutex::new(Some(own.try_clone().unwrap()));
     let send = |event: &FaultEvent| {
         if event.what == FaultPhase::Installed
@@ -92,29 +96,37 @@ pub(crate) fn a_cut_is_over_at_its_heal_and_tells_the_backoff(sandbox: &Sandbox)
         }
     };
     let run = Run::of(&[("isolate n1", 0, 900), ("isolate n1", 200, 300)]);
-    let report = speaking(&network, |network| run.inject(network, send));
+    let report = with_traffic(&network, |network| run.inject(network, send));
     let second = &report.records[1];
     assert!(second.effect.is_installed() && second.healed, "{second:?}");
 
     own.read_exact(&mut [0]).unwrap();
-    let went_on = run.began.elapsed();
+    let resumed_at = run.began.elapsed();
     let (healing, healed) = (
         report.at(0, FaultPhase::Healing),
         report.at(0, FaultPhase::Healed),
     );
-    let told = report.resumed_after(0).expect("it is told");
-    assert!(healed < healing + told, "{healed:?}, {healing:?}, {told:?}");
-    // Nothing is sent before its time; half of it is for a machine that is slow to read.
-    let earliest = healing + told / 2;
-    assert!(went_on >= earliest, "{went_on:?}, {healing:?}, {told:?}");
+    let backoff = report.resumed_after(0).expect("the backoff is reported");
+    assert!(
+        healed < healing + backoff,
+        "{healed:?}, {healing:?}, {backoff:?}"
+    );
+    // The retransmission cannot be early. Allow half of the backoff for reading the timers on a
+    // slow machine.
+    let earliest = healing + backoff / 2;
+    assert!(
+        resumed_at >= earliest,
+        "{resumed_at:?}, {healing:?}, {backoff:?}"
+    );
 }
 
-/// As long as this a cut lasts that ended connections when TCP counted its attempts as usual and
-/// made them every second.
+/// A partition length that connections would not survive with a one-second backoff cap and the
+/// default retry counts.
 const LONG: Duration = Duration::from_secs(20);
 
-/// One that has sent, one that its process has closed, and one that is not there yet.
-pub(crate) fn connections_live_through_a_long_cut(sandbox: &Sandbox) {
+/// Covers a connection with unacknowledged data, one that its process has closed, and one that is
+/// still connecting.
+pub(crate) fn connections_survive_a_long_partition(sandbox: &Sandbox) {
     let network = Arc::new(switch(sandbox, 2));
     let mut open = own_connection(&network);
     open.set_read_timeout(Some(2 * LONG)).unwrap();
@@ -124,8 +136,8 @@ pub(crate) fn connections_live_through_a_long_cut(sandbox: &Sandbox) {
     let to = listener.local_addr().unwrap();
     let dial = move || TcpStream::connect(to).unwrap();
     let dialing = network.namespace(Node(2)).spawn("dial", dial).unwrap();
-    let (mut closed, (mut heard, _)) = (dialing.join().unwrap(), listener.accept().unwrap());
-    heard.set_read_timeout(Some(2 * LONG)).unwrap();
+    let (mut closed, (mut receiver, _)) = (dialing.join().unwrap(), listener.accept().unwrap());
+    receiver.set_read_timeout(Some(2 * LONG)).unwrap();
 
     let cut = network.cut(&Grudge::isolate(Node(1), 2)).unwrap();
     open.write_all(&[2]).unwrap();
@@ -137,22 +149,22 @@ pub(crate) fn connections_live_through_a_long_cut(sandbox: &Sandbox) {
 
     open.read_exact(&mut [0]).unwrap();
     echo(&mut open, 3).unwrap();
-    let mut said = String::new();
-    heard.read_to_string(&mut said).unwrap();
-    assert_eq!(said, "goodbye");
+    let mut received = String::new();
+    receiver.read_to_string(&mut received).unwrap();
+    assert_eq!(received, "goodbye");
     drop(late.join().unwrap());
 }
 
-pub(crate) fn a_stopped_run_waits_for_no_connection(sandbox: &Sandbox) {
+pub(crate) fn stopped_run_does_not_wait_for_backoff(sandbox: &Sandbox) {
     let network = unbounded(sandbox);
     let mut own = own_connection(&network);
     let run = Run::of(&[("cut n2 -> n1", 0, 60_000)]);
     let report = std::thread::scope(|scope| {
         scope.spawn(|| {
-            support::eventually("the cut", || !network.cuts().is_empty());
+            support::eventually("the partition is installed", || !network.cuts().is_empty());
             own.write_all(&[2]).unwrap();
             let cut = network.cuts()[0];
-            support::eventually("the attempt at 0.6 s", || {
+            support::eventually("the retransmission at 0.6 s is dropped", || {
                 network.dropped(cut).unwrap().total() >= 3
             });
             run.stop.request();
@@ -163,12 +175,15 @@ pub(crate) fn a_stopped_run_waits_for_no_connection(sandbox: &Sandbox) {
         report.at(0, FaultPhase::Healing),
         report.at(0, FaultPhase::Healed),
     );
-    let told = report.resumed_after(0).expect("it is told");
-    assert!(healed < healing + told, "{healed:?}, {healing:?}, {told:?}");
+    let backoff = report.resumed_after(0).expect("the backoff is reported");
+    assert!(
+        healed < healing + backoff,
+        "{healed:?}, {healing:?}, {backoff:?}"
+    );
     own.read_exact(&mut [0]).unwrap();
 }
 
-pub(crate) fn a_cut_that_nobody_meets_is_met_by_nothing_of_ours(sandbox: &Sandbox) {
+pub(crate) fn measuring_backoff_sends_no_packets(sandbox: &Sandbox) {
     let network = unbounded(sandbox);
     let mut idle = own_connection(&network);
     let run = Run::of(&[("isolate n1", 0, 300)]);
@@ -181,7 +196,7 @@ pub(crate) fn a_cut_that_nobody_meets_is_met_by_nothing_of_ours(sandbox: &Sandbo
     echo(&mut idle, 2).unwrap();
 }
 
-/// A schedule, to be run once.
+/// A schedule that is run once.
 struct Run {
     faults: Vec<PlannedFault>,
     stop: Stop,
@@ -195,7 +210,7 @@ struct RunReport {
 }
 
 impl Run {
-    /// Faults, each with when and for how long.
+    /// Creates a run from faults, each with its start time and duration in milliseconds.
     fn of(faults: &[(&str, u64, u64)]) -> Self {
         let planned = |(id, (fault, at_ms, for_ms)): (u32, &(&str, u64, u64))| PlannedFault {
             id,
@@ -210,10 +225,14 @@ impl Run {
         }
     }
 
-    fn inject(&self, network: Arc<dyn Network>, heard: impl Fn(&FaultEvent) + Sync) -> RunReport {
+    fn inject(
+        &self,
+        network: Arc<dyn Network>,
+        on_event: impl Fn(&FaultEvent) + Sync,
+    ) -> RunReport {
         let events = Mutex::new(Vec::new());
         let sink = |event: FaultEvent| {
-            heard(&event);
+            on_event(&event);
             events.lock().unwrap().push(event);
         };
         let levers = Levers {
@@ -224,7 +243,7 @@ impl Run {
             nodes: 2,
             spares: 0,
             levers: &levers,
-            observer: &half::Nobody,
+            observer: &partial_install::NoObserver,
             clock: &|| u64::try_from(self.began.elapsed().as_nanos()).unwrap(),
             sink: &sink,
             stop: &self.stop,
@@ -240,14 +259,14 @@ impl Run {
 }
 
 impl RunReport {
-    /// When this came of a fault, since the beginning.
-    fn at(&self, fault: u32, what: FaultPhase) -> Duration {
-        let is_it = |event: &&FaultEvent| event.fault == fault && event.what == what;
+    /// Returns the time at which `fault` reached `phase`, relative to the start of the run.
+    fn at(&self, fault: u32, phase: FaultPhase) -> Duration {
+        let is_it = |event: &&FaultEvent| event.fault == fault && event.what == phase;
         let event = self.events.iter().find(is_it);
         Duration::from_nanos(event.unwrap_or_else(|| panic!("{self:?}")).time_ns)
     }
 
-    /// How long the back-off lasted after the heal, by the fault's proof.
+    /// Returns the backoff that remained after the heal, according to the fault's confirmation.
     fn resumed_after(&self, fault: usize) -> Option<Duration> {
         let Effect::Installed(Proof::Cut(dropped)) = &self.records[fault].effect else {
             panic!("{self:?}")
@@ -256,13 +275,13 @@ impl RunReport {
     }
 }
 
-/// Does it while n1 sends datagrams to n2, as somebody has to meet a cut.
-fn speaking<T>(network: &Arc<Switch>, work: impl FnOnce(Arc<dyn Network>) -> T) -> T {
+/// Runs `work` while n1 sends datagrams to n2, so that partitions are hit and can be confirmed.
+fn with_traffic<T>(network: &Arc<Switch>, work: impl FnOnce(Arc<dyn Network>) -> T) -> T {
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let speak = || UdpSocket::bind((address(Node(1)), 0)).unwrap();
-        let speaking = network.namespace(Node(1)).spawn("speak", speak).unwrap();
-        let socket = speaking.join().unwrap();
+        let bind = || UdpSocket::bind((address(Node(1)), 0)).unwrap();
+        let binding = network.namespace(Node(1)).spawn("bind", bind).unwrap();
+        let socket = binding.join().unwrap();
         scope.spawn(|| {
             let socket = socket;
             while !done.load(Relaxed) {

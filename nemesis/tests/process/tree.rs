@@ -1,5 +1,5 @@
-//! Nodes of several processes: scripts around a server, servers with workers, daemons, and a
-//! process whose main thread has ended. Whatever is done to a node is done to all of it.
+//! Tests that faults reach every process of a node: wrapper scripts, workers, daemons, and
+//! processes whose main thread has exited.
 
 use std::{
     collections::BTreeSet, fs, net::TcpListener, path::Path, process::Command, sync::Arc,
@@ -19,23 +19,24 @@ use ordeal_nemesis::{
     sandbox::Sandbox,
 };
 
-use crate::{N1, Rig, exists, letters, on_sigterm, sleeps, support};
+use crate::{N1, Rig, exists, on_sigterm, sleeps, support, thread_states};
 
 // ---------------------------------------------------------------- programs
 
-/// Goes on without its main thread.
+/// Keeps running after its main thread has exited.
 #[allow(unsafe_code, reason = "no safe wrapper ends a single thread")]
 pub(crate) fn loses_its_main_thread(_: &[String]) {
     std::thread::spawn(|| {
         let _listener = TcpListener::bind("10.77.0.1:7000").unwrap();
         sleeps(&[]);
     });
-    // SAFETY: the call ends this thread alone, which holds nothing that others wait for.
+    // SAFETY: the call exits only this thread, which holds no lock or resource that others wait
+    // for.
     unsafe { libc::syscall(libc::SYS_exit, 0) };
 }
 
-/// Says whenever it is told to end; ends a moment after the first time.
-pub(crate) fn counts_goodbyes(_: &[String]) {
+/// Prints a line for each SIGTERM, and exits shortly after the first.
+pub(crate) fn counts_sigterms(_: &[String]) {
     on_sigterm(|| {
         println!("goodbye");
         std::thread::spawn(|| on_sigterm(|| println!("goodbye again")));
@@ -43,21 +44,21 @@ pub(crate) fn counts_goodbyes(_: &[String]) {
     });
 }
 
-/// Serves as a daemon does.
+/// Listens on a TCP port, as a daemon would.
 pub(crate) fn listens(_: &[String]) {
     let _listener = TcpListener::bind("10.77.0.1:7000").unwrap();
     println!("server {}", std::process::id());
     sleeps(&[]);
 }
 
-/// Wants 64 MiB for a moment.
-pub(crate) fn eats(_: &[String]) {
+/// Allocates 64 MiB and exits.
+pub(crate) fn allocates(_: &[String]) {
     std::hint::black_box(vec![1_u8; 64 << 20]);
-    println!("had enough");
+    println!("allocated");
 }
 
-/// Tells the time for as long as it lives.
-pub(crate) fn tells_the_time(args: &[String]) {
+/// Prints the time every 2 ms.
+pub(crate) fn prints_the_time(args: &[String]) {
     loop {
         println!("{} {}", args[0], now_s());
         std::thread::sleep(Duration::from_millis(2));
@@ -70,8 +71,9 @@ fn now_s() -> i64 {
 
 // ---------------------------------------------------------------- scripts
 
-/// A node that is a script; `$NODE` in it runs a program of this file.
-fn script(folder: &Path, script: &str) -> NodeCommand {
+/// Returns a node command that runs `script`, in which `$NODE` starts a helper program of this
+/// binary.
+fn script(directory: &Path, script: &str) -> NodeCommand {
     let program = std::env::current_exe().unwrap();
     NodeCommand {
         program: "sh".into(),
@@ -80,23 +82,25 @@ fn script(folder: &Path, script: &str) -> NodeCommand {
             "NODE".into(),
             format!("{} --case", program.display()).into(),
         )],
-        cwd: folder.to_owned(),
-        log: folder.join("log"),
+        cwd: directory.to_owned(),
+        log: directory.join("log"),
     }
 }
 
 fn rig(sandbox: &Sandbox, text: &str) -> Rig {
-    Rig::with(sandbox, |folder| script(folder, text))
+    Rig::with(sandbox, |directory| script(directory, text))
 }
 
-/// The numbers that stand behind a word in the log.
-fn told(rig: &Rig, word: &str) -> Vec<u32> {
+/// Returns the numbers that follow `prefix` in the node's log.
+fn logged(rig: &Rig, prefix: &str) -> Vec<u32> {
     let log = rig.log();
-    let told = log.lines().filter_map(|line| line.strip_prefix(word));
-    told.map(|number| number.trim().parse().unwrap()).collect()
+    let logged = log.lines().filter_map(|line| line.strip_prefix(prefix));
+    logged
+        .map(|number| number.trim().parse().unwrap())
+        .collect()
 }
 
-/// Whether no process runs but this one and the sandbox's first.
+/// Returns true if only this process and the sandbox's init are running.
 fn is_alone() -> bool {
     let names = fs::read_dir("/proc").unwrap();
     let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
@@ -104,46 +108,46 @@ fn is_alone() -> bool {
     pids.filter(|pid| runs(*pid)).count() == 2
 }
 
-/// Whether it is more than an entry that its parent has not taken back yet.
+/// Returns true if `pid` exists and is not a zombie.
 fn runs(pid: u32) -> bool {
-    letters(pid).chars().any(|state| state != 'Z')
+    thread_states(pid).chars().any(|state| state != 'Z')
 }
 
 // ---------------------------------------------------------------- tests
 
-pub(crate) fn a_process_without_its_main_thread_is_one_like_others(sandbox: &Sandbox) {
+pub(crate) fn faults_work_after_the_main_thread_exits(sandbox: &Sandbox) {
     let rig = Rig::new(sandbox, "loses_its_main_thread");
     let pid = rig.start();
-    support::eventually("the main thread has ended", || {
-        letters(pid).starts_with('Z')
+    support::eventually("the main thread has exited", || {
+        thread_states(pid).starts_with('Z')
     });
     for _ in 0..3 {
         let paused = rig.processes.pause(N1).unwrap();
         assert_eq!((paused.pid, paused.threads), (pid, 1));
-        assert_eq!(letters(pid), "ZT");
+        assert_eq!(thread_states(pid), "ZT");
         assert!(rig.processes.listens(N1).unwrap());
         assert_eq!(rig.processes.resume(N1).unwrap(), pid);
-        assert_ne!(letters(pid), "ZT");
+        assert_ne!(thread_states(pid), "ZT");
     }
     let limited = rig.processes.limit_memory(N1, 1 << 20).unwrap();
     assert!(limited.had > 0 && rig.processes.memory(N1).unwrap() >= limited.had);
     rig.processes.allow_memory(N1).unwrap();
     rig.processes.slow(N1, 20).unwrap();
     let slowed = || rig.processes.slowed(N1).unwrap();
-    support::eventually("it stands still now and then", || slowed().stops > 2);
+    support::eventually("the process is stopped periodically", || slowed().stops > 2);
     let _ = rig.processes.hasten(N1).unwrap();
     let _ = rig.processes.kill(N1).unwrap();
     assert!(!exists(pid));
     rig.assert_no_deaths();
 }
 
-pub(crate) fn a_server_behind_a_script_ends_in_order_and_is_told_once(sandbox: &Sandbox) {
+pub(crate) fn wrapped_server_gets_exactly_one_sigterm(sandbox: &Sandbox) {
     for text in [
-        "$NODE counts_goodbyes & wait $!",
-        "setsid $NODE counts_goodbyes & wait $!",
-        "trap 'kill $!; wait $!' TERM; $NODE counts_goodbyes & wait $!",
-        "$NODE counts_goodbyes; echo over",
-        "exec $NODE counts_goodbyes",
+        "$NODE counts_sigterms & wait $!",
+        "setsid $NODE counts_sigterms & wait $!",
+        "trap 'kill $!; wait $!' TERM; $NODE counts_sigterms & wait $!",
+        "$NODE counts_sigterms; echo over",
+        "exec $NODE counts_sigterms",
     ] {
         let rig = rig(sandbox, text);
         rig.start();
@@ -152,7 +156,10 @@ pub(crate) fn a_server_behind_a_script_ends_in_order_and_is_told_once(sandbox: &
             .terminate(N1, Duration::from_secs(10))
             .unwrap();
         assert!(stopped.in_order, "{text}: {stopped:?}");
-        assert!(stopped.gone_after_us >= 150_000, "{text}: it had its time");
+        assert!(
+            stopped.gone_after_us >= 150_000,
+            "{text}: the server was given time to exit"
+        );
         assert_eq!(
             rig.log().matches("goodbye").count(),
             1,
@@ -164,7 +171,7 @@ pub(crate) fn a_server_behind_a_script_ends_in_order_and_is_told_once(sandbox: &
     }
 }
 
-pub(crate) fn what_does_not_end_behind_a_script_is_killed_and_was_not_in_order(sandbox: &Sandbox) {
+pub(crate) fn wrapped_server_that_ignores_sigterm_is_killed(sandbox: &Sandbox) {
     let rig = rig(sandbox, "$NODE ignores_sigterm & wait $!");
     rig.start();
     let stopped = rig
@@ -172,13 +179,17 @@ pub(crate) fn what_does_not_end_behind_a_script_is_killed_and_was_not_in_order(s
         .terminate(N1, Duration::from_millis(200))
         .unwrap();
     assert!(!stopped.in_order, "{stopped:?}");
-    assert!(stopped.status.contains("had to be killed"), "{stopped:?}");
+    // The root's exit status is followed by a remark about the processes that were killed.
+    assert!(
+        stopped.status.starts_with("signal: 15 (SIGTERM),"),
+        "{stopped:?}"
+    );
     assert!(is_alone());
     rig.assert_no_deaths();
 }
 
-pub(crate) fn a_kill_leaves_nobody_who_starts_another(sandbox: &Sandbox) {
-    // A supervisor, its workers, and what these start all the time.
+pub(crate) fn kill_prevents_a_supervisor_from_respawning(sandbox: &Sandbox) {
+    // A supervisor, its workers, and a steady stream of short-lived children.
     let text = "supervise() { while :; do $1; echo restarted; done; }
         busy() { while :; do sleep 0.001; done; }
         supervise busy & supervise \"$NODE works\" & setsid sh -c \"$NODE works & exit\"
@@ -186,29 +197,31 @@ pub(crate) fn a_kill_leaves_nobody_who_starts_another(sandbox: &Sandbox) {
     for _ in 0..10 {
         let rig = rig(sandbox, text);
         rig.start();
-        support::eventually("both work", || rig.log().matches("worker ").count() == 2);
+        support::eventually("both workers run", || {
+            rig.log().matches("worker ").count() == 2
+        });
         let _ = rig.processes.kill(N1).unwrap();
-        assert!(is_alone(), "nobody is left, not even for a moment");
+        assert!(is_alone(), "no process is left when kill returns");
         assert!(!rig.log().contains("restarted"), "{}", rig.log());
         rig.assert_no_deaths();
     }
 }
 
-pub(crate) fn a_daemon_is_the_node_that_its_starter_leaves(sandbox: &Sandbox) {
+pub(crate) fn daemon_keeps_the_node_alive(sandbox: &Sandbox) {
     let rig = rig(sandbox, "setsid $NODE listens & echo started");
     let pid = rig.start();
-    let server = told(&rig, "server ")[0];
-    support::eventually("its starter has ended", || letters(pid) == "Z");
+    let server = logged(&rig, "server ")[0];
+    support::eventually("the root process has exited", || thread_states(pid) == "Z");
     let paused = rig.processes.pause(N1).unwrap();
     assert_eq!((paused.pid, paused.processes), (pid, 1));
-    assert_eq!(letters(server), "T");
+    assert_eq!(thread_states(server), "T");
     rig.processes.resume(N1).unwrap();
     let _ = rig.processes.kill(N1).unwrap();
     assert!(!runs(server) && !exists(pid));
     assert_eq!(rig.processes.state(N1), State::Ended { pid });
 
     rig.start();
-    let server = told(&rig, "server ")[1];
+    let server = logged(&rig, "server ")[1];
     let stopped = rig
         .processes
         .terminate(N1, Duration::from_secs(10))
@@ -217,18 +230,16 @@ pub(crate) fn a_daemon_is_the_node_that_its_starter_leaves(sandbox: &Sandbox) {
     rig.assert_no_deaths();
 
     let pid = rig.start();
-    let server = told(&rig, "server ")[2];
-    support::eventually("its starter has ended", || letters(pid) == "Z");
+    let server = logged(&rig, "server ")[2];
+    support::eventually("the root process has exited", || thread_states(pid) == "Z");
     kill(Pid::from_raw(server.try_into().unwrap()), Signal::SIGKILL).unwrap();
     let death = rig.deaths.recv_timeout(Duration::from_secs(5)).unwrap();
     assert_eq!(death.pid, pid);
-    assert!(
-        death.status.contains("what it had left in the background"),
-        "{death:?}"
-    );
+    // The root's exit status is followed by a remark about the daemon.
+    assert!(death.status.starts_with("exit status: 0,"), "{death:?}");
 }
 
-pub(crate) fn what_a_process_leaves_that_is_no_daemon_does_not_go_on(sandbox: &Sandbox) {
+pub(crate) fn children_of_a_failed_root_are_killed(sandbox: &Sandbox) {
     let rig = rig(
         sandbox,
         "setsid $NODE sleeps & while ! grep -q ready log; do :; done; exit 3",
@@ -236,10 +247,10 @@ pub(crate) fn what_a_process_leaves_that_is_no_daemon_does_not_go_on(sandbox: &S
     let pid = rig.start();
     let death = rig.deaths.recv_timeout(Duration::from_secs(5)).unwrap();
     assert_eq!((death.pid, death.status.as_str()), (pid, "exit status: 3"));
-    support::eventually("nobody is left", is_alone);
+    support::eventually("no process is left", is_alone);
 }
 
-pub(crate) fn the_memory_of_a_server_behind_a_script_is_limited(sandbox: &Sandbox) {
+pub(crate) fn memory_limit_reaches_a_wrapped_server(sandbox: &Sandbox) {
     let rig = rig(sandbox, "$NODE sleeps & wait $!");
     rig.start();
     let (had, limited) = (
@@ -265,16 +276,16 @@ pub(crate) fn the_memory_of_a_server_behind_a_script_is_limited(sandbox: &Sandbo
     assert_eq!(limits(), 0);
 }
 
-pub(crate) fn a_server_that_is_started_again_tells_of_its_want_of_memory(sandbox: &Sandbox) {
+pub(crate) fn allocation_failure_of_a_respawned_server_is_reported(sandbox: &Sandbox) {
     let rig = rig(
         sandbox,
-        "echo ready; while :; do $NODE eats; sleep 0.02; done",
+        "echo ready; while :; do $NODE allocates; sleep 0.02; done",
     );
     rig.start();
-    support::eventually("it eats", || rig.log().contains("had enough"));
+    support::eventually("an allocation succeeds", || rig.log().contains("allocated"));
     let limited = rig.processes.limit_memory(N1, 1 << 20).unwrap();
     let refused = || rig.processes.refused_memory(N1);
-    support::eventually("it is refused", || refused().is_some());
+    support::eventually("an allocation fails", || refused().is_some());
     assert!(refused().unwrap().contains("memory allocation of"));
     let pid = limited.pid;
     assert_eq!(rig.processes.state(N1), State::Running { pid });
@@ -282,10 +293,10 @@ pub(crate) fn a_server_that_is_started_again_tells_of_its_want_of_memory(sandbox
     assert_eq!(refused(), None);
 }
 
-/// Holds 64 MiB, and starts a server as its worker.
+/// Holds 64 MiB while it runs a small server as its child.
 pub(crate) fn supervises(_: &[String]) {
     let held = vec![1_u8; 64 << 20];
-    // A program of another name.
+    // Copy the executable, because limits are tracked by executable name.
     let server = Path::new("server");
     if !server.exists() {
         fs::copy(std::env::current_exe().unwrap(), server).unwrap();
@@ -296,11 +307,13 @@ pub(crate) fn supervises(_: &[String]) {
     std::hint::black_box(held);
 }
 
-pub(crate) fn a_server_that_starts_again_has_no_more_memory_than_before(sandbox: &Sandbox) {
+pub(crate) fn restarted_server_keeps_its_memory_limit(sandbox: &Sandbox) {
     let rig = rig(sandbox, "exec $NODE supervises");
-    let server = |life: usize| {
-        support::eventually("its server works", || told(&rig, "worker ").len() == life);
-        told(&rig, "worker ")[life - 1]
+    let server = |incarnation: usize| {
+        support::eventually("the server runs", || {
+            logged(&rig, "worker ").len() == incarnation
+        });
+        logged(&rig, "worker ")[incarnation - 1]
     };
     let limit = |pid| {
         let limits = fs::read_to_string(format!("/proc/{pid}/limits")).unwrap();
@@ -312,49 +325,56 @@ pub(crate) fn a_server_that_starts_again_has_no_more_memory_than_before(sandbox:
     let first = server(1);
     rig.processes.limit_memory(N1, 8 << 20).unwrap();
     let before = limit(first);
-    assert!(before < 64 << 20, "{before} bytes of a small server");
+    assert!(
+        before < 64 << 20,
+        "the small server is limited to {before} bytes"
+    );
     let _ = rig.processes.kill(N1).unwrap();
     rig.start();
     rig.processes.limit_memory(N1, 64 << 20).unwrap();
     let second = server(2);
     let _ = rig.processes.memory(N1).unwrap();
-    assert_eq!(limit(second), before, "not that of its supervisor");
+    assert_eq!(
+        limit(second),
+        before,
+        "the server does not get its supervisor's limit"
+    );
     rig.processes.allow_memory(N1).unwrap();
     let _ = rig.processes.kill(N1).unwrap();
     rig.assert_no_deaths();
 }
 
-/// A child that executes a program, one that does not but has children that do, and the program
-/// that the script executes in its own place.
-const CLOCKS: &str = "$NODE tells_the_time child & \
+/// A script with three kinds of process: a child that calls exec, a forked child whose own children
+/// call exec, and the root after it calls exec.
+const CLOCKS: &str = "$NODE prints_the_time child & \
                       (while :; do date +'date %s'; done) & \
-                      exec $NODE tells_the_time own";
+                      exec $NODE prints_the_time own";
 
-pub(crate) fn every_process_of_a_node_has_its_clock(sandbox: &Sandbox) {
-    clocks_go_alike(sandbox, |_, _| None);
+pub(crate) fn clock_skew_reaches_every_process(sandbox: &Sandbox) {
+    assert_clocks_agree(sandbox, |_, _| None);
 }
 
-/// A process has one filter whose calls wait, and that of the disk is there first.
-pub(crate) fn every_process_behind_the_filter_of_a_disk_has_its_clock(sandbox: &Sandbox) {
-    clocks_go_alike(sandbox, |folder, clocks| {
-        let (paths, ills) = ([(N1, folder.to_owned())], [Ailment::FsyncError]);
-        let disks = SeccompDisks::new(paths.into(), &ills.into()).unwrap();
+/// A process can have only one seccomp listener, and the disk backend installs its own first.
+pub(crate) fn clock_skew_works_with_the_seccomp_disk_backend(sandbox: &Sandbox) {
+    assert_clocks_agree(sandbox, |directory, clocks| {
+        let (paths, faults) = ([(N1, directory.to_owned())], [Ailment::FsyncError]);
+        let disks = SeccompDisks::new(paths.into(), &faults.into()).unwrap();
         let disks = disks.with_clocks(Arc::clone(clocks));
         Some(Arc::new(move |node, command| disks.filter(node, command)))
     });
 }
 
-fn clocks_go_alike(
+fn assert_clocks_agree(
     sandbox: &Sandbox,
     prepare: impl FnOnce(&Path, &Arc<VdsoClocks>) -> Option<Prepare>,
 ) {
     let clocks = Arc::new(VdsoClocks::new([N1]));
-    let folder = tempfile::tempdir().unwrap();
-    let fittings = SpawnOptions {
-        prepare: prepare(folder.path(), &clocks),
+    let directory = tempfile::tempdir().unwrap();
+    let options = SpawnOptions {
+        prepare: prepare(directory.path(), &clocks),
         clocks: Some(Arc::clone(&clocks)),
     };
-    let rig = Rig::fitted(sandbox, &fittings, |folder| script(folder, CLOCKS));
+    let rig = Rig::fitted(sandbox, &options, |directory| script(directory, CLOCKS));
     let hour = Skew::Offset {
         ns: 3_600_000_000_000,
     };
@@ -362,7 +382,7 @@ fn clocks_go_alike(
     for start in [None, Some(hour)] {
         clocks.set(N1, start).unwrap();
         let pid = rig.processes.start(N1).unwrap();
-        // From their first words on, which are told before anything changes.
+        // The initial skew must apply from each process's first line of output.
         assert_all_are_ahead(&rig, seen, 0, start.is_some());
         for skew in [Some(hour), None, Some(hour)] {
             let reading = clocks.set(N1, skew).unwrap().unwrap();
@@ -370,7 +390,7 @@ fn clocks_go_alike(
             let expected = (pid, hours * 3_600_000_000_000);
             assert_eq!((reading.pid, reading.ahead_ns), expected);
             seen = rig.log().lines().count();
-            // Each may be about to say what time it was.
+            // Skip one line each, which may hold a time read before the change.
             assert_all_are_ahead(&rig, seen, 1, skew.is_some());
         }
         let _ = rig.processes.kill(N1).unwrap();
@@ -378,23 +398,23 @@ fn clocks_go_alike(
     }
 }
 
-/// Asserts that everybody who tells the time behind the given line is an hour ahead, or right, but
-/// for the first `but` times.
-fn assert_all_are_ahead(rig: &Rig, from: usize, but: usize, an_hour: bool) {
-    for word in ["own ", "child ", "date "] {
-        let told = || {
+/// Asserts that all times logged after line `from` are one hour ahead if `an_hour` is true, and
+/// correct otherwise. Ignores the first `skip` times of each process.
+fn assert_all_are_ahead(rig: &Rig, from: usize, skip: usize, an_hour: bool) {
+    for prefix in ["own ", "child ", "date "] {
+        let logged = || {
             let log = rig.log();
-            // The last line may be half written.
+            // The last line may be incomplete.
             let whole = log.rfind('\n').map_or("", |end| &log[..end]);
             let lines = whole.lines().skip(from);
-            let told = lines.filter_map(|line| line.strip_prefix(word)?.parse::<i64>().ok());
-            told.skip(but).collect::<Vec<_>>()
+            let logged = lines.filter_map(|line| line.strip_prefix(prefix)?.parse::<i64>().ok());
+            logged.skip(skip).collect::<Vec<_>>()
         };
-        support::eventually("it tells the time", || told().len() > 3);
-        let ahead = told()
+        support::eventually("the process prints the time", || logged().len() > 3);
+        let ahead = logged()
             .into_iter()
-            .map(|told| (told - now_s() + 1800).div_euclid(3600));
+            .map(|logged| (logged - now_s() + 1800).div_euclid(3600));
         let ahead: BTreeSet<i64> = ahead.collect();
-        assert_eq!(ahead, [i64::from(an_hour)].into(), "{word}");
+        assert_eq!(ahead, [i64::from(an_hour)].into(), "{prefix}");
     }
 }

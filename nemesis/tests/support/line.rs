@@ -1,13 +1,14 @@
-//! A line that packets are sent over and measured on, from outside: numbered datagrams from n1 to
-//! n2, and when each arrives.
+//! Measures a link from the outside, by sending numbered datagrams from n1 to n2 and recording when
+//! each arrives.
 //!
-//! No timer decides what is lost: what has no delay is decided about when it is sent, so a fence
-//! sent after the heal arrives behind all that ever will; what has one is awaited by number.
+//! Loss is never inferred from a timeout. Without a delay fault, a packet's fate is decided when it
+//! is sent, so a fence datagram sent after the heal arrives last. Delayed packets are awaited by
+//! count.
 //!
-//! How late a packet is has bounds, and a busy machine may keep threads waiting for longer than
-//! these. So the probe's threads run before all others where they may (as root), and while packets
-//! are under way a thread on each processor does nothing but wait, and tells how late it is woken:
-//! [`Line::noise`]. What judges delays takes them while that is little: [`Line::measure_quietly`].
+//! A busy machine can delay threads by more than the latency bounds under test. The measuring
+//! threads therefore use real-time priority if permitted (as root), and one idle thread per CPU
+//! records its wake-up latency ([`Line::noise`]). [`Line::measure_quietly`] repeats a measurement
+//! until that latency is low.
 
 use std::{
     collections::BTreeSet,
@@ -35,29 +36,29 @@ use ordeal_nemesis::{
     network::{Network, PacketSeed, ShapingId, address},
 };
 
-use super::{eventually, eventually_told};
+use super::{eventually, eventually_with};
 
 pub(crate) const PORT: u16 = 9000;
-/// The number of the datagram that ends a measurement.
+/// The sequence number of the datagram that ends a measurement.
 pub(crate) const FENCE: u32 = u32::MAX;
 
-/// From n1 to n2 and back, over any network.
+/// A bidirectional UDP link between n1 and n2, over any network backend.
 pub(crate) struct Line {
     pub(crate) network: Box<dyn Network>,
-    /// In n1's and n2's namespaces.
+    /// The sockets in the namespaces of n1 and n2.
     pub(crate) sockets: [UdpSocket; 2],
-    /// How late threads were that waited as the switch does, for each millisecond of the last
-    /// measurement; sorted.
+    /// The sorted wake-up latencies of the idle threads, one per millisecond of the last
+    /// measurement.
     woken: Mutex<Vec<Duration>>,
 }
 
-/// A datagram that arrived.
+/// A received datagram.
 #[derive(Debug, Clone)]
 pub(crate) struct Arrival {
     pub(crate) number: u32,
-    /// After it was sent.
+    /// The time from sending to arrival.
     pub(crate) late: Duration,
-    /// When, on the clock of [`now`].
+    /// The arrival time, on the clock of [`now`].
     pub(crate) at: Duration,
     pub(crate) payload: Vec<u8>,
 }
@@ -68,11 +69,11 @@ impl Line {
             let bind = move || UdpSocket::bind((address(node), PORT)).unwrap();
             let inside = network.namespace(node).spawn("probe", bind).unwrap();
             let socket = inside.join().unwrap();
-            let patience = Some(Duration::from_secs(10));
-            socket.set_read_timeout(patience).unwrap();
+            let timeout = Some(Duration::from_secs(10));
+            socket.set_read_timeout(timeout).unwrap();
             socket
         });
-        run_at_once();
+        set_realtime_priority();
         let woken = Mutex::default();
         Self {
             network,
@@ -81,21 +82,20 @@ impl Line {
         }
     }
 
-    /// How much later than promised a packet of the last measurement may be for no other reason
-    /// than that the machine is busy: what waiting threads were not later than for `permille` of
-    /// the time, twice, since a packet waits for a thread when it is sent and when it is due.
+    /// Returns the extra latency that machine load may have added in the last measurement: twice
+    /// the `permille` quantile of the wake-up latency, because a packet waits for a thread both
+    /// when it is sent and when it is due.
     ///
-    /// Of two waits, each exceeds its 750th permille once in four times, so one of them does so at
-    /// most every second time: a median is late by no more than `noise(750)`, and a share of 10 %
-    /// by no more than `noise(950)`. On a quiet machine, or as root, it is next to nothing.
+    /// Each wait exceeds the 750th permille one time in four, so at least one of two does at most
+    /// half of the time. The median is therefore late by at most `noise(750)`, and the 90th
+    /// percentile by at most `noise(950)`. The noise is negligible on an idle machine or as root.
     pub(crate) fn noise(&self, permille: usize) -> Duration {
         let woken = self.woken.lock().unwrap();
         2 * woken[(woken.len() - 1) * permille / 1000]
     }
 
-    /// Measures all that is sent, for some seconds again while the machine kept threads waiting for
-    /// longer than it always does, and returns the quietest measurement: which one it is, no packet
-    /// decides.
+    /// Measures until the wake-up latency is low, for at most four seconds, and returns the
+    /// measurement with the lowest one. The choice does not depend on the packets' own latency.
     pub(crate) fn measure_quietly(&self, send: &Send) -> Vec<Arrival> {
         let quiet = Duration::from_micros(500) + slack() / 10;
         let began = Instant::now();
@@ -113,7 +113,7 @@ impl Line {
                 quietest = Some((woken, arrived));
             }
         }
-        let (woken, arrived) = quietest.expect("there were measurements");
+        let (woken, arrived) = quietest.expect("at least one measurement was made");
         *self.woken.lock().unwrap() = woken;
         arrived
     }
@@ -125,8 +125,8 @@ impl Line {
         self.network.shape(&edges, &shaping, seed).unwrap()
     }
 
-    /// Sends numbered datagrams over the line, then does what `end` does when `awaited` of them
-    /// have arrived, then sends a fence; returns what arrived before that.
+    /// Sends numbered datagrams, calls `end` once `awaited` of them have arrived, and then sends
+    /// the fence. Returns the datagrams that arrived before the fence.
     pub(crate) fn measure(&self, send: &Send, awaited: usize, end: impl FnOnce()) -> Vec<Arrival> {
         let [n1, n2] = [0, 1].map(|i: usize| {
             self.sockets[i ^ usize::from(send.backwards)]
@@ -135,9 +135,9 @@ impl Line {
         });
         let to = SocketAddr::from((address(Node(if send.backwards { 1 } else { 2 })), PORT));
         setsockopt(&n2, ReceiveTimestampns, &true).unwrap();
-        // Room for all, however late the receiving thread gets to run; without root, less.
+        // Buffer all datagrams in case the receiving thread is delayed. This requires root.
         let _ = setsockopt(&n2, RcvBufForce, &(16 << 20));
-        let waiting = Waiting::start();
+        let monitor = WakeupMonitor::start();
         let (count, epoch) = (Arc::new(AtomicUsize::new(0)), Instant::now());
         let counter = Arc::clone(&count);
         let receiving = std::thread::spawn(move || {
@@ -158,8 +158,8 @@ impl Line {
                 counter.fetch_add(1, Relaxed);
             }
         });
-        // The kernel lets packets of one flow overtake each other on their way over two processors.
-        let processors = sched_getaffinity(Pid::from_raw(0)).unwrap();
+        // Pin the sender, because the kernel can reorder a flow that is sent from two CPUs.
+        let cpus = sched_getaffinity(Pid::from_raw(0)).unwrap();
         let mut one = CpuSet::new();
         one.set(sched_getcpu().unwrap()).unwrap();
         sched_setaffinity(Pid::from_raw(0), &one).unwrap();
@@ -172,44 +172,44 @@ impl Line {
             datagram[4..12].copy_from_slice(&sent.to_le_bytes());
             n1.send_to(&datagram, to).unwrap();
         }
-        sched_setaffinity(Pid::from_raw(0), &processors).unwrap();
+        sched_setaffinity(Pid::from_raw(0), &cpus).unwrap();
         let missing = || {
             let lost = self.network.lost_unasked();
             format!(
-                "{} of {awaited} arrive, the network says it lost {lost:?}",
+                "{awaited} datagrams arrive; got {}, and the network reports {lost:?} lost",
                 count.load(Relaxed)
             )
         };
-        eventually_told(missing, || count.load(Relaxed) >= awaited);
+        eventually_with(missing, || count.load(Relaxed) >= awaited);
         end();
         datagram[..4].copy_from_slice(&FENCE.to_le_bytes());
         n1.send_to(&datagram, to).unwrap();
         let arrived = receiving.join().unwrap();
-        *self.woken.lock().unwrap() = waiting.end();
+        *self.woken.lock().unwrap() = monitor.end();
         arrived
     }
 
-    /// Heals when all of `count` packets have met with the shaping; returns how many met with
-    /// `effect`, as the switch has it.
+    /// Waits until `count` packets have hit the fault, heals it, and returns the backend's counter
+    /// for `effect`.
     pub(crate) fn heal(&self, id: ShapingId, count: u64, effect: PacketEffect) -> usize {
-        eventually("all have met with it", || {
+        eventually("all packets hit the fault", || {
             self.network.shaped(id).unwrap().total().packets == count
         });
         let shaped = self.network.unshape(id).unwrap().total();
         usize::try_from(shaped.effects[&effect]).unwrap()
     }
 
-    /// Measures under a shaping that delays nothing; returns what arrived, and how many packets
-    /// met with `effect` as the switch has it.
+    /// Measures under a packet fault without delay. Returns the arrivals and the backend's counter
+    /// for `effect`.
     pub(crate) fn under(&self, shaping: &str, effect: PacketEffect) -> (Vec<Arrival>, usize) {
-        let (id, mut met) = (self.shape(shaping, 1), 0);
+        let (id, mut hits) = (self.shape(shaping, 1), 0);
         let arrived = self.measure(&Send::default(), 0, || {
-            met = self.heal(id, 1000, effect);
+            hits = self.heal(id, 1000, effect);
         });
-        (arrived, met)
+        (arrived, hits)
     }
 
-    /// Asserts that nothing is done to packets, in either direction.
+    /// Asserts that packets pass unchanged and without delay in both directions.
     pub(crate) fn assert_clean(&self) {
         assert!(self.network.shapings().is_empty());
         for backwards in [false, true] {
@@ -228,11 +228,11 @@ impl Line {
     }
 }
 
-/// Puts the calling thread before all others of the machine, where that is permitted.
+/// Gives the calling thread real-time priority, if permitted.
 #[allow(unsafe_code, reason = "no safe wrapper makes this call")]
-fn run_at_once() {
-    // SAFETY: sched_param is a C struct of integers, of which all zeroes is a valid value, and the
-    // call reads it from a live local; 0 is the calling thread.
+fn set_realtime_priority() {
+    // SAFETY: `sched_param` is a C struct of integers, so all zeros is a valid value. The call
+    // reads it from a live local, and pid 0 means the calling thread.
     unsafe {
         let mut least: libc::sched_param = std::mem::zeroed();
         least.sched_priority = 1;
@@ -240,25 +240,25 @@ fn run_at_once() {
     }
 }
 
-/// A thread on each processor that waits for one millisecond after the other, with the standing of
-/// the switch's.
-struct Waiting {
+/// One thread per CPU that sleeps for a millisecond at a time, at the same priority as the switch,
+/// to measure wake-up latency.
+struct WakeupMonitor {
     done: Arc<AtomicBool>,
     threads: Vec<std::thread::JoinHandle<Vec<Duration>>>,
 }
 
-impl Waiting {
+impl WakeupMonitor {
     fn start() -> Self {
         let (done, epoch) = (Arc::new(AtomicBool::new(false)), Instant::now());
-        let processors = sched_getaffinity(Pid::from_raw(0)).unwrap();
-        let here = (0..CpuSet::count()).filter(|&processor| processors.is_set(processor).unwrap());
-        let threads = here.map(|processor| {
+        let cpus = sched_getaffinity(Pid::from_raw(0)).unwrap();
+        let here = (0..CpuSet::count()).filter(|&cpu| cpus.is_set(cpu).unwrap());
+        let threads = here.map(|cpu| {
             let over = Arc::clone(&done);
             std::thread::spawn(move || {
                 let mut one = CpuSet::new();
-                one.set(processor).unwrap();
+                one.set(cpu).unwrap();
                 sched_setaffinity(Pid::from_raw(0), &one).unwrap();
-                run_at_once();
+                set_realtime_priority();
                 let (mut due, mut late) = (epoch, Vec::new());
                 while !over.load(Relaxed) || late.is_empty() {
                     due += Duration::from_millis(1);
@@ -272,7 +272,7 @@ impl Waiting {
         Self { done, threads }
     }
 
-    /// How late the last of them was woken for each millisecond; sorted.
+    /// Stops the threads. Returns the worst latency of each millisecond, sorted.
     fn end(self) -> Vec<Duration> {
         self.done.store(true, Relaxed);
         let mut latest = Vec::new();
@@ -288,13 +288,13 @@ impl Waiting {
     }
 }
 
-/// The clock that the kernel stamps packets with.
+/// Reads the clock that the kernel uses for packet timestamps.
 fn now() -> Duration {
     ClockId::CLOCK_REALTIME.now().unwrap().into()
 }
 
-/// Takes one datagram, and when it came in: as the kernel has it, so that it does not matter when
-/// this thread gets to run.
+/// Receives one datagram. Returns its length and its kernel timestamp, which does not depend on
+/// when this thread runs.
 fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> (usize, Duration) {
     let mut space = nix::cmsg_space!(nix::sys::time::TimeSpec);
     let mut parts = [IoSliceMut::new(buffer)];
@@ -305,19 +305,22 @@ fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> (usize, Duration) {
         ControlMessageOwned::ScmTimestampns(stamp) => Some(stamp.into()),
         _ => None,
     });
-    (received.bytes, stamp.expect("the kernel stamps it"))
+    (
+        received.bytes,
+        stamp.expect("the datagram has a kernel timestamp"),
+    )
 }
 
-/// How much later than promised things may be on a machine that is known to be slow, such as an
-/// emulated one: nothing, unless `ORDEAL_SLACK_MS` says otherwise.
+/// Returns the extra latency to tolerate on a slow machine, such as an emulator. It is set by
+/// `ORDEAL_SLACK_MS` and defaults to zero.
 pub(crate) fn slack() -> Duration {
     let given = std::env::var("ORDEAL_SLACK_MS").ok();
     let ms = given.map_or(0, |text| text.parse().expect("a number of milliseconds"));
     Duration::from_millis(ms)
 }
 
-/// What to send: by default 1000 datagrams of 64 bytes, one every 200 µs, from n1 to
-/// n2.
+/// The traffic of a measurement. The default is 1000 datagrams of 64 bytes from n1 to n2, one every
+/// 200 µs.
 pub(crate) struct Send {
     pub(crate) count: u32,
     pub(crate) every: Duration,
@@ -340,7 +343,7 @@ pub(crate) fn numbers(arrived: &[Arrival]) -> Vec<u32> {
     arrived.iter().map(|arrival| arrival.number).collect()
 }
 
-/// How late the packet is that `permille` of all are not later than.
+/// Returns the `permille` quantile of the latencies.
 pub(crate) fn quantile(arrived: &[Arrival], permille: usize) -> Duration {
     let mut late: Vec<Duration> = arrived.iter().map(|arrival| arrival.late).collect();
     late.sort();
@@ -351,8 +354,8 @@ pub(crate) fn median(arrived: &[Arrival]) -> Duration {
     quantile(arrived, 500)
 }
 
-/// Asserts that of 50 packets each came so many milliseconds after the one before, by the median
-/// of how long any 25 in a row took: a thread that was late once does not count.
+/// Asserts that 50 packets arrived `each_ms` milliseconds apart. Uses the median duration of 25
+/// consecutive intervals, so that one scheduling delay does not matter.
 pub(crate) fn assert_pace(arrived: &[Arrival], each_ms: u32) {
     let spans = arrived[..25].iter().zip(&arrived[25..]);
     let mut spans: Vec<Duration> = spans.map(|(first, last)| last.at - first.at).collect();

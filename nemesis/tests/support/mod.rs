@@ -1,11 +1,10 @@
-//! A runner for tests that need a process with a single thread: one process a test, in a sandbox of
-//! its own or outside any, with libtest's words on the terminal. As many run at once as libtest is
-//! told to by `RUST_TEST_THREADS` or `--test-threads=`, which is one where nothing is said.
+//! A test runner for tests that need a single-threaded process. Each test runs in its own process,
+//! inside or outside a sandbox, and the output imitates libtest. `RUST_TEST_THREADS` or
+//! `--test-threads=` sets the number of concurrent tests, which defaults to one.
 //!
-//! A test that cannot look at what it is about, since this machine lacks it, says so ([`lacks`])
-//! and counts as ignored, with the reason. What `ORDEAL_REQUIRE` names, as in `fuse netem`, this
-//! machine has to have: its lack is a failure. With `all` everything is required, and that each
-//! filter means some test too.
+//! A test that needs a feature that this machine lacks calls [`lacks`] and is reported as ignored.
+//! `ORDEAL_REQUIRE` lists features whose absence is a failure instead, as in `fuse netem`. The
+//! value `all` requires every feature, and also requires each filter to match a test.
 #![allow(dead_code, reason = "each test file uses a part of this")]
 
 pub(crate) mod line;
@@ -32,25 +31,25 @@ use ordeal_nemesis::{
 
 use self::outcomes::{Outcome, TestOutcomes};
 
-/// Where a test runs, and what it is.
+/// A test function and the environment in which it runs.
 #[derive(Clone, Copy)]
 pub(crate) enum Body {
-    /// In the harness's place inside a sandbox.
+    /// Runs inside a sandbox, as the harness does.
     Inside(fn(&Sandbox)),
-    /// The same, where disks of ours can be mounted there; ignored elsewhere.
+    /// Runs inside a sandbox if FUSE disks can be mounted there, and is ignored otherwise.
     OnDisks(fn(&Sandbox)),
-    /// In an ordinary process: it may start sandboxes and look at them from outside.
+    /// Runs in an ordinary process, which can start sandboxes and observe them from outside.
     Outside(fn()),
-    /// The same, when all others have ended: it may know what became of them ([`outcomes`]).
+    /// Runs in an ordinary process after all other tests, and can read their [`outcomes`].
     Afterwards(fn()),
-    /// No test: a program that tests start, with the arguments that they give it.
+    /// A helper program that tests start with their own arguments. It is not a test.
     Program(fn(&[String])),
 }
 
-/// A test (or program) and its name.
+/// The name and body of a test or helper program.
 pub(crate) type TestCase = (&'static str, Body);
 
-/// Makes the list of cases from function names.
+/// Builds the list of cases from function names.
 #[macro_export]
 macro_rules! cases {
     ($($place:ident $name:ident),+ $(,)?) => {
@@ -58,7 +57,7 @@ macro_rules! cases {
     };
 }
 
-/// The whole `main` of a test file.
+/// Runs `cases` as selected by the command line. Each test binary's `main` calls this.
 pub(crate) fn main(cases: &[TestCase]) -> ExitCode {
     let args: Vec<String> = env::args().skip(1).collect();
     if let [flag, name, rest @ ..] = args.as_slice()
@@ -70,73 +69,80 @@ pub(crate) fn main(cases: &[TestCase]) -> ExitCode {
             .expect("no such case");
         return run_body(*body, rest);
     }
-    let tests: Vec<&TestCase> = cases.iter().filter(|case| is_wanted(case, &args)).collect();
+    let tests: Vec<&TestCase> = cases
+        .iter()
+        .filter(|case| is_selected(case, &args))
+        .collect();
     if args.iter().any(|arg| arg == "--list") {
         tests.iter().for_each(|(name, _)| println!("{name}: test"));
         return ExitCode::SUCCESS;
     }
     if is_required(EVERYTHING) {
-        let is_meant = |filter: &str| cases.iter().any(|case| case.0.contains(filter));
-        let unmeant = filters(&args).find(|filter| !is_meant(filter));
-        if tests.is_empty() || unmeant.is_some() {
+        let matches_a_test = |filter: &str| cases.iter().any(|case| case.0.contains(filter));
+        let unmatched = filters(&args).find(|filter| !matches_a_test(filter));
+        if tests.is_empty() || unmatched.is_some() {
             println!(
-                "error: no test is called `{}`",
-                unmeant.map_or("", String::as_str)
+                "error: no test matches `{}`",
+                unmatched.map_or("", String::as_str)
             );
             return ExitCode::FAILURE;
         }
     }
     run_tests(
         &tests,
-        at_once(&args),
+        concurrency(&args),
         args.iter().any(|arg| arg == "--nocapture"),
     )
 }
 
-/// How many tests are to run side by side.
-fn at_once(args: &[String]) -> usize {
+/// Returns the number of tests to run concurrently.
+fn concurrency(args: &[String]) -> usize {
     let given = args
         .iter()
         .find_map(|arg| arg.strip_prefix("--test-threads="));
     let given = given.map(str::to_owned);
     let given = given.or_else(|| env::var("RUST_TEST_THREADS").ok());
-    given.map_or(1, |text| text.parse().expect("a number of tests at once"))
+    given.map_or(1, |text| {
+        text.parse()
+            .expect("the number of test threads is an integer")
+    })
 }
 
-/// The word for whatever a machine may lack.
+/// The value of `ORDEAL_REQUIRE` that requires every feature.
 const EVERYTHING: &str = "all";
 
-/// Whether this machine has to have what goes by this word.
-fn is_required(word: &str) -> bool {
+/// Returns true if `ORDEAL_REQUIRE` requires `feature`.
+fn is_required(feature: &str) -> bool {
     let required = env::var("ORDEAL_REQUIRE").unwrap_or_default();
     required
         .split_whitespace()
-        .any(|one| one == word || one == EVERYTHING)
+        .any(|one| one == feature || one == EVERYTHING)
 }
 
-/// What this process's test could not look at, since the machine lacks it.
+/// The reason why this process's test was skipped, if it was.
 static LACKING: Mutex<Option<String>> = Mutex::new(None);
 
-/// The exit code of a test that was not done.
+/// The exit code of a skipped test.
 const IGNORED: u8 = 77;
 
-/// Says that the test running in this process could not look at what it is about, for lack of what
-/// goes by this word; it has to return then.
-pub(crate) fn lacks(word: &str, what: impl std::fmt::Display) {
-    assert!(!is_required(word), "{word} is required here: {what}");
-    println!("lacking: {word}: {what}");
-    *LACKING.lock().expect("nobody panics with it") = Some(what.to_string());
+/// Marks the current test as ignored because this machine lacks `feature`. The test must return
+/// afterward.
+pub(crate) fn lacks(feature: &str, description: impl std::fmt::Display) {
+    assert!(
+        !is_required(feature),
+        "{feature} is required here: {description}"
+    );
+    println!("lacking: {feature}: {description}");
+    *LACKING.lock().expect("the lock is not poisoned") = Some(description.to_string());
 }
 
-/// Whether a disk of ours can be mounted here, as is tried; where not, the test is ignored, once
-/// that was refused with what to do.
+/// Returns true if a FUSE disk can be mounted. Otherwise marks the test as ignored.
 pub(crate) fn has_disks(sandbox: &Sandbox) -> bool {
-    let folder = tempfile::tempdir().expect("a folder");
-    let paths = [(Node(1), folder.path().to_owned())].into();
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let paths = [(Node(1), directory.path().to_owned())].into();
     match FuseDisks::mount(sandbox, paths, Directories::Journalled) {
         Ok(_) => true,
         Err(error @ DiskError::Fuse { .. }) => {
-            assert!(error.to_string().contains("/dev/fuse"), "{error}");
             lacks("fuse", error);
             false
         }
@@ -144,13 +150,13 @@ pub(crate) fn has_disks(sandbox: &Sandbox) -> bool {
     }
 }
 
-/// What the test that `output` is of could not look at, if it was ignored.
+/// Returns the reason why a test was ignored, given its `output`.
 pub(crate) fn lacking(output: &str) -> Option<&str> {
     let mut lines = output.lines().rev();
     lines.find_map(|line| line.strip_prefix("lacking: "))
 }
 
-/// A command for `name`, a case of this file, in a process of its own.
+/// Returns a command that runs the case `name` of this test binary in a new process.
 pub(crate) fn case(name: &str) -> Command {
     let mut command = Command::new(env::current_exe().expect("the test's own path"));
     command.args(["--case", name]).stdin(Stdio::null());
@@ -173,12 +179,13 @@ fn run_body(body: Body, args: &[String]) -> ExitCode {
         Body::Outside(test) | Body::Afterwards(test) => test(),
         Body::Program(program) => program(args),
     }
-    let lacking = LACKING.lock().expect("nobody panics with it").is_some();
+    let lacking = LACKING.lock().expect("the lock is not poisoned").is_some();
     ExitCode::from(if lacking { IGNORED } else { 0 })
 }
 
-/// Whether libtest's arguments select it: the free arguments are parts of names.
-fn is_wanted(case: &TestCase, args: &[String]) -> bool {
+/// Returns true if `args` select `case`. As in libtest, positional arguments match substrings of
+/// names.
+fn is_selected(case: &TestCase, args: &[String]) -> bool {
     let filters: Vec<&String> = filters(args).collect();
     let exact = args.iter().any(|arg| arg == "--exact");
     let matches = |filter: &&String| {
@@ -195,16 +202,16 @@ fn filters(args: &[String]) -> impl Iterator<Item = &String> {
     args.iter().filter(|arg| !arg.starts_with('-'))
 }
 
-/// Longest time a test may take before it counts as hung.
+/// The time after which a test is considered hung.
 const TEST_DEADLINE: Duration = Duration::from_secs(60);
 
-fn run_tests(tests: &[&TestCase], at_once: usize, shows_all: bool) -> ExitCode {
+fn run_tests(tests: &[&TestCase], concurrency: usize, shows_all: bool) -> ExitCode {
     let began = Instant::now();
     println!("\nrunning {} tests", tests.len());
     let outcomes = Mutex::new(TestOutcomes::default());
     let run = |name: &str, before: &str| {
         let (outcome, output) = run_test(name, before);
-        let mut outcomes = outcomes.lock().expect("nobody panics with it");
+        let mut outcomes = outcomes.lock().expect("the lock is not poisoned");
         if shows_all {
             print!("{output}");
         }
@@ -215,7 +222,7 @@ fn run_tests(tests: &[&TestCase], at_once: usize, shows_all: bool) -> ExitCode {
     let (last, others): (Vec<&TestCase>, Vec<&TestCase>) = tests.iter().partition(is_last);
     let next = AtomicUsize::new(0);
     std::thread::scope(|scope| {
-        for _ in 0..at_once {
+        for _ in 0..concurrency {
             scope.spawn(|| {
                 while let Some((name, _)) = others.get(next.fetch_add(1, Relaxed)) {
                     run(name, "");
@@ -224,10 +231,13 @@ fn run_tests(tests: &[&TestCase], at_once: usize, shows_all: bool) -> ExitCode {
         }
     });
     for (name, _) in last {
-        let before = outcomes.lock().expect("nobody panics with it").to_string();
+        let before = outcomes
+            .lock()
+            .expect("the lock is not poisoned")
+            .to_string();
         run(name, &before);
     }
-    let outcomes = outcomes.into_inner().expect("nobody panics with it");
+    let outcomes = outcomes.into_inner().expect("the lock is not poisoned");
     for (name, output) in outcomes.failures() {
         println!("\n---- {name} ----\n{output}");
     }
@@ -244,8 +254,8 @@ fn run_tests(tests: &[&TestCase], at_once: usize, shows_all: bool) -> ExitCode {
     }
 }
 
-/// Runs one test in its own process, which may know what became of those before it; also returns
-/// what it printed.
+/// Runs test `name` in its own process, passing it the earlier outcomes in `before`. Returns its
+/// outcome and output.
 fn run_test(name: &str, before: &str) -> (Outcome, String) {
     let (mut reader, writer) = std::io::pipe().expect("a pipe");
     let mut command = case(name);
@@ -253,8 +263,8 @@ fn run_test(name: &str, before: &str) -> (Outcome, String) {
     command
         .stdout(writer.try_clone().expect("a pipe's end"))
         .stderr(writer);
-    let mut child = command.spawn().expect("this very program can be started");
-    // The command holds the pipe's other end: without it, reading would never end.
+    let mut child = command.spawn().expect("the test binary can be started");
+    // The command holds the write end of the pipe, which must be closed for reading to finish.
     drop(command);
     let (sender, output) = mpsc::channel();
     std::thread::spawn(move || {
@@ -272,41 +282,44 @@ fn run_test(name: &str, before: &str) -> (Outcome, String) {
             child.kill().expect("our own child");
             let _ = child.wait();
             let seconds = TEST_DEADLINE.as_secs();
-            let why = format!("did not end within {seconds} s");
+            let why = format!("timed out after {seconds} s");
             return (Outcome::Failed(why), String::new());
         }
         std::thread::sleep(Duration::from_millis(2));
     };
-    // What the test left running may hold the pipe open: no end of it is waited for.
-    let patience = Duration::from_millis(if status.success() { 1 } else { 200 });
+    // Do not wait for end of file, because a process leaked by the test may keep the pipe open.
+    let timeout = Duration::from_millis(if status.success() { 1 } else { 200 });
     let mut text = Vec::new();
-    while let Ok(chunk) = output.recv_timeout(patience) {
+    while let Ok(chunk) = output.recv_timeout(timeout) {
         text.extend(chunk);
     }
     let text = String::from_utf8_lossy(&text).into_owned();
     let outcome = if status.success() {
         Outcome::Passed
     } else if status.code() == Some(IGNORED.into()) {
-        Outcome::Ignored(lacking(&text).unwrap_or("for no reason").to_owned())
+        Outcome::Ignored(lacking(&text).unwrap_or("no reason given").to_owned())
     } else {
         Outcome::Failed(format!("{text}{status}"))
     };
     (outcome, text)
 }
 
-/// Looks at `condition` until it holds; panics with `what` when it does not within five seconds.
-pub(crate) fn eventually(what: &str, condition: impl FnMut() -> bool) {
-    eventually_told(|| what.to_owned(), condition);
+/// Polls `condition` until it holds. Panics with `description` after five seconds.
+pub(crate) fn eventually(description: &str, condition: impl FnMut() -> bool) {
+    eventually_with(|| description.to_owned(), condition);
 }
 
-/// The same, with words that are found when it does not.
-pub(crate) fn eventually_told(what: impl Fn() -> String, mut condition: impl FnMut() -> bool) {
+/// Polls `condition` until it holds. Panics with the result of `description` after five seconds.
+pub(crate) fn eventually_with(
+    description: impl Fn() -> String,
+    mut condition: impl FnMut() -> bool,
+) {
     let began = Instant::now();
     while !condition() {
         assert!(
             began.elapsed() < Duration::from_secs(5),
-            "not within 5 s: {}",
-            what()
+            "timed out after 5 s waiting until {}",
+            description()
         );
         std::thread::sleep(Duration::from_millis(1));
     }

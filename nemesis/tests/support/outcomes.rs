@@ -1,17 +1,17 @@
-//! What became of the tests of one run, so far.
+//! The outcomes of the tests that have finished in the current run.
 
 use std::{collections::BTreeMap, env, fmt};
 
-/// Where a test finds the text of it.
-pub(super) const VARIABLE: &str = "ORDEAL_TOLD";
+/// The environment variable that passes earlier outcomes to a test.
+pub(super) const VARIABLE: &str = "ORDEAL_TEST_OUTCOMES";
 
-/// What became of a test.
+/// The outcome of one test.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Passed,
-    /// With what it printed.
+    /// The test failed with this output.
     Failed(String),
-    /// It could not look at what it is about, for this reason.
+    /// The test was skipped for this reason.
     Ignored(String),
 }
 
@@ -25,23 +25,23 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// By the tests' names; as text, a line a test.
+/// Outcomes by test name. The text form has one line per test.
 #[derive(Debug, Default)]
 pub(crate) struct TestOutcomes(BTreeMap<String, Outcome>);
 
 impl TestOutcomes {
-    /// What this process was told of the tests before its own.
+    /// Returns the outcomes of the tests that ran before this process's test.
     pub(crate) fn before() -> Self {
         let text = env::var(VARIABLE).unwrap_or_default();
-        let outcome = |word: &str| match word.split_once(", ") {
+        let outcome = |status: &str| match status.split_once(", ") {
             Some((_, why)) => Outcome::Ignored(why.to_owned()),
-            None if word == "ok" => Outcome::Passed,
+            None if status == "ok" => Outcome::Passed,
             None => Outcome::Failed(String::new()),
         };
         let lines = text.lines().filter_map(|line| line.split_once(' '));
         Self(
             lines
-                .map(|(name, word)| (name.to_owned(), outcome(word)))
+                .map(|(name, status)| (name.to_owned(), outcome(status)))
                 .collect(),
         )
     }
@@ -50,7 +50,7 @@ impl TestOutcomes {
         self.0.insert(name.to_owned(), outcome);
     }
 
-    /// Nothing where it was not run.
+    /// Returns the outcome of test `name`, or `None` if it has not run.
     pub(crate) fn of(&self, name: &str) -> Option<&Outcome> {
         self.0.get(name)
     }
@@ -62,16 +62,16 @@ impl TestOutcomes {
         })
     }
 
-    /// How many passed, failed and were ignored.
+    /// Returns the numbers of passed, failed and ignored tests.
     pub(super) fn counts(&self) -> [usize; 3] {
         let mut counts = [0; 3];
         for outcome in self.0.values() {
-            let place = match outcome {
+            let index = match outcome {
                 Outcome::Passed => 0,
                 Outcome::Failed(_) => 1,
                 Outcome::Ignored(_) => 2,
             };
-            counts[place] += 1;
+            counts[index] += 1;
         }
         counts
     }

@@ -1,4 +1,4 @@
-//! One datagram over every directed edge: which of them arrive?
+//! Tests connectivity by sending one datagram over every directed edge.
 
 use std::{
     collections::BTreeSet,
@@ -26,15 +26,16 @@ pub(crate) fn set(nodes: &[u16]) -> BTreeSet<Node> {
     nodes.iter().copied().map(Node).collect()
 }
 
-/// The grudge of a partition's text, in a cluster of five in which n2 and n4 say that they lead.
-pub(crate) fn of(text: &str) -> Grudge {
+/// Parses a partition into its blocked edges, for a five-node cluster in which n2 and n4 both claim
+/// leadership.
+pub(crate) fn grudge_of(text: &str) -> Grudge {
     let Fault::Partition(shape) = text.parse().unwrap() else {
-        panic!("{text} is no partition")
+        panic!("{text} is not a partition")
     };
     shape.grudge(5, &[Node(2), Node(4)]).unwrap()
 }
 
-/// One datagram socket at every endpoint.
+/// One UDP socket at every endpoint.
 pub(crate) struct Probes {
     sockets: Vec<(Endpoint, UdpSocket)>,
     round: u8,
@@ -74,12 +75,11 @@ impl Probes {
             .1
     }
 
-    /// Sends one datagram over every edge; returns the edges over which one arrived.
+    /// Sends one datagram over every edge, and returns the edges on which it arrived.
     ///
-    /// No timer decides what is lost. Each sender sends its probes first and then, over an edge
-    /// known to be open, a fence; packets of one sender stay in order, so when its fence has
-    /// arrived, the switch has decided about all its probes, and each was delivered before that
-    /// or never will be.
+    /// Loss is never inferred from a timeout. After its probes, each sender sends a fence over an
+    /// edge that is known to be open. A sender's packets stay in order, so once its fence has
+    /// arrived, each of its probes has been either delivered or dropped.
     pub(crate) fn arrivals(&mut self, open: impl Fn(Edge) -> bool) -> BTreeSet<Edge> {
         self.round += 1;
         let edges = self.edges();
@@ -88,8 +88,8 @@ impl Probes {
                 .send_to(&[self.round, b'p'], at(edge.to))
                 .unwrap();
         }
-        // Whatever the kernel itself carries may take another way than the fence: what must arrive
-        // is waited for.
+        // With kernel forwarding, a probe can take a different path than the fence, so also wait
+        // for every probe that should arrive.
         let mut awaited: BTreeSet<(u8, Edge)> = edges
             .iter()
             .filter(|edge| open(**edge))
@@ -97,7 +97,7 @@ impl Probes {
             .collect();
         for (from, socket) in &self.sockets {
             let fence = edges.iter().find(|edge| edge.from == *from && open(**edge));
-            let fence = fence.expect("every endpoint has an open way out in these tests");
+            let fence = fence.expect("every endpoint has an open outgoing edge in these tests");
             socket.send_to(&[self.round, b'f'], at(fence.to)).unwrap();
             awaited.insert((b'f', *fence));
         }
@@ -120,14 +120,17 @@ impl Probes {
     }
 
     pub(crate) fn receive(&self, to: Endpoint) -> (u8, Edge) {
-        self.try_receive(to).expect("nothing arrives within 5 s")
+        self.try_receive(to).expect("a datagram arrives within 5 s")
     }
 
     pub(crate) fn try_receive(&self, to: Endpoint) -> Option<(u8, Edge)> {
         let mut buffer = [0; 16];
         match self.socket(to).recv_from(&mut buffer) {
             Ok((2, sender)) => {
-                assert_eq!(buffer[0], self.round, "a datagram of an earlier round");
+                assert_eq!(
+                    buffer[0], self.round,
+                    "received a datagram from an earlier round"
+                );
                 let from = self
                     .sockets
                     .iter()
@@ -136,7 +139,7 @@ impl Probes {
                     .0;
                 Some((buffer[1], Edge::new(from, to)))
             }
-            Ok(other) => panic!("a stray datagram: {other:?}"),
+            Ok(other) => panic!("unexpected datagram: {other:?}"),
             Err(error) => {
                 assert_eq!(error.kind(), ErrorKind::WouldBlock);
                 None

@@ -1,8 +1,8 @@
-//! What a sandbox leaves behind, found from outside by looking at every process of the machine.
+//! Finds the resources that a sandbox has leaked, by inspecting every process on the machine.
 
 use std::{fs, process::Command};
 
-/// An environment variable that a process passes on to all its descendants.
+/// An environment variable that identifies a process and all its descendants.
 pub(crate) struct EnvMarker(String);
 
 impl EnvMarker {
@@ -15,7 +15,7 @@ impl EnvMarker {
         command.env(name, value)
     }
 
-    /// The living processes that bear it. A zombie has no environment.
+    /// Returns the live processes that have the marker. Zombies have no environment.
     pub(crate) fn processes(&self) -> Vec<u32> {
         let marked = |pid: &u32| {
             let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
@@ -27,7 +27,7 @@ impl EnvMarker {
     }
 }
 
-/// What of this machine a sandbox could have touched: interfaces and mounts of the test itself.
+/// The host state that a sandbox could leak into: the test's own interfaces and mounts.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct HostState {
     interfaces: Vec<String>,
@@ -45,12 +45,13 @@ impl HostState {
     }
 }
 
-/// The processes that live in one of these namespaces (`net:[4026532000]`) or hold it open.
+/// Returns the processes that are in, or hold a descriptor of, one of `namespaces` (such as
+/// `net:[4026532000]`).
 pub(crate) fn holders(namespaces: &[String]) -> Vec<(u32, String)> {
     let mut found = Vec::new();
     for pid in pids() {
-        for folder in ["ns", "fd"] {
-            let Ok(entries) = fs::read_dir(format!("/proc/{pid}/{folder}")) else {
+        for directory in ["ns", "fd"] {
+            let Ok(entries) = fs::read_dir(format!("/proc/{pid}/{directory}")) else {
                 continue;
             };
             for link in entries
@@ -67,7 +68,7 @@ pub(crate) fn holders(namespaces: &[String]) -> Vec<(u32, String)> {
     found
 }
 
-/// The children of a process.
+/// Returns the live children of `parent`.
 pub(crate) fn children(parent: u32) -> Vec<u32> {
     pids()
         .into_iter()
@@ -81,8 +82,8 @@ pub(crate) fn only_child(parent: u32) -> u32 {
     children[0]
 }
 
-/// The living processes. A zombie is none: it has nothing but its exit code, and waits for its
-/// parent, which after the death of outer is the machine's own pid 1, to take notice.
+/// Returns the live processes. Zombies are excluded, because they hold no resources and, after the
+/// outer process dies, wait for the host's init to reap them.
 fn pids() -> Vec<u32> {
     let entries = fs::read_dir("/proc").expect("/proc").flatten();
     let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
@@ -90,7 +91,7 @@ fn pids() -> Vec<u32> {
         .collect()
 }
 
-/// The state letter and the parent of a process.
+/// Returns the state letter and parent pid of a process.
 fn stat(pid: u32) -> Option<(String, u32)> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let mut fields = stat.rsplit_once(") ")?.1.split(' ');

@@ -1,4 +1,4 @@
-//! One FUSE request a function: taken apart, done, answered.
+//! The FUSE request handlers, one function per request type.
 
 use std::{ffi::OsStr, path::Path, time::SystemTime};
 
@@ -10,7 +10,7 @@ use fuser::{
 use nix::errno::Errno;
 
 use super::{
-    FOR_EVER, FuseServer, file_attr, fuse_errno, lock, new_attributes, now, reply_empty,
+    CACHE_FOREVER, FuseServer, file_attr, fuse_errno, lock, new_attributes, now, reply_empty,
     reply_entry, time,
 };
 use crate::disk::{
@@ -25,16 +25,16 @@ impl Filesystem for FuseServer {
     }
 
     fn forget(&self, _: &Request, number: INodeNo, times: u64) {
-        // A disk without power has forgotten everything by itself.
+        // After a power loss, the lookup counts have already been reset.
         if let Ok(mut state) = self.state() {
             state.volume.forget(number.0, times);
         }
     }
 
     fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        let look = || Ok(file_attr(number.0, self.state()?.volume.inode(number.0)?));
-        match look() {
-            Ok(attributes) => reply.attr(&FOR_EVER, &attributes),
+        let lookup = || Ok(file_attr(number.0, self.state()?.volume.inode(number.0)?));
+        match lookup() {
+            Ok(attributes) => reply.attr(&CACHE_FOREVER, &attributes),
             Err(errno) => reply.error(fuse_errno(errno)),
         }
     }
@@ -79,7 +79,7 @@ impl Filesystem for FuseServer {
             Ok(file_attr(number.0, inode))
         };
         match set() {
-            Ok(attributes) => reply.attr(&FOR_EVER, &attributes),
+            Ok(attributes) => reply.attr(&CACHE_FOREVER, &attributes),
             Err(errno) => reply.error(fuse_errno(errno)),
         }
     }
@@ -105,9 +105,9 @@ impl Filesystem for FuseServer {
         _rdev: u32,
         reply: ReplyEntry,
     ) {
-        // Data directories hold files; pipes, sockets and devices are elsewhere.
+        // Only regular files are supported. Data directories do not hold pipes, sockets or devices.
         if ![0, libc::S_IFREG].contains(&(mode & libc::S_IFMT)) {
-            // A mount from before a power loss says that it is dead, whatever is asked.
+            // A mount from before a power loss must return its own error for every request.
             return reply_entry(self.state().and(Err(Errno::EPERM)), reply);
         }
         let with = new_attributes(request, mode);
@@ -174,8 +174,8 @@ impl Filesystem for FuseServer {
             if flags.contains(RenameFlags::RENAME_EXCHANGE) {
                 return state.volume.exchange(from, to, now());
             }
-            let is_taken = state.volume.find(to.0, to.1).is_ok();
-            if flags.contains(RenameFlags::RENAME_NOREPLACE) && is_taken {
+            let exists = state.volume.find(to.0, to.1).is_ok();
+            if flags.contains(RenameFlags::RENAME_NOREPLACE) && exists {
                 return Err(Errno::EEXIST);
             }
             state.volume.rename(from, to, now())
@@ -195,7 +195,7 @@ impl Filesystem for FuseServer {
     ) {
         match self.make(parent, name, NewInode::File, new_attributes(request, mode)) {
             Ok(attributes) => reply.created(
-                &FOR_EVER,
+                &CACHE_FOREVER,
                 &attributes,
                 Generation(0),
                 FileHandle(0),
@@ -206,8 +206,8 @@ impl Filesystem for FuseServer {
     }
 
     fn open(&self, _: &Request, number: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        let look = || self.state()?.volume.file(number.0).map(drop);
-        match look() {
+        let lookup = || self.state()?.volume.file(number.0).map(drop);
+        match lookup() {
             Ok(()) => reply.opened(FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE),
             Err(errno) => reply.error(fuse_errno(errno)),
         }
@@ -226,10 +226,10 @@ impl Filesystem for FuseServer {
     ) {
         let read = || {
             let mut state = self.state()?;
-            let wrong = state.read()?;
+            let flipped_bit = state.read()?;
             let size = usize::try_from(size).expect("32 bits fit");
             let mut bytes = state.volume.file(number.0)?.current().read(at, size);
-            flip(&mut bytes, wrong);
+            flip(&mut bytes, flipped_bit);
             Ok(bytes)
         };
         match read() {
@@ -347,10 +347,10 @@ impl Filesystem for FuseServer {
     }
 }
 
-/// Tells one bit wrongly, chosen by `wrong` out of all of them.
-fn flip(bytes: &mut [u8], wrong: Option<u64>) {
+/// Flips the bit of `bytes` at index `flipped_bit`, modulo the number of bits.
+fn flip(bytes: &mut [u8], flipped_bit: Option<u64>) {
     let bits = bytes.len() as u64 * 8;
-    if let Some(bit) = wrong.and_then(|wrong| wrong.checked_rem(bits)) {
+    if let Some(bit) = flipped_bit.and_then(|flipped_bit| flipped_bit.checked_rem(bits)) {
         let byte = usize::try_from(bit / 8).expect("a read is small");
         bytes[byte] ^= 1 << (bit % 8);
     }

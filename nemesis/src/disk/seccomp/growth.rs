@@ -1,5 +1,4 @@
-//! How much longer a call makes its file: what a write goes beyond its end, or the room that it
-//! asks for.
+//! Estimates the number of bytes by which a system call would extend its file.
 
 use std::{fs, os::unix::fs::MetadataExt};
 
@@ -9,15 +8,16 @@ use super::{
 };
 use crate::sys::Syscall;
 
-/// By how many bytes. A name takes none, but some room; one of several pieces counts as one byte:
-/// how long they are together is in the caller's memory.
+/// Returns the growth in bytes. Creating a directory entry counts as one byte, so that it fails on
+/// a full disk. A vectored write also counts as one byte, because its length is in the caller's
+/// memory.
 pub(super) fn growth(call: &Syscall, target: SyscallTarget) -> u64 {
     let arg = match target {
         SyscallTarget::Descriptor(arg) => arg,
         SyscallTarget::Name(at, name) => {
-            let length =
-                syscall_target::named(call, at, name).and_then(|path| fs::metadata(path).ok());
-            // What is not there fails by itself.
+            let length = syscall_target::resolve_path(call, at, name)
+                .and_then(|path| fs::metadata(path).ok());
+            // If the file does not exist, let the kernel fail the call.
             return length.map_or(0, |file| call.args[1].saturating_sub(file.size()));
         }
         _ => return 1,
@@ -32,8 +32,8 @@ pub(super) fn growth(call: &Syscall, target: SyscallTarget) -> u64 {
     if call.number == libc::SYS_ftruncate {
         return call.args[1].saturating_sub(length);
     }
-    // What is appended adds all of it.
-    let at = begin(call, arg).unwrap_or(length);
+    // An append starts at the end of the file.
+    let at = start_offset(call, arg).unwrap_or(length);
     at.saturating_add(count(call)).saturating_sub(length)
 }
 
@@ -42,38 +42,39 @@ fn length(call: &Syscall, arg: usize) -> Option<u64> {
     file.ok().map(|file| file.size())
 }
 
-/// Where in its file a write begins; `None` where it is appended.
-fn begin(call: &Syscall, arg: usize) -> Option<u64> {
+/// Returns the file offset at which a write starts, or `None` for an append.
+fn start_offset(call: &Syscall, arg: usize) -> Option<u64> {
     match call.number {
         libc::SYS_pwrite64 | libc::SYS_pwritev => Some(call.args[3]),
-        // -1 stands for the file's own position.
+        // An offset of -1 means the descriptor's current position.
         libc::SYS_pwritev2 => Some(call.args[3])
             .filter(|at| *at != u64::MAX)
             .or_else(|| position(call, arg)),
-        libc::SYS_copy_file_range | libc::SYS_splice => pointed(call, 3, arg),
+        libc::SYS_copy_file_range | libc::SYS_splice => offset_argument(call, 3, arg),
         _ => position(call, arg),
     }
 }
 
-/// How many bytes are written.
+/// Returns the number of bytes that `call` writes.
 fn count(call: &Syscall) -> u64 {
     match call.number {
         libc::SYS_write | libc::SYS_pwrite64 => call.args[2],
-        // Not more than there is to be copied.
+        // A copy is limited by the remaining size of its source.
         libc::SYS_sendfile => call.args[3].min(remaining(call, 1, 2)),
         libc::SYS_copy_file_range => call.args[4].min(remaining(call, 0, 1)),
         _ => 1,
     }
 }
 
-/// How much of a file lies behind where it is copied from.
+/// Returns the number of bytes after the copy offset in the source file.
 fn remaining(call: &Syscall, arg: usize, at: usize) -> u64 {
-    let from = pointed(call, at, arg).unwrap_or(0);
+    let from = offset_argument(call, at, arg).unwrap_or(0);
     length(call, arg).unwrap_or(0).saturating_sub(from)
 }
 
-/// The place in a file that an argument points to; its own position, where it points nowhere.
-fn pointed(call: &Syscall, at: usize, arg: usize) -> Option<u64> {
+/// Returns the file offset that argument `at` points to or, if it is null, the position of the
+/// descriptor in argument `arg`.
+fn offset_argument(call: &Syscall, at: usize, arg: usize) -> Option<u64> {
     match call.args[at] {
         0 => position(call, arg),
         address => syscall_target::number(call, address),

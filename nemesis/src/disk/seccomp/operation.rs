@@ -1,36 +1,39 @@
-//! Which calls there are, which ailments they meet, and what of a disk each is about.
+//! Classifies file system calls by operation, by the faults that affect them and by their target
+//! file.
 
 use std::{fs, path::Path};
 
 use super::syscall_target;
 use crate::{disk::Ailment, sys::Syscall};
 
-/// What a call wants of a disk.
+/// The kind of disk access that a system call performs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum DiskOperation {
     Read,
     Write,
-    /// Room, ahead of a write or for a name.
-    Room,
+    /// Allocation of space, for file data or a directory entry.
+    Allocate,
     Sync,
-    /// A write that is one with its fsync: of a file opened so, or asked for so.
+    /// A synchronous write, requested by the flags of the descriptor or of the call.
     SyncedWrite,
 }
 
-/// Where it says in a call's arguments what it is about.
+/// The arguments, by index, that identify the file on which a system call operates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SyscallTarget {
-    /// The file of this descriptor.
+    /// A file descriptor.
     Descriptor(usize),
-    /// The file of this name, seen from the folder of this descriptor, or from where it works.
+    /// A path (second index), relative to a directory descriptor (first index) or to the working
+    /// directory.
     Name(Option<usize>, usize),
-    /// The same, where there is none of this name yet.
+    /// A path, as in `Name`, that the call creates.
     NewName(Option<usize>, usize),
-    /// The same for whoever opens a file and makes it, with flags in this argument.
+    /// A path, as in `Name`, that the call creates if its open flags (third index) include
+    /// `O_CREAT`.
     Opened(Option<usize>, usize, usize),
-    /// What is mapped from this address on, for so many bytes.
+    /// The address and length of a memory range that may map files.
     Mapped(usize, usize),
-    /// Every file there is.
+    /// All files.
     Everything,
 }
 
@@ -58,7 +61,7 @@ const WRITES: [(i64, SyscallTarget); 8] = [
     (libc::SYS_splice, Descriptor(2)),
 ];
 
-const ROOM: [(i64, SyscallTarget); 9] = [
+const ALLOCATIONS: [(i64, SyscallTarget); 9] = [
     (libc::SYS_fallocate, Descriptor(0)),
     (libc::SYS_ftruncate, Descriptor(0)),
     (libc::SYS_truncate, Name(None, 0)),
@@ -70,9 +73,9 @@ const ROOM: [(i64, SyscallTarget); 9] = [
     (libc::SYS_linkat, NewName(Some(2), 3)),
 ];
 
-/// The same of calls that newer processors do without.
+/// The legacy allocating calls, which newer architectures do not have.
 #[cfg(target_arch = "x86_64")]
-const OLDER_ROOM: [(i64, SyscallTarget); 6] = [
+const LEGACY_ALLOCATIONS: [(i64, SyscallTarget); 6] = [
     (libc::SYS_open, Opened(None, 0, 1)),
     (libc::SYS_creat, NewName(None, 0)),
     (libc::SYS_mkdir, NewName(None, 0)),
@@ -81,7 +84,7 @@ const OLDER_ROOM: [(i64, SyscallTarget); 6] = [
     (libc::SYS_link, NewName(None, 1)),
 ];
 #[cfg(not(target_arch = "x86_64"))]
-const OLDER_ROOM: [(i64, SyscallTarget); 0] = [];
+const LEGACY_ALLOCATIONS: [(i64, SyscallTarget); 0] = [];
 
 const SYNCS: [(i64, SyscallTarget); 5] = [
     (libc::SYS_fsync, Descriptor(0)),
@@ -92,60 +95,61 @@ const SYNCS: [(i64, SyscallTarget); 5] = [
 ];
 
 impl DiskOperation {
-    /// The kinds of calls that an ailment is about.
-    pub(super) fn met_by(ailment: Ailment) -> &'static [DiskOperation] {
+    /// Returns the kinds of operation that `ailment` affects.
+    pub(super) fn affected_by(ailment: Ailment) -> &'static [DiskOperation] {
         match ailment {
             Ailment::ReadError => &[Self::Read],
             Ailment::WriteError => &[Self::Write],
-            Ailment::Full | Ailment::FullAfter(_) => &[Self::Write, Self::Room],
+            Ailment::Full | Ailment::FullAfter(_) => &[Self::Write, Self::Allocate],
             Ailment::FsyncError | Ailment::SlowFsync(_) => &[Self::Sync, Self::SyncedWrite],
-            // What is written is on the disk: no filter does the half of a call.
+            // Synchronous writes are excluded, because seccomp cannot run the write and skip the
+            // sync.
             Ailment::LyingFsync => &[Self::Sync],
-            // A filter does not change what a call does: see [`Ailment::takes_fuse`].
+            // Seccomp cannot alter the data of a call; see [`Ailment::takes_fuse`].
             Ailment::LyingWrite | Ailment::ReadFlip => &[],
         }
     }
 
     fn table(self) -> impl Iterator<Item = (i64, SyscallTarget)> {
-        let (calls, older): (&[_], &[_]) = match self {
+        let (calls, legacy): (&[_], &[_]) = match self {
             Self::Read => (&READS, &[]),
             Self::Write | Self::SyncedWrite => (&WRITES, &[]),
-            Self::Room => (&ROOM, &OLDER_ROOM),
+            Self::Allocate => (&ALLOCATIONS, &LEGACY_ALLOCATIONS),
             Self::Sync => (&SYNCS, &[]),
         };
-        calls.iter().chain(older).copied()
+        calls.iter().chain(legacy).copied()
     }
 
     pub(super) fn calls(self) -> impl Iterator<Item = i64> {
         self.table().map(|(number, _)| number)
     }
 
-    /// What a call is about, as one of this kind; `None` where it is none.
+    /// Returns the target of `call` if it is an operation of this kind.
     pub(super) fn target(self, call: &Syscall) -> Option<SyscallTarget> {
         let mut table = self.table();
         let (_, target) = table.find(|(number, _)| *number == call.number)?;
-        let is_one = match (self, target) {
+        let matches = match (self, target) {
             (Self::SyncedWrite, Descriptor(arg)) => syscall_target::is_synced(call, arg),
             (_, Mapped(..)) => call.args[2] & word(libc::MS_SYNC) != 0,
-            (_, Opened(_, _, flags)) => syscall_target::makes(call, flags),
+            (_, Opened(_, _, flags)) => syscall_target::has_create_flag(call, flags),
             _ => true,
         };
-        is_one.then_some(target)
+        matches.then_some(target)
     }
 }
 
-/// A flag as it stands in a register.
+/// Converts `flag` to its representation in a system call argument.
 pub(super) fn word(flag: i32) -> u64 {
     u64::from(flag.cast_unsigned())
 }
 
-/// How long the files below a directory are, all together.
-pub(super) fn length(folder: &Path) -> u64 {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+/// Returns the total length of the files under `directory`.
+pub(super) fn length(directory: &Path) -> u64 {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let lengths = entries.map(|entry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => length(&entry.path()),
         Ok(metadata) => metadata.len(),
-        // Gone since: it takes no room.
+        // The file was deleted after it was listed.
         Err(_) => 0,
     });
     lengths.sum()

@@ -1,4 +1,5 @@
-//! Which file a call is about: what its descriptors and the names in its caller's memory lead to.
+//! Resolves the descriptors and paths in a system call's arguments, using `/proc` and the caller's
+//! memory.
 
 use std::{
     ffi::OsString,
@@ -10,17 +11,17 @@ use std::{
 use super::operation::{SyscallTarget, word};
 use crate::sys::Syscall;
 
-/// The longest name that the kernel takes.
-const NAME_MAX: usize = 4096;
+/// The maximum length of a path that the kernel accepts.
+const PATH_MAX: usize = 4096;
 
-/// Whether a call is about a file below this folder.
-pub(super) fn is_below(folder: &Path, call: &Syscall, target: SyscallTarget) -> bool {
-    let is_in = |path: Option<PathBuf>| path.is_some_and(|path| path.starts_with(folder));
+/// Returns true if `call` operates on a file under `directory`.
+pub(super) fn is_below(directory: &Path, call: &Syscall, target: SyscallTarget) -> bool {
+    let is_in = |path: Option<PathBuf>| path.is_some_and(|path| path.starts_with(directory));
     match target {
         SyscallTarget::Descriptor(arg) => is_in(fs::read_link(descriptor(call, arg)).ok()),
-        SyscallTarget::Name(at, name) => is_in(named(call, at, name)),
+        SyscallTarget::Name(at, name) => is_in(resolve_path(call, at, name)),
         SyscallTarget::NewName(at, name) | SyscallTarget::Opened(at, name, _) => {
-            let path = named(call, at, name);
+            let path = resolve_path(call, at, name);
             let is_new = path
                 .as_ref()
                 .is_some_and(|path| path.symlink_metadata().is_err());
@@ -33,20 +34,21 @@ pub(super) fn is_below(folder: &Path, call: &Syscall, target: SyscallTarget) -> 
     }
 }
 
-/// The entry of `/proc` for the descriptor in that argument.
+/// Returns the `/proc` link for the descriptor in argument `arg`.
 pub(super) fn descriptor(call: &Syscall, arg: usize) -> PathBuf {
     in_proc(call, "fd", arg)
 }
 
-fn in_proc(call: &Syscall, folder: &str, arg: usize) -> PathBuf {
-    // A descriptor is an int: what is above it in the register does not count.
+fn in_proc(call: &Syscall, directory: &str, arg: usize) -> PathBuf {
+    // A descriptor is a C int, so ignore the upper half of the register.
     let descriptor = call.args[arg] & 0xffff_ffff;
-    Path::new("/proc").join(format!("{}/{folder}/{descriptor}", call.thread))
+    Path::new("/proc").join(format!("{}/{directory}/{descriptor}", call.thread))
 }
 
-/// The path of the name in that argument.
-pub(super) fn named(call: &Syscall, at: Option<usize>, name: usize) -> Option<PathBuf> {
-    let name = PathBuf::from(OsString::from_vec(text(call, call.args[name])?));
+/// Resolves the path in argument `name`, relative to the directory descriptor in argument `at`, if
+/// any.
+pub(super) fn resolve_path(call: &Syscall, at: Option<usize>, name: usize) -> Option<PathBuf> {
+    let name = PathBuf::from(OsString::from_vec(c_string(call, call.args[name])?));
     let own = |entry: &str| PathBuf::from(format!("/proc/{}/{entry}", call.thread));
     let here = word(libc::AT_FDCWD);
     let path = match (name.strip_prefix("/"), at) {
@@ -56,36 +58,36 @@ pub(super) fn named(call: &Syscall, at: Option<usize>, name: usize) -> Option<Pa
         }
         _ => own("cwd").join(&name),
     };
-    // Where it stands is there, whatever it is to be there.
-    let folder = fs::canonicalize(path.parent()?).ok()?;
-    Some(folder.join(path.file_name()?))
+    // Canonicalize only the parent, because the file itself may not exist yet.
+    let directory = fs::canonicalize(path.parent()?).ok()?;
+    Some(directory.join(path.file_name()?))
 }
 
-/// Whether whoever opens a file makes it where there is none.
-pub(super) fn makes(call: &Syscall, flags: usize) -> bool {
+/// Returns true if the open flags in argument `flags` include `O_CREAT`.
+pub(super) fn has_create_flag(call: &Syscall, flags: usize) -> bool {
     let flags = match call.number {
-        // The first word of what the argument points to.
+        // The flags are the first field of the `open_how` struct that the argument points to.
         libc::SYS_openat2 => number(call, call.args[flags]).unwrap_or(0),
         _ => call.args[flags],
     };
     flags & word(libc::O_CREAT) != 0
 }
 
-/// Whether what is written through that descriptor is durable when the call returns.
+/// Returns true if a write through the descriptor in argument `arg` is synchronous.
 pub(super) fn is_synced(call: &Syscall, arg: usize) -> bool {
-    let asked = word(libc::RWF_DSYNC | libc::RWF_SYNC);
-    let is_asked = call.number == libc::SYS_pwritev2 && call.args[5] & asked != 0;
-    // `O_SYNC` has the bit of `O_DSYNC` too.
-    is_asked || opened(call, arg).is_some_and(|(flags, _)| flags & word(libc::O_DSYNC) != 0)
+    let sync_flags = word(libc::RWF_DSYNC | libc::RWF_SYNC);
+    let has_sync_flag = call.number == libc::SYS_pwritev2 && call.args[5] & sync_flags != 0;
+    // `O_SYNC` includes the `O_DSYNC` bit.
+    has_sync_flag || opened(call, arg).is_some_and(|(flags, _)| flags & word(libc::O_DSYNC) != 0)
 }
 
-/// Where the next write through that descriptor goes; `None` where it is appended.
+/// Returns the position of the descriptor in argument `arg`, or `None` if it is in append mode.
 pub(super) fn position(call: &Syscall, arg: usize) -> Option<u64> {
     let (flags, position) = opened(call, arg)?;
     (flags & word(libc::O_APPEND) == 0).then_some(position)
 }
 
-/// With which flags a descriptor was opened, and where in the file it stands.
+/// Returns the open flags and position of the descriptor in argument `arg`.
 fn opened(call: &Syscall, arg: usize) -> Option<(u64, u64)> {
     let info = fs::read_to_string(in_proc(call, "fdinfo", arg)).ok()?;
     let value = |name: &str| {
@@ -96,7 +98,7 @@ fn opened(call: &Syscall, arg: usize) -> Option<(u64, u64)> {
     Some((flags, value("pos:")?.parse().ok()?))
 }
 
-/// The files that are mapped from an address on, for so many bytes.
+/// Returns the files mapped in the memory range given by the arguments `from` and `length`.
 fn mapped(call: &Syscall, from: usize, length: usize) -> Vec<PathBuf> {
     let (from, to) = (
         call.args[from],
@@ -104,40 +106,40 @@ fn mapped(call: &Syscall, from: usize, length: usize) -> Vec<PathBuf> {
     );
     let maps = fs::read_to_string(format!("/proc/{}/maps", call.thread)).unwrap_or_default();
     let file = |line: &str| {
-        // `from-to rwxs offset device number   path`.
-        let mut words = line.split_ascii_whitespace();
-        let (first, last) = words.next()?.split_once('-')?;
-        let address = |text| u64::from_str_radix(text, 16).ok();
-        let meets = address(first)? < to && address(last)? > from;
+        // The format is `from-to rwxs offset device inode   path`.
+        let mut fields = line.split_ascii_whitespace();
+        let (first, last) = fields.next()?.split_once('-')?;
+        let address = |c_string| u64::from_str_radix(c_string, 16).ok();
+        let overlaps = address(first)? < to && address(last)? > from;
         let path = line.find('/').map(|at| PathBuf::from(&line[at..]));
-        path.filter(|_| meets)
+        path.filter(|_| overlaps)
     };
     maps.lines().filter_map(file).collect()
 }
 
-/// A word of eight bytes in the caller's memory.
+/// Reads a 64-bit integer at `address` in the caller's memory.
 pub(super) fn number(call: &Syscall, address: u64) -> Option<u64> {
     let mut bytes = [0; 8];
     memory(call)?.read_exact_at(&mut bytes, address).ok()?;
     Some(u64::from_ne_bytes(bytes))
 }
 
-/// The text in the caller's memory that begins there, up to its end.
-fn text(call: &Syscall, address: u64) -> Option<Vec<u8>> {
+/// Reads the NUL-terminated string at `address` in the caller's memory.
+fn c_string(call: &Syscall, address: u64) -> Option<Vec<u8>> {
     const PAGE: u64 = 4096;
     let memory = memory(call)?;
-    let mut text = Vec::new();
-    while text.len() < NAME_MAX {
-        let at = address.checked_add(text.len() as u64)?;
-        // The next page may not be there.
+    let mut c_string = Vec::new();
+    while c_string.len() < PATH_MAX {
+        let at = address.checked_add(c_string.len() as u64)?;
+        // Read one page at a time, because the next one may be unmapped.
         let mut piece = vec![0; usize::try_from(PAGE - at % PAGE).ok()?];
         memory.read_exact_at(&mut piece, at).ok()?;
         match piece.iter().position(|byte| *byte == 0) {
             Some(end) => {
-                text.extend(&piece[..end]);
-                return Some(text);
+                c_string.extend(&piece[..end]);
+                return Some(c_string);
             }
-            None => text.extend(piece),
+            None => c_string.extend(piece),
         }
     }
     None

@@ -1,9 +1,9 @@
-//! What is installed, and what its counters say.
+//! Tracks the installed iptables faults and interprets their counters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    queues::{Egress, EgressLine},
+    queues::{Egress, EgressLink},
     removal::Removal,
     rules::{self, CountedPackets, KernelMechanism, RuleCount, kernel_mechanism},
 };
@@ -14,36 +14,36 @@ use crate::{
     shaping::Shaping,
 };
 
-/// All cuts and shapings, by their numbers.
+/// The installed partitions and packet faults, by identifier.
 #[derive(Debug, Default)]
 pub(super) struct IptablesFaults {
     pub(super) installed: BTreeMap<u64, InstalledFault>,
     pub(super) next: u64,
 }
 
-/// A cut or a shaping: where its rules are, and what is known of those that are not there any more.
+/// A partition or packet fault, with the location of its rules and the counters of removed rules.
 #[derive(Debug, Clone)]
 pub(super) struct InstalledFault {
     pub(super) id: u64,
     edges: BTreeSet<Edge>,
-    /// `None`: it is a cut.
+    /// The packet effects, or `None` for a partition.
     shaping: Option<Shaping>,
-    /// The namespaces that have rules of it.
+    /// The endpoints whose namespaces contain rules of this fault.
     pub(super) sites: BTreeSet<Endpoint>,
-    /// What its rules had counted where they are removed.
+    /// The final counters from the sites at which the rules have been removed.
     pub(super) counted: Vec<RuleCount>,
-    /// Where somebody else has removed some of them, or kept packets away from them.
+    /// The sites at which another process deleted rules of this fault or the jumps to them.
     pub(super) disturbed: BTreeSet<Endpoint>,
 }
 
-/// The queues of one namespace: as the other faults ask for them, and together with one more.
+/// The queues that one namespace needs with and without a given fault.
 #[derive(Debug)]
 pub(super) struct QueueChange {
     pub(super) without: Egress,
     pub(super) with: Egress,
 }
 
-/// What one fault changes about queues, by site; nothing for a cut.
+/// The queue changes of one fault, by site. Empty for a partition.
 pub(super) type QueueChanges = BTreeMap<Endpoint, QueueChange>;
 
 impl IptablesFaults {
@@ -65,15 +65,15 @@ impl IptablesFaults {
         found.ok_or(NetworkError::NoSuchShaping(id))
     }
 
-    /// Notes that no packet came to the rules of any fault at these sites.
+    /// Marks every fault as disturbed at `sites`, because packets there bypassed all fault rules.
     pub(super) fn disturb(&mut self, sites: &BTreeSet<Endpoint>) {
         for fault in self.installed.values_mut() {
             fault.disturbed.extend(fault.sites.intersection(sites));
         }
     }
 
-    /// What an installed fault changes about queues, at both ends of its edges. Its rules may be
-    /// gone at some of them since an earlier heal; its queues go after the last of them.
+    /// Returns the queue changes of fault `id` at both ends of its edges. This includes sites whose
+    /// rules an earlier heal removed, because queues are removed only after all rules.
     pub(super) fn queue_changes(&self, id: u64) -> QueueChanges {
         let fault = &self.installed[&id];
         if fault.shaping.is_none() {
@@ -104,7 +104,7 @@ impl InstalledFault {
         }
     }
 
-    /// The batch that installs its rules at `site`.
+    /// Returns the `iptables-restore` batch that installs the fault's rules at `site`.
     pub(super) fn rules(&self, site: Endpoint, queues: &QueueChanges) -> String {
         let Some(shaping) = &self.shaping else {
             let into = self.edges.iter().filter(|edge| edge.to == site);
@@ -114,7 +114,7 @@ impl InstalledFault {
         rules::batch(&(shape + &rules::classify(&queues[&site].with)))
     }
 
-    /// What takes them away again.
+    /// Returns the commands that remove the fault's rules at `site`.
     pub(super) fn removal(&self, site: Endpoint, queues: &QueueChanges) -> Removal {
         let id = self.id;
         let (chains, undo) = match self.shaping {
@@ -131,22 +131,22 @@ impl InstalledFault {
         }
     }
 
-    /// What a heal that has left nothing says.
-    pub(super) fn healed<T: ToString>(&self, met: T) -> Result<T, NetworkError> {
+    /// Returns the result of a completed heal: `counters`, or an error if the fault was disturbed.
+    pub(super) fn healed<T: ToString>(&self, counters: T) -> Result<T, NetworkError> {
         if self.disturbed.is_empty() {
-            return Ok(met);
+            return Ok(counters);
         }
         Err(NetworkError::Disturbed {
             id: self.id,
-            at: listed(&self.disturbed),
-            met: met.to_string(),
+            at: format_sites(&self.disturbed),
+            met: counters.to_string(),
         })
     }
 
-    /// What these counts say of a cut.
+    /// Sums `counts` into the number of packets that this partition dropped on each edge.
     pub(super) fn dropped(&self, counts: &[RuleCount]) -> Dropped {
         let mut packets: BTreeMap<Edge, u64> = self.edges.iter().map(|edge| (*edge, 0)).collect();
-        for count in counts.iter().filter(|it| it.what == CountedPackets::Cut) {
+        for count in counts.iter().filter(|it| it.kind == CountedPackets::Cut) {
             *packets.entry(count.edge).or_default() += count.packets;
         }
         Dropped {
@@ -155,19 +155,19 @@ impl InstalledFault {
         }
     }
 
-    /// What these counts say of a shaping.
+    /// Sums `counts` into the per-edge statistics of this packet fault.
     pub(super) fn shaped(&self, counts: &[RuleCount]) -> Shaped {
         let mut shaped = Shaped::default();
         for edge in &self.edges {
-            let of_edge = shaped.edges.entry(*edge).or_default();
+            let edge_stats = shaped.edges.entry(*edge).or_default();
             let effects = self.shaping.iter().flat_map(Shaping::effects);
-            of_edge.effects = effects.map(|effect| (effect, 0)).collect();
+            edge_stats.effects = effects.map(|effect| (effect, 0)).collect();
             for count in counts.iter().filter(|count| count.edge == *edge) {
-                match count.what {
+                match count.kind {
                     CountedPackets::Cut => {}
-                    CountedPackets::All => of_edge.packets += count.packets,
+                    CountedPackets::All => edge_stats.packets += count.packets,
                     CountedPackets::Effect(effect) => {
-                        *of_edge.effects.entry(effect).or_default() += count.packets;
+                        *edge_stats.effects.entry(effect).or_default() += count.packets;
                     }
                 }
             }
@@ -176,7 +176,7 @@ impl InstalledFault {
     }
 }
 
-/// The lines out of `site` that these faults ask for.
+/// Returns the outgoing queues that `faults` require at `site`.
 fn egress<'a>(site: Endpoint, faults: impl Iterator<Item = &'a InstalledFault>) -> Egress {
     let mut egress = Egress::new();
     for fault in faults {
@@ -184,14 +184,14 @@ fn egress<'a>(site: Endpoint, faults: impl Iterator<Item = &'a InstalledFault>) 
             continue;
         };
         for Edge { to, .. } in fault.edges.iter().filter(|edge| edge.from == site) {
-            let line = egress.entry(*to).or_insert_with(|| EgressLine::to(*to));
-            line.add(shaping);
+            let link = egress.entry(*to).or_insert_with(|| EgressLink::to(*to));
+            link.add(shaping);
         }
     }
     egress
 }
 
-/// The effects that no rule and no qdisc has.
+/// Rejects `shaping` if it has an effect that neither iptables nor tc supports.
 pub(super) fn check_effects(shaping: &Shaping) -> Result<(), NetworkError> {
     let mut effects = shaping.effects();
     match effects.find(|effect| kernel_mechanism(*effect) == KernelMechanism::Unsupported) {
@@ -200,13 +200,13 @@ pub(super) fn check_effects(shaping: &Shaping) -> Result<(), NetworkError> {
     }
 }
 
-/// `n1, n3`.
-pub(super) fn listed(sites: &BTreeSet<Endpoint>) -> String {
+/// Formats `sites` as a list, such as `n1, n3`.
+pub(super) fn format_sites(sites: &BTreeSet<Endpoint>) -> String {
     let names: Vec<String> = sites.iter().map(Endpoint::to_string).collect();
     names.join(", ")
 }
 
-/// All ends of these edges.
+/// Returns the endpoints of `edges`.
 fn ends_of(edges: &BTreeSet<Edge>) -> BTreeSet<Endpoint> {
     edges.iter().flat_map(|edge| [edge.from, edge.to]).collect()
 }

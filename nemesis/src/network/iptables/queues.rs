@@ -1,15 +1,15 @@
-//! The queues at a sender's interface: which qdiscs there are to be, and the `tc` commands from
-//! those that there are.
+//! Computes the qdiscs that a sender's interface needs, and the `tc` commands that get there from
+//! the current ones.
 //!
 //! ```text
 //!  eth0 ── htb 1: ── 1:10 to n1 (rate) ── 1:11 plain      netem delay
 //!                │                    └── 1:12 held back  netem delay + 10 ms
 //!                ├── 1:18 to n2 …     └── 1:13 corrupted  netem corrupt
-//!                └── whatever is not marked: straight out
+//!                └── unmarked packets: sent directly
 //! ```
 //!
-//! Several shapings of one edge add up in one line: delays and jitters are summed, the slowest rate
-//! counts. What still waits in a queue that is removed is lost, as on an unplugged line.
+//! Packet faults on the same edge share one link: their delays and jitters add up, and the lowest
+//! rate applies. Packets in a queue are lost when it is removed, as if a cable were unplugged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,27 +19,27 @@ use crate::{
     shaping::{PacketEffect, Shaping},
 };
 
-/// The mark of a packet that goes to a queue, …
+/// The firewall mark of a packet that goes through a queue.
 pub(super) const QUEUED: u32 = 0x10;
-/// … that is held back in it, …
+/// The firewall mark of a queued packet that is held back for reordering.
 pub(super) const HELD: u32 = 0x20;
-/// … that is corrupted in it.
+/// The firewall mark of a queued packet that is corrupted.
 pub(super) const CORRUPTED: u32 = 0x40;
 
-/// How much longer a packet is held back that is to be overtaken.
+/// The extra delay, in microseconds, of a packet that is held back for reordering.
 const HELD_BACK_US: u64 = 10_000;
 
-/// Faster than any veth: a line without a rate.
+/// The rate, in bits per second, of a link without a limit. It exceeds the speed of any veth.
 const UNLIMITED: u64 = 100_000_000_000;
 
-/// The lines out of one namespace, by where they lead.
-pub(super) type Egress = BTreeMap<Endpoint, EgressLine>;
+/// The outgoing links of one namespace, by destination.
+pub(super) type Egress = BTreeMap<Endpoint, EgressLink>;
 
-/// One directed edge, with all that its packets wait for.
+/// The combined queueing effects on one directed edge.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct EgressLine {
+pub(super) struct EgressLink {
     endpoint_index: u16,
-    /// Bits a second.
+    /// The rate limit in bits per second.
     rate: Option<u64>,
     delay_us: u64,
     jitter_us: u64,
@@ -47,16 +47,16 @@ pub(super) struct EgressLine {
     corrupts: bool,
 }
 
-/// A queue of a line: for packets with exactly these marks.
+/// One queue of a link, for packets with exactly the given marks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Leaf {
     pub(super) marks: u32,
-    /// The minor number of its class.
+    /// The minor number of the queue's htb class.
     pub(super) class: u16,
 }
 
-impl EgressLine {
-    /// A line to `to` that does nothing yet.
+impl EgressLink {
+    /// Returns a link to `to` with no effects.
     pub(super) fn to(to: Endpoint) -> Self {
         Self {
             endpoint_index: endpoint_index(to),
@@ -64,7 +64,7 @@ impl EgressLine {
         }
     }
 
-    /// Adds what one shaping does.
+    /// Adds the queueing effects of `shaping`.
     pub(super) fn add(&mut self, shaping: &Shaping) {
         let micros = |time: std::time::Duration| u64::try_from(time.as_micros()).unwrap_or(0);
         if let Some((shortest, range)) = shaping.delay() {
@@ -78,7 +78,8 @@ impl EgressLine {
         self.corrupts |= shaping.share(PacketEffect::Corrupt) > 0;
     }
 
-    /// Eight numbers a line: its own, then its leaves'.
+    /// Returns the link's class number. Each link reserves eight numbers, for itself and its
+    /// leaves.
     fn class(&self) -> u16 {
         self.endpoint_index * 8 + 8
     }
@@ -91,8 +92,8 @@ impl EgressLine {
             (self.holds_back && self.corrupts, HELD | CORRUPTED),
         ];
         let numbered = (self.class() + 1..).zip(all);
-        let there = numbered.filter(|(_, (is_there, _))| *is_there);
-        there
+        let needed = numbered.filter(|(_, (is_needed, _))| *is_needed);
+        needed
             .map(|(class, (_, marks))| Leaf {
                 marks: QUEUED | marks,
                 class,
@@ -100,20 +101,20 @@ impl EgressLine {
             .collect()
     }
 
-    /// The qdisc of a leaf, with its handle.
+    /// Returns the `tc` arguments for the qdisc of `leaf`, including its handle.
     fn qdisc(&self, leaf: Leaf) -> String {
         let mut delay_us = self.delay_us;
         if leaf.marks & HELD != 0 {
             delay_us += HELD_BACK_US;
         }
-        let room_us = 500_000 + delay_us + self.jitter_us;
-        let bytes = |rate: u64| (rate / 8).saturating_mul(room_us) / 1_000_000;
+        let buffer_us = 500_000 + delay_us + self.jitter_us;
+        let bytes = |rate: u64| (rate / 8).saturating_mul(buffer_us) / 1_000_000;
         let is_corrupt = leaf.marks & CORRUPTED != 0;
         if delay_us == 0 && !is_corrupt {
             let limit = bytes(self.rate.unwrap_or(UNLIMITED)).clamp(3_000, 500_000_000);
             return format!("handle {:x}: bfifo limit {limit}", leaf.class);
         }
-        // In packets, of which a full one has 1500 bytes.
+        // The netem limit counts packets; assume 1500 bytes each.
         let limit = self.rate.map_or(100_000, |rate| bytes(rate) / 1500).max(2);
         let mut text = format!("handle {:x}: netem limit {limit}", leaf.class | 0x8000);
         if delay_us > 0 {
@@ -133,7 +134,7 @@ impl EgressLine {
         ));
         for leaf in self.leaves() {
             let (class, own) = (leaf.class, rate.min(8_000));
-            // Leaves have next to nothing of their own: they borrow from their line.
+            // Leaves have a negligible guaranteed rate and borrow from their parent class.
             text.push_str(&format!(
                 "class replace dev {INTERFACE} parent 1:{line:x} classid 1:{class:x} \
                  htb rate {own}bit ceil {rate}bit quantum 1514\n\
@@ -144,7 +145,8 @@ impl EgressLine {
     }
 }
 
-/// The commands that make what is new or other, before packets are sent there.
+/// Returns the `tc` commands that create or update the queues of `new`. Run them before packets are
+/// classified into these queues.
 pub(super) fn prepare(old: &Egress, new: &Egress) -> String {
     let mut text = String::new();
     if old.is_empty() && !new.is_empty() {
@@ -160,42 +162,43 @@ pub(super) fn prepare(old: &Egress, new: &Egress) -> String {
     text
 }
 
-/// The commands that remove what is gone, once no packet is sent there any more.
+/// Returns the `tc` commands that delete the queues that are in `old` but not in `new`. Run them
+/// after packets have stopped being classified into these queues.
 pub(super) fn clear(old: &Egress, new: &Egress) -> String {
     if new.is_empty() && !old.is_empty() {
         return format!("qdisc del dev {INTERFACE} root\n");
     }
-    let mut gone = Vec::new();
+    let mut obsolete = Vec::new();
     for (to, line) in old {
-        let stay = new.get(to).map(EgressLine::leaves).unwrap_or_default();
+        let kept = new.get(to).map(EgressLink::leaves).unwrap_or_default();
         let leaves = line
             .leaves()
             .into_iter()
-            .filter(|leaf| !stay.contains(leaf));
-        gone.extend(leaves.map(|leaf| leaf.class));
+            .filter(|leaf| !kept.contains(leaf));
+        obsolete.extend(leaves.map(|leaf| leaf.class));
         if !new.contains_key(to) {
-            gone.push(line.class());
+            obsolete.push(line.class());
         }
     }
     let delete = |class| format!("class del dev {INTERFACE} classid 1:{class:x}\n");
-    gone.into_iter().map(delete).collect()
+    obsolete.into_iter().map(delete).collect()
 }
 
-/// The command whose answer [`are`] reads.
-pub(super) fn look() -> String {
+/// Returns the `tc` command whose output [`matches_listing`] parses.
+pub(super) fn show_command() -> String {
     format!("qdisc show dev {INTERFACE}\n")
 }
 
-/// Whether these queues are there, and no others.
-pub(super) fn are(egress: &Egress, shown: &str) -> bool {
-    let leaves = egress.values().flat_map(EgressLine::leaves);
+/// Returns true if `shown`, the output of `tc qdisc show`, lists exactly the queues of `egress`.
+pub(super) fn matches_listing(egress: &Egress, shown: &str) -> bool {
+    let leaves = egress.values().flat_map(EgressLink::leaves);
     let wanted: BTreeSet<String> = leaves.map(|leaf| format!("1:{:x}", leaf.class)).collect();
     let parents = shown.lines().filter_map(|line| {
         let (_, rest) = line.split_once(" parent ")?;
         rest.split(' ').next().map(ToOwned::to_owned)
     });
-    let is_ours = |line: &str| line.starts_with("qdisc htb 1: root ");
-    let has_root = shown.lines().any(is_ours);
+    let is_htb_root = |line: &str| line.starts_with("qdisc htb 1: root ");
+    let has_root = shown.lines().any(is_htb_root);
     has_root != egress.is_empty() && parents.collect::<BTreeSet<_>>() == wanted
 }
 
@@ -208,14 +211,14 @@ mod tests {
         let mut egress = Egress::new();
         for (node, text) in shapings {
             let to = Endpoint::Node(Node(*node));
-            let line = egress.entry(to).or_insert_with(|| EgressLine::to(to));
+            let line = egress.entry(to).or_insert_with(|| EgressLink::to(to));
             line.add(&text.parse().unwrap());
         }
         egress
     }
 
     #[test]
-    fn shapings_of_one_edge_add_up_in_one_line() {
+    fn faults_on_one_edge_share_a_link() {
         let both = egress(&[
             (1, "delay 10ms ±2ms, rate 1mbit"),
             (1, "delay 20ms, rate 2mbit"),
@@ -232,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_other_is_changed_and_only_what_is_gone_removed() {
+    fn commands_touch_only_changed_queues() {
         let one = egress(&[(1, "delay 10ms"), (2, "reorder 1%")]);
         let other = egress(&[(1, "delay 10ms"), (3, "rate 8mbit")]);
         let prepared = prepare(&one, &other);
@@ -252,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn held_back_and_corrupted_packets_have_queues_of_their_own() {
+    fn reordered_and_corrupted_packets_use_separate_queues() {
         let line = &egress(&[(2, "reorder 1%, corrupt 1%")])[&Endpoint::Node(Node(2))];
         let classes: Vec<_> = line.leaves().iter().map(|leaf| leaf.class).collect();
         assert_eq!(classes, [0x19, 0x1a, 0x1b, 0x1c]);
@@ -261,27 +264,27 @@ mod tests {
     }
 
     #[test]
-    fn queues_are_looked_at_by_the_classes_that_they_hang_in() {
+    fn listing_is_matched_by_parent_class() {
         let n2 = Endpoint::Node(Node(2));
-        let mut line = EgressLine::to(n2);
+        let mut line = EgressLink::to(n2);
         line.add(&"rate 1mbit".parse().unwrap());
         let one = Egress::from([(n2, line)]);
         let class = one[&n2].leaves()[0].class;
         let root = "qdisc htb 1: root refcnt 3 r2q 10 default 0\n";
         let leaf = format!("qdisc bfifo {class:x}: parent 1:{class:x} limit 62500b\n");
         let none = "qdisc noqueue 0: root refcnt 2 \n";
-        let there = format!("{root}{leaf}");
-        assert!(are(&one, &there) && are(&Egress::new(), none));
+        let needed = format!("{root}{leaf}");
+        assert!(matches_listing(&one, &needed) && matches_listing(&Egress::new(), none));
         for wrong in [
             none,
             root,
             &leaf,
-            &format!("{there}{leaf}").replace("1:1", "1:2"),
+            &format!("{needed}{leaf}").replace("1:1", "1:2"),
         ] {
-            assert!(!are(&one, wrong), "{wrong}");
+            assert!(!matches_listing(&one, wrong), "{wrong}");
         }
-        for left in [there.as_str(), root, &leaf] {
-            assert!(!are(&Egress::new(), left), "{left}");
+        for left in [needed.as_str(), root, &leaf] {
+            assert!(!matches_listing(&Egress::new(), left), "{left}");
         }
     }
 }

@@ -1,61 +1,61 @@
-//! How a fault's rules are taken away: by one run of `iptables-restore` that tells which rules
-//! there were, removes the fault's, and tells which rules there are then.
+//! Removes a fault's rules with one run of `iptables-restore`, which also lists the rules before
+//! and after the removal.
 //!
 //! ```text
-//!  *filter   -v -S      all rules, with their counters: how much of the fault was there
-//!            -D -F -X   the fault's, in one transaction
-//!  *filter   -S         all rules left: none of the fault's, and all that faults are hung into
-//!            -S         where that list has its end
-//!  *filter   -S         pushes out what was told so far
+//!  *filter   -v -S      list all rules with counters, to check that the fault was intact
+//!            -D -F -X   delete the fault's rules in one transaction
+//!  *filter   -S         list the remaining rules: the base chains, and none of the fault's
+//!            -S         mark the end of that listing
+//!  *filter   -S         flush the preceding output
 //! ```
 //!
-//! Each table in a batch begins with a look of its own into the kernel, so the second one is
-//! answered from what is there after the change. A program that ends then waits until the kernel
-//! has freed what it removed, which takes longer than all before: its answer is read without that
-//! ([`is_complete`]). So that it does not wait earlier, for the same reason, while it looks up how
-//! a match is printed, all is printed once before anything is removed.
+//! Each table in a batch rereads the kernel's state, so the second one reflects the removal. On
+//! exit, the command waits for the kernel to free the deleted rules, which takes longer than
+//! everything else, so its output is used as soon as it is complete ([`is_complete`]). Looking up
+//! how to print a match can cause the same wait, which the first listing avoids by printing every
+//! rule before anything is deleted.
 
 use super::rules::{self, RuleCount, batch};
 
-/// What is to be taken away in one namespace.
+/// The rules to remove from one namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Removal {
     /// The fault's chains.
     pub(super) chains: Vec<String>,
-    /// The lines that take it away.
+    /// The `iptables-restore` lines that remove the fault.
     pub(super) undo: String,
-    /// How many of its rules count something.
+    /// The number of the fault's rules that have a counter to read.
     pub(super) counting: usize,
 }
 
-/// What a removal has come to.
+/// The result of a removal.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Removed {
-    /// What the rules had counted.
+    /// The final counters of the rules.
     pub(super) counts: Vec<RuleCount>,
-    /// Whether nothing of the fault is left.
-    pub(super) is_gone: bool,
-    /// Whether all of it was there until now, and packets came to it.
-    pub(super) was_whole: bool,
-    /// What puts back what faults are hung into, where somebody has taken of it.
+    /// Whether the fault was removed completely.
+    pub(super) is_removed: bool,
+    /// Whether all of the fault's rules were present and reachable until the removal.
+    pub(super) was_intact: bool,
+    /// The batch that restores the base chains, if another process has damaged them.
     pub(super) repair: Option<String>,
 }
 
-/// What a list of all rules begins with.
+/// The prefix of the first line of a rule listing.
 const LIST: &str = "-P INPUT ";
 
 impl Removal {
-    /// The batch; [`Removal::read`] reads the answer.
+    /// Returns the input for `iptables-restore`. [`Removal::read`] parses its output.
     pub(super) fn batch(&self) -> String {
         let mut text = batch(&format!("-v -S\n{}", self.undo));
         text += &batch("-S\n-S\n");
         text + &batch("-S\n")
     }
 
-    /// What the batch has told; `None` where the answer is not such a one.
-    pub(super) fn read(&self, answer: &str) -> Option<Removed> {
-        let [_, begins, ends] = begins(answer)?;
-        let (before, after) = (&answer[..begins], &answer[begins..ends]);
+    /// Parses the output of the batch. Returns `None` if it is incomplete or malformed.
+    pub(super) fn read(&self, output: &str) -> Option<Removed> {
+        let [_, listing_offsets, ends] = listing_offsets(output)?;
+        let (before, after) = (&output[..listing_offsets], &output[listing_offsets..ends]);
         let counts: Vec<RuleCount> = before.lines().filter_map(|line| self.count(line)).collect();
         let is_left = |line: &str| {
             let name = line.strip_prefix("-N ");
@@ -63,14 +63,14 @@ impl Removal {
         };
         let repair = rules::repair(after);
         Some(Removed {
-            was_whole: counts.len() == self.counting && repair.is_none(),
-            is_gone: !after.lines().any(is_left),
+            was_intact: counts.len() == self.counting && repair.is_none(),
+            is_removed: !after.lines().any(is_left),
             counts,
             repair,
         })
     }
 
-    /// Reads `-A CHAIN … --comment "n1 -> n2 loss" -c 12 3456 …`.
+    /// Parses `-A CHAIN … --comment "n1 -> n2 loss" -c 12 3456 …`.
     fn count(&self, line: &str) -> Option<RuleCount> {
         let rule = line.strip_prefix("-A ")?;
         let (_, counters) = rule.split_once("\" -c ")?;
@@ -78,8 +78,8 @@ impl Removal {
         rules::count(rule, packets, &self.chains)
     }
 
-    /// What there is still to take away, by the answer of `iptables-save`, where somebody else was
-    /// there before.
+    /// Restricts this removal to the rules and chains present in `saved`, the output of
+    /// `iptables-save`. Used if another process has already deleted some of them.
     pub(super) fn remaining(&self, saved: &str) -> Self {
         let has_chain = |chain: &str| {
             let declared = saved.lines().filter_map(|line| line.strip_prefix(':'));
@@ -93,12 +93,12 @@ impl Removal {
         };
         let mut undo = String::new();
         for line in self.undo.lines() {
-            let is_there = match line.split_once(' ') {
+            let is_present = match line.split_once(' ') {
                 Some(("-D", rule)) => has_rule(rule),
                 Some((_, rest)) => rest.split(' ').next().is_some_and(has_chain),
                 None => true,
             };
-            if is_there {
+            if is_present {
                 undo.push_str(&format!("{line}\n"));
             }
         }
@@ -109,16 +109,20 @@ impl Removal {
     }
 }
 
-/// Whether a removal's answer is there to its end.
-pub(super) fn is_complete(answer: &str) -> bool {
-    begins(answer).is_some()
+/// Returns true if `output` contains everything that [`Removal::read`] needs.
+pub(super) fn is_complete(output: &str) -> bool {
+    listing_offsets(output).is_some()
 }
 
-/// Where the lists of all rules begin: before the removal, after it, and behind that one.
-fn begins(answer: &str) -> Option<[usize; 3]> {
-    let lines = answer.match_indices(LIST).map(|(at, _)| at);
-    let mut begins = lines.filter(|at| *at == 0 || answer[..*at].ends_with('\n'));
-    Some([begins.next()?, begins.next()?, begins.next()?])
+/// Returns the offsets of the three listings: before the removal, after it, and the end marker.
+fn listing_offsets(output: &str) -> Option<[usize; 3]> {
+    let lines = output.match_indices(LIST).map(|(at, _)| at);
+    let mut listing_offsets = lines.filter(|at| *at == 0 || output[..*at].ends_with('\n'));
+    Some([
+        listing_offsets.next()?,
+        listing_offsets.next()?,
+        listing_offsets.next()?,
+    ])
 }
 
 #[cfg(test)]
@@ -138,7 +142,7 @@ mod tests {
     }
 
     const POLICIES: &str = "-P INPUT ACCEPT\n-P FORWARD ACCEPT\n-P OUTPUT ACCEPT\n";
-    const OURS: &str = "\
+    const FAULT_RULES: &str = "\
         -N ORDEAL-7\n\
         -A ORDEAL-7 -s 10.77.0.1/32 -m comment --comment \"n1 -> n2 cut\" -c 12 340 -j MARK\n";
     const SCAFFOLD: &str = "\
@@ -149,7 +153,7 @@ mod tests {
         -A ORDEAL-IN -j ORDEAL-SHAPE\n";
 
     #[test]
-    fn it_tells_what_was_counted_and_whether_all_is_gone() {
+    fn reports_counters_and_leftover_rules() {
         assert_eq!(
             removal().batch(),
             "*filter\n-v -S\n\
@@ -160,49 +164,54 @@ mod tests {
         );
         let counted = RuleCount {
             edge: Edge::new(Node(1), Node(2)),
-            what: CountedPackets::Cut,
+            kind: CountedPackets::Cut,
             packets: 12,
         };
-        let answer = [POLICIES, OURS, POLICIES, SCAFFOLD, POLICIES].concat();
+        let output = [POLICIES, FAULT_RULES, POLICIES, SCAFFOLD, POLICIES].concat();
         let mut removed = Removed {
             counts: vec![counted],
-            is_gone: true,
-            was_whole: true,
+            is_removed: true,
+            was_intact: true,
             repair: None,
         };
-        assert_eq!(removal().read(&answer).as_ref(), Some(&removed));
-        let answer = [
+        assert_eq!(removal().read(&output).as_ref(), Some(&removed));
+        let output = [
             POLICIES,
-            OURS,
+            FAULT_RULES,
             POLICIES,
             "-N ORDEAL-7\n",
             SCAFFOLD,
             POLICIES,
         ]
         .concat();
-        removed.is_gone = false;
-        assert_eq!(removal().read(&answer), Some(removed));
-        for answer in [POLICIES, OURS, &[POLICIES, OURS, POLICIES].concat(), ""] {
-            assert_eq!(removal().read(answer), None);
+        removed.is_removed = false;
+        assert_eq!(removal().read(&output), Some(removed));
+        for output in [
+            POLICIES,
+            FAULT_RULES,
+            &[POLICIES, FAULT_RULES, POLICIES].concat(),
+            "",
+        ] {
+            assert_eq!(removal().read(output), None);
         }
     }
 
     #[test]
-    fn it_tells_that_somebody_else_was_there_before() {
+    fn detects_rules_removed_by_another_process() {
         let empty = [POLICIES, "-N ORDEAL-7\n", POLICIES, SCAFFOLD, POLICIES].concat();
         let removed = removal().read(&empty).unwrap();
-        assert!(!removed.was_whole && removed.is_gone && removed.repair.is_none());
+        assert!(!removed.was_intact && removed.is_removed && removed.repair.is_none());
         let hook = "-A INPUT -j ORDEAL-IN\n";
         let unhooked = SCAFFOLD.replace(hook, "");
-        let unhooked = [POLICIES, OURS, POLICIES, &unhooked, POLICIES].concat();
+        let unhooked = [POLICIES, FAULT_RULES, POLICIES, &unhooked, POLICIES].concat();
         let removed = removal().read(&unhooked).unwrap();
-        assert!(!removed.was_whole && removed.is_gone);
+        assert!(!removed.was_intact && removed.is_removed);
         let repair = "*filter\n-I INPUT 1 -j ORDEAL-IN\nCOMMIT\n";
         assert_eq!(removed.repair.as_deref(), Some(repair));
     }
 
     #[test]
-    fn only_what_is_there_is_left_to_take_away() {
+    fn remaining_skips_rules_that_are_absent() {
         let left = |saved: &str| removal().remaining(saved).undo;
         let chain = ":ORDEAL-CUT - [0:0]\n:ORDEAL-7 - [0:0]\n:ORDEAL-77 - [0:0]\n";
         let hooked = [chain, "[1:2] -A ORDEAL-CUT -j ORDEAL-7\n"].concat();

@@ -1,16 +1,16 @@
-//! The rules as text: what `iptables-restore` is given, and what `iptables-save -c` gives back.
+//! Generates input for `iptables-restore` and parses the output of `iptables-save -c`.
 //!
 //! ```text
-//!  INPUT ─▶ ORDEAL-IN ─▶ ORDEAL-CUT    a chain a cut: counts and marks what comes over its edges
+//!  INPUT ─▶ ORDEAL-IN ─▶ ORDEAL-CUT    one chain per partition: counts and marks packets
 //!                     ├▶ marked: DROP
-//!                     └▶ ORDEAL-SHAPE  a chain a shaping: loss, reset, refuse, duplicate
-//!  OUTPUT ─▶ ORDEAL-OUT                a chain a shaping: marks what is delayed, held back, …
-//!                     └▶ ORDEAL-CLASS  which queue of `eth0` a marked packet waits in
+//!                     └▶ ORDEAL-SHAPE  one chain per packet fault: loss, reset, refuse, duplicate
+//!  OUTPUT ─▶ ORDEAL-OUT                one chain per packet fault: marks packets for queueing
+//!                     └▶ ORDEAL-CLASS  assigns each marked packet to a queue of `eth0`
 //! ```
 //!
-//! Packets are dropped by who receives them: a sender would notice a drop of its own, and send
-//! again at once. All is in the table `filter`, so a batch is one transaction. A rule's comment
-//! says which edge it is on and what it does; its counter is the proof.
+//! Packets are dropped at the receiver, because a sender would notice a local drop and retransmit
+//! immediately. All rules are in the `filter` table, so a batch is one transaction. A rule's
+//! comment names its edge and effect, and its counter confirms the fault.
 
 use std::collections::BTreeSet;
 
@@ -21,25 +21,25 @@ use crate::{
     shaping::{PacketEffect, Shaping, WHOLE},
 };
 
-/// The word for all packets of an edge, where a rule counts and does nothing.
+/// The comment label of a rule that counts all packets on an edge.
 const ALL: &str = "packets";
 const CUT: &str = "cut";
 
-/// What stands before an edge and one of these words, where they are in a rule.
+/// The text that precedes the edge and label in a rule's comment.
 const COMMENT: &str = "--comment \"";
 
-/// The chain of a cut or a shaping, in the namespaces that it concerns.
+/// Returns the name of the inbound chain of fault `id`.
 pub(super) fn chain(id: u64) -> String {
     format!("ORDEAL-{id}")
 }
 
-/// What a shaping's chain is called on the way out.
+/// Returns the name of the outbound chain of packet fault `id`.
 pub(super) fn chain_out(id: u64) -> String {
     format!("ORDEAL-{id}-OUT")
 }
 
-/// What every namespace has without any fault: the chains, the steps of the way in, and the hooks
-/// of the two in the kernel's own chains, in their order.
+/// The base chains that every namespace has. They are followed here by the inbound rules and the
+/// jumps from the built-in chains, each in order.
 const CHAINS: [&str; 5] = ["IN", "CUT", "SHAPE", "OUT", "CLASS"];
 const STEPS: [&str; 3] = [
     "ORDEAL-IN -j ORDEAL-CUT",
@@ -49,13 +49,13 @@ const STEPS: [&str; 3] = [
 const HOOK_IN: &str = "-j ORDEAL-IN";
 const HOOKS_OUT: [&str; 2] = ["-j ORDEAL-OUT", "-j ORDEAL-CLASS"];
 
-/// Makes the chains that every namespace has.
+/// Returns the batch that creates the base chains.
 pub(super) fn scaffold() -> String {
-    repair("").expect("all of it is missing where there is nothing")
+    repair("").expect("an empty rule set needs the base chains")
 }
 
-/// Makes what is missing of [`scaffold`] where there are these rules, as `-S` lists them; `None`
-/// where nothing is. Faults that are hung into it stay there.
+/// Returns the batch that restores the parts of [`scaffold`] missing from `listed`, the output of
+/// `-S`, or `None` if nothing is missing. Installed faults are preserved.
 pub(super) fn repair(listed: &str) -> Option<String> {
     let has = |rule: &str| listed.lines().any(|line| line == rule);
     let mut text = String::new();
@@ -83,14 +83,14 @@ pub(super) fn repair(listed: &str) -> Option<String> {
         {
             text.push_str(&format!("-D OUTPUT {hook}\n"));
         }
-        for (place, hook) in (1..).zip(HOOKS_OUT) {
-            text.push_str(&format!("-I OUTPUT {place} {hook}\n"));
+        for (position, hook) in (1..).zip(HOOKS_OUT) {
+            text.push_str(&format!("-I OUTPUT {position} {hook}\n"));
         }
     }
     (!text.is_empty()).then(|| batch(&text))
 }
 
-/// Takes [`scaffold`] away again.
+/// Returns the batch that removes the base chains created by [`scaffold`].
 pub(super) fn dismantle() -> String {
     let mut text =
         String::from("-D INPUT -j ORDEAL-IN\n-D OUTPUT -j ORDEAL-OUT\n-D OUTPUT -j ORDEAL-CLASS\n");
@@ -102,22 +102,22 @@ pub(super) fn dismantle() -> String {
     batch(&text)
 }
 
-/// Cuts edges in the namespace that they lead to.
+/// Returns the batch that blocks `edges`, to be run in the namespace of their destination.
 pub(super) fn cut(id: u64, edges: &[Edge]) -> String {
     let chain = chain(id);
     let mut text = format!(":{chain} - [0:0]\n");
     for edge in edges {
         let from = address_of(edge.from);
-        let says = comment(*edge, CUT);
+        let label = comment(*edge, CUT);
         text.push_str(&format!(
-            "-A {chain} -s {from}/32 {says} -j MARK --set-xmark 0x1/0x1\n"
+            "-A {chain} -s {from}/32 {label} -j MARK --set-xmark 0x1/0x1\n"
         ));
     }
     text.push_str(&format!("-A ORDEAL-CUT -j {chain}\n"));
     batch(&text)
 }
 
-/// The lines that heal what [`cut`] has cut.
+/// Returns the lines that remove the rules of [`cut`].
 pub(super) fn uncut(id: u64) -> String {
     unhook("ORDEAL-CUT", &chain(id))
 }
@@ -126,7 +126,8 @@ fn unhook(from: &str, chain: &str) -> String {
     format!("-D {from} -j {chain}\n-F {chain}\n-X {chain}\n")
 }
 
-/// Shapes edges in the namespace of `site`: of `edges`, those that begin or end there.
+/// Returns the lines that apply `shaping` in the namespace of `site`, for the `edges` that start or
+/// end there.
 pub(super) fn shape(id: u64, site: Endpoint, edges: &BTreeSet<Edge>, shaping: &Shaping) -> String {
     let (into, out) = (chain(id), chain_out(id));
     let mut text = format!(":{into} - [0:0]\n:{out} - [0:0]\n");
@@ -144,13 +145,13 @@ pub(super) fn shape(id: u64, site: Endpoint, edges: &BTreeSet<Edge>, shaping: &S
     text
 }
 
-/// The lines that take away what [`shape`] has made.
+/// Returns the lines that remove the rules of [`shape`].
 pub(super) fn unshape(id: u64) -> String {
     let out = unhook("ORDEAL-OUT", &chain_out(id));
     unhook("ORDEAL-SHAPE", &chain(id)) + &out
 }
 
-/// Which queue each marked packet goes to: replaces all that was said before.
+/// Returns the lines that assign marked packets to queues, replacing all previous assignments.
 pub(super) fn classify(egress: &Egress) -> String {
     let mut text = String::from("-F ORDEAL-CLASS\n");
     for (to, line) in egress {
@@ -166,26 +167,26 @@ pub(super) fn classify(egress: &Egress) -> String {
     text
 }
 
-/// Makes lines of rules one transaction.
+/// Wraps `lines` in one transaction on the `filter` table.
 pub(super) fn batch(lines: &str) -> String {
     format!("*filter\n{lines}COMMIT\n")
 }
 
-/// Whether packets are met on their way out too: the queues are at the sender's interface.
+/// Returns true if `shaping` needs a queue, and therefore rules on the sender's side.
 pub(super) fn is_queued(shaping: &Shaping) -> bool {
     let is_queue = |effect| matches!(kernel_mechanism(effect), KernelMechanism::Queue(_));
     shaping.effects().any(is_queue)
 }
 
-/// How iptables and tc bring an effect about.
+/// The way in which iptables and tc implement a packet effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum KernelMechanism {
-    /// By a rule where packets come in: which of them meet it, and its target.
+    /// An inbound rule, given as its match arguments and its target.
     Rule(&'static str, &'static str),
-    /// By a queue at the sender's interface, for which a share of the packets gets these marks; all
-    /// are for it where there are none.
+    /// A queue on the sender's interface. A fraction of the packets gets these marks; if they are
+    /// 0, the effect applies to all packets.
     Queue(u32),
-    /// Not at all.
+    /// No implementation exists.
     Unsupported,
 }
 
@@ -193,7 +194,7 @@ pub(super) fn kernel_mechanism(effect: PacketEffect) -> KernelMechanism {
     match effect {
         PacketEffect::Loss => KernelMechanism::Rule("", "DROP"),
         PacketEffect::Duplicate => KernelMechanism::Rule("", "TEE --gateway RECEIVER"),
-        // The reset that answers the other end's next segment must pass.
+        // Exclude RST segments, so that the reset sent to the other end can pass.
         PacketEffect::Reset => KernelMechanism::Rule("-p tcp -m tcp ! --tcp-flags RST RST", REJECT),
         PacketEffect::Refuse => KernelMechanism::Rule("-p tcp -m tcp --syn", REJECT),
         PacketEffect::Delay | PacketEffect::Rate => KernelMechanism::Queue(0),
@@ -204,20 +205,22 @@ pub(super) fn kernel_mechanism(effect: PacketEffect) -> KernelMechanism {
 }
 
 fn shape_in(text: &mut String, chain: &str, edge: Edge, shaping: &Shaping) {
-    // A duplicate comes in by the loopback interface, and is not met again.
+    // Duplicates arrive on the loopback interface, so they do not match again.
     let matches = format!("-A {chain} -i {INTERFACE} -s {}/32", address_of(edge.from));
     if !is_queued(shaping) {
         text.push_str(&format!("{matches} {}\n", comment(edge, ALL)));
     }
     let receiver = address_of(edge.to).to_string();
     for effect in shaping.effects() {
-        let KernelMechanism::Rule(which, target) = kernel_mechanism(effect) else {
+        let KernelMechanism::Rule(filter, target) = kernel_mechanism(effect) else {
             continue;
         };
         let target = target.replace("RECEIVER", &receiver);
         let chance = chance(shaping.share(effect));
-        let says = comment(edge, effect.name());
-        text.push_str(&format!("{matches} {which} {chance} {says} -j {target}\n"));
+        let label = comment(edge, effect.name());
+        text.push_str(&format!(
+            "{matches} {filter} {chance} {label} -j {target}\n"
+        ));
     }
 }
 
@@ -228,34 +231,36 @@ fn shape_out(text: &mut String, chain: &str, edge: Edge, shaping: &Shaping) {
     if !is_queued(shaping) {
         return;
     }
-    let says = comment(edge, ALL);
-    text.push_str(&format!("{matches} {says} -j MARK --or-mark {QUEUED:#x}\n"));
+    let label = comment(edge, ALL);
+    text.push_str(&format!(
+        "{matches} {label} -j MARK --or-mark {QUEUED:#x}\n"
+    ));
     for effect in shaping.effects() {
         let KernelMechanism::Queue(marks) = kernel_mechanism(effect) else {
             continue;
         };
-        let says = comment(edge, effect.name());
+        let label = comment(edge, effect.name());
         let marked = match marks {
-            0 => says,
+            0 => label,
             _ => {
                 let chance = chance(shaping.share(effect));
-                format!("{chance} {says} -j MARK --or-mark {marks:#x}")
+                format!("{chance} {label} -j MARK --or-mark {marks:#x}")
             }
         };
         text.push_str(&format!("{matches} {marked}\n"));
     }
 }
 
-fn comment(edge: Edge, what: &str) -> String {
-    format!("-m comment {COMMENT}{edge} {what}\"")
+fn comment(edge: Edge, kind: &str) -> String {
+    format!("-m comment {COMMENT}{edge} {kind}\"")
 }
 
-/// How many of these rules count something that [`counts`] reads back.
+/// Returns the number of rules in `rules` whose counters [`counts`] reads.
 pub(super) fn counting(rules: &str) -> usize {
     rules.matches(COMMENT).count()
 }
 
-/// The match of a share in parts of a million.
+/// Returns the match arguments that select `share` packets per million at random.
 fn chance(share: u32) -> String {
     if share == WHOLE {
         return String::new();
@@ -264,27 +269,27 @@ fn chance(share: u32) -> String {
     format!("-m statistic --mode random --probability {whole}.{millionths:06}")
 }
 
-/// What a rule has counted.
+/// The packet counter of one rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct RuleCount {
     pub(super) edge: Edge,
-    pub(super) what: CountedPackets,
+    pub(super) kind: CountedPackets,
     pub(super) packets: u64,
 }
 
-/// What a rule counts.
+/// The kind of packets that a rule counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CountedPackets {
-    /// What met a cut.
+    /// Packets dropped by a partition.
     Cut,
-    /// Whatever passed.
+    /// All packets on the edge.
     All,
-    /// What met with an effect.
+    /// Packets affected by the given effect.
     Effect(PacketEffect),
 }
 
-/// The counters of one fault's chains in the answer of `iptables-save -c`; `None` where the fault
-/// is not there at all.
+/// Parses the counters of fault `id` from `saved`, the output of `iptables-save -c`. Returns `None`
+/// if the fault's chains do not exist.
 pub(super) fn counts(saved: &str, id: u64) -> Option<Vec<RuleCount>> {
     let chains = [chain(id), chain_out(id)];
     let declared = |line: &str| {
@@ -301,23 +306,23 @@ pub(super) fn counts(saved: &str, id: u64) -> Option<Vec<RuleCount>> {
     })
 }
 
-/// Reads `[12:3456] -A CHAIN … --comment "n1 -> n2 loss" …`.
+/// Parses `[12:3456] -A CHAIN … --comment "n1 -> n2 loss" …`.
 fn saved_count(line: &str, chains: &[String]) -> Option<RuleCount> {
     let (counters, rule) = line.strip_prefix('[')?.split_once("] -A ")?;
     let (packets, _) = counters.split_once(':')?;
     count(rule, packets, chains)
 }
 
-/// Reads `CHAIN … --comment "n1 -> n2 loss" …`.
+/// Parses `CHAIN … --comment "n1 -> n2 loss" …`.
 pub(super) fn count(rule: &str, packets: &str, chains: &[String]) -> Option<RuleCount> {
     let (chain, rest) = rule.split_once(' ')?;
     if !chains.iter().any(|known| known == chain) {
         return None;
     }
-    let (_, says) = rest.split_once(COMMENT)?;
-    let (says, _) = says.split_once('"')?;
-    let (edge, what) = says.rsplit_once(' ')?;
-    let what = match what {
+    let (_, label) = rest.split_once(COMMENT)?;
+    let (label, _) = label.split_once('"')?;
+    let (edge, kind) = label.rsplit_once(' ')?;
+    let kind = match kind {
         CUT => CountedPackets::Cut,
         ALL => CountedPackets::All,
         name => {
@@ -327,7 +332,7 @@ pub(super) fn count(rule: &str, packets: &str, chains: &[String]) -> Option<Rule
     };
     Some(RuleCount {
         edge: edge.parse().ok()?,
-        what,
+        kind,
         packets: packets.parse().ok()?,
     })
 }
@@ -338,7 +343,7 @@ mod tests {
     use crate::node::Node;
 
     #[test]
-    fn a_cut_is_a_chain_of_its_own_where_its_edges_lead() {
+    fn partition_gets_its_own_chain_at_the_receiver() {
         let edges = [
             Edge::new(Node(1), Node(2)),
             Edge::new(Endpoint::Clients, Node(2)),
@@ -357,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn counters_are_read_back_by_edge_and_effect() {
+    fn parses_counters_by_edge_and_effect() {
         let saved = "\
             :ORDEAL-7 - [0:0]\n\
             :ORDEAL-8 - [0:0]\n\
@@ -365,9 +370,9 @@ mod tests {
             [3:4] -A ORDEAL-8 -i eth0 -m comment --comment \"n1 -> n2 packets\"\n\
             [1:2] -A ORDEAL-8 -i eth0 -m comment --comment \"n1 -> n2 loss\" -j DROP\n";
         let edge = Edge::new(Node(1), Node(2));
-        let one = |what, packets| RuleCount {
+        let one = |kind, packets| RuleCount {
             edge,
-            what,
+            kind,
             packets,
         };
         assert_eq!(counts(saved, 7).unwrap(), [one(CountedPackets::Cut, 12)]);
@@ -380,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_of_what_faults_are_hung_into_is_put_back_in_order() {
+    fn repair_restores_base_chains_in_order() {
         let all = "\
             -N ORDEAL-IN\n-N ORDEAL-CUT\n-N ORDEAL-SHAPE\n-N ORDEAL-OUT\n-N ORDEAL-CLASS\n\
             -A INPUT -j ORDEAL-IN\n-A OUTPUT -j ORDEAL-OUT\n-A OUTPUT -j ORDEAL-CLASS\n\
@@ -404,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_a_probability_and_a_whole_one_needs_no_dice() {
+    fn share_is_formatted_as_a_probability() {
         assert_eq!(chance(WHOLE), "");
         assert!(chance(100_000).ends_with("0.100000"));
         assert!(chance(1).ends_with("0.000001"));

@@ -1,4 +1,4 @@
-//! Runs one program: its input, its answer, and not for ever.
+//! Runs an external command with a timeout and captures its output.
 
 use std::{
     fs::File,
@@ -19,13 +19,13 @@ use rustix::{
 
 use crate::network::NetworkError;
 
-/// No call of these programs takes longer, unless something is badly wrong.
+/// The timeout for one iptables or tc command, far longer than any of them should take.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// Runs `command` with `input`. Returns what it has told when that is all there is to come, by
-/// `is_complete`, and otherwise when it has ended.
+/// Runs `command` with `input` on stdin. Returns its stdout as soon as `is_complete` accepts it, or
+/// else when the command exits.
 ///
-/// A program that has told all of it and not ended yet is seen to its end by a thread of its own.
+/// A command that is still running at that point is reaped by a background thread.
 pub(super) fn run(
     mut command: Command,
     input: &str,
@@ -33,7 +33,7 @@ pub(super) fn run(
 ) -> Result<String, NetworkError> {
     let program = Path::new(command.get_program()).display().to_string();
     match ToolProcess::start(&mut command, input) {
-        Ok(process) => process.answer(is_complete).map_err(|error| {
+        Ok(process) => process.output(is_complete).map_err(|error| {
             let said = error.to_string();
             NetworkError::Tool { program, said }
         }),
@@ -44,7 +44,7 @@ pub(super) fn run(
 struct ToolProcess {
     child: Child,
     until: Instant,
-    /// A file in memory, so that nobody has to read it while the program runs.
+    /// An in-memory file. Unlike a pipe, it does not have to be drained while the command runs.
     stderr: File,
 }
 
@@ -53,8 +53,8 @@ impl ToolProcess {
         let stderr = File::from(memfd_create(c"stderr", MFdFlags::MFD_CLOEXEC)?);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.stderr(stderr.try_clone()?).spawn()?;
-        let mut stdin = child.stdin.take().expect("it is piped");
-        // A program that refuses its first line does not read the rest; it says why by itself.
+        let mut stdin = child.stdin.take().expect("stdin is piped");
+        // The write fails if the command rejects its input early. Its stderr then gives the reason.
         let _ = stdin.write_all(input.as_bytes());
         Ok(Self {
             child,
@@ -63,30 +63,31 @@ impl ToolProcess {
         })
     }
 
-    /// What it prints, as soon as that is complete or it has ended in order.
-    fn answer(mut self, is_complete: impl Fn(&str) -> bool) -> io::Result<String> {
+    /// Returns stdout as soon as it is complete or the command has exited successfully.
+    fn output(mut self, is_complete: impl Fn(&str) -> bool) -> io::Result<String> {
         let mut bytes = Vec::new();
         while self.read(&mut bytes).inspect_err(|_| self.stop())? > 0 {
-            let answer = String::from_utf8_lossy(&bytes);
-            if is_complete(&answer) {
-                self.end_later();
-                return Ok(answer.into_owned());
+            let output = String::from_utf8_lossy(&bytes);
+            if is_complete(&output) {
+                self.reap_in_background();
+                return Ok(output.into_owned());
             }
         }
-        let status = self.end()?;
+        let status = self.wait_for_exit()?;
         if status.success() {
             return Ok(String::from_utf8_lossy(&bytes).into_owned());
         }
-        let mut said = Vec::new();
+        let mut stderr = Vec::new();
         self.stderr.rewind()?;
-        self.stderr.read_to_end(&mut said)?;
-        let said = String::from_utf8_lossy(&said).trim().replace('\n', "; ");
-        Err(io::Error::other(format!("{status}: {said}")))
+        self.stderr.read_to_end(&mut stderr)?;
+        let stderr = String::from_utf8_lossy(&stderr).trim().replace('\n', "; ");
+        Err(io::Error::other(format!("{status}: {stderr}")))
     }
 
-    /// Appends what it prints next; returns how many bytes that are, 0 at the end.
+    /// Appends the next chunk of stdout to `into`. Returns the number of bytes read, which is 0 at
+    /// end of file.
     fn read(&mut self, into: &mut Vec<u8>) -> io::Result<usize> {
-        let stdout = self.child.stdout.as_mut().expect("it is piped");
+        let stdout = self.child.stdout.as_mut().expect("stdout is piped");
         wait(&*stdout, self.until)?;
         let mut bytes = [0; 4096];
         let count = stdout.read(&mut bytes)?;
@@ -94,8 +95,8 @@ impl ToolProcess {
         Ok(count)
     }
 
-    /// Waits for its end.
-    fn end(&mut self) -> io::Result<ExitStatus> {
+    /// Waits for the command to exit.
+    fn wait_for_exit(&mut self) -> io::Result<ExitStatus> {
         let ended = pidfd_open(Pid::from_child(&self.child), PidfdFlags::empty())
             .map_err(io::Error::from)
             .and_then(|pidfd| wait(&pidfd, self.until));
@@ -103,32 +104,32 @@ impl ToolProcess {
         self.child.wait()
     }
 
-    /// Sees it to its end while others go on.
-    fn end_later(mut self) {
-        // What it was to do is done, and was looked at: how it ends does not matter any more.
-        let seen_to = thread::Builder::new()
-            .name("see a tool to its end".to_owned())
-            .spawn(move || drop(self.end()));
-        // Without a thread it remains until this process ends, as a zombie of some bytes.
-        drop(seen_to);
+    /// Reaps the command on a background thread.
+    fn reap_in_background(mut self) {
+        // The output has confirmed the result, so the exit status is irrelevant.
+        let reaper = thread::Builder::new()
+            .name("reap tool".to_owned())
+            .spawn(move || drop(self.wait_for_exit()));
+        // If the thread cannot be started, the command remains a zombie until this process exits.
+        drop(reaper);
     }
 
     fn stop(&mut self) {
-        // It may have ended by now; then there is nothing to kill.
+        // Killing fails harmlessly if the command has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Waits until it can be read; fails when it takes too long.
+/// Waits until `watched` is readable, and fails at the deadline `until`.
 fn wait(watched: &impl AsFd, until: Instant) -> io::Result<()> {
     loop {
         let left = until.saturating_duration_since(Instant::now());
         let left = Timespec::try_from(left).map_err(io::Error::other)?;
         match poll(&mut [PollFd::new(watched, PollFlags::IN)], Some(&left)) {
             Ok(0) => {
-                let late = format!("did not end within {DEADLINE:?}");
-                return Err(io::Error::new(io::ErrorKind::TimedOut, late));
+                let message = format!("timed out after {DEADLINE:?}");
+                return Err(io::Error::new(io::ErrorKind::TimedOut, message));
             }
             Ok(_) => return Ok(()),
             Err(Errno::INTR) => {}

@@ -1,11 +1,11 @@
-//! One fault at its sites, the namespaces that it concerns: all at once, and where one fails, taken
-//! back at the others.
+//! Installs and removes a fault in parallel at its sites, the namespaces that it affects. If the
+//! installation fails at one site, it is rolled back at the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Iptables,
-    installed::{InstalledFault, QueueChange, QueueChanges, listed},
+    installed::{InstalledFault, QueueChange, QueueChanges, format_sites},
     queues,
     removal::{Removal, Removed},
     rules::{self, RuleCount},
@@ -17,102 +17,103 @@ use crate::{
 };
 
 impl Iptables {
-    fn inside(&self, end: Endpoint) -> &Namespace {
+    fn namespace_of(&self, end: Endpoint) -> &Namespace {
         match end {
             Endpoint::Clients => &self.veth.clients,
             Endpoint::Node(node) => self.namespace(node),
         }
     }
 
-    /// Does the same in several namespaces, all at once.
+    /// Runs `work` for each of `sites` in parallel.
     pub(super) fn at_each<T, F>(&self, sites: &BTreeSet<Endpoint>, work: F) -> BTreeMap<Endpoint, T>
     where
         T: Send,
         F: Fn(&Namespace, Endpoint) -> T + Sync,
     {
-        in_parallel(sites, |site| work(self.inside(site), site))
+        in_parallel(sites, |site| work(self.namespace_of(site), site))
     }
 
-    /// What a fault's rules have counted, wherever they are and were.
+    /// Returns the counters of all rules of `fault`, including rules that were already removed.
     pub(super) fn counts(&self, fault: &InstalledFault) -> Result<Vec<RuleCount>, NetworkError> {
         let (id, mut all) = (fault.id, fault.counted.clone());
-        for (site, saved) in self.at_each(&fault.sites, |inside, _| self.tools.save(inside)) {
+        for (site, saved) in self.at_each(&fault.sites, |namespace, _| self.tools.save(namespace)) {
             let counts = rules::counts(&saved?, id).ok_or(NetworkError::Gone { of: site, id })?;
             all.extend(counts);
         }
         Ok(all)
     }
 
-    /// Removes a fault's chains, and looks whether they are gone; of its sites, those remain where
-    /// that failed. What somebody else has removed is gone too, and is noted.
+    /// Removes the chains of `fault` and verifies the removal. Afterward, `fault.sites` holds the
+    /// sites that failed. Rules that another process deleted count as removed, and mark the fault
+    /// as disturbed.
     ///
-    /// Returns where nothing led to the rules of any fault; that is mended.
+    /// Also returns the sites whose base chains were damaged and have been repaired.
     pub(super) fn remove_rules(
         &self,
         fault: &mut InstalledFault,
         queues: &QueueChanges,
     ) -> (BTreeSet<Endpoint>, Result<(), NetworkError>) {
-        let removed = self.at_each(&fault.sites, |inside, site| {
-            self.remove_at(inside, site, fault.id, &fault.removal(site, queues))
+        let removed = self.at_each(&fault.sites, |namespace, site| {
+            self.remove_at(namespace, site, fault.id, &fault.removal(site, queues))
         });
-        let (mut unhooked, mut trouble) = (BTreeSet::new(), None);
+        let (mut unhooked, mut last_error) = (BTreeSet::new(), None);
         for (site, removed) in removed {
             match removed {
                 Ok(removed) => {
                     fault.sites.remove(&site);
                     fault.counted.extend(removed.counts);
-                    if !removed.was_whole {
+                    if !removed.was_intact {
                         fault.disturbed.insert(site);
                     }
                     if removed.repair.is_some() {
                         unhooked.insert(site);
                     }
                 }
-                Err(error) => trouble = Some(error),
+                Err(error) => last_error = Some(error),
             }
         }
-        (unhooked, trouble.map_or(Ok(()), Err))
+        (unhooked, last_error.map_or(Ok(()), Err))
     }
 
-    /// One program does all of it in a namespace, while others do theirs.
+    /// Removes the fault at one site, normally with a single command.
     fn remove_at(
         &self,
-        inside: &Namespace,
+        namespace: &Namespace,
         site: Endpoint,
         id: u64,
         removal: &Removal,
     ) -> Result<Removed, NetworkError> {
         let run = |removal: &Removal| {
-            let answer = self.tools.remove(inside, &removal.batch())?;
-            let removed = removal.read(&answer);
-            removed.ok_or_else(|| self.tools.unreadable(&answer))
+            let output = self.tools.remove(namespace, &removal.batch())?;
+            let removed = removal.read(&output);
+            removed.ok_or_else(|| self.tools.parse_error(&output))
         };
         let removed = run(removal).or_else(|error| {
-            // Rules that somebody else has taken away are why nothing could be removed.
+            // The batch fails if another process has deleted some of the rules. Retry without them.
             let left = self
                 .tools
-                .save(inside)
+                .save(namespace)
                 .map(|saved| removal.remaining(&saved));
             match left {
                 Ok(left) if left != *removal => Ok(Removed {
-                    was_whole: false,
+                    was_intact: false,
                     ..run(&left)?
                 }),
                 _ => Err(error),
             }
         })?;
-        if !removed.is_gone {
+        if !removed.is_removed {
             return Err(NetworkError::Stays { of: site, id });
         }
         if let Some(repair) = &removed.repair {
-            self.tools.restore(inside, repair)?;
+            self.tools.restore(namespace, repair)?;
         }
         Ok(removed)
     }
 
-    /// Installs a fault at its sites: queues first, so that no packet is sent to one that is not
-    /// there. Where that fails at one site, takes all of it back. Where that fails too, the error
-    /// is [`NetworkError::Half`], and the fault's sites are those that still have rules of it.
+    /// Installs `fault` at its sites, queues first, so that no packet is sent to a missing queue.
+    /// If any site fails, rolls back all sites. If the rollback also fails, returns
+    /// [`NetworkError::Half`], and `fault.sites` holds the sites that still have rules.
     pub(super) fn install(
         &self,
         fault: &mut InstalledFault,
@@ -127,7 +128,7 @@ impl Iptables {
         let Err(error) = added else {
             return Ok(());
         };
-        // On a copy: what is noted of rules that are taken back is no part of a later heal.
+        // Roll back a copy, so that its counters and disturbances do not affect a later heal.
         let mut left = fault.clone();
         let (_, removed) = self.remove_rules(&mut left, queues);
         fault.sites = left.sites;
@@ -140,71 +141,80 @@ impl Iptables {
         };
         Err(NetworkError::Half {
             id: fault.id,
-            at: listed(at),
+            at: format_sites(at),
             error: Box::new(error),
             why: Box::new(why),
         })
     }
 
-    /// Adds a fault's rules. Returns where they are now, and whether that is everywhere.
+    /// Adds the rules of `fault`. Returns the sites that have them, and the last error, if any.
     fn add_rules(
         &self,
         fault: &InstalledFault,
         queues: &QueueChanges,
     ) -> (BTreeSet<Endpoint>, Result<(), NetworkError>) {
-        let done = self.at_each(&fault.sites, |inside, site| {
-            let added = self.tools.restore(inside, &fault.rules(site, queues));
-            let is_there = match added {
+        let done = self.at_each(&fault.sites, |namespace, site| {
+            let added = self.tools.restore(namespace, &fault.rules(site, queues));
+            let is_installed = match added {
                 Ok(()) => true,
                 Err(NetworkError::NotStarted { .. }) => false,
-                // The batch may have been taken before the program failed; where nobody can tell,
-                // it counts as taken.
+                // The batch may have been committed before the command failed. If that cannot be
+                // determined, assume that it was.
                 Err(_) => {
-                    let saved = self.tools.save(inside);
+                    let saved = self.tools.save(namespace);
                     saved.map_or(true, |saved| rules::counts(&saved, fault.id).is_some())
                 }
             };
-            (is_there, added)
+            (is_installed, added)
         });
-        let there = done.iter().filter(|(_, (is_there, _))| *is_there);
-        let there = there.map(|(site, _)| *site).collect();
+        let installed = done.iter().filter(|(_, (is_installed, _))| *is_installed);
+        let installed = installed.map(|(site, _)| *site).collect();
         let mut errors = done.into_values().filter_map(|(_, added)| added.err());
-        (there, errors.next_back().map_or(Ok(()), Err))
+        (installed, errors.next_back().map_or(Ok(()), Err))
     }
 
-    /// Makes a fault's queues. Returns where some of them may be now, and whether all are.
+    /// Creates the queues of a fault. Returns the sites that may have some of them, and the first
+    /// error, if any.
     fn add_queues(&self, queues: &QueueChanges) -> (BTreeSet<Endpoint>, Result<(), NetworkError>) {
         let mut sites = queues.keys().copied().collect();
-        let made = self.at_each(&sites, |inside, site| {
+        let made = self.at_each(&sites, |namespace, site| {
             let QueueChange { without, with } = &queues[&site];
-            let made = self.tools.tc(inside, &queues::prepare(without, with));
+            let made = self.tools.tc(namespace, &queues::prepare(without, with));
             made.map(drop)
         });
         sites.retain(|site| !matches!(made[site], Err(NetworkError::NotStarted { .. })));
         (sites, made.into_values().collect())
     }
 
-    /// Makes the queues of these sites what they are without a fault, and looks whether they are.
+    /// Reverts the queues at `sites` to their state without fault `id`, and verifies the result.
     pub(super) fn remove_queues(
         &self,
         id: u64,
         sites: &BTreeSet<Endpoint>,
         queues: &QueueChanges,
     ) -> Result<(), NetworkError> {
-        let done = self.at_each(sites, |inside, site| {
+        let done = self.at_each(sites, |namespace, site| {
             let QueueChange { without, with } = &queues[&site];
             if with.is_empty() && without.is_empty() {
                 return Ok(());
             }
             let commands = queues::prepare(with, without) + &queues::clear(with, without);
-            let look = queues::look();
-            let (shown, error) = match self.tools.tc(inside, &format!("{commands}{look}")) {
+            let show_command = queues::show_command();
+            let (shown, error) = match self
+                .tools
+                .tc(namespace, &format!("{commands}{show_command}"))
+            {
                 Ok(shown) => (shown, NetworkError::Stays { of: site, id }),
-                // Some of it may be gone since an attempt before: what remains goes, and the look
-                // decides.
-                Err(error) => (self.tools.tc_all(inside, &commands, &look)?, error),
+                // An earlier attempt may have removed some queues. Remove the rest, and let the
+                // listing decide.
+                Err(error) => (
+                    self.tools.tc_force(namespace, &commands, &show_command)?,
+                    error,
+                ),
             };
-            queues::are(without, &shown).then_some(()).ok_or(error)
+            queues::matches_listing(without, &shown)
+                .then_some(())
+                .ok_or(error)
         });
         done.into_values().collect()
     }

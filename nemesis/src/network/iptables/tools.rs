@@ -1,5 +1,4 @@
-//! The programs that this backend needs, and what they are asked: in a node's namespace, with a
-//! batch on stdin.
+//! Locates the iptables and tc commands, and runs them in a namespace with a batch on stdin.
 
 use std::{env, path::PathBuf, process::Command};
 
@@ -10,20 +9,20 @@ use crate::{
 };
 
 named_enum! {
-    /// Which kernel interface `iptables` talks to.
+    /// The kernel interface that `iptables` uses.
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
     pub enum Variant {
-        /// Whichever the machine's `iptables` is.
+        /// The system's default `iptables`.
         #[default]
         Installed = "iptables",
-        /// nf_tables.
+        /// The nf_tables interface.
         Nft = "iptables-nft",
-        /// The older one.
+        /// The legacy x_tables interface.
         Legacy = "iptables-legacy",
     }
 }
 
-/// Where the programs are.
+/// The paths of the commands.
 #[derive(Debug)]
 pub(super) struct Tools {
     restore: PathBuf,
@@ -41,75 +40,83 @@ impl Tools {
         })
     }
 
-    /// Runs a batch of rules as one transaction, beside the rules that there are.
-    pub(super) fn restore(&self, inside: &Namespace, rules: &str) -> Result<(), NetworkError> {
-        run(self.restoring(), inside, rules, never).map(drop)
+    /// Applies the batch `rules` as one transaction, keeping the existing rules.
+    pub(super) fn restore(&self, namespace: &Namespace, rules: &str) -> Result<(), NetworkError> {
+        run(self.restore_command(), namespace, rules, never).map(drop)
     }
 
-    /// Runs the batch of a [`removal::Removal`]. Returns what it has told.
-    pub(super) fn remove(&self, inside: &Namespace, batch: &str) -> Result<String, NetworkError> {
-        run(self.restoring(), inside, batch, removal::is_complete)
+    /// Runs the batch of a [`removal::Removal`] and returns its output.
+    pub(super) fn remove(
+        &self,
+        namespace: &Namespace,
+        batch: &str,
+    ) -> Result<String, NetworkError> {
+        run(
+            self.restore_command(),
+            namespace,
+            batch,
+            removal::is_complete,
+        )
     }
 
-    fn restoring(&self) -> Command {
+    fn restore_command(&self) -> Command {
         let mut command = Command::new(&self.restore);
         command.args(["--noflush", "--wait", "5"]);
         command
     }
 
-    /// An answer of `iptables-restore` that cannot be read.
-    pub(super) fn unreadable(&self, answer: &str) -> NetworkError {
+    /// Returns the error for `iptables-restore` output that cannot be parsed.
+    pub(super) fn parse_error(&self, output: &str) -> NetworkError {
         NetworkError::Tool {
             program: self.restore.display().to_string(),
             said: format!(
-                "it does not tell which rules there are: `{}`",
-                answer.trim().replace('\n', "; ")
+                "expected a rule listing, got `{}`",
+                output.trim().replace('\n', "; ")
             ),
         }
     }
 
-    /// The rules that there are, with their counters.
-    pub(super) fn save(&self, inside: &Namespace) -> Result<String, NetworkError> {
+    /// Returns the current rules with their counters.
+    pub(super) fn save(&self, namespace: &Namespace) -> Result<String, NetworkError> {
         let mut command = Command::new(&self.save);
         command.args(["-c", "-t", "filter"]);
-        run(command, inside, "", never)
+        run(command, namespace, "", never)
     }
 
-    /// Runs a batch of `tc` commands, up to the first that fails. Returns what it has asked for.
-    pub(super) fn tc(&self, inside: &Namespace, commands: &str) -> Result<String, NetworkError> {
+    /// Runs a batch of `tc` commands, stopping at the first failure. Returns their output.
+    pub(super) fn tc(&self, namespace: &Namespace, commands: &str) -> Result<String, NetworkError> {
         if commands.is_empty() {
             return Ok(String::new());
         }
         let mut command = Command::new(&self.tc);
         command.args(["-batch", "-"]);
-        run(command, inside, commands, never)
+        run(command, namespace, commands, never)
     }
 
-    /// Runs all of a batch, whichever of its commands fail, and then what asks how things are.
-    /// Returns the answer to that.
-    pub(super) fn tc_all(
+    /// Runs all `commands`, ignoring failures, and then runs `query` and returns its output.
+    pub(super) fn tc_force(
         &self,
-        inside: &Namespace,
+        namespace: &Namespace,
         commands: &str,
-        look: &str,
+        query: &str,
     ) -> Result<String, NetworkError> {
         let mut command = Command::new(&self.tc);
         command.args(["-force", "-batch", "-"]);
-        // Which of them failed is not asked: the look says what came of them.
-        let _ = run(command, inside, commands, never);
-        self.tc(inside, look)
+        // The result of the query shows whether the commands had the intended effect.
+        let _ = run(command, namespace, commands, never);
+        self.tc(namespace, query)
     }
 }
 
-/// A plain user's PATH often lacks the folders that administrators' programs are in.
-const MORE_FOLDERS: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
+/// Directories of administrative commands, which an unprivileged user's `PATH` often omits.
+const SBIN_DIRECTORIES: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
 
 fn find(program: &str, package: &'static str) -> Result<PathBuf, NetworkError> {
     let path = env::var_os("PATH").unwrap_or_default();
-    let more = MORE_FOLDERS.iter().map(PathBuf::from);
+    let more = SBIN_DIRECTORIES.iter().map(PathBuf::from);
     let mut candidates = env::split_paths(&path)
         .chain(more)
-        .map(|folder| folder.join(program));
+        .map(|directory| directory.join(program));
     candidates
         .find(|candidate| candidate.is_file())
         .ok_or_else(|| NetworkError::Missing {
@@ -120,18 +127,18 @@ fn find(program: &str, package: &'static str) -> Result<PathBuf, NetworkError> {
 
 fn run(
     mut command: Command,
-    inside: &Namespace,
+    namespace: &Namespace,
     input: &str,
     is_complete: impl Fn(&str) -> bool,
 ) -> Result<String, NetworkError> {
-    // The lock guards one namespace's rules: as a file of its own in each it needs no right to
-    // write to /run, and namespaces do not wait for each other.
+    // Use the namespace itself as the lock file. This needs no write access to /run, and commands
+    // in different namespaces do not block each other.
     command.env("XTABLES_LOCKFILE", "/proc/self/ns/net");
-    inside.contain(&mut command);
+    namespace.contain(&mut command);
     run::run(command, input, is_complete)
 }
 
-/// For whatever ends by itself.
+/// A completion test that waits for the command to exit.
 fn never(_: &str) -> bool {
     false
 }

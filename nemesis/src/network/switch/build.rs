@@ -1,4 +1,5 @@
-//! The switch's devices: TUN where it is to be had, and packet sockets on veth pairs where not.
+//! Creates the switch's devices: TUN if it is available, and otherwise packet sockets on veth
+//! pairs.
 
 use std::io;
 
@@ -9,36 +10,36 @@ use crate::{
     sys,
 };
 
-/// The namespaces of a switch, and what leads there.
+/// The namespaces of a switch and the links to them.
 #[derive(Debug)]
 pub(super) struct Wiring {
     pub(super) namespaces: Vec<Namespace>,
     pub(super) bounds_tcp_backoff: bool,
-    /// Which devices carry the packets, in words.
-    pub(super) over: String,
-    /// Where packet sockets are used.
+    /// A description of the devices, for display.
+    pub(super) device_kind: String,
+    /// The veth pairs, if packet sockets are used.
     pub(super) veth: Option<VethPairs>,
 }
 
-/// Makes the namespaces and their ports: the clients' port first, then n1's, …
+/// Creates the namespaces and their ports. The clients' port comes first, then n1's, and so on.
 pub(super) fn wire(
     nodes: u16,
     options: &SwitchOptions,
 ) -> Result<(Wiring, Vec<Port>), NetworkError> {
     match options.ports {
         Ports::Tun => over_tun(nodes, options),
-        Ports::Packet => over_packet_sockets(nodes, options, "as asked for"),
+        Ports::Packet => over_packet_sockets(nodes, options, "as requested"),
         Ports::Auto => match sys::open_tun() {
             Err(error) if is_inaccessible(&error) => {
-                over_packet_sockets(nodes, options, &format!("/dev/net/tun: {error}"))
+                over_packet_sockets(nodes, options, "/dev/net/tun is unavailable")
             }
-            // Any other error comes again there, with what to do.
+            // Any other error recurs in `over_tun`, which reports it with a suggested fix.
             _ => over_tun(nodes, options),
         },
     }
 }
 
-/// Whether there is no way to TUN for us, rather than something wrong with it.
+/// Returns true if `error` means that TUN is missing or forbidden, rather than malfunctioning.
 fn is_inaccessible(error: &io::Error) -> bool {
     let kind = error.kind();
     kind == io::ErrorKind::NotFound
@@ -59,16 +60,16 @@ fn over_tun(nodes: u16, options: &SwitchOptions) -> Result<(Wiring, Vec<Port>), 
     let wiring = Wiring {
         namespaces,
         bounds_tcp_backoff,
-        over: "TUN".to_owned(),
+        device_kind: "TUN".to_owned(),
         veth: None,
     };
     Ok((wiring, ports))
 }
 
-/// A port, and whether its namespace bounds TCP's back-off.
+/// A port, and whether its namespace caps the TCP backoff.
 type TunPort = (Port, bool);
 
-/// A fresh namespace for each node, and its port.
+/// Creates a namespace and a TUN port for each of `nodes`.
 pub(super) fn tun_ports(
     nodes: impl IntoIterator<Item = Node>,
     options: &SwitchOptions,
@@ -82,15 +83,16 @@ fn over_packet_sockets(
     options: &SwitchOptions,
     why: &str,
 ) -> Result<(Wiring, Vec<Port>), NetworkError> {
-    let veth = VethPairs::lay(nodes, options.mtu, false, options.backoff)?;
+    let veth = VethPairs::create(nodes, options.mtu, false, options.backoff)?;
     let open = move || endpoints(nodes).map(Port::open_packet).collect();
     let opened: io::Result<Result<_, _>> = veth.hub.run(open);
-    let ports = opened.map_err(|source| failed(Endpoint::Clients, ("enter the hub", source)))??;
+    let ports = opened
+        .map_err(|source| failed(Endpoint::Clients, ("enter the hub namespace", source)))??;
     veth.await_carrier()?;
     let wiring = Wiring {
         namespaces: veth.nodes.clone(),
         bounds_tcp_backoff: veth.bounds_tcp_backoff,
-        over: format!("packet sockets and veth ({why})"),
+        device_kind: format!("packet sockets and veth ({why})"),
         veth: Some(veth),
     };
     Ok((wiring, ports))

@@ -1,4 +1,4 @@
-//! The thread that carries packets: never blocks but in epoll.
+//! The switch's forwarding thread. It blocks only in epoll.
 
 use std::{
     os::fd::{AsFd, OwnedFd},
@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{network::CLIENT_ADDRESS, sys};
 
-/// Packets by what became of them.
+/// Packet counts by outcome; see [`super::Traffic`].
 #[derive(Debug, Default)]
 pub(super) struct Counters {
     pub(super) forwarded: AtomicU64,
@@ -35,34 +35,34 @@ pub(super) struct Counters {
     pub(super) overrun: AtomicU64,
 }
 
-/// The devices and what decides about their packets.
+/// The state of the forwarding thread.
 pub(super) struct Carrier {
     ports: Vec<Port>,
     shared: Arc<SharedState>,
     epoll: OwnedFd,
-    /// Ends the wait when the first of the waiting packets is due.
+    /// Fires when the first delayed packet is due.
     timer: TimerFd,
     delayed: DelayQueue,
-    /// What the timer is set to.
+    /// The time for which `timer` is armed.
     timer_at: Option<Instant>,
-    /// The healed shapings whose packets were released.
+    /// The value of [`Matrix::healed`] when delayed packets were last released.
     released: u64,
-    /// When ports were last asked what they have dropped.
+    /// The time at which the ports' drop counters were last read.
     polled_at: Instant,
 }
 
-/// How often ports are asked what they have dropped.
+/// The interval for reading the ports' drop counters.
 const OVERRUN_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The epoll tags of what is no port; ports are tagged with their index.
+/// The epoll tags of the eventfd and the timer. Ports are tagged with their index.
 const WAKE: u64 = u64::MAX;
 const TIMER: u64 = u64::MAX - 1;
 
-/// Packets taken from one device under one lock: long enough to spread its cost, short enough that
-/// a cut waits for some hundred microseconds at most.
+/// The number of packets read from one device per lock acquisition. It amortizes the locking, while
+/// a new partition waits for at most a few hundred microseconds.
 const BATCH: usize = 64;
 
-/// Where the receiver's address stands in an IPv4 header, which is at least 20 bytes long.
+/// The position of the destination address in an IPv4 header, which is at least 20 bytes long.
 const DESTINATION: std::ops::Range<usize> = 16..20;
 
 impl Carrier {
@@ -91,13 +91,12 @@ impl Carrier {
         })
     }
 
-    /// Runs until asked to quit.
+    /// Forwards packets until the switch is dropped.
     pub(super) fn carry(mut self) {
-        // The kernel rounds this thread's waits up by 50 µs otherwise; where it may not be told
-        // so, packets that wait are that much later.
+        // Minimize timer slack. If this fails, delayed packets arrive up to 50 µs later.
         let _ = set_timerslack(1);
-        // A wire does not wait until busy nodes leave it a processor; where it may not be put
-        // before them, it does. A lower nice value would get it more of a processor, not sooner.
+        // A real link does not wait for busy nodes to yield the CPU, so request real-time priority.
+        // The fallback, a lower nice value, gives more CPU time but no lower latency.
         if sys::set_realtime_priority().is_err() {
             let _ = setpriority_process(None, -10);
         }
@@ -112,7 +111,7 @@ impl Carrier {
             }
             for event in &events {
                 match event.data.u64() {
-                    // What they ask for is looked at in any case; reading quiets them.
+                    // Reading only resets the descriptor. Due packets are checked below regardless.
                     WAKE => {
                         let _ = read(&self.shared.wake, &mut [0; 8]);
                         self.replace_ports();
@@ -132,7 +131,7 @@ impl Carrier {
         }
     }
 
-    /// Counts as the switch's own loss what the kernel has dropped before it was read.
+    /// Adds the packets that the kernel dropped before they were read to the overrun counter.
     fn count_overruns(&mut self) {
         if self.polled_at.elapsed() < OVERRUN_INTERVAL {
             return;
@@ -142,8 +141,8 @@ impl Carrier {
         self.shared.counters.overrun.fetch_add(dropped, Relaxed);
     }
 
-    /// Puts fresh devices in the place of old ones, which end with that: closing one takes it out
-    /// of epoll and its interface out of its namespace.
+    /// Installs the replacement ports. Dropping an old port removes it from epoll and deletes its
+    /// interface.
     fn replace_ports(&mut self) {
         let shared = Arc::clone(&self.shared);
         for (index, port) in lock(&shared.fresh).drain(..) {
@@ -151,11 +150,11 @@ impl Carrier {
             let tag = epoll::EventData::new_u64(index as u64);
             let device = self.ports[index].as_fd();
             epoll::add(&self.epoll, device, tag, epoll::EventFlags::IN)
-                .expect("a device of our own can be waited for");
+                .expect("an open device can be added to epoll");
         }
     }
 
-    /// Sets the timer to the time at which the first waiting packet is due.
+    /// Arms the timer for the first delayed packet.
     fn set_timer(&mut self) {
         let due = self.delayed.first_due();
         if due == self.timer_at {
@@ -165,23 +164,23 @@ impl Carrier {
         let set = match due {
             None => self.timer.unset(),
             Some(due) => {
-                // A timer set to nothing would never go off.
+                // A zero expiration would disarm the timer.
                 let left = due.saturating_duration_since(Instant::now());
                 let left = left.max(Duration::from_nanos(1));
                 let once = Expiration::OneShot(TimeSpec::from_duration(left));
                 self.timer.set(once, TimerSetTimeFlags::empty())
             }
         };
-        set.expect("a timer of our own can be set to any time from now");
+        set.expect("a timerfd accepts any future expiration");
     }
 
     fn carry_batch(&mut self, from: usize, buffer: &mut [u8]) {
         let shared = Arc::clone(&self.shared);
         let matrix = lock(&shared.matrix);
-        // Those that waited for a shaping which is gone come before those that meet none.
+        // Packets delayed by a healed fault must be delivered before newer ones.
         self.release_healed(&matrix);
         for _ in 0..BATCH {
-            // A non-blocking device has a packet, or says that it has none.
+            // The device is non-blocking, so an error means that it is drained.
             let Ok(length) = self.ports[from].read(buffer) else {
                 return;
             };
@@ -190,7 +189,7 @@ impl Carrier {
     }
 
     fn carry_packet(&mut self, matrix: &Matrix, from: usize, packet: &[u8]) {
-        // Broadcasts and what else is for nobody here are dropped, as on a router.
+        // Drop broadcasts and packets for unknown addresses, as a router would.
         let Some(to) = self.receiver(packet) else {
             return;
         };
@@ -204,22 +203,27 @@ impl Carrier {
         }
     }
 
-    /// Lets a packet pass the links of its edge, and what answers it those of the way back.
+    /// Applies the packet faults of an edge to `packet`, and those of the reverse edge to any
+    /// forged resets.
     fn carry_shaped(&mut self, matrix: &Matrix, from: usize, to: usize, packet: &[u8]) {
         let due = Instant::now();
-        // Whatever is due comes before it.
+        // Deliver packets that are already due first, to preserve the order.
         self.deliver_delayed(matrix, due);
         let output = LinkOutput::of(due, packet.to_vec());
         for bytes in self.cross(matrix, (from, to), output, due) {
             if self.passes(matrix, to, from) {
-                let answer = LinkOutput::of_ours(due, bytes);
-                let answers = self.cross(matrix, (to, from), answer, due);
-                assert!(answers.is_empty(), "nothing answers a reset of ours");
+                let reset = LinkOutput::forged(due, bytes);
+                let replies = self.cross(matrix, (to, from), reset, due);
+                assert!(
+                    replies.is_empty(),
+                    "a forged reset never triggers another one"
+                );
             }
         }
     }
 
-    /// Lets it pass the links of an edge, one after the other; returns what goes back.
+    /// Passes `output` through each link of the edge in turn. Returns the forged resets for the
+    /// sender.
     fn cross(
         &mut self,
         matrix: &Matrix,
@@ -243,7 +247,8 @@ impl Carrier {
         output.back
     }
 
-    /// Delivers what is due by now. A cut that came meanwhile blocks it, and counts it.
+    /// Delivers the delayed packets that are due. A partition installed in the meantime drops and
+    /// counts them.
     fn deliver_due(&mut self) {
         if self.delayed.first_due().is_none() {
             return;
@@ -260,7 +265,7 @@ impl Carrier {
         }
     }
 
-    /// Delivers what waited on edges that nothing shapes any more.
+    /// Delivers the delayed packets of edges that no longer have a packet fault.
     fn release_healed(&mut self, matrix: &Matrix) {
         if matrix.healed == self.released {
             return;
@@ -278,7 +283,7 @@ impl Carrier {
         }
     }
 
-    /// Whether no cut blocks a packet; one that is blocked is counted.
+    /// Returns true if no partition blocks the edge, and otherwise counts a dropped packet.
     fn passes(&self, matrix: &Matrix, from: usize, to: usize) -> bool {
         let passes = matrix.passes(from, to);
         if !passes {
@@ -295,7 +300,7 @@ impl Carrier {
         };
     }
 
-    /// The port of the address that an IPv4 packet is for.
+    /// Returns the index of the destination port of an IPv4 packet.
     fn receiver(&self, packet: &[u8]) -> Option<usize> {
         let is_ipv4 = packet.first().is_some_and(|byte| byte >> 4 == 4);
         let destination: [u8; 4] = packet.get(DESTINATION)?.try_into().ok()?;

@@ -1,22 +1,22 @@
-//! Packets that arrive later: in the order in which they are due.
+//! A queue of delayed packets, ordered by delivery time.
 
 use std::{cmp::Reverse, collections::BinaryHeap, time::Instant};
 
-/// As many as may wait: one second of what a switch can carry.
+/// The capacity of the queue: about one second of the switch's maximum throughput.
 const DELAYED_MAX: usize = 100_000;
 
-/// A packet that arrives later.
+/// A packet awaiting delivery.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct DelayedPacket {
     due: Instant,
-    /// Packets due at the same time keep their order.
+    /// A tiebreaker that keeps packets with the same due time in order.
     sequence: u64,
     pub(super) from: usize,
     pub(super) to: usize,
     pub(super) bytes: Vec<u8>,
 }
 
-/// All that wait.
+/// The delayed packets of all edges.
 #[derive(Debug, Default)]
 pub(super) struct DelayQueue {
     heap: BinaryHeap<Reverse<DelayedPacket>>,
@@ -24,7 +24,7 @@ pub(super) struct DelayQueue {
 }
 
 impl DelayQueue {
-    /// Lets a packet wait; returns whether there was room for it.
+    /// Enqueues a packet. Returns false if the queue is full.
     pub(super) fn push(&mut self, due: Instant, from: usize, to: usize, bytes: Vec<u8>) -> bool {
         if self.heap.len() >= DELAYED_MAX {
             return false;
@@ -41,12 +41,12 @@ impl DelayQueue {
         true
     }
 
-    /// When the first is due.
+    /// Returns the earliest due time.
     pub(super) fn first_due(&self) -> Option<Instant> {
         self.heap.peek().map(|Reverse(first)| first.due)
     }
 
-    /// Takes the first, if it is due.
+    /// Removes and returns the first packet if it is due at `now`.
     pub(super) fn pop_due(&mut self, now: Instant) -> Option<DelayedPacket> {
         if self.first_due()? > now {
             return None;
@@ -54,7 +54,7 @@ impl DelayQueue {
         self.heap.pop().map(|Reverse(first)| first)
     }
 
-    /// Takes those for whose edge there is nothing to wait for any more, in order.
+    /// Removes and returns, in order, the packets on edges for which `is_shaped` is false.
     pub(super) fn release(
         &mut self,
         is_shaped: impl Fn(usize, usize) -> bool,
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn packets_leave_when_they_are_due_and_in_order_at_the_same_time() {
+    fn packets_leave_by_due_time_then_insertion_order() {
         let (now, mut queue) = (Instant::now(), DelayQueue::default());
         let at = |ms| now + Duration::from_millis(ms);
         for (ms, name) in [(2, b'c'), (1, b'a'), (1, b'b'), (9, b'd')] {
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_healed_edge_releases_its_packets_and_no_others() {
+    fn healed_edge_releases_only_its_own_packets() {
         let (now, mut queue) = (Instant::now(), DelayQueue::default());
         for (to, name) in [(2, b'a'), (3, b'x'), (2, b'b')] {
             queue.push(now, 1, to, vec![name]);

@@ -1,10 +1,11 @@
-//! What is decided about a packet before anybody looks at it: a pure function of the dice.
+//! The random decisions for one packet. They depend only on the generator, not on the packet's
+//! contents.
 
 use rand::{RngExt, rngs::ChaCha8Rng};
 
 use crate::shaping::{PacketEffect, Shaping, WHOLE};
 
-/// What the dice say about one packet.
+/// The effects chosen for one packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct PacketDisposition {
     pub(super) lost: bool,
@@ -14,25 +15,25 @@ pub(super) struct PacketDisposition {
     pub(super) altered: bool,
     pub(super) reset: bool,
     pub(super) refused: bool,
-    /// Where in the range of delays this packet and its double lie: a part of `u32::MAX`.
+    /// The jitter of the packet and of its duplicate, as fractions of `u32::MAX`.
     pub(super) delays: [u32; 2],
-    /// Which bit flips, modulo those there are.
+    /// The index of the bit to flip, modulo the number of bits.
     pub(super) bit: u32,
 }
 
 impl PacketDisposition {
-    /// Throws the same number of dice for every packet, whatever becomes of it: so the disposition
-    /// of the n-th packet depends on the seed and on n alone.
-    pub(super) fn draw(shaping: &Shaping, rng: &mut ChaCha8Rng) -> Self {
-        let mut met = |effect| rng.random_range(0..WHOLE) < shaping.share(effect);
+    /// Samples a disposition. Every packet consumes the same number of random values, so the n-th
+    /// disposition depends only on the seed and n.
+    pub(super) fn sample(shaping: &Shaping, rng: &mut ChaCha8Rng) -> Self {
+        let mut is_hit = |effect| rng.random_range(0..WHOLE) < shaping.share(effect);
         Self {
-            lost: met(PacketEffect::Loss),
-            duplicated: met(PacketEffect::Duplicate),
-            held_back: met(PacketEffect::Reorder),
-            corrupted: met(PacketEffect::Corrupt),
-            altered: met(PacketEffect::CorruptDeliver),
-            reset: met(PacketEffect::Reset),
-            refused: met(PacketEffect::Refuse),
+            lost: is_hit(PacketEffect::Loss),
+            duplicated: is_hit(PacketEffect::Duplicate),
+            held_back: is_hit(PacketEffect::Reorder),
+            corrupted: is_hit(PacketEffect::Corrupt),
+            altered: is_hit(PacketEffect::CorruptDeliver),
+            reset: is_hit(PacketEffect::Reset),
+            refused: is_hit(PacketEffect::Refuse),
             delays: [rng.random(), rng.random()],
             bit: rng.random(),
         }
@@ -49,12 +50,12 @@ mod tests {
         let shaping = text.parse().unwrap();
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         (0..1000)
-            .map(|_| PacketDisposition::draw(&shaping, &mut rng))
+            .map(|_| PacketDisposition::sample(&shaping, &mut rng))
             .collect()
     }
 
     #[test]
-    fn one_seed_gives_one_sequence() {
+    fn dispositions_are_determined_by_the_seed() {
         assert_eq!(dispositions("loss 10%", 1), dispositions("loss 10%", 1));
         assert_ne!(dispositions("loss 10%", 1), dispositions("loss 10%", 2));
         let lost = |text| {
@@ -65,13 +66,13 @@ mod tests {
         let with_more = lost("loss 10%, duplicate 50%, delay 1ms");
         assert!(
             lost("loss 10%").eq(with_more),
-            "other effects use other dice"
+            "other effects do not change which packets are lost"
         );
     }
 
     #[test]
-    fn a_share_is_met_as_often_as_it_says() {
-        // 1000 throws at 10 %: mean 100, standard deviation 9.5; four of them.
+    fn loss_rate_matches_the_configured_share() {
+        // 1000 samples at 10% have mean 100 and standard deviation 9.5. Allow four deviations.
         let lost = dispositions("loss 10%", 3)
             .iter()
             .filter(|disposition| disposition.lost)

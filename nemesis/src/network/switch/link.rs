@@ -1,13 +1,13 @@
-//! One edge of one shaping: what it does to each packet, and what it has done so far.
+//! Applies one packet fault to the packets of one edge, and counts its effects.
 //!
 //! ```text
 //!  packet ─▶ lost? ─▶ reset? refused? ─▶ altered? corrupted? ─▶ rate ─▶ delay, held back ─▶ due
-//!              │        └▶ a reset back to its sender     └▶ no room: dropped
-//!              └▶ dropped                           doubled: one more, with a delay of its own
+//!              │        └▶ forged reset to the sender     └▶ buffer full: dropped
+//!              └▶ dropped                           duplicated: a copy with its own delay
 //! ```
 //!
-//! A reset back is a packet of the way back: what is done to that edge is done to it too, but that
-//! nothing answers it.
+//! A forged reset to the sender is subject to the faults of the reverse edge, except that it never
+//! triggers another reset.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,32 +24,33 @@ use crate::{
     shaping::{PacketEffect, Shaping},
 };
 
-/// How much longer a packet is held back that is to be overtaken.
+/// The extra delay of a packet that is held back for reordering.
 const HELD_BACK: Duration = Duration::from_millis(10);
 
-/// How long a packet may wait for its turn on a slow line before there is no room for it.
-const ROOM: Duration = Duration::from_millis(500);
+/// The longest time that a packet can queue for a rate-limited link. Packets that would wait longer
+/// are dropped.
+const QUEUE_DELAY_MAX: Duration = Duration::from_millis(500);
 
-/// A packet on its way, and when it arrives.
+/// A packet in flight, and its delivery time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct PacketInFlight {
     pub(super) due: Instant,
     pub(super) bytes: Vec<u8>,
 }
 
-/// What came of one packet.
+/// The packets that result from sending one packet over a link.
 #[derive(Debug, Default)]
 pub(super) struct LinkOutput {
-    /// To its receiver: itself, a double, a reset; nothing when it is lost.
+    /// The packets for the receiver: the original, a duplicate or a reset. Empty if it was lost.
     pub(super) onward: Vec<PacketInFlight>,
-    /// To who sent it, over the edge that leads there.
+    /// The forged resets for the sender.
     pub(super) back: Vec<Vec<u8>>,
-    /// It is a reset of ours: it is answered by none.
-    is_ours: bool,
+    /// Whether the input was a forged reset, which must not trigger another one.
+    is_forged: bool,
 }
 
 impl LinkOutput {
-    /// Of a packet that is sent at that time.
+    /// Wraps a packet that is sent at time `due`.
     pub(super) fn of(due: Instant, bytes: Vec<u8>) -> Self {
         Self {
             onward: vec![PacketInFlight { due, bytes }],
@@ -57,10 +58,10 @@ impl LinkOutput {
         }
     }
 
-    /// The same of what goes back in the place of an answer.
-    pub(super) fn of_ours(due: Instant, bytes: Vec<u8>) -> Self {
+    /// Wraps a forged reset that is sent at time `due`.
+    pub(super) fn forged(due: Instant, bytes: Vec<u8>) -> Self {
         Self {
-            is_ours: true,
+            is_forged: true,
             ..Self::of(due, bytes)
         }
     }
@@ -71,10 +72,10 @@ pub(super) struct ShapedLink {
     shaping: Shaping,
     rng: ChaCha8Rng,
     counts: PacketCounts,
-    /// When the line has sent all that it was given.
-    line_free: Option<Instant>,
-    /// The packets under way that nobody has overtaken yet, by when they arrive.
-    under_way: BTreeSet<(Instant, u64)>,
+    /// The time at which the rate-limited link finishes sending its backlog.
+    busy_until: Option<Instant>,
+    /// The packets in flight that have not been overtaken yet, by delivery time.
+    in_flight: BTreeSet<(Instant, u64)>,
 }
 
 impl ShapedLink {
@@ -87,8 +88,8 @@ impl ShapedLink {
                 packets: 0,
                 effects,
             },
-            line_free: None,
-            under_way: BTreeSet::new(),
+            busy_until: None,
+            in_flight: BTreeSet::new(),
         }
     }
 
@@ -96,16 +97,17 @@ impl ShapedLink {
         self.counts.clone()
     }
 
-    /// Takes one packet, which reaches this link at `packet.due`.
+    /// Applies the fault to `packet`, which enters this link at `packet.due`, and adds the results
+    /// to `output`.
     pub(super) fn carry(&mut self, mut packet: PacketInFlight, output: &mut LinkOutput) {
         self.counts.packets += 1;
-        let disposition = PacketDisposition::draw(&self.shaping, &mut self.rng);
+        let disposition = PacketDisposition::sample(&self.shaping, &mut self.rng);
         if disposition.lost {
             self.count(PacketEffect::Loss);
             return;
         }
         if disposition.reset
-            && !output.is_ours
+            && !output.is_forged
             && let Some(resets) = packet::resets(&packet.bytes)
         {
             self.count(PacketEffect::Reset);
@@ -113,7 +115,7 @@ impl ShapedLink {
             packet.bytes = resets.onward;
         }
         if disposition.refused
-            && !output.is_ours
+            && !output.is_forged
             && packet::opens_connection(&packet.bytes)
             && let Some(resets) = packet::resets(&packet.bytes)
         {
@@ -128,37 +130,49 @@ impl ShapedLink {
             self.count(PacketEffect::Corrupt);
         }
         let sent = packet.due;
-        let Some(on_line) = self.on_line(sent, packet.bytes.len()) else {
+        let Some(transmitted) = self.transmitted(sent, packet.bytes.len()) else {
             return;
         };
-        let double = disposition.duplicated.then(|| packet.bytes.clone());
-        packet.due = self.due(sent, on_line, disposition.delays[0], disposition.held_back);
+        let duplicate = disposition.duplicated.then(|| packet.bytes.clone());
+        packet.due = self.due(
+            sent,
+            transmitted,
+            disposition.delays[0],
+            disposition.held_back,
+        );
         output.onward.push(packet);
-        if let Some(bytes) = double {
+        if let Some(bytes) = duplicate {
             self.count(PacketEffect::Duplicate);
-            let due = self.due(sent, on_line, disposition.delays[1], disposition.held_back);
+            let due = self.due(
+                sent,
+                transmitted,
+                disposition.delays[1],
+                disposition.held_back,
+            );
             output.onward.push(PacketInFlight { due, bytes });
         }
     }
 
-    /// When a packet has left the line; `None` when there is no room for it to wait.
-    fn on_line(&mut self, sent: Instant, bytes: usize) -> Option<Instant> {
+    /// Returns the time at which a packet of `bytes` bytes has been transmitted under the rate
+    /// limit, or `None` if the buffer is full.
+    fn transmitted(&mut self, sent: Instant, bytes: usize) -> Option<Instant> {
         let Some(takes) = self.shaping.time_on_line(bytes) else {
             return Some(sent);
         };
         self.count(PacketEffect::Rate);
-        let begins = self.line_free.map_or(sent, |free| free.max(sent));
-        if begins.saturating_duration_since(sent) > ROOM {
+        let begins = self.busy_until.map_or(sent, |free| free.max(sent));
+        if begins.saturating_duration_since(sent) > QUEUE_DELAY_MAX {
             return None;
         }
         let ends = begins + takes;
-        self.line_free = Some(ends);
+        self.busy_until = Some(ends);
         Some(ends)
     }
 
-    /// When a packet arrives that has left the line; notes whom it overtakes.
-    fn due(&mut self, sent: Instant, on_line: Instant, part: u32, held_back: bool) -> Instant {
-        let mut due = on_line;
+    /// Returns the delivery time of a packet transmitted at `transmitted`, and counts the packets
+    /// that it overtakes.
+    fn due(&mut self, sent: Instant, transmitted: Instant, part: u32, held_back: bool) -> Instant {
+        let mut due = transmitted;
         if let Some((shortest, range)) = self.shaping.delay() {
             self.count(PacketEffect::Delay);
             due += shortest + range.mul_f64(f64::from(part) / f64::from(u32::MAX));
@@ -167,16 +181,16 @@ impl ShapedLink {
             due += HELD_BACK;
         }
         if self.counts.effects.contains_key(&PacketEffect::Reorder) {
-            // Those that have arrived by now cannot be overtaken.
-            self.under_way = self.under_way.split_off(&(sent, 0));
-            let overtaken = self.under_way.split_off(&(due, u64::MAX));
+            // Packets that have already been delivered cannot be overtaken.
+            self.in_flight = self.in_flight.split_off(&(sent, 0));
+            let overtaken = self.in_flight.split_off(&(due, u64::MAX));
             *self
                 .counts
                 .effects
                 .entry(PacketEffect::Reorder)
                 .or_default() +=
                 u64::try_from(overtaken.len()).expect("packets are counted in 64 bits");
-            self.under_way.insert((due, self.counts.packets));
+            self.in_flight.insert((due, self.counts.packets));
         }
         due
     }
@@ -186,15 +200,15 @@ impl ShapedLink {
     }
 }
 
-/// The seed of an edge's dice: no two edges, faults or plans share one.
+/// Returns a random seed that is unique to the edge, the fault and the plan.
 fn edge_seed(edge: Edge, PacketSeed { seed, fault }: PacketSeed) -> [u8; 32] {
     let port = |end: Endpoint| end.node().map_or(0, |node| node.0).to_le_bytes();
-    let mut dice = [0; 32];
-    dice[..8].copy_from_slice(&seed.to_le_bytes());
-    dice[8..12].copy_from_slice(&fault.to_le_bytes());
-    dice[12..14].copy_from_slice(&port(edge.from));
-    dice[14..16].copy_from_slice(&port(edge.to));
-    dice
+    let mut bytes = [0; 32];
+    bytes[..8].copy_from_slice(&seed.to_le_bytes());
+    bytes[8..12].copy_from_slice(&fault.to_le_bytes());
+    bytes[12..14].copy_from_slice(&port(edge.from));
+    bytes[14..16].copy_from_slice(&port(edge.to));
+    bytes
 }
 
 #[cfg(test)]
@@ -207,8 +221,8 @@ mod tests {
         ShapedLink::new(edge, &text.parse().unwrap(), PacketSeed { seed: 5, fault })
     }
 
-    /// Sends 1000 packets of 125 bytes, one every `every_us`; says when each arrives, from the
-    /// first one's sending, and its number.
+    /// Sends 1000 packets of 125 bytes, one every `every_us` microseconds. Returns the delivery
+    /// time of each, relative to the start, and its number.
     fn arrivals(link: &mut ShapedLink, every_us: u64) -> Vec<(Duration, u64)> {
         let start = Instant::now();
         let mut arrived = Vec::new();
@@ -229,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn one_seed_gives_one_sequence_and_another_fault_another() {
+    fn arrivals_are_determined_by_seed_and_fault() {
         let text = "delay 50ms ±10ms, loss 10%, duplicate 10%, reorder 10%, rate 10mbit";
         let run = |fault| arrivals(&mut link(text, fault), 100);
         assert_eq!(run(1), run(1));
@@ -237,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delay_without_jitter_keeps_the_order_and_one_with_jitter_its_bounds() {
+    fn delay_keeps_order_and_jitter_stays_in_bounds() {
         let numbers = |arrived: &[(Duration, u64)]| arrived.iter().map(|(_, n)| *n).collect();
         let arrived = arrivals(&mut link("delay 50ms", 1), 10);
         let order: Vec<u64> = numbers(&arrived);
@@ -249,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn those_overtaken_are_counted_and_no_others() {
+    fn reorder_counts_exactly_the_overtaken_packets() {
         for (every_us, reordered) in [(1000, true), (20_000, false)] {
             let mut link = link("reorder 10%", 1);
             let arrived = arrivals(&mut link, every_us);
@@ -260,13 +274,17 @@ mod tests {
                 latest = latest.max(*number);
             }
             assert_eq!(link.counts().effects[&PacketEffect::Reorder], behind);
-            assert_eq!(behind > 0, reordered, "at most 10 ms later");
+            assert_eq!(
+                behind > 0,
+                reordered,
+                "packets are held back for 10 ms only"
+            );
         }
     }
 
     #[test]
-    fn a_rate_spaces_packets_and_drops_those_without_room() {
-        // 125 bytes at 1 Mbit/s take 1 ms, and come twice as fast.
+    fn rate_limit_spaces_packets_and_drops_overflow() {
+        // At 1 Mbit/s, 125 bytes take 1 ms, and the packets are sent twice as fast.
         let arrived = arrivals(&mut link("rate 1mbit", 1), 500);
         for pair in arrived.windows(2) {
             assert!(pair[1].0 - pair[0].0 >= Duration::from_millis(1));
@@ -277,17 +295,17 @@ mod tests {
             "the last one waits less than half a second"
         );
         let arrived = arrivals(&mut link("rate 1mbit", 1), 0);
-        assert_eq!(arrived.len(), 501, "room for half a second");
+        assert_eq!(arrived.len(), 501, "the buffer holds half a second");
     }
 
     #[test]
-    fn what_has_no_time_to_happen_is_not_counted() {
+    fn inapplicable_effects_are_not_counted() {
         let mut link = link("reset 100%, corrupt-deliver 100%", 1);
         arrivals(&mut link, 10);
         assert_eq!(
             link.counts().effects[&PacketEffect::Reset],
             0,
-            "they are no TCP"
+            "the packets are not TCP"
         );
         assert_eq!(link.counts().packets, 1000);
     }

@@ -1,4 +1,4 @@
-//! What is done to each directed edge, and by which faults: what every packet is looked up in.
+//! The table of active faults for each directed edge, which the switch consults for every packet.
 
 use std::{
     collections::BTreeMap,
@@ -17,7 +17,7 @@ use crate::{
     shaping::Shaping,
 };
 
-/// One installed cut: a counter of dropped packets for each of its edges.
+/// An installed partition, with a counter of dropped packets for each edge.
 #[derive(Debug)]
 pub(super) struct CutCounters(BTreeMap<Edge, Arc<AtomicU64>>);
 
@@ -35,7 +35,7 @@ impl CutCounters {
     }
 }
 
-/// One installed shaping: a link for each of its edges.
+/// An installed packet fault, with a link for each edge.
 #[derive(Debug)]
 pub(super) struct ShapedLinks(BTreeMap<Edge, Arc<Mutex<ShapedLink>>>);
 
@@ -57,27 +57,28 @@ impl ShapedLinks {
     }
 }
 
-/// All faults, by edge. Never changed in place: a new one takes its place whole, so no packet meets
-/// half a partition.
+/// The active faults, by edge. A matrix is immutable and is replaced as a whole, so no packet sees
+/// a partially installed partition.
 #[derive(Debug)]
 pub(super) struct Matrix {
     ports: usize,
-    /// `from * ports + to` → what is done to this edge.
+    /// The faults of each edge, at index `from * ports + to`.
     edges: Vec<EdgeFaults>,
-    /// How many shapings were removed before it: packets that waited for one may be free to go.
+    /// The number of packet faults removed so far. If it changes, delayed packets may need
+    /// releasing.
     pub(super) healed: u64,
 }
 
 #[derive(Debug, Clone, Default)]
 struct EdgeFaults {
-    /// The counters of the cuts that block it; none: it is open.
+    /// The counters of the partitions that block the edge.
     cuts: Vec<Arc<AtomicU64>>,
-    /// Its links, which a packet passes one after the other; none: it arrives at once.
+    /// The links that a packet passes in order. Without any, it is delivered immediately.
     links: Vec<Arc<Mutex<ShapedLink>>>,
 }
 
 impl Matrix {
-    /// Nothing is done to any edge.
+    /// Returns a matrix with no faults.
     pub(super) fn open(ports: usize) -> Self {
         Self {
             ports,
@@ -86,7 +87,7 @@ impl Matrix {
         }
     }
 
-    /// The union of `cuts`, and the `shapings` one after the other.
+    /// Builds the matrix that blocks the union of `cuts` and applies `shapings` in order.
     pub(super) fn of<'a>(
         ports: usize,
         cuts: impl IntoIterator<Item = &'a CutCounters>,
@@ -107,13 +108,13 @@ impl Matrix {
         &mut self.edges[from * self.ports + to]
     }
 
-    /// The links on the way from port `from` to port `to`.
+    /// Returns the links on the edge from port `from` to port `to`.
     pub(super) fn links(&self, from: usize, to: usize) -> &[Arc<Mutex<ShapedLink>>] {
         &self.edges[from * self.ports + to].links
     }
 
-    /// Whether a packet from port `from` to port `to` passes; if not, every cut that blocks it
-    /// counts it.
+    /// Returns true if no partition blocks the edge from port `from` to port `to`. Otherwise counts
+    /// the packet in every partition that does.
     pub(super) fn passes(&self, from: usize, to: usize) -> bool {
         let blocking = &self.edges[from * self.ports + to].cuts;
         for counter in blocking {
@@ -129,7 +130,7 @@ mod tests {
     use crate::node::Node;
 
     #[test]
-    fn overlapping_cuts_block_the_union_and_each_counts_the_packet() {
+    fn overlapping_partitions_each_count_the_packet() {
         let first = CutCounters::new(&Grudge::isolate(Node(1), 3));
         let second = CutCounters::new(&[Edge::new(Node(1), Node(2))].into_iter().collect());
         let matrix = Matrix::of(4, [&first, &second], []);

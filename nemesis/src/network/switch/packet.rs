@@ -1,8 +1,9 @@
-//! IPv4 packets as bytes: flipping bits, and forging TCP resets.
+//! Operations on raw IPv4 packets: flipping bits and forging TCP resets.
 //!
-//! Every function takes any bytes whatever; what is no packet of its kind is left as it is.
+//! The exported functions accept arbitrary bytes, and leave packets that they do not apply to
+//! unchanged.
 
-/// Where the payload of the IP header begins, for an unfragmented packet of IPv4.
+/// Returns the offset of the IP payload, if `packet` is an unfragmented IPv4 packet.
 fn transport_at(packet: &[u8]) -> Option<usize> {
     let first = *packet.first()?;
     let at = usize::from(first & 0xf) * 4;
@@ -13,8 +14,8 @@ fn transport_at(packet: &[u8]) -> Option<usize> {
 const TCP: u8 = 6;
 const UDP: u8 = 17;
 
-/// Flips one bit behind the IP header, which the receiver's transport checksum finds. Returns
-/// whether there was one to flip.
+/// Flips one bit of the IP payload, so that the receiver's transport checksum fails. Returns false
+/// if there is no payload.
 pub(super) fn corrupt(packet: &mut [u8], bit: u32) -> bool {
     let Some(at) = transport_at(packet) else {
         return false;
@@ -23,8 +24,8 @@ pub(super) fn corrupt(packet: &mut [u8], bit: u32) -> bool {
     true
 }
 
-/// Flips one bit of what TCP or UDP carries, and makes the checksum fit. Returns whether it
-/// carries anything, with a checksum.
+/// Flips one bit of the TCP or UDP payload and updates the checksum to match. Returns false if
+/// there is no such payload.
 pub(super) fn alter(packet: &mut [u8], bit: u32) -> bool {
     let Some(at) = transport_at(packet) else {
         return false;
@@ -41,12 +42,12 @@ pub(super) fn alter(packet: &mut [u8], bit: u32) -> bool {
     }
     let old_sum = word(segment, checksum_at);
     let flipped = payload_at + flip(&mut segment[payload_at..], bit);
-    // Words of the checksum are counted from the start of the segment; a last odd byte stands
-    // alone, as if a zero followed.
+    // Checksum words are aligned to the start of the segment, and a final odd byte is padded with
+    // zero.
     let word_at = flipped & !1;
     let mask = 1_u16 << (bit % 8) << if flipped == word_at { 8 } else { 0 };
     let new = word(segment, word_at);
-    // UDP without a checksum says so with 0, and a sum of 0 is written as its other zero.
+    // In UDP, a checksum of 0 means "none", and a computed 0 is sent as 0xffff.
     if protocol == UDP && old_sum == 0 {
         return true;
     }
@@ -58,7 +59,7 @@ pub(super) fn alter(packet: &mut [u8], bit: u32) -> bool {
     true
 }
 
-/// The checksum after one of its words has changed: equation 3 of RFC 1624.
+/// Returns the checksum after one word changes from `old` to `new` (RFC 1624, equation 3).
 fn updated_sum(sum: u16, old: u16, new: u16) -> u16 {
     !folded(u32::from(!sum) + u32::from(!old) + u32::from(new))
 }
@@ -70,7 +71,7 @@ fn folded(mut sum: u32) -> u16 {
     u16::try_from(sum).expect("folded to 16 bits")
 }
 
-/// Flips the bit, modulo those there are, and returns the index of its byte.
+/// Flips the bit at index `bit`, modulo the number of bits, and returns the index of its byte.
 fn flip(bytes: &mut [u8], bit: u32) -> usize {
     let byte = usize::try_from(bit / 8).expect("32 bits fit") % bytes.len();
     bytes[byte] ^= 1 << (bit % 8);
@@ -82,18 +83,18 @@ fn word(bytes: &[u8], at: usize) -> u16 {
     u16::from_be_bytes([bytes[at], low])
 }
 
-/// Whether it is the first segment of a TCP connection.
+/// Returns true if `packet` is the SYN that opens a TCP connection.
 pub(super) fn opens_connection(packet: &[u8]) -> bool {
     let flags = transport_at(packet).and_then(|at| packet.get(at + 13));
     flags.is_some_and(|flags| packet[9] == TCP && flags & (SYN | ACK | RST) == SYN)
 }
 
-/// Two resets in the place of one TCP segment.
+/// The two resets that replace one TCP segment.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Resets {
-    /// To who sent it, as if from its receiver.
+    /// The reset for the sender, forged to come from the receiver.
     pub(super) back: Vec<u8>,
-    /// To its receiver, as if from who sent it.
+    /// The reset for the receiver, forged to come from the sender.
     pub(super) onward: Vec<u8>,
 }
 
@@ -102,8 +103,8 @@ const SYN: u8 = 2;
 const RST: u8 = 4;
 const ACK: u8 = 16;
 
-/// What resets the connection of a TCP segment at both ends (RFC 9293, sections 3.5.2 and 3.5.3);
-/// nothing for any other packet, or a reset.
+/// Forges resets that abort the connection of `packet` at both ends (RFC 9293, sections 3.5.2 and
+/// 3.5.3). Returns `None` if `packet` is not TCP or is itself a reset.
 pub(super) fn resets(packet: &[u8]) -> Option<Resets> {
     let at = transport_at(packet)?;
     let segment = &packet[at..];
@@ -122,20 +123,20 @@ pub(super) fn resets(packet: &[u8]) -> Option<Resets> {
     let offset = usize::from(segment[12] >> 4) * 4;
     let payload = u32::try_from(segment.len().saturating_sub(offset)).expect("a packet is short");
     let length = payload + u32::from(flags & SYN != 0) + u32::from(flags & FIN != 0);
-    let (here, there) = (
+    let (forward, reverse) = (
         TcpEndpoints::of(packet, segment),
         TcpEndpoints::of(packet, segment).swapped(),
     );
     let back = match flags & ACK {
-        // Without an acknowledgement, the reset shows whose it is by acknowledging.
-        0 => there.reset(0, sequence.wrapping_add(length), RST | ACK),
-        _ => there.reset(acknowledged, 0, RST),
+        // If the segment has no ACK, the reset is valid only if it acknowledges the segment.
+        0 => reverse.reset(0, sequence.wrapping_add(length), RST | ACK),
+        _ => reverse.reset(acknowledged, 0, RST),
     };
-    let onward = here.reset(sequence, acknowledged, RST | (flags & ACK));
+    let onward = forward.reset(sequence, acknowledged, RST | (flags & ACK));
     Some(Resets { back, onward })
 }
 
-/// Addresses and ports, as they stand in a packet: sender's, receiver's.
+/// The source and destination addresses and ports of a TCP segment, in wire format.
 #[derive(Clone, Copy)]
 struct TcpEndpoints {
     addresses: [[u8; 4]; 2],
@@ -160,10 +161,10 @@ impl TcpEndpoints {
         }
     }
 
-    /// A packet of 40 bytes, with both its checksums.
+    /// Builds a 40-byte reset packet with valid IP and TCP checksums.
     fn reset(self, sequence: u32, acknowledged: u32, flags: u8) -> Vec<u8> {
         let [source, destination] = self.addresses;
-        // Version and length, total length, no fragment, 64 hops, TCP.
+        // Version and header length, total length, don't fragment, TTL 64, TCP.
         let mut packet = vec![0x45, 0, 0, 40, 0, 0, 0x40, 0, 64, TCP, 0, 0];
         packet.extend(source);
         packet.extend(destination);
@@ -173,7 +174,7 @@ impl TcpEndpoints {
         packet.extend(sequence.to_be_bytes());
         packet.extend(acknowledged.to_be_bytes());
         packet.extend([0x50, flags, 0, 0, 0, 0, 0, 0]);
-        // The pseudo header: both addresses, the protocol, the segment's length.
+        // The pseudo-header consists of both addresses, the protocol and the segment length.
         let pseudo = [source, destination].concat();
         let start = u32::from(!checksum(&pseudo, 0)) + u32::from(TCP) + 20;
         let sum = checksum(&packet[20..], start);
@@ -182,7 +183,7 @@ impl TcpEndpoints {
     }
 }
 
-/// The Internet checksum (RFC 1071), begun at `start`.
+/// Returns the Internet checksum (RFC 1071) of `bytes`, with `start` as the initial sum.
 fn checksum(bytes: &[u8], start: u32) -> u16 {
     let words = (0..bytes.len()).step_by(2).map(|at| word(bytes, at));
     !folded(start + words.map(u32::from).sum::<u32>())
@@ -192,7 +193,7 @@ fn checksum(bytes: &[u8], start: u32) -> u16 {
 mod tests {
     use super::*;
 
-    /// A packet with a payload and right checksums.
+    /// Builds a packet with `payload` and a valid transport checksum.
     fn packet(protocol: u8, header: usize, payload: &[u8]) -> Vec<u8> {
         let ends = TcpEndpoints {
             addresses: [[10, 77, 0, 1], [10, 77, 0, 2]],
@@ -215,7 +216,7 @@ mod tests {
         packet
     }
 
-    /// 0 when the checksum that stands in the packet is right.
+    /// Returns 0 if the transport checksum of `packet` is valid.
     fn transport_sum(packet: &[u8]) -> u16 {
         let pseudo = checksum(&packet[12..20], 0);
         let length = u32::try_from(packet.len() - 20).unwrap();
@@ -226,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_corrupted_packet_has_a_wrong_checksum_and_an_altered_one_a_right_one() {
+    fn corrupt_breaks_the_checksum_and_alter_preserves_it() {
         for (protocol, header) in [(TCP, 20), (UDP, 8)] {
             for payload in [&b"odd"[..], b"even"] {
                 let sent = packet(protocol, header, payload);
@@ -247,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn what_carries_nothing_is_not_altered() {
+    fn empty_payload_is_not_altered() {
         let mut ack = packet(TCP, 20, b"");
         assert!(!alter(&mut ack, 5));
         let mut udp = packet(UDP, 8, b"");
@@ -255,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_segment_is_answered_with_resets_that_both_ends_take() {
+    fn forged_resets_are_valid_for_both_ends() {
         let resets = resets(&packet(TCP, 20, b"abc")).unwrap();
         for reset in [&resets.back, &resets.onward] {
             assert_eq!((checksum(&reset[..20], 0), transport_sum(reset)), (0, 0));
@@ -267,7 +268,7 @@ mod tests {
         assert_eq!(
             resets.back[24..28],
             [0, 0, 0, 9],
-            "what the sender awaits next"
+            "the sequence number that the sender expects"
         );
         assert_eq!(
             resets.onward[12..24],
@@ -276,12 +277,12 @@ mod tests {
         assert_eq!(
             resets.onward[24..28],
             [0, 0, 0, 7],
-            "what the receiver awaits next"
+            "the sequence number that the receiver expects"
         );
     }
 
     #[test]
-    fn a_reset_is_not_answered_and_a_syn_is_refused() {
+    fn syn_is_refused_and_reset_is_ignored() {
         let mut syn = packet(TCP, 20, b"");
         syn[33] = SYN;
         assert!(opens_connection(&syn) && !opens_connection(&packet(TCP, 20, b"")));
@@ -293,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn no_bytes_make_it_panic() {
+    fn malformed_packets_never_cause_a_panic() {
         let whole = packet(TCP, 20, b"abc");
         for length in 0..whole.len() {
             for first in [0x45, 0x4f, 0x40, 0x60] {

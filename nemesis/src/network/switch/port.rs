@@ -1,5 +1,5 @@
-//! One device of the switch: whatever `eth0` of a namespace sends can be read from it, and whatever
-//! is written to it comes in by that `eth0`.
+//! One port of the switch. Reading it yields the packets that a namespace sends on `eth0`, and
+//! writing to it delivers packets to that `eth0`.
 
 use std::{
     io::{self, IoSlice, IoSliceMut},
@@ -19,11 +19,11 @@ use crate::{
     sys,
 };
 
-/// Ethernet: to, from, type.
+/// The length of an Ethernet header: destination, source and type.
 const HEADER: usize = 14;
 
-/// How much may wait to be read from one packet socket.
-const WAITING_BYTES: usize = 64 << 20;
+/// The buffer size of a packet socket in bytes.
+const BUFFER_BYTES: usize = 64 << 20;
 
 #[derive(Debug)]
 pub(super) struct Port {
@@ -33,15 +33,15 @@ pub(super) struct Port {
 
 #[derive(Debug)]
 enum PortKind {
-    /// A TUN device: bare packets.
+    /// A TUN device, which carries IP packets without a link-layer header.
     Tun,
-    /// A packet socket at the hub's end of a cable: frames, and the header of those to its node.
+    /// A packet socket on the hub's end of a veth, with the Ethernet header for outgoing frames.
     Packet([u8; HEADER]),
 }
 
 impl Port {
-    /// Opens and configures a TUN device as `eth0` in the calling thread's namespace; also says
-    /// whether that namespace bounds TCP's retransmission back-off.
+    /// Opens a TUN device as `eth0` in the calling thread's namespace. Also returns whether that
+    /// namespace caps the TCP backoff.
     pub(super) fn open_tun(
         of: Endpoint,
 
@@ -56,31 +56,31 @@ impl Port {
         let device = sys::configure_interface(tun, INTERFACE, address_of(of), mtu)
             .map_err(|error| failed(of, error))?;
         netlink::set_queue_length(INTERFACE, QUEUE_PACKETS)
-            .map_err(|source| failed(of, ("set the queue's length", source)))?;
+            .map_err(|source| failed(of, ("set the queue length", source)))?;
         let kind = PortKind::Tun;
         Ok((Self { device, kind }, bounds_tcp_backoff))
     }
 
-    /// Opens a packet socket at the hub's end of an endpoint's cable, in the calling thread's
-    /// namespace, and raises that end.
+    /// Opens a packet socket on the hub's end of the veth of endpoint `of`, and brings that end up.
+    /// The calling thread must be in the hub namespace.
     pub(super) fn open_packet(of: Endpoint) -> Result<Self, NetworkError> {
         let hub_end = hub_end(of);
         let index = nix::net::if_::if_nametoindex(hub_end.as_str())
-            .map_err(|errno| failed(of, ("find the cable", errno.into())))?;
+            .map_err(|errno| failed(of, ("find the veth", errno.into())))?;
         let device =
-            sys::open_packet_socket(index, WAITING_BYTES).map_err(|error| failed(of, error))?;
-        netlink::raise(&hub_end).map_err(|source| failed(of, ("raise the cable", source)))?;
+            sys::open_packet_socket(index, BUFFER_BYTES).map_err(|error| failed(of, error))?;
+        netlink::raise(&hub_end).map_err(|source| failed(of, ("bring the veth up", source)))?;
         let mut header = [0; HEADER];
         header[..6].copy_from_slice(&mac(of));
-        // From an address that no endpoint has.
+        // The source address belongs to no endpoint.
         header[6..12].copy_from_slice(&[0x02, 0, 10, 77, 0xff, 0xff]);
         header[12..].copy_from_slice(&[0x08, 0x00]);
         let kind = PortKind::Packet(header);
         Ok(Self { device, kind })
     }
 
-    /// How many packets were dropped since this was asked last, because too many waited to be read.
-    /// A TUN device has a queue of its own, from which none is dropped before 10,000 wait.
+    /// Returns the number of packets dropped since the last call because the receive buffer was
+    /// full. Returns 0 for a TUN device, whose own queue holds 10,000 packets.
     pub(super) fn overrun(&self) -> u64 {
         match self.kind {
             PortKind::Tun => 0,
@@ -88,7 +88,7 @@ impl Port {
         }
     }
 
-    /// Reads one packet; fails where there is none now.
+    /// Reads one packet, or fails if none is available.
     pub(super) fn read(&self, packet: &mut [u8]) -> Result<usize, Errno> {
         match self.kind {
             PortKind::Tun => read(&self.device, packet),
@@ -100,7 +100,7 @@ impl Port {
         }
     }
 
-    /// Writes one packet; fails where the receiver takes no more now.
+    /// Writes one packet, or fails if the device cannot accept it without blocking.
     pub(super) fn write(&self, packet: &[u8]) -> Result<(), Errno> {
         match &self.kind {
             PortKind::Tun => write(&self.device, packet).map(drop),
@@ -121,12 +121,11 @@ impl AsFd for Port {
 fn advice(source: &io::Error) -> &'static str {
     match source.kind() {
         io::ErrorKind::NotFound => {
-            "load the module (`sudo modprobe tun`), or start the container with \
-             `--device /dev/net/tun`"
+            "run `sudo modprobe tun`, or start the container with `--device /dev/net/tun`"
         }
         io::ErrorKind::PermissionDenied => {
-            "run as root, or `sudo chmod 0666 /dev/net/tun` (the mode that udev gives it); who \
-             does is on a mount with `nodev`, which `findmnt -T /dev/net/tun` tells"
+            "use sudo or run `sudo chmod 0666 /dev/net/tun` (udev's default mode); if access is \
+             still denied, check `findmnt -T /dev/net/tun` for `nodev`"
         }
         _ => "the switch needs a TUN device for each node",
     }

@@ -1,6 +1,7 @@
-//! A fault of the kernel's network that fails at one node, for real: the chain that its rules are
-//! hung into is gone there, and `iptables-restore` refuses. At another node a script in its place
-//! refuses to take rules away, as long as a file is there.
+//! Tests iptables faults that can be only partially installed.
+//!
+//! On one node, the base chains are deleted, so that `iptables-restore` really fails. On another, a
+//! wrapper script fails to remove rules for as long as a marker file exists.
 
 use std::{
     collections::BTreeSet,
@@ -27,23 +28,27 @@ use crate::support::{self, probes::Probes};
 
 const RESTORE: &str = "iptables-restore";
 
-/// Where administrators' programs are, whatever a plain user's PATH.
+/// Finds the real `iptables-restore`, also in the sbin directories that a user's `PATH` may omit.
 fn real() -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let more = ["/usr/local/sbin", "/usr/sbin", "/sbin"].map(PathBuf::from);
-    let folders = std::env::split_paths(&path).chain(more);
-    folders
-        .map(|folder| folder.join(RESTORE))
+    let directories = std::env::split_paths(&path).chain(more);
+    directories
+        .map(|directory| directory.join(RESTORE))
         .find(|file| file.is_file())
 }
 
-/// Puts the script before the program in the PATH of a test that needs both.
-pub(crate) fn what_is_half_installed_is_known_until_it_is_healed() {
+/// Runs [`run_partial_installs`] in a child process that has the wrapper script first on its
+/// `PATH`.
+pub(crate) fn partially_installed_fault_is_tracked_until_healed() {
     let Some(real) = real() else {
         return support::lacks("iptables", "no iptables-restore (`apt install iptables`)");
     };
-    let folder = tempfile::tempdir().unwrap();
-    let (script, stuck) = (folder.path().join(RESTORE), folder.path().join("stuck"));
+    let directory = tempfile::tempdir().unwrap();
+    let (script, stuck) = (
+        directory.path().join(RESTORE),
+        directory.path().join("stuck"),
+    );
     let text = format!(
         "#!/bin/sh\nrules=$(cat)\n\
          case $rules in *'-X ORDEAL-'*)\n\
@@ -57,18 +62,18 @@ pub(crate) fn what_is_half_installed_is_known_until_it_is_healed() {
     fs::write(&script, text).unwrap();
     fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
     let path = std::env::var("PATH").unwrap_or_default();
-    let path = format!("{}:{path}", folder.path().display());
-    let mut command = support::case("half_installed");
+    let path = format!("{}:{path}", directory.path().display());
+    let mut command = support::case("run_partial_installs");
     let output = command.arg(&stuck).env("PATH", path).output().unwrap();
-    let said = [output.stdout, output.stderr].concat();
-    let said = String::from_utf8_lossy(&said);
-    match support::lacking(&said) {
+    let printed = [output.stdout, output.stderr].concat();
+    let printed = String::from_utf8_lossy(&printed);
+    match support::lacking(&printed) {
         Some(why) => support::lacks("iptables", why),
-        None => assert!(output.status.success(), "{said}"),
+        None => assert!(output.status.success(), "{printed}"),
     }
 }
 
-/// What of the kernel's network this test needs and was seen not to work here.
+/// Returns the reason why this machine cannot run the test, if any.
 fn missing(sandbox: &Sandbox) -> Option<String> {
     let planned = |id, fault: &str| PlannedFault {
         id,
@@ -85,35 +90,35 @@ fn missing(sandbox: &Sandbox) -> Option<String> {
     Some(format!("{}: {}", row.mechanism, row.result.unwrap_err()))
 }
 
-/// The kernel's network of three nodes, in which no fault can be installed at n2.
-struct Half {
+/// An iptables network of three nodes, in which no fault can be installed on n2.
+struct PartialInstall {
     network: Arc<Iptables>,
-    /// Holds the namespace in which rules are not taken away.
+    /// The marker file, which names the namespace in which removals fail.
     stuck: PathBuf,
 }
 
-pub(crate) fn half_installed(args: &[String]) {
+pub(crate) fn run_partial_installs(args: &[String]) {
     let sandbox = sandbox::enter().unwrap();
     if let Some(why) = missing(&sandbox) {
         return support::lacks("iptables", why);
     }
     let network = Iptables::create(&sandbox, 3, &IptablesOptions::default()).unwrap();
-    let half = Half {
+    let fixture = PartialInstall {
         network: Arc::new(network),
         stuck: Path::new(&args[0]).to_owned(),
     };
-    half.break_n2();
-    let mut probes = Probes::new(&*half.network);
-    half.a_failed_cut_is_taken_back(&mut probes);
-    half.a_cut_that_stays_is_known(&mut probes);
-    half.a_shaping_that_stays_is_known(&mut probes);
-    half.its_fault_heals_it_later(&mut probes);
-    half.or_the_end_of_the_run_does(&mut probes);
-    half.or_it_is_told_that_it_is_there();
+    fixture.break_n2();
+    let mut probes = Probes::new(&*fixture.network);
+    fixture.failed_partition_is_rolled_back(&mut probes);
+    fixture.partition_stays_listed_if_rollback_fails(&mut probes);
+    fixture.packet_fault_stays_listed_if_rollback_fails(&mut probes);
+    fixture.injector_retries_the_heal(&mut probes);
+    fixture.end_of_run_retries_the_heal(&mut probes);
+    fixture.unhealed_fault_is_reported();
 }
 
-impl Half {
-    /// Unhooks and deletes the chains that cuts and shapings are hung into.
+impl PartialInstall {
+    /// Deletes the base chains for partitions and packet faults on n2.
     fn break_n2(&self) {
         let mut command = Command::new(real().unwrap());
         command.arg("--noflush").stdin(Stdio::piped());
@@ -129,14 +134,14 @@ impl Half {
         assert!(child.wait().unwrap().success());
     }
 
-    fn stick(&self) {
+    fn break_removal(&self) {
         let read = || fs::read_link("/proc/thread-self/ns/net").unwrap();
         let reading = self.network.namespace(Node(1)).spawn("read", read);
         let here = reading.unwrap().join().unwrap();
         fs::write(&self.stuck, here.to_str().unwrap()).unwrap();
     }
 
-    fn loosen(&self) {
+    fn repair_removal(&self) {
         fs::remove_file(&self.stuck).unwrap();
     }
 
@@ -144,7 +149,7 @@ impl Half {
         Grudge::isolate(Node(1), 3)
     }
 
-    /// What of it is in force at n1.
+    /// Returns the edges of the partition that are enforced on n1.
     fn at_n1() -> Grudge {
         let edges = Self::grudge();
         edges
@@ -153,34 +158,33 @@ impl Half {
             .collect()
     }
 
-    fn a_failed_cut_is_taken_back(&self, probes: &mut Probes) {
+    fn failed_partition_is_rolled_back(&self, probes: &mut Probes) {
         let error = self.network.cut(&Self::grudge()).unwrap_err();
         assert!(matches!(error, NetworkError::Tool { .. }), "{error}");
         assert_eq!(self.network.cuts(), []);
-        probes.assert_blocked(&Grudge::default(), "after a cut that failed");
+        probes.assert_blocked(&Grudge::default(), "after a failed installation");
     }
 
-    fn a_cut_that_stays_is_known(&self, probes: &mut Probes) {
-        self.stick();
+    fn partition_stays_listed_if_rollback_fails(&self, probes: &mut Probes) {
+        self.break_removal();
         let error = self.network.cut(&Self::grudge()).unwrap_err();
-        let text = error.to_string();
         assert!(
-            matches!(error, NetworkError::Half { .. }) && text.contains("in force at n1 all"),
-            "{text}"
+            matches!(&error, NetworkError::Half { at, .. } if at == "n1"),
+            "{error}"
         );
         let [cut] = self.network.cuts()[..] else {
             panic!("{:?}", self.network.cuts())
         };
-        probes.assert_blocked(&Self::at_n1(), "where it could not be taken back");
+        probes.assert_blocked(&Self::at_n1(), "after a failed rollback");
         self.network.heal(cut).unwrap_err();
         assert_eq!(self.network.cuts(), [cut]);
-        self.loosen();
+        self.repair_removal();
         self.network.heal(cut).unwrap();
         assert_eq!(self.network.cuts(), []);
-        probes.assert_blocked(&Grudge::default(), "after its heal");
+        probes.assert_blocked(&Grudge::default(), "after the heal");
     }
 
-    fn a_shaping_that_stays_is_known(&self, probes: &mut Probes) {
+    fn packet_fault_stays_listed_if_rollback_fails(&self, probes: &mut Probes) {
         let edges: BTreeSet<Edge> = Self::grudge().edges().collect();
         let shape = || {
             let seed = PacketSeed { seed: 1, fault: 1 };
@@ -190,23 +194,23 @@ impl Half {
         let error = shape();
         assert!(!matches!(error, NetworkError::Half { .. }), "{error}");
         assert_eq!(self.network.shapings(), []);
-        probes.assert_blocked(&Grudge::default(), "after a shaping that failed");
-        self.stick();
+        probes.assert_blocked(&Grudge::default(), "after a failed installation");
+        self.break_removal();
         let error = shape();
         assert!(matches!(error, NetworkError::Half { .. }), "{error}");
-        probes.assert_blocked(&Self::at_n1(), "where it loses everything");
+        probes.assert_blocked(&Self::at_n1(), "after a failed rollback");
         let [shaping] = self.network.shapings()[..] else {
             panic!("{:?}", self.network.shapings())
         };
         self.network.unshape(shaping).unwrap_err();
-        self.loosen();
+        self.repair_removal();
         self.network.unshape(shaping).unwrap();
         assert_eq!(self.network.shapings(), []);
-        probes.assert_blocked(&Grudge::default(), "after its heal");
+        probes.assert_blocked(&Grudge::default(), "after the heal");
     }
 
-    /// Runs a plan's fault that is stuck at first; `loosen` is asked at each event.
-    fn run(&self, fault: &str, loosen: impl Fn(&FaultEvent) -> bool + Sync) -> FaultReport {
+    /// Injects `fault` with removals failing, until `repair_removal` returns true for an event.
+    fn run(&self, fault: &str, repair_removal: impl Fn(&FaultEvent) -> bool + Sync) -> FaultReport {
         let planned = PlannedFault {
             id: 1,
             at_ms: 0,
@@ -219,17 +223,17 @@ impl Half {
         };
         let (began, events) = (Instant::now(), Mutex::new(Vec::new()));
         let sink = |event: FaultEvent| {
-            if loosen(&event) && self.stuck.exists() {
-                self.loosen();
+            if repair_removal(&event) && self.stuck.exists() {
+                self.repair_removal();
             }
-            events.lock().unwrap().push((event.what, event.message));
+            events.lock().unwrap().push(event.what);
         };
-        self.stick();
+        self.break_removal();
         let records = Injector {
             nodes: 3,
             spares: 0,
             levers: &levers,
-            observer: &Nobody,
+            observer: &NoObserver,
             clock: &|| u64::try_from(began.elapsed().as_nanos()).unwrap(),
             sink: &sink,
             stop: &Stop::new(),
@@ -250,47 +254,33 @@ impl Half {
         }
     }
 
-    fn its_fault_heals_it_later(&self, probes: &mut Probes) {
+    fn injector_retries_the_heal(&self, probes: &mut Probes) {
         let report = self.run("isolate n1", |event| event.what == FaultPhase::Healing);
         assert!(report.record.healed, "{report:?}");
-        assert!(
-            report
-                .record
-                .effect
-                .to_string()
-                .contains("it was healed later")
-        );
-        let steps: Vec<FaultPhase> = report.events.iter().map(|(step, _)| *step).collect();
         let expected = [
             FaultPhase::Injecting,
             FaultPhase::Healing,
             FaultPhase::Indeterminate,
         ];
-        assert_eq!(steps, expected);
-        probes.assert_blocked(&Grudge::default(), "after its heal");
+        assert_eq!(report.events, expected);
+        probes.assert_blocked(&Grudge::default(), "after the heal");
     }
 
-    fn or_the_end_of_the_run_does(&self, probes: &mut Probes) {
+    fn end_of_run_retries_the_heal(&self, probes: &mut Probes) {
         for fault in ["isolate n1", "packets n1: loss 100%"] {
             let report = self.run(fault, |event| event.what == FaultPhase::Indeterminate);
             assert!(report.record.healed, "{report:?}");
-            let [.., (_, first), (_, last)] = &report.events[..] else {
-                panic!("{report:?}")
-            };
-            assert!(first.ends_with("it may not be undone"), "{first}");
-            assert_eq!(last, "healed at the end of the run");
+            let last = [FaultPhase::Indeterminate, FaultPhase::Indeterminate];
+            assert!(report.events.ends_with(&last), "{report:?}");
             probes.assert_blocked(&Grudge::default(), "after the run");
         }
     }
 
-    fn or_it_is_told_that_it_is_there(&self) {
+    fn unhealed_fault_is_reported(&self) {
         let report = self.run("isolate n1", |_| false);
         assert!(!report.record.healed, "{report:?}");
-        let (_, last) = report.events.last().unwrap();
-        assert!(
-            last.starts_with("it may still be in force at the end"),
-            "{last}"
-        );
+        let last = [FaultPhase::Indeterminate, FaultPhase::Indeterminate];
+        assert!(report.events.ends_with(&last), "{report:?}");
         assert_eq!(self.network.cuts().len(), 1);
     }
 }
@@ -298,12 +288,12 @@ impl Half {
 #[derive(Debug)]
 struct FaultReport {
     record: FaultRecord,
-    events: Vec<(FaultPhase, String)>,
+    events: Vec<FaultPhase>,
 }
 
-pub(crate) struct Nobody;
+pub(crate) struct NoObserver;
 
-impl Observer for Nobody {
+impl Observer for NoObserver {
     fn leader(&self) -> Option<Node> {
         None
     }

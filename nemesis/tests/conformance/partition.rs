@@ -1,27 +1,28 @@
-//! Cuts of every shape: one datagram over every directed edge, before, during and after.
+//! Partitions of every shape, measured with one datagram per directed edge before, during and after
+//! the fault.
 
 use ordeal_nemesis::{Edge, Endpoint, Grudge, Node, sandbox::Sandbox};
 
 use crate::{
     backend::{Backend, network},
-    support::probes::{Probes, of, set},
+    support::probes::{Probes, grudge_of, set},
 };
 
-pub(crate) fn blocks_exactly_its_directions<B: Backend>(sandbox: &Sandbox) {
+pub(crate) fn partition_blocks_exactly_its_edges<B: Backend>(sandbox: &Sandbox) {
     let Some(network) = network::<B>(sandbox, 5) else {
         return;
     };
     let mut probes = Probes::new(&*network);
-    probes.assert_blocked(&Grudge::default(), "without any cut");
+    probes.assert_blocked(&Grudge::default(), "without a partition");
     for grudge in [
-        of("halves n1 n2 | n3 n4 n5"),
-        of("isolate n3"),
-        of("isolate leaders"),
-        of("ring n3 n1 n5 n2 n4"),
-        of("bridge n1 n2 | n3 | n4 n5"),
-        of("one-way n2 n4 -> n1 n3 n5"),
-        of("clients n1 n5"),
-        of("cut n1 -> n2 n3, n4 | clients"),
+        grudge_of("halves n1 n2 | n3 n4 n5"),
+        grudge_of("isolate n3"),
+        grudge_of("isolate leaders"),
+        grudge_of("ring n3 n1 n5 n2 n4"),
+        grudge_of("bridge n1 n2 | n3 | n4 n5"),
+        grudge_of("one-way n2 n4 -> n1 n3 n5"),
+        grudge_of("clients n1 n5"),
+        grudge_of("cut n1 -> n2 n3, n4 | clients"),
         [
             Edge::new(Endpoint::Clients, Node(2)),
             Edge::new(Node(4), Endpoint::Clients),
@@ -30,8 +31,8 @@ pub(crate) fn blocks_exactly_its_directions<B: Backend>(sandbox: &Sandbox) {
         .collect(),
     ] {
         let cut = network.cut(&grudge).unwrap();
-        probes.assert_blocked(&grudge, &format!("with cut {grudge}"));
-        // One probe went over every blocked edge, so the proof must say exactly that.
+        probes.assert_blocked(&grudge, &format!("with partition {grudge}"));
+        // One datagram was sent over each blocked edge, so each counter must be exactly 1.
         let dropped = network.heal(cut).unwrap();
         assert_eq!(dropped.packets.len(), grudge.len());
         let exact = dropped.packets.values().all(|packets| *packets == 1);
@@ -41,7 +42,7 @@ pub(crate) fn blocks_exactly_its_directions<B: Backend>(sandbox: &Sandbox) {
     assert!(network.cuts().is_empty());
 }
 
-pub(crate) fn overlap_as_a_union<B: Backend>(sandbox: &Sandbox) {
+pub(crate) fn overlapping_partitions_block_the_union<B: Backend>(sandbox: &Sandbox) {
     let Some(network) = network::<B>(sandbox, 4) else {
         return;
     };
@@ -55,7 +56,10 @@ pub(crate) fn overlap_as_a_union<B: Backend>(sandbox: &Sandbox) {
     let in_both = Edge::new(Node(1), Node(3));
     for cut in [first, second] {
         let dropped = network.dropped(cut).unwrap();
-        assert_eq!(dropped.packets[&in_both], 1, "counted by each");
+        assert_eq!(
+            dropped.packets[&in_both], 1,
+            "each partition counts the packet"
+        );
     }
     network.heal(first).unwrap();
     probes.assert_blocked(&one_way, "the second alone");
