@@ -1,5 +1,5 @@
-# A campaign in eight jobs, and one summary. Copy it to .github/workflows/, with nightly.toml beside your
-# own files; the repository's variable ORDEAL_GIT_URL says where ordeal's sources are.
+# Runs a campaign in eight jobs and merges the results. Copy this file to .github/workflows/, add a
+# nightly.toml to your repository, and set the variable ORDEAL_GIT_URL to ordeal's repository.
 name: ordeal
 on:
   schedule:

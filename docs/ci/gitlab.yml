@@ -1,5 +1,5 @@
-# A campaign in eight jobs, and one summary. `include` it, or copy it to .gitlab-ci.yml; the image has
-# to have `ordeal` and a shell, and the runner to be privileged.
+# Runs a campaign in eight jobs and merges the results. `include` this file, or copy it to
+# .gitlab-ci.yml. The image needs `ordeal` and a shell, and the runner must be privileged.
 ordeal:
   stage: test
   image:

@@ -1,5 +1,5 @@
-# A campaign in eight pods that share a volume; a pod that takes the place of a lost one goes on where
-# that was. What was found is no failure of a pod. When the Job is over:
+# Runs a campaign in eight pods that share a volume. A replacement pod resumes its shard, and a
+# violation does not count as a pod failure. When the Job has finished, run:
 #   ordeal merge /results/part-*/campaigns/nightly --into /results/merged
 apiVersion: batch/v1
 kind: Job
@@ -14,7 +14,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: ordeal
-          # One with `ordeal` and a shell, as in docs/install.md: that of the binary alone has none.
+          # The image needs `ordeal` and a shell; see docs/install.md.
           image: ordeal-debian
           command: ["sh", "-c"]
           args:
@@ -22,7 +22,7 @@ spec:
               ordeal campaign /campaign/nightly.toml --budget 1h
               --results "/results/part-$JOB_COMPLETION_INDEX" || test $? -le 3
           env:
-            # As many as `completions`: a pod is not told.
+            # Must equal `completions`, which Kubernetes does not pass to the pod.
             - name: JOB_COMPLETIONS
               value: "8"
           securityContext:

@@ -1,5 +1,6 @@
-//! Many runs: each a process of its own in a folder of its own, whose outcome is one line of a
-//! journal. So a campaign can be stopped at any time, and other machines are other folders.
+//! Executes many runs. Each run is a child process with its own directory, and its outcome is one
+//! line in a journal. A campaign can therefore be stopped and resumed at any time, and the journals
+//! of several machines can be merged.
 //!
 //! ```text
 //!   campaign.toml ─▶ Campaign ─▶ cases ─▶ shard ─▶ pool ─▶ journal ─▶ Summary ─▶ page, Markdown,
@@ -7,7 +8,7 @@
 //!                                           └─ other machines ─▶ journals┘
 //! ```
 //!
-//! `ordeal mutants`, `replay` and `shrink` are made of the same parts.
+//! `ordeal mutants`, `replay` and `shrink` use the same components.
 
 mod child;
 mod journal;
@@ -21,7 +22,7 @@ mod shard;
 mod shrink;
 mod summary;
 
-pub(crate) use child::{ChildRun, claim, convicted, no_verdict, not_started, run};
+pub(crate) use child::{ChildRun, claim, earlier_violation, no_verdict, not_started, run};
 pub(crate) use journal::{Journal, lines, to_lines};
 pub(crate) use matrix::{Campaign, Case, CaseEntry, absolute};
 pub(crate) use outcome::{CaseOutcome, Signature, violated_at};

@@ -1,4 +1,4 @@
-//! What each command does, from its flags to its exit code.
+//! The subcommands. Each takes its parsed flags and returns an exit code.
 
 mod campaign;
 mod check;
@@ -23,7 +23,7 @@ use crate::target::Targets;
 use crate::target::system::launch;
 use std::process::ExitCode;
 
-/// Does what the command line says.
+/// Executes `command` and returns the exit code of the process.
 pub(crate) fn execute(command: Command, targets: &Targets) -> ExitCode {
     let exit = match command {
         Command::Run(args) => match args.runs {

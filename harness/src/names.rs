@@ -1,26 +1,25 @@
-//! Names as people type them: a beginning is enough where only one name has it, and a slip gets a
-//! suggestion.
+//! Resolves names on the command line. A unique prefix is accepted, and a typo gets suggestions.
 
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_workloads::WorkloadName;
 use std::fmt;
 use std::path::Path;
 
-/// Names that are this like what was typed are suggested; 1 is the same.
-const LIKENESS: f64 = 0.6;
-/// How many are.
+/// The minimum similarity of a suggestion, from 0 to 1.
+const SIMILARITY_MIN: f64 = 0.6;
+/// The maximum number of suggestions.
 const SUGGESTED_MAX: usize = 4;
 
-/// What was typed is no name, or the beginning of several.
+/// A name that is unknown, or an ambiguous prefix.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) struct UnknownName {
-    /// What it should name: `nemesis`.
+    /// The kind of name that was expected, such as `nemesis`.
     kind: &'static str,
     word: String,
-    /// What may be meant.
+    /// The names to suggest.
     likely: Vec<String>,
-    /// Whether all of these begin so.
-    is_beginning: bool,
+    /// Whether the input is a prefix of every name in `likely`.
+    is_ambiguous: bool,
     known: Vec<String>,
 }
 
@@ -28,45 +27,45 @@ impl fmt::Display for UnknownName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { kind, word, .. } = self;
         let likely = self.likely.join(" or ");
-        if self.is_beginning {
-            return write!(f, "{kind} {word:?} is not unique: it may be {likely}");
+        if self.is_ambiguous {
+            return write!(f, "ambiguous {kind} {word:?}; it matches {likely}");
         }
-        write!(f, "there is no {kind} {word:?}")?;
+        write!(f, "unknown {kind} {word:?}")?;
         if *kind == "target" && Path::new(word).join("target.toml").is_file() {
-            return write!(f, "; for the folder of that name write ./{word}");
+            return write!(f, "; to use the directory of that name, write ./{word}");
         }
         if !likely.is_empty() {
             write!(f, " (did you mean {likely}?)")?;
         }
         if self.known.is_empty() {
-            write!(f, "; there is none")
+            write!(f, "; none is available")
         } else {
-            write!(f, "; there are: {}", self.known.join(", "))
+            write!(f, "; expected one of: {}", self.known.join(", "))
         }
     }
 }
 
 impl UnknownName {
-    fn new(kind: &'static str, word: &str, begun: &[&str], known: &[&str]) -> Self {
+    fn new(kind: &'static str, word: &str, prefixed: &[&str], known: &[&str]) -> Self {
         let owned = |names: &[&str]| names.iter().map(ToString::to_string).collect();
         UnknownName {
             kind,
             word: word.to_owned(),
-            is_beginning: !begun.is_empty(),
-            likely: if begun.is_empty() {
-                owned(&like(word, known))
+            is_ambiguous: !prefixed.is_empty(),
+            likely: if prefixed.is_empty() {
+                owned(&similar(word, known))
             } else {
-                owned(begun)
+                owned(prefixed)
             },
             known: owned(known),
         }
     }
 }
 
-/// The name that is meant: the one typed, or the only one that begins so.
+/// Returns the name in `known` that equals `word`, or else the only one that starts with it.
 ///
 /// # Errors
-/// If it is none, or could be several.
+/// If no name or several names match.
 pub(crate) fn meant<'a>(
     kind: &'static str,
     word: &str,
@@ -76,18 +75,19 @@ pub(crate) fn meant<'a>(
     if let Some(exact) = known.iter().find(|name| **name == word) {
         return Ok(exact);
     }
-    let begun = known.iter().filter(|name| name.starts_with(word));
-    let begun: Vec<&str> = begun.filter(|_| !word.is_empty()).copied().collect();
-    match begun[..] {
+    let prefixed = known.iter().filter(|name| name.starts_with(word));
+    let prefixed: Vec<&str> = prefixed.filter(|_| !word.is_empty()).copied().collect();
+    match prefixed[..] {
         [only] => Ok(only),
-        _ => Err(UnknownName::new(kind, word, &begun, &known)),
+        _ => Err(UnknownName::new(kind, word, &prefixed, &known)),
     }
 }
 
-/// That very name: a file has to mean the same tomorrow, when there are more names.
+/// Returns the name in `known` that equals `word`. Files cannot use prefixes, because a later
+/// version may add a name that makes one ambiguous.
 ///
 /// # Errors
-/// If there is none.
+/// If no name matches.
 pub(crate) fn exact<'a>(
     kind: &'static str,
     word: &str,
@@ -98,10 +98,10 @@ pub(crate) fn exact<'a>(
     found.ok_or_else(|| UnknownName::new(kind, word, &[], &known))
 }
 
-/// The names that look like it, or have it in them, best first.
-fn like<'a>(word: &str, known: &[&'a str]) -> Vec<&'a str> {
+/// Returns the names that resemble or contain `word`, best match first.
+fn similar<'a>(word: &str, known: &[&'a str]) -> Vec<&'a str> {
     let word = word.to_lowercase().replace('_', "-");
-    let likeness = |name: &str| {
+    let similarity = |name: &str| {
         let name = name.to_lowercase().replace('_', "-");
         if word.len() > 2 && name.contains(&word) {
             1.0
@@ -109,42 +109,44 @@ fn like<'a>(word: &str, known: &[&'a str]) -> Vec<&'a str> {
             strsim::normalized_damerau_levenshtein(&word, &name)
         }
     };
-    let scored = known.iter().map(|name| (likeness(name), *name));
-    let mut scored: Vec<(f64, &str)> = scored.filter(|(score, _)| *score > LIKENESS).collect();
+    let scored = known.iter().map(|name| (similarity(name), *name));
+    let mut scored: Vec<(f64, &str)> = scored
+        .filter(|(score, _)| *score > SIMILARITY_MIN)
+        .collect();
     scored.sort_by(|(a, _), (b, _)| b.total_cmp(a));
     scored.truncate(SUGGESTED_MAX);
     scored.into_iter().map(|(_, name)| name).collect()
 }
 
-/// The workload of that very name.
+/// Returns the workload with exactly this name.
 ///
 /// # Errors
 /// If there is none.
 pub(crate) fn workload(name: &str) -> Result<WorkloadName, UnknownName> {
     let name = exact("workload", name, workloads())?;
-    Ok(name.parse().expect("a name that is known"))
+    Ok(name.parse().expect("the name is known"))
 }
 
-/// The nemesis of that very name.
+/// Returns the nemesis with exactly this name.
 ///
 /// # Errors
 /// If there is none.
 pub(crate) fn nemesis(name: &str) -> Result<Nemesis, UnknownName> {
     let name = exact("nemesis", name, nemeses())?;
-    Ok(name.parse().expect("a name that is known"))
+    Ok(name.parse().expect("the name is known"))
 }
 
-/// The names of the workloads.
+/// Returns the names of all workloads.
 pub(crate) fn workloads() -> impl Iterator<Item = &'static str> {
     WorkloadName::all().map(WorkloadName::as_str)
 }
 
-/// The names of the nemeses.
+/// Returns the names of all nemeses.
 pub(crate) fn nemeses() -> impl Iterator<Item = &'static str> {
     Nemesis::ALL.into_iter().map(Nemesis::name)
 }
 
-/// Whether a target is meant that somebody has described himself.
+/// Returns true if `word` is a path rather than the name of a built-in target or workload.
 pub(crate) fn is_path(word: &str) -> bool {
     word.contains('/') || word == "." || word.ends_with(".toml")
 }
@@ -153,52 +155,41 @@ pub(crate) fn is_path(word: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn resolved(word: &str) -> String {
-        match meant("nemesis", word, nemeses()) {
-            Ok(name) => name.to_owned(),
-            Err(error) => error.to_string(),
-        }
+    fn resolve(word: &str) -> Result<&'static str, UnknownName> {
+        meant("nemesis", word, nemeses())
     }
 
     #[test]
-    fn a_unique_beginning_is_enough_and_a_whole_name_wins() {
-        assert_eq!(resolved("client"), "client-cut");
-        assert_eq!(resolved("kill"), "kill");
-        assert_eq!(
-            resolved("pause-"),
-            "nemesis \"pause-\" is not unique: it may be pause-leader or pause-all"
-        );
+    fn unique_prefix_resolves_and_exact_name_wins() {
+        assert_eq!(resolve("client"), Ok("client-cut"));
+        assert_eq!(resolve("kill"), Ok("kill"));
+        let ambiguous = resolve("pause-").unwrap_err();
+        assert!(ambiguous.is_ambiguous);
+        assert_eq!(ambiguous.likely, ["pause-leader", "pause-all"]);
     }
 
     #[test]
-    fn a_slip_gets_a_suggestion_and_a_stranger_none() {
-        for (slip, name) in [
+    fn only_similar_names_are_suggested() {
+        for (typo, name) in [
             ("isolate-laeder", "isolate-leader"),
             ("Kil", "kill"),
             ("power_loss", "power-loss"),
             ("partitions", "partition"),
         ] {
-            let words = resolved(slip);
-            assert!(
-                words.contains(&format!("did you mean {name}")),
-                "{slip}: {words}"
-            );
-            assert!(words.contains("there are: none, kill, "), "{words}");
+            assert_eq!(resolve(typo).unwrap_err().likely[0], name);
         }
-        let stranger = resolved("storm");
-        assert!(
-            stranger.starts_with("there is no nemesis \"storm\"; there are: "),
-            "{stranger}"
-        );
-        assert!(resolved("").starts_with("there is no nemesis \"\"; there are: "));
+        for unrelated in ["storm", ""] {
+            assert!(resolve(unrelated).unwrap_err().likely.is_empty());
+        }
+        let errors = ["pause-", "Kil", "storm"].map(|word| resolve(word).unwrap_err().to_string());
+        insta::assert_snapshot!(errors.join("\n"));
     }
 
     #[test]
-    fn a_file_needs_the_whole_name() {
+    fn exact_lookup_rejects_prefixes() {
         assert!(exact("workload", "register", workloads()).is_ok());
         let error = exact("workload", "regis", workloads()).unwrap_err();
-        let all = workloads().collect::<Vec<_>>().join(", ");
-        let words = "there is no workload \"regis\" (did you mean register?); there are: ";
-        assert_eq!(error.to_string(), format!("{words}{all}"));
+        assert!(!error.is_ambiguous);
+        assert_eq!(error.likely, ["register"]);
     }
 }

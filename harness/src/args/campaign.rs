@@ -6,20 +6,20 @@ use crate::span::Span;
 use clap::Args;
 use std::path::PathBuf;
 
-/// How a campaign is done.
+/// Options that control how a campaign is executed.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct CampaignOptions {
-    /// Do a part of the runs only, as 2/8: its number, counted from 1, and how many parts there are
-    /// [default: as GitLab, Kubernetes, Slurm or the workflow of GitHub Actions say, or 1/1]
+    /// Execute only shard N of M, for example 2/8 [default: from the CI environment (GitHub
+    /// Actions, GitLab, Kubernetes, Slurm), else 1/1]
     #[arg(long, value_name = "N/M")]
     pub(crate) shard: Option<Shard>,
-    /// How many runs at once [default: as many as the machine carries without harm to verdicts]
+    /// Number of concurrent runs [default: adapts to the machine's load]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub(crate) jobs: Option<u16>,
-    /// Begin no further run after this time [default: do all]
-    #[arg(long, value_name = "SPAN")]
+    /// Start no more runs after this time [default: no limit]
+    #[arg(long, value_name = "DURATION")]
     pub(crate) budget: Option<Span>,
-    /// End with the first violation [default: go on]
+    /// Stop at the first violation
     #[arg(long)]
     pub(crate) stop_at_first: bool,
 }
@@ -27,15 +27,18 @@ pub(crate) struct CampaignOptions {
 /// Flags of `ordeal campaign`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-Everything is in RESULTS/campaigns/NAME: index.html, summary.md, junit.xml, and the runs that are \
-not valid. The same command goes on where it was stopped, however that was.
-Exit codes: those of `ordeal run`, of the worst run · 64 bad usage, or a campaign that cannot be \
-run · 70 a run has no verdict, or something cannot be written")]
+Writes index.html, summary.md, junit.xml and every run that is not valid to \
+RESULTS/campaigns/NAME. To resume an interrupted campaign, repeat the command.
+
+Exit codes:
+  0-3  the exit code of the worst run, as for `ordeal run`
+  64   invalid arguments or campaign file
+  70   a run has no verdict, or a file cannot be written")]
 pub(crate) struct CampaignArgs {
-    /// A campaign's file, or the folder of one that was begun
+    /// A campaign file, or the directory of a campaign to resume
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
-    /// Where campaigns are kept
+    /// Directory for results
     #[arg(long, value_name = "DIR", default_value = RESULTS)]
     pub(crate) results: PathBuf,
     #[command(flatten)]
@@ -45,15 +48,17 @@ pub(crate) struct CampaignArgs {
 /// Flags of `ordeal merge`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-The summary is the one that a single machine would give. Kept runs stay where they are, and the \
-page links to them: move the folders together.
-Exit codes: as of `ordeal campaign` · 2 where runs are missing, and nothing is wrong with the \
-others · 64 a folder is no campaign's, or of another one")]
+The summary is the same as if one machine had executed every run. It links to the runs in the \
+shards' directories, so move those together with it.
+
+Exit codes, in addition to those of `ordeal campaign`:
+  2   runs are missing, and none of the others has a violation
+  64  a directory is not a shard of this campaign")]
 pub(crate) struct MergeArgs {
-    /// The folders of the parts
+    /// The campaign directories of the shards
     #[arg(value_name = "DIR", required = true)]
     pub(crate) parts: Vec<PathBuf>,
-    /// Where the whole is written
+    /// Directory for the merged summary
     #[arg(long, value_name = "DIR", default_value = "merged")]
     pub(crate) into: PathBuf,
 }

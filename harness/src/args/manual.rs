@@ -7,13 +7,18 @@ use std::path::PathBuf;
 /// Flags of `ordeal completions`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-For this shell alone: source <(ordeal completions bash). For all that are to come, write them to
-  ~/.local/share/bash-completion/completions/ordeal
-  ~/.config/fish/completions/ordeal.fish
-  _ordeal, in a folder of zsh's $fpath
-Exit codes: 0 written · 64 bad usage · 70 they cannot be written")]
+To enable completions in the current shell, run `source <(ordeal completions bash)`. To install \
+them, write them to:
+  bash  ~/.local/share/bash-completion/completions/ordeal
+  fish  ~/.config/fish/completions/ordeal.fish
+  zsh   _ordeal, in a directory of $fpath
+
+Exit codes:
+  0   success
+  64  invalid arguments
+  70  the output cannot be written")]
 pub(crate) struct CompletionsArgs {
-    /// Whose completions
+    /// The shell to generate completions for
     #[arg(value_name = "SHELL")]
     pub(crate) shell: Shell,
 }
@@ -21,10 +26,14 @@ pub(crate) struct CompletionsArgs {
 /// Flags of `ordeal man`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-`man ordeal` finds them in ~/.local/share/man/man1 where ~/.local/bin is on the path.
-Exit codes: 0 written · 64 bad usage · 70 they cannot be written")]
+If ~/.local/bin is on your PATH, `man ordeal` finds pages in ~/.local/share/man/man1.
+
+Exit codes:
+  0   success
+  64  invalid arguments
+  70  the pages cannot be written")]
 pub(crate) struct ManArgs {
-    /// The folder to write them to; it is made where it is missing
+    /// Output directory; created if it does not exist
     #[arg(value_name = "DIR")]
     pub(crate) dir: PathBuf,
 }

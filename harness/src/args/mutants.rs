@@ -8,27 +8,31 @@ use std::path::PathBuf;
 /// Flags of `ordeal mutants`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-Done runs stand in RESULTS/mutants.jsonl: the same command goes on where it was stopped. The plan \
-of each stays in RESULTS/mutants.
-Exit codes: 0 enough were found, and no sound node was convicted · 1 not so · 64 bad usage · \
-70 a run has no verdict")]
+Records finished runs in RESULTS/mutants.jsonl, and their plans in RESULTS/mutants. To resume after \
+an interruption, repeat the command.
+
+Exit codes:
+  0   enough defects were found, and no control run reported a violation
+  1   too few defects were found, or a control run reported a violation
+  64  invalid arguments
+  70  a run has no verdict")]
 pub(crate) struct MutantsArgs {
-    /// Only these defects; repeatable [default: all of the target's]
+    /// Test only this defect; repeatable [default: all defects of the target]
     #[arg(long = "defect", value_name = "NAME")]
     pub(crate) defects: Vec<String>,
-    /// Whose defects
+    /// The target whose seeded defects are tested
     #[arg(long, value_name = "NAME", default_value = "raft")]
     pub(crate) target: String,
-    /// How many seeds for each, and for the node without a defect
+    /// Number of seeds for each defect, and for the control runs without a defect
     #[arg(long, value_name = "N", default_value_t = 3)]
     pub(crate) seeds: u64,
-    /// The first of them
+    /// The first seed
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) first_seed: u64,
-    /// How long faults come and go in each run
-    #[arg(long, value_name = "SPAN", default_value = "30s")]
+    /// Length of each run's fault phase
+    #[arg(long, value_name = "DURATION", default_value = "30s")]
     pub(crate) time: Span,
-    /// How many runs at once
+    /// Number of concurrent runs
     #[arg(
         long,
         value_name = "N",
@@ -36,7 +40,7 @@ pub(crate) struct MutantsArgs {
         value_parser = clap::value_parser!(u16).range(1..=64)
     )]
     pub(crate) jobs: u16,
-    /// Exit with 1 where fewer percent of the defects are found
+    /// Exit with code 1 if less than this percentage of the defects is found
     #[arg(
         long,
         value_name = "PERCENT",
@@ -44,13 +48,13 @@ pub(crate) struct MutantsArgs {
         value_parser = clap::value_parser!(u8).range(..=100)
     )]
     pub(crate) at_least: u8,
-    /// Put the table into this file, too, between `<!-- mutants -->` and `<!-- /mutants -->`
+    /// Also write the table to FILE, between `<!-- mutants -->` and `<!-- /mutants -->`
     #[arg(long, value_name = "FILE")]
     pub(crate) update: Option<PathBuf>,
-    /// Keep what the runs left
+    /// Keep the run directories
     #[arg(long)]
     pub(crate) keep: bool,
-    /// Where the journal, the table and the plans are kept
+    /// Directory for the journal, the table and the plans
     #[arg(long, value_name = "DIR", default_value = RESULTS)]
     pub(crate) results: PathBuf,
 }

@@ -4,16 +4,16 @@ use super::RESULTS;
 use clap::Args;
 use std::path::PathBuf;
 
-/// Which run is done again, and how.
+/// Flags that `ordeal replay` and `ordeal shrink` share.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RerunArgs {
-    /// The folder of a run that is not valid
+    /// The directory of a run that is not valid
     #[arg(value_name = "RUN")]
     pub(crate) run: PathBuf,
-    /// How many runs at once [default: as many as the machine carries without harm to verdicts]
+    /// Number of concurrent runs [default: adapts to the machine's load]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub(crate) jobs: Option<u16>,
-    /// Where its runs are kept
+    /// Directory for results
     #[arg(long, value_name = "DIR", default_value = RESULTS)]
     pub(crate) results: PathBuf,
 }
@@ -21,14 +21,19 @@ pub(crate) struct RerunArgs {
 /// Flags of `ordeal replay`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-The same violation is one of the same kind on the same axis. The runs in which it came back are \
-kept in RESULTS/replays.
-Exit codes: 0 it never came back · 1 it did · 64 there is nothing to come back · 70 a run has no \
-verdict")]
+A violation recurs if the same check reports the same kind of anomaly. The runs in which it recurs \
+are kept in RESULTS/replays.
+
+Exit codes:
+  0   the violation did not recur
+  1   the violation recurred
+  2   every run was undecided
+  64  invalid arguments, or RUN is valid
+  70  a run has no verdict")]
 pub(crate) struct ReplayArgs {
     #[command(flatten)]
     pub(crate) rerun: RerunArgs,
-    /// How many times to run its plan
+    /// Number of times to run the plan
     #[arg(
         long,
         value_name = "N",
@@ -41,13 +46,17 @@ pub(crate) struct ReplayArgs {
 /// Flags of `ordeal shrink`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-The plan is written to RESULTS/shrinks/RUN/plan.toml, whenever a smaller one is found.
-Exit codes: 0 there is a plan that brings it back as often as stated · 2 even the run's own does \
-not · 64 there is nothing to come back · 70 a run has no verdict")]
+Each smaller plan that reproduces the violation is written to RESULTS/shrinks/RUN/plan.toml.
+
+Exit codes:
+  0   a plan reproduces the violation at the required rate
+  2   not even the original plan does
+  64  invalid arguments, or RUN is valid
+  70  a run has no verdict")]
 pub(crate) struct ShrinkArgs {
     #[command(flatten)]
     pub(crate) rerun: RerunArgs,
-    /// In how many percent of the runs it has to come back
+    /// Percentage of runs in which a plan must reproduce the violation
     #[arg(
         long,
         value_name = "PERCENT",
@@ -55,7 +64,7 @@ pub(crate) struct ShrinkArgs {
         value_parser = clap::value_parser!(u8).range(1..=100)
     )]
     pub(crate) rate: u8,
-    /// Of how many runs of each plan; fewer where that is clear before
+    /// Maximum number of runs for each candidate plan
     #[arg(
         long,
         value_name = "N",

@@ -1,11 +1,11 @@
-//! Which scenario is meant by what somebody types.
+//! Resolves the argument of `ordeal scenario` to a built-in scenario or a file.
 
 use crate::evidence::plan_in;
 use crate::names::{UnknownName, meant};
 use crate::plan;
 use std::path::{Path, PathBuf};
 
-/// What scenarios were called before each number was that of one alone.
+/// Scenario names of earlier releases, each with its current name.
 const FORMER: [(&str, &str); 6] = [
     ("s04-disruptive-node", "disruptive-node"),
     ("s05-deadlock", "deadlock"),
@@ -15,20 +15,20 @@ const FORMER: [(&str, &str); 6] = [
     ("s21-write-back", "write-back"),
 ];
 
-/// The scenario that is meant by its name, or the plan at that path: what is there wins over a
-/// beginning.
+/// Resolves `argument` to a scenario name or a plan file. An exact name takes precedence over an
+/// existing path, and a path over a prefix of a name.
 ///
 /// # Errors
-/// If there is neither.
-pub(super) fn scenario(word: &Path) -> Result<PathBuf, UnknownName> {
+/// If `argument` is neither a path nor a unique prefix of a name.
+pub(super) fn scenario(argument: &Path) -> Result<PathBuf, UnknownName> {
     let all = plan::summaries();
     let names = all.iter().map(|(name, _)| *name);
-    let text = word.to_string_lossy();
+    let text = argument.to_string_lossy();
     if let Some((_, name)) = FORMER.iter().find(|(former, _)| *former == text) {
         return Ok(name.into());
     }
-    if word.exists() && !names.clone().any(|name| name == text) {
-        return Ok(plan_in(word));
+    if argument.exists() && !names.clone().any(|name| name == text) {
+        return Ok(plan_in(argument));
     }
     meant("scenario", &text, names).map(PathBuf::from)
 }
@@ -38,23 +38,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_scenario_is_a_name_a_file_or_a_beginning() {
-        let found = |word: &str| scenario(Path::new(word));
+    fn resolves_names_paths_and_prefixes() {
+        let found = |argument: &str| scenario(Path::new(argument));
         assert_eq!(found("s02").unwrap(), Path::new("s02-leader-crash"));
         assert_eq!(found("/dev/null").unwrap(), Path::new("/dev/null"));
         assert_eq!(found("/dev").unwrap(), Path::new("/dev/plan.toml"));
-        let several = found("s2").unwrap_err().to_string();
-        assert!(
-            several.starts_with("scenario \"s2\" is not unique: it may be s20-"),
-            "{several}"
-        );
-        let part = found("figure-8").unwrap_err().to_string();
-        assert!(part.contains("did you mean s08-figure-8?)"), "{part}");
+        let errors = ["s2", "figure-8"].map(|argument| found(argument).unwrap_err().to_string());
+        insta::assert_snapshot!(errors.join("\n"));
     }
 
     #[test]
-    fn a_number_alone_names_a_scenario_and_so_does_a_name_of_before() {
-        let found = |word: &str| scenario(Path::new(word)).unwrap();
+    fn resolves_numbers_and_former_names() {
+        let found = |argument: &str| scenario(Path::new(argument)).unwrap();
         let all = plan::summaries();
         let is_numbered = |name: &&str| name[1..3].parse::<u8>().is_ok();
         let names = all.iter().map(|(name, _)| *name);

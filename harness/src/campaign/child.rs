@@ -1,4 +1,4 @@
-//! One run, as a process of its own that ends with this one.
+//! Executes one run as a child process that exits when this process does.
 
 use super::pool::RunPool;
 use crate::evidence::StoredRun;
@@ -13,86 +13,86 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
-/// What a run came to.
+/// The result of a child run.
 #[derive(Debug)]
 pub(crate) enum ChildRun {
-    /// It has a verdict: its own, or what it left amounts to one.
+    /// The run has a verdict, either stored or computed from its evidence.
     Judged(Box<(StoredRun, Verdict)>),
-    /// It was told to end, and convicts nobody.
+    /// The run was interrupted before it had a verdict.
     Interrupted,
-    /// Nobody can read one: what is known of it, and its exit code.
+    /// The run has no readable verdict. Holds an error message and the exit code.
     Failed(String, u8),
 }
 
-/// Makes the folder for many runs, and has it until the file is dropped: two commands would remove
-/// each other's.
+/// Creates `directory` and locks it until the returned file is dropped, so that two commands do not
+/// delete each other's runs.
 ///
 /// # Errors
-/// If it cannot be made, or somebody has it.
-pub(crate) fn claim(folder: &Path) -> Result<File, Failure> {
-    let held = fs::create_dir_all(folder).and_then(|()| hold(folder));
-    let held = held.map_err(Failure::writing(folder))?;
+/// If the directory cannot be created, or is already locked.
+pub(crate) fn claim(directory: &Path) -> Result<File, Failure> {
+    let held = fs::create_dir_all(directory).and_then(|()| hold(directory));
+    let held = held.map_err(Failure::writing(directory))?;
     held.ok_or_else(|| {
         Failure::usage(format!(
-            "another ordeal is at work in {}: wait for its end, or choose another folder with \
-             --results",
-            printable::path(folder)
+            "another ordeal command is using {}; wait for it to finish, or choose another \
+             directory with --results",
+            printable::path(directory)
         ))
     })
 }
 
-/// Runs that plan in a folder of its own, which gets `plan.toml`, `log.txt` with all that was said,
-/// and `runs`. Whatever an earlier attempt has left there is removed. Faults that were drawn just
-/// now are drawn again where this machine cannot do all of them.
+/// Runs `plan` in `directory`, which receives `plan.toml`, the child's output in `log.txt`, and
+/// `runs`. Replaces the results of an earlier attempt. If `is_drawn` is true, the child may
+/// regenerate the schedule without the faults that this machine lacks.
 ///
 /// # Errors
-/// If it cannot be begun.
+/// If the child cannot be started.
 pub(crate) fn run(
     pool: &RunPool,
     plan: &str,
     is_drawn: bool,
-    folder: &Path,
+    directory: &Path,
 ) -> Result<ChildRun, Failure> {
-    let (path, log) = (folder.join("plan.toml"), folder.join("log.txt"));
-    let runs = folder.join("runs");
+    let (path, log) = (directory.join("plan.toml"), directory.join("log.txt"));
+    let runs = directory.join("runs");
     let write = || {
         if runs.exists() {
             fs::remove_dir_all(&runs)?;
         }
-        fs::create_dir_all(folder)?;
+        fs::create_dir_all(directory)?;
         fs::write(&path, plan)?;
         File::create(&log)
     };
-    let out = write().map_err(Failure::writing(folder))?;
+    let out = write().map_err(Failure::writing(directory))?;
     let again = out.try_clone().map_err(not_started)?;
-    let mut command = command(&path, is_drawn, folder);
+    let mut command = command(&path, is_drawn, directory);
     command.stdin(Stdio::null()).stdout(out).stderr(again);
-    // A terminal's Ctrl-C reaches this process alone, which passes it on.
+    // In its own process group, the child gets Ctrl-C only when this process forwards it.
     let ended = pool.run(command.process_group(0));
     let ended = ended.map_err(not_started)?;
     Ok(match ended {
-        Some(status) => judged(status, pool.has_ended(), &runs, &log),
+        Some(status) => read_result(status, pool.has_ended(), &runs, &log),
         None => ChildRun::Interrupted,
     })
 }
 
-fn command(plan: &Path, is_drawn: bool, folder: &Path) -> Command {
-    // The program that runs, even if its file was replaced meanwhile.
+fn command(plan: &Path, is_drawn: bool, directory: &Path) -> Command {
+    // This path stays valid even if the binary has been replaced on disk.
     let mut command = Command::new("/proc/self/exe");
     let own = std::process::id().to_string();
     command.args(["run", "--with-parent", &own]).arg(plan);
     command.args(is_drawn.then_some("--drawn"));
-    command.arg("--results").arg(folder);
+    command.arg("--results").arg(directory);
     command
 }
 
-fn judged(status: ExitStatus, is_ended: bool, runs: &Path, log: &Path) -> ChildRun {
+fn read_result(status: ExitStatus, is_ended: bool, runs: &Path, log: &Path) -> ChildRun {
     match status.code() {
         Some(0..=3) => match open_judged(runs) {
             Ok(found) => ChildRun::Judged(Box::new(found)),
-            // On a full disk that may be all that is left of a violation.
+            // On a full disk, the exit code may be the only record of a violation.
             Err(why) => ChildRun::Failed(
-                format!("what it found cannot be read: {why}"),
+                format!("cannot read the run's results: {why}"),
                 match status.code() {
                     Some(1) => Exit::Violated.code(),
                     Some(3) => Exit::NoProgress.code(),
@@ -100,39 +100,43 @@ fn judged(status: ExitStatus, is_ended: bool, runs: &Path, log: &Path) -> ChildR
                 },
             ),
         },
-        // By a signal, or as a shell tells of one.
+        // Killed by a signal, or exited with 128 plus a signal number.
         None | Some(128..) if is_ended => ChildRun::Interrupted,
         code => {
             let code = code.unwrap_or_else(|| i32::from(Exit::Harness.code()));
-            let said = format!("{}\n{status}", last_lines(log, 3));
-            let said = said.lines().map(|line| line.trim_start_matches("ordeal: "));
+            let output = format!("{}\n{status}", last_lines(log, 3));
+            let output = output
+                .lines()
+                .map(|line| line.trim_start_matches("ordeal: "));
             let code = u8::try_from(code).unwrap_or(u8::MAX);
-            let said: Vec<_> = said
+            let output: Vec<_> = output
                 .map(str::trim)
                 .filter(|line| !line.is_empty())
                 .collect();
-            ChildRun::Failed(said.join("; "), code)
+            ChildRun::Failed(output.join("; "), code)
         }
     }
 }
 
-/// A run in that folder that convicts its target. Where nobody has taken it down, as on a full
-/// disk, it counts as it is: done again, it may find nothing.
-pub(crate) fn convicted(folder: &Path) -> Option<ChildRun> {
-    let found = open_judged(&folder.join("runs")).ok()?;
-    let is_convicted = matches!(found.1.exit(), Exit::Violated | Exit::NoProgress);
-    is_convicted.then(|| ChildRun::Judged(Box::new(found)))
+/// Returns the run in `directory` if it found a violation. A run that is missing from the journal,
+/// for example because the disk was full, must not be repeated: the violation might not recur.
+pub(crate) fn earlier_violation(directory: &Path) -> Option<ChildRun> {
+    let found = open_judged(&directory.join("runs")).ok()?;
+    let is_violated = matches!(found.1.exit(), Exit::Violated | Exit::NoProgress);
+    is_violated.then(|| ChildRun::Judged(Box::new(found)))
 }
 
-/// A run's process cannot be started.
+/// Returns the error for a child process that cannot be started.
 pub(crate) fn not_started(error: impl Display) -> Failure {
     Failure::harness(format!("cannot start a run: {error}"))
 }
 
-/// The run in that folder ended without a verdict.
-pub(crate) fn no_verdict(says: &str, folder: &Path) -> Failure {
-    let log = printable::path(&folder.join("log.txt"));
-    Failure::harness(format!("a run ended without a verdict ({says}); see {log}"))
+/// Returns the error for the run in `directory` that exited without a verdict.
+pub(crate) fn no_verdict(reason: &str, directory: &Path) -> Failure {
+    let log = printable::path(&directory.join("log.txt"));
+    Failure::harness(format!(
+        "a run exited without a verdict ({reason}); see {log}"
+    ))
 }
 
 #[cfg(test)]
@@ -142,67 +146,70 @@ mod tests {
     use std::os::unix::process::ExitStatusExt as _;
 
     fn ended(code: i32, runs: &Path) -> ChildRun {
-        judged(ExitStatus::from_raw(code << 8), false, runs, Path::new(""))
+        read_result(ExitStatus::from_raw(code << 8), false, runs, Path::new(""))
     }
 
     #[test]
-    fn a_violation_counts_whatever_of_it_found_room() {
+    fn violation_counts_even_if_files_are_missing() {
         let runs = tempfile::tempdir().unwrap();
         unjudged(&runs.path().join("latest"));
         let ChildRun::Judged(found) = ended(1, runs.path()) else {
-            panic!("there is all that a verdict rests on");
+            panic!("the evidence is complete, so there must be a verdict");
         };
         assert_eq!(found.1.exit(), Exit::Violated);
         fs::remove_file(runs.path().join("latest/course.json")).unwrap();
-        for (code, counts) in [(0, 70), (1, 1), (2, 70), (3, 3)] {
+        for (code, expected) in [(0, 70), (1, 1), (2, 70), (3, 3)] {
             let ChildRun::Failed(why, exit) = ended(code, runs.path()) else {
-                panic!("nothing tells how it went");
+                panic!("there can be no verdict without course.json");
             };
-            assert_eq!(exit, counts);
-            assert!(why.contains("has neither course.json"), "{why}");
+            assert_eq!(exit, expected);
+            assert!(why.contains("course.json"), "{why}");
         }
     }
 
     #[test]
-    fn what_convicts_is_not_done_again() {
+    fn run_with_a_violation_is_not_repeated() {
         let case = tempfile::tempdir().unwrap();
         let run = case.path().join("runs/latest");
-        assert!(convicted(case.path()).is_none());
+        assert!(earlier_violation(case.path()).is_none());
         unjudged(&run);
-        assert!(matches!(convicted(case.path()), Some(ChildRun::Judged(_))));
+        assert!(matches!(
+            earlier_violation(case.path()),
+            Some(ChildRun::Judged(_))
+        ));
         let verdict = include_str!("../../tests/runs/earlier/verdict.json");
         let valid = verdict.replace("\"invalid\"", "\"valid\"");
         fs::write(run.join("verdict.json"), valid).unwrap();
-        assert!(convicted(case.path()).is_none(), "nothing is violated");
+        assert!(earlier_violation(case.path()).is_none(), "the run is valid");
     }
 
     #[test]
-    fn a_run_is_told_whether_its_faults_may_be_drawn_again() {
+    fn child_may_regenerate_only_generated_schedules() {
         let has_flag = |is_drawn| {
             let command = command(Path::new("plan.toml"), is_drawn, Path::new("x"));
-            command.get_args().any(|word| word == "--drawn")
+            command.get_args().any(|arg| arg == "--drawn")
         };
         assert!(has_flag(true) && !has_flag(false));
     }
 
     #[test]
-    fn two_commands_do_not_work_in_one_folder() {
+    fn directory_is_locked_against_a_second_command() {
         let results = tempfile::tempdir().unwrap();
-        let folder = results.path().join("replays/x");
-        let held = claim(&folder).unwrap();
-        let refused = claim(&folder).unwrap_err();
+        let directory = results.path().join("replays/x");
+        let held = claim(&directory).unwrap();
+        let refused = claim(&directory).unwrap_err();
         assert_eq!(refused.exit, Exit::Usage, "{refused}");
         drop(held);
-        claim(&folder).unwrap();
+        claim(&directory).unwrap();
     }
 
     #[test]
-    fn the_last_lines_of_a_run_without_a_verdict_stay_apart() {
+    fn failed_run_quotes_its_last_lines() {
         let log = tempfile::NamedTempFile::new().unwrap();
         fs::write(&log, "\nordeal: no room\nordeal: it failed\n").unwrap();
         let status = ExitStatus::from_raw(70 << 8);
-        let ChildRun::Failed(why, _) = judged(status, false, Path::new(""), log.path()) else {
-            panic!("it has no verdict");
+        let ChildRun::Failed(why, _) = read_result(status, false, Path::new(""), log.path()) else {
+            panic!("expected a run without a verdict");
         };
         assert_eq!(why, "no room; it failed; exit status: 70");
     }

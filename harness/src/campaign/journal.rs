@@ -1,4 +1,4 @@
-//! What is done already, line by line: whoever was stopped, be it by SIGKILL, goes on from there.
+//! An append-only record of finished runs, from which a command resumes even after SIGKILL.
 
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -7,15 +7,15 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-/// A file of one outcome a line, and its lines.
+/// A JSON Lines file with one outcome per line, and its contents in memory.
 pub(crate) struct Journal<T> {
     path: PathBuf,
     lines: Mutex<(File, Vec<T>)>,
 }
 
-/// The lines of a journal; one that was cut off is a run that is done again.
+/// Reads the entries of a journal. A truncated line is skipped, so its run is repeated.
 pub(crate) fn lines<T: DeserializeOwned>(path: &Path) -> io::Result<Vec<T>> {
-    // The cut may go through a letter.
+    // Read bytes, because a truncated line may end inside a UTF-8 sequence.
     let bytes = fs::read(path)?;
     let lines = bytes
         .split(|byte| *byte == b'\n')
@@ -24,13 +24,13 @@ pub(crate) fn lines<T: DeserializeOwned>(path: &Path) -> io::Result<Vec<T>> {
 }
 
 impl<T: Serialize + DeserializeOwned + Clone> Journal<T> {
-    /// Opens the journal, or begins it.
+    /// Opens the journal at `path`, creating it if necessary.
     ///
     /// # Errors
     /// If it cannot be read or written.
     pub(crate) fn open(path: PathBuf) -> io::Result<Self> {
-        if let Some(folder) = path.parent() {
-            fs::create_dir_all(folder)?;
+        if let Some(directory) = path.parent() {
+            fs::create_dir_all(directory)?;
         }
         let mut options = OpenOptions::new();
         let mut file = options.append(true).create(true).open(&path)?;
@@ -45,22 +45,20 @@ impl<T: Serialize + DeserializeOwned + Clone> Journal<T> {
         })
     }
 
-    /// Where it is.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Everything that is done.
+    /// Returns all recorded outcomes.
     pub(crate) fn done(&self) -> Vec<T> {
         self.lines.lock().1.clone()
     }
 
-    /// Takes one down. Where it cannot be written it is among those that are done nevertheless, as
-    /// long as this process knows of it.
+    /// Appends `outcome`. If the write fails, [`Journal::done`] still includes it.
     ///
     /// # Errors
-    /// If it cannot be written.
-    pub(crate) fn note(&self, outcome: T) -> io::Result<()> {
+    /// If the file cannot be written.
+    pub(crate) fn record(&self, outcome: T) -> io::Result<()> {
         let line = to_lines([&outcome]);
         let mut lines = self.lines.lock();
         let (file, done) = &mut *lines;
@@ -68,16 +66,17 @@ impl<T: Serialize + DeserializeOwned + Clone> Journal<T> {
         let end = file.metadata()?.len();
         let written = file.write_all(line.as_bytes());
         if written.is_err() {
-            // Half a line would spoil the next one.
+            // A partial line would corrupt the next entry.
             drop(file.set_len(end));
         }
         written
     }
 }
 
-/// The text of a file with one of these a line.
+/// Serializes `values` as JSON Lines.
 pub(crate) fn to_lines<T: Serialize>(values: impl IntoIterator<Item = T>) -> String {
-    let line = |value| serde_json::to_string(&value).expect("it is plain data") + "\n";
+    let line =
+        |value| serde_json::to_string(&value).expect("journal entries are valid JSON") + "\n";
     values.into_iter().map(line).collect()
 }
 
@@ -86,38 +85,38 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_goes_on_knows_all_that_was_written_whole() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("deep/journal.jsonl");
+    fn reopened_journal_keeps_every_complete_line() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("deep/journal.jsonl");
         let journal = Journal::open(path.clone()).unwrap();
-        journal.note(1_u64).unwrap();
-        journal.note(2).unwrap();
+        journal.record(1_u64).unwrap();
+        journal.record(2).unwrap();
         drop(journal);
         let mut text = fs::read_to_string(&path).unwrap();
         text += "{\"cut";
         fs::write(&path, text).unwrap();
         let journal = Journal::open(path.clone()).unwrap();
         assert_eq!(journal.done(), [1, 2]);
-        journal.note(3).unwrap();
+        journal.record(3).unwrap();
         assert_eq!(journal.done(), [1, 2, 3]);
         assert_eq!(lines::<u64>(&path).unwrap(), [1, 2, 3]);
-        // What nobody can write down is known all the same.
+        // An outcome that cannot be written is still kept in memory.
         let read_only = Journal {
             lines: Mutex::new((File::open(&path).unwrap(), vec![1, 2, 3])),
             path,
         };
-        read_only.note(4).unwrap_err();
+        read_only.record(4).unwrap_err();
         assert_eq!(read_only.done(), [1, 2, 3, 4]);
     }
 
     #[test]
-    fn a_line_that_is_cut_within_a_letter_spoils_no_other() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("journal.jsonl");
+    fn truncated_character_affects_no_other_line() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("journal.jsonl");
         fs::write(&path, b"\"one\"\n\"1 \xe2\x86").unwrap();
         Journal::open(path.clone())
             .unwrap()
-            .note("two".to_owned())
+            .record("two".to_owned())
             .unwrap();
         assert_eq!(lines::<String>(&path).unwrap(), ["one", "two"]);
     }

@@ -1,4 +1,4 @@
-//! A campaign: seeds × targets × workloads × nemeses × defects, each a plan of its own.
+//! Expands a campaign into one plan for each seed × target × workload × nemesis × defect.
 
 use crate::failure::Failure;
 use crate::names;
@@ -14,38 +14,38 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// A campaign, as a file has it.
+/// The contents of a campaign file.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Campaign {
-    /// How many seeds there are for each combination.
+    /// The number of seeds for each combination.
     pub(crate) seeds: u64,
-    /// The first of them.
+    /// The first seed.
     #[serde(default = "one")]
     pub(crate) first_seed: u64,
-    /// What is put on trial: names, or descriptions. Empty for what `run` or the plan says, as are
-    /// all that follow.
+    /// Target names or paths. If this or one of the next three lists is empty, `run` or `plan`
+    /// supplies the value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) targets: Vec<String>,
-    /// What clients do.
+    /// Workload names, or paths of mix files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) workloads: Vec<String>,
-    /// What is done to the targets.
+    /// Nemesis names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) nemeses: Vec<String>,
-    /// Defects, one a run; `none` for a run without.
+    /// Seeded defects, one per run. `none` selects a run without a defect.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) defects: Vec<String>,
-    /// How long runs are begun.
+    /// The time after which no more runs are started.
     pub(crate) budget: Option<Span>,
-    /// How many at once; found out if absent.
+    /// The number of concurrent runs. If absent, it adapts to the machine's load.
     pub(crate) jobs: Option<u16>,
-    /// Whether the first violation ends it.
+    /// Whether to stop at the first violation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) stop_at_first: bool,
-    /// A plan for all runs.
+    /// A plan file on which all runs are based.
     pub(crate) plan: Option<PathBuf>,
-    /// What else a plan may say, over that plan.
+    /// Plan settings that override `plan`.
     #[serde(default)]
     pub(crate) run: Draft,
 }
@@ -54,66 +54,66 @@ const fn one() -> u64 {
     1
 }
 
-/// The path as it is called from anywhere.
+/// Returns `path` as an absolute path, or unchanged if that fails.
 pub(crate) fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
-/// No defect, in the place of one.
+/// The entry of `defects` that selects no defect.
 const NONE: &str = "none";
-/// A campaign is a short file.
+/// The maximum size of a campaign file.
 const BYTES_MAX: u64 = 1 << 20;
-/// More runs than anybody waits for.
+/// The maximum number of runs in a campaign.
 const CASES_MAX: u64 = 1_000_000;
 
 /// One run of a campaign.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Case {
-    /// What it is called, and what it is about.
+    /// The run's identity.
     pub(crate) entry: CaseEntry,
-    /// What is done.
+    /// The run's plan.
     pub(crate) plan: Plan,
-    /// Whether its faults were drawn, and not given: a machine that cannot do all of them draws
-    /// again.
+    /// Whether the schedule was generated rather than given. If so, a machine that lacks some of
+    /// its faults generates it again without them.
     pub(crate) is_drawn: bool,
 }
 
-/// A run, as the list of a campaign's runs has it: all that is told of one that nobody has done.
+/// The identity of a run, as listed in `cases.jsonl`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CaseEntry {
-    /// What tells it from all others: `raft-register-mixed-17`.
+    /// The run's name, unique within the campaign: `raft-register-mixed-17`.
     pub(crate) case: String,
-    /// Its plan, in a few signs: another plan is another run.
+    /// A hash of the plan. A changed plan is a different run.
     pub(crate) plan: String,
-    /// What is put on trial.
+    /// The name of the target.
     pub(crate) target: String,
-    /// What clients do.
+    /// The name of the workload.
     pub(crate) workload: String,
-    /// What is done to it.
+    /// The name of the nemesis.
     pub(crate) nemesis: String,
 }
 
 impl CaseEntry {
-    /// What tells it from all others, those of other campaigns too.
+    /// Returns the key that identifies this run, even across campaigns.
     pub(crate) fn run(&self) -> (&str, &str) {
         (&self.case, &self.plan)
     }
 
-    /// The folder of that run, from the campaign's on. A campaign that was changed has others, and
-    /// takes nothing away from what was found before.
-    pub(crate) fn place(&self) -> PathBuf {
+    /// Returns the run's directory, relative to the campaign's. It includes the plan's hash, so
+    /// editing a campaign never overwrites earlier results.
+    pub(crate) fn directory(&self) -> PathBuf {
         Path::new("cases").join(format!("{}-{}", self.case, self.plan))
     }
 }
 
-/// What tells one case from the next: a place in each row, where there is one.
+/// One combination of target, workload, nemesis and defect. An empty list gives `None`.
 type CaseChoice<'a> = [Option<&'a String>; 4];
 
 impl Campaign {
-    /// Reads a campaign's file; paths in it count from where it is.
+    /// Reads a campaign file, and resolves its paths relative to the file's directory.
     ///
     /// # Errors
-    /// If it cannot be read, or is none.
+    /// If the file cannot be read or parsed.
     pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
         let shown = printable::path(path);
         let unread =
@@ -123,35 +123,35 @@ impl Campaign {
             return Err(unread(io::ErrorKind::FileTooLarge.into()));
         }
         let text = fs::read_to_string(path).map_err(unread)?;
-        let malformed = |error| Failure::usage(format!("{shown} is no campaign: {error}"));
+        let malformed = |error| Failure::usage(format!("invalid campaign file {shown}: {error}"));
         let mut campaign: Campaign = toml::from_str(&text).map_err(malformed)?;
-        let folder = path.parent().unwrap_or(Path::new(""));
-        campaign.plan = campaign.plan.map(|plan| absolute(&folder.join(plan)));
+        let directory = path.parent().unwrap_or(Path::new(""));
+        campaign.plan = campaign.plan.map(|plan| absolute(&directory.join(plan)));
         let targets = campaign.targets.iter_mut().chain(&mut campaign.run.target);
         let workloads = campaign.workloads.iter_mut();
         let workloads = workloads.chain(&mut campaign.run.workload);
         for name in targets.chain(workloads).filter(|name| names::is_path(name)) {
-            let path = absolute(&folder.join(&*name));
+            let path = absolute(&directory.join(&*name));
             *name = path.to_string_lossy().into_owned();
         }
         Ok(campaign)
     }
 
-    /// The file's text.
+    /// Serializes the campaign as a campaign file.
     pub(crate) fn to_toml(&self) -> String {
-        toml::to_string(self).expect("a campaign is made of TOML's own types")
+        toml::to_string(self).expect("a campaign can be represented as TOML")
     }
 
-    /// Every run, in an order in which the first ones have some of everything.
+    /// Returns all runs, ordered by seed, so that a partial campaign covers every combination.
     ///
     /// # Errors
-    /// The first plan that cannot be.
+    /// If the campaign or one of its plans is invalid.
     pub(crate) fn cases(&self, targets: &Targets) -> Result<Vec<Case>, Failure> {
         self.check()?;
         let file = self.plan.as_deref().map(plan::read).transpose();
-        let wrong = |name: &str, error| Failure::usage(format!("run {name}: {error}"));
+        let invalid_run = |name: &str, error| Failure::usage(format!("run {name}: {error}"));
         let file = file
-            .map_err(|error| wrong("file", error))?
+            .map_err(|error| invalid_run("file", error))?
             .unwrap_or_default();
         let mut cases = Vec::new();
         for seed in self.first_seed..self.first_seed.saturating_add(self.seeds) {
@@ -160,28 +160,26 @@ impl Campaign {
                 let flags = self.flags(&choice, seed);
                 let made =
                     flags.and_then(|flags| plan::over(flags, file.clone(), targets, || seed));
-                let (plan, is_drawn) = made.map_err(|error| wrong(&name, error))?;
+                let (plan, is_drawn) = made.map_err(|error| invalid_run(&name, error))?;
                 cases.push(Case::new(plan, is_drawn, &choice));
             }
         }
-        once(cases)
+        deduplicate(cases)
     }
 
     fn check(&self) -> Result<(), Failure> {
         let run = &self.run;
         let rows = self.rows();
-        let twice = |key: &str, other: &str| {
+        let conflict = |key: &str, other: &str| {
             Failure::usage(format!(
-                "`run.{key}` and `{other}` both say what every run has; leave one of them out"
+                "`run.{key}` conflicts with `{other}`; remove one of them"
             ))
         };
         if self.jobs == Some(0) {
-            return Err(Failure::usage(
-                "with `jobs = 0` no run would begin; say 1 or more",
-            ));
+            return Err(Failure::usage("`jobs` must be at least 1, got 0"));
         }
         if run.seed.is_some() {
-            return Err(twice("seed", "first_seed"));
+            return Err(conflict("seed", "first_seed"));
         }
         let keys = [
             (run.target.is_some(), "target", "targets"),
@@ -191,7 +189,7 @@ impl Campaign {
         ];
         for ((is_set, key, other), row) in keys.into_iter().zip(rows) {
             if is_set && !row.is_empty() {
-                return Err(twice(key, other));
+                return Err(conflict(key, other));
             }
         }
         let sizes = rows.map(|row| row.len().max(1) as u64);
@@ -200,7 +198,7 @@ impl Campaign {
             Ok(())
         } else {
             Err(Failure::usage(format!(
-                "a campaign has 1 to {CASES_MAX} runs, and this one {count}; change `seeds`"
+                "a campaign must have 1 to {CASES_MAX} runs, got {count}; change `seeds`"
             )))
         }
     }
@@ -226,7 +224,7 @@ impl Campaign {
         choices
     }
 
-    /// What this run says over the plan of all.
+    /// Returns the settings of one run, which override the campaign's `plan`.
     fn flags(&self, choice: &CaseChoice<'_>, seed: u64) -> Result<Draft, PlanError> {
         let mut draft = self.run.clone();
         let [target, workload, nemesis, defect] = choice.map(Option::<&String>::cloned);
@@ -242,8 +240,8 @@ impl Campaign {
     }
 }
 
-/// Each run once, where something was said twice.
-fn once(cases: Vec<Case>) -> Result<Vec<Case>, Failure> {
+/// Removes duplicate runs. Fails if two different runs have the same name.
+fn deduplicate(cases: Vec<Case>) -> Result<Vec<Case>, Failure> {
     let (mut plans, mut different) = (BTreeMap::new(), Vec::new());
     for case in cases {
         let (name, plan, target) = (&case.entry.case, &case.entry.plan, &case.entry.target);
@@ -252,8 +250,8 @@ fn once(cases: Vec<Case>) -> Result<Vec<Case>, Failure> {
             Some(known) if known == *plan => {}
             Some(_) => {
                 return Err(Failure::usage(format!(
-                    "two different runs are called {name}: two of `targets` are {target} both; \
-                     give one of them another `name` in its target.toml"
+                    "two different runs are named {name}, because two entries of `targets` are \
+                     both named {target}; change `name` in one target.toml"
                 )));
             }
         }
@@ -268,7 +266,7 @@ fn name_of(choice: &CaseChoice<'_>, seed: u64) -> String {
 
 impl Case {
     fn new(plan: Plan, is_drawn: bool, choice: &CaseChoice<'_>) -> Self {
-        // Mixes are told apart by their files.
+        // A mix is named after its file.
         let mix = choice[1].filter(|name| names::is_path(name));
         let mix = mix.and_then(|path| Path::new(path).file_stem());
         let mix = mix.map(|stem| stem.to_string_lossy().into_owned());
@@ -277,14 +275,14 @@ impl Case {
             mix.unwrap_or_else(|| plan.workload.to_string()),
             plan.nemesis_name(),
         ];
-        let mut words = vec![target.clone(), workload.clone(), nemesis.clone()];
-        // A row with one defect in it has runs without any, too.
-        words.extend(choice[3].cloned());
-        words.push(plan.seed.to_string());
+        let mut parts = vec![target.clone(), workload.clone(), nemesis.clone()];
+        // Include `none` too, to distinguish the runs with and without a defect.
+        parts.extend(choice[3].cloned());
+        parts.push(plan.seed.to_string());
         let text = plan.to_toml();
         Case {
             entry: CaseEntry {
-                case: words.join("-"),
+                case: parts.join("-"),
                 plan: format!("{:016x}", seed::derive(0, &text, 0).next_u64()),
                 target,
                 workload,
@@ -309,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_campaign_is_all_combinations_seed_by_seed() {
+    fn expands_all_combinations_seed_by_seed() {
         let text = "seeds = 2\nworkloads = [\"register\", \"set\"]\nnemeses = [\"kill\", \"none\"]";
         let expected = [
             "raft-register-kill-1",
@@ -329,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn each_run_is_the_one_that_its_seed_alone_would_be() {
+    fn case_equals_single_run_with_its_seed() {
         let campaign: Campaign = toml::from_str("seeds = 3\n[run]\ntime = \"9s\"").unwrap();
         let targets = Targets::default();
         let cases = campaign.cases(&targets).unwrap();
@@ -345,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn only_faults_that_nobody_gave_may_be_drawn_again() {
+    fn explicit_faults_are_never_regenerated() {
         let is_drawn = |text: &str| {
             let campaign: Campaign = toml::from_str(text).unwrap();
             campaign.cases(&Targets::default()).unwrap()[0].is_drawn
@@ -356,11 +354,11 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_campaign_leaves_alone_what_was_found_before() {
+    fn changed_plan_gets_a_new_directory() {
         let place = |text: &str| {
             let campaign: Campaign = toml::from_str(text).unwrap();
             let cases = campaign.cases(&Targets::default()).unwrap();
-            (cases[0].entry.case.clone(), cases[0].entry.place())
+            (cases[0].entry.case.clone(), cases[0].entry.directory())
         };
         let (case, first) = place("seeds = 1");
         let (same, second) = place("seeds = 1\n[run]\ntime = \"9s\"");
@@ -370,44 +368,34 @@ mod tests {
     }
 
     #[test]
-    fn two_targets_of_one_name_are_not_taken_for_one() {
-        let folder = tempfile::tempdir().unwrap();
+    fn different_targets_cannot_share_a_name() {
+        let directory = tempfile::tempdir().unwrap();
         for (name, text) in ready_made_files("etcd") {
             let text = text.replace("summary = \"", "summary = \"my own ");
-            fs::write(folder.path().join(name), text).unwrap();
+            fs::write(directory.path().join(name), text).unwrap();
         }
-        let path = folder.path().display();
+        let path = directory.path().display();
         let own = format!("\"{path}\"");
         assert_eq!(
             cases(&format!("seeds = 1\ntargets = [{own}, {own}]")).unwrap(),
             ["etcd-mixed-mixed-1"]
         );
         let why = cases(&format!("seeds = 1\ntargets = [\"etcd\", {own}]")).unwrap_err();
-        assert!(why.contains("two of `targets` are etcd both"), "{why}");
+        insta::assert_snapshot!(why);
     }
 
     #[test]
-    fn what_cannot_be_is_refused_before_anything_starts() {
-        for (text, words) in [
-            ("seeds = 0", "1 to 1000000 runs"),
-            (
-                "seeds = 9000000000000000000\nworkloads = [\"set\", \"register\"]",
-                "1 to",
-            ),
-            ("seeds = 1\njobs = 0", "no run would begin"),
-            ("seeds = 1\nseed = 1", "unknown field `seed`"),
-            (
-                "seeds = 1\nnemeses = [\"bad luck\"]",
-                "run bad luck seed 1: there is no nemesis",
-            ),
-            ("seeds = 1\n[run]\nseed = 4", "`run.seed` and `first_seed`"),
-            (
-                "seeds = 1\n[run]\ntime = \"1ms\"",
-                "time = 1ms is out of bounds",
-            ),
-        ] {
-            let why = cases(text).unwrap_err();
-            assert!(why.contains(words), "{text}: {why}");
-        }
+    fn invalid_campaigns_are_rejected() {
+        let invalid = [
+            "seeds = 0",
+            "seeds = 9000000000000000000\nworkloads = [\"set\", \"register\"]",
+            "seeds = 1\njobs = 0",
+            "seeds = 1\nseed = 1",
+            "seeds = 1\nnemeses = [\"bad luck\"]",
+            "seeds = 1\n[run]\nseed = 4",
+            "seeds = 1\n[run]\ntime = \"1ms\"",
+        ];
+        let errors = invalid.map(|text| format!("{text:?} => {}", cases(text).unwrap_err()));
+        insta::assert_snapshot!(errors.join("\n"));
     }
 }

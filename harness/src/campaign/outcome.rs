@@ -1,11 +1,11 @@
-//! What one run of a campaign came to: a line of its journal.
+//! The outcome of one run of a campaign, as stored in its journal.
 
 use super::matrix::CaseEntry;
 use crate::evidence::{Evidence, NodeDeath, StoredRun};
 use crate::run::unplanned_deaths;
 use crate::store::HistoryError;
 use crate::verdict::{AxisVerdict, Exit, Verdict};
-use ordeal_checker::finding::Anomaly;
+use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::Time;
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::injector::FaultRecord;
@@ -13,63 +13,63 @@ use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::path::PathBuf;
 
-/// The check that finds nodes that ended on their own.
+/// The name of the check that reports nodes that exited unexpectedly.
 const UNPLANNED_DEATHS: &str = "unplanned_deaths";
 
-/// What came of one run.
+/// One line of a campaign's journal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CaseOutcome {
-    /// Which run of the campaign: `raft-register-mixed-17`.
+    /// The run's name: `raft-register-mixed-17`.
     pub(crate) case: String,
-    /// Its plan, in a few signs: another plan is another run.
+    /// A hash of the plan. A changed plan is a different run.
     pub(crate) plan: String,
-    /// Its exit code.
+    /// The run's exit code.
     pub(crate) exit: u8,
-    /// What it found, in one line.
-    pub(crate) says: String,
-    /// What that is, where something is wrong.
+    /// A one-line summary of the most severe finding. Empty for a valid run.
+    #[serde(rename = "says")]
+    pub(crate) summary: String,
+    /// The kind of problem, if the run is not valid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "ground")]
     pub(crate) signature: Option<Signature>,
-    /// How many operations there were.
+    /// The number of operations.
     pub(crate) operations: u64,
-    /// How long the main phase lasted.
+    /// The length of the main phase, in milliseconds.
     pub(crate) took_ms: u64,
-    /// Where it is kept, from the journal's folder on; of a valid run there is only this line.
+    /// The run's directory, relative to the journal's. A valid run's directory is not kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kept: Option<PathBuf>,
 }
 
-/// What is wrong with a run, without all that differs from one to the next: runs with the same
-/// signature look alike.
+/// A description of a run's problem without run-specific details. Runs are grouped by it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Signature {
-    /// On which axis: `consistency`.
+    /// The check category, such as `consistency`.
     pub(crate) axis: String,
-    /// Of which kind: `nonlinearizable`.
+    /// The kind of anomaly, such as `nonlinearizable`.
     pub(crate) kind: String,
-    /// Why, as far as that is known: a panic's words, or the class of the fault in which it began.
+    /// The likely cause, if known: a crash message, or the class of the most recent fault.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) cause: String,
 }
 
 impl CaseOutcome {
-    /// Of a run that has a verdict.
+    /// Returns the outcome of a run that has a verdict.
     ///
     /// # Errors
-    /// If its history cannot be read.
+    /// If the run's history cannot be read.
     pub(crate) fn of(
         case: &CaseEntry,
         opened: &StoredRun,
         verdict: &Verdict,
     ) -> Result<Self, HistoryError> {
         let signature = Signature::of(verdict, &opened.evidence)?;
-        let says = decisive_finding(verdict).map_or("", |worst| worst.says);
+        let summary = decisive_finding(verdict).map_or("", |worst| worst.summary);
         Ok(CaseOutcome {
             case: case.case.clone(),
             plan: case.plan.clone(),
             exit: verdict.exit().code(),
-            says: says.to_owned(),
+            summary: summary.to_owned(),
             signature,
             operations: verdict.operations.total(),
             took_ms: verdict.timing.main_ms,
@@ -77,8 +77,8 @@ impl CaseOutcome {
         })
     }
 
-    /// Of a run that has none.
-    pub(crate) fn failed(case: &CaseEntry, says: String, exit: u8) -> Self {
+    /// Returns the outcome of a run that has no verdict.
+    pub(crate) fn failed(case: &CaseEntry, summary: String, exit: u8) -> Self {
         CaseOutcome {
             case: case.case.clone(),
             plan: case.plan.clone(),
@@ -86,16 +86,16 @@ impl CaseOutcome {
             signature: Some(Signature {
                 axis: "harness".to_owned(),
                 kind: "no_verdict".to_owned(),
-                cause: masked(&says),
+                cause: masked(&summary),
             }),
-            says,
+            summary,
             operations: 0,
             took_ms: 0,
             kept: None,
         }
     }
 
-    /// What it amounts to.
+    /// Returns the run's exit status.
     pub(crate) fn ended(&self) -> Exit {
         match self.exit {
             0 => Exit::Valid,
@@ -106,14 +106,14 @@ impl CaseOutcome {
         }
     }
 
-    /// Whether it came to a verdict. One that did not is done again by whoever goes on: what was
-    /// missing may be there by then.
+    /// Returns true if the run has a verdict. Runs without one are repeated when the campaign
+    /// resumes, because the cause, such as a missing program, may have been fixed.
     pub(crate) fn is_judged(&self) -> bool {
         self.ended() != Exit::Harness
     }
 
-    /// The one that counts of two outcomes of one run: any that has a verdict, and of these the
-    /// worse one. Of equals it is the shorter run, whoever tells them in which order.
+    /// Chooses between two outcomes of the same run. It prefers one with a verdict, then the more
+    /// severe, then the shorter, so the order in which journals are merged does not matter.
     pub(crate) fn or<'a>(&'a self, other: &'a CaseOutcome) -> &'a CaseOutcome {
         let (one, two) = (self.ended(), other.ended());
         let is_other = match (self.is_judged(), other.is_judged()) {
@@ -125,33 +125,33 @@ impl CaseOutcome {
         if is_other { other } else { self }
     }
 
-    /// What makes one run shorter than another.
+    /// Returns the key by which runs are sorted from shortest to longest.
     pub(super) fn length(&self) -> (u64, u64) {
         (self.took_ms, self.operations)
     }
 
-    /// Which run it is of: with another plan it is another one.
+    /// Returns the key that identifies the run: its name and plan hash.
     pub(crate) fn run(&self) -> (&str, &str) {
         (&self.case, &self.plan)
     }
 }
 
 impl Signature {
-    /// What is wrong with a run, if anything is.
+    /// Returns the signature of a run, or `None` if it is valid.
     ///
     /// # Errors
-    /// If its history cannot be read.
+    /// If the run's history cannot be read.
     pub(crate) fn of(verdict: &Verdict, evidence: &Evidence) -> Result<Option<Self>, HistoryError> {
         let worst = decisive_finding(verdict);
         worst.map(|worst| worst.signature(evidence)).transpose()
     }
 }
 
-/// When the operation began that shows what is wrong, or the node ended; the last heal where it is
-/// neither.
+/// Returns the time of the violation: the invocation of the last operation involved, the node's
+/// exit, or else the last heal.
 ///
 /// # Errors
-/// If the history cannot be read.
+/// If the run's history cannot be read.
 pub(crate) fn violated_at(verdict: &Verdict, evidence: &Evidence) -> Result<Time, HistoryError> {
     match decisive_finding(verdict) {
         Some(finding) => finding.time(evidence),
@@ -159,17 +159,16 @@ pub(crate) fn violated_at(verdict: &Verdict, evidence: &Evidence) -> Result<Time
     }
 }
 
-/// The finding that counts most.
+/// The most severe finding of a verdict.
 struct DecisiveFinding<'a> {
     axis: &'static str,
-    check: &'a str,
-    says: &'a str,
+    finding: Option<&'a Finding>,
+    summary: &'a str,
     validity: Validity,
-    anomaly: Option<&'a Anomaly>,
 }
 
-/// What convicts the target comes first, then what leaves it undecided; within these, the axes have
-/// their order.
+/// Returns the most severe finding. Violations rank above undecided results, and ties go to the
+/// earlier check category.
 fn decisive_finding(verdict: &Verdict) -> Option<DecisiveFinding<'_>> {
     let rank = |(axis, answer): &(&str, &AxisVerdict)| match (*axis, answer.validity) {
         (_, Validity::Valid) | ("trace", Validity::Unknown) => 0,
@@ -178,31 +177,39 @@ fn decisive_finding(verdict: &Verdict) -> Option<DecisiveFinding<'_>> {
         (_, Validity::Invalid) => 3,
     };
     let wrong = verdict.answers().filter(|answer| rank(answer) > 0);
-    // Of equals the first one counts.
+    // `min_by_key` returns the first of equal elements.
     let (axis, answer) = wrong.min_by_key(|answer| Reverse(rank(answer)))?;
     let findings = answer.findings.iter();
     let findings = findings.filter(|finding| finding.validity == answer.validity);
-    // That a node which has crashed does not serve is only what follows from it.
+    // Prefer a crash: that the node did not recover is only its consequence.
     let finding = findings.min_by_key(|finding| finding.check != UNPLANNED_DEATHS);
     Some(DecisiveFinding {
         axis,
-        check: finding.map_or("", |finding| &finding.check),
-        says: &answer.summary,
+        finding,
+        summary: &answer.summary,
         validity: answer.validity,
-        anomaly: finding.and_then(|finding| finding.anomalies.first()),
     })
 }
 
 impl DecisiveFinding<'_> {
+    fn check(&self) -> &str {
+        self.finding.map_or("", |finding| &finding.check)
+    }
+
+    fn anomaly(&self) -> Option<&Anomaly> {
+        self.finding?.anomalies.first()
+    }
+
     fn signature(&self, evidence: &Evidence) -> Result<Signature, HistoryError> {
-        let kind = self.anomaly.map_or(self.check, |anomaly| &anomaly.kind);
+        let kind = self.anomaly().map_or(self.check(), |anomaly| &anomaly.kind);
         let cause = match self.death(evidence) {
             _ if self.validity == Validity::Unknown || self.axis == "coverage" => {
-                // What follows explains it, and differs.
-                let clause = self.says.split([':', ';']).next();
-                masked(clause.unwrap_or_default())
+                let outcome = self
+                    .finding
+                    .and_then(|finding| finding.details["type"].as_str());
+                outcome.unwrap_or_default().replace('_', " ")
             }
-            Some(death) => masked(&death.last_output()),
+            Some(death) => masked(&death.last_words()),
             None if self.axis == "trace" => String::new(),
             None => cause(&evidence.record.faults, self.time(evidence)?),
         };
@@ -213,15 +220,19 @@ impl DecisiveFinding<'_> {
         })
     }
 
-    /// The end of a node, where that is what was found: the first anomaly is of the first death.
+    /// Returns the node exit that the finding is about, if any. Its first anomaly is the first
+    /// exit.
     fn death<'e>(&self, evidence: &'e Evidence) -> Option<&'e NodeDeath> {
         let first = unplanned_deaths(evidence).first().copied();
-        first.filter(|_| self.check == UNPLANNED_DEATHS)
+        first.filter(|_| self.check() == UNPLANNED_DEATHS)
     }
 
     /// See [`violated_at`].
     fn time(&self, evidence: &Evidence) -> Result<Time, HistoryError> {
-        if let Some(last) = self.anomaly.and_then(|anomaly| anomaly.events.iter().max()) {
+        if let Some(last) = self
+            .anomaly()
+            .and_then(|anomaly| anomaly.events.iter().max())
+        {
             for event in evidence.history.events()? {
                 let event = event?;
                 if event.index == *last {
@@ -234,11 +245,11 @@ impl DecisiveFinding<'_> {
     }
 }
 
-/// The class of the fault that began last before that time.
+/// Returns the class of the last fault that started at or before `at`.
 fn cause(faults: &[FaultRecord], at: Time) -> String {
-    let begun = faults.iter().filter(|record| record.effect.is_installed());
-    let begun = begun.filter_map(|record| Some((record.window_ns?.0, record)));
-    let last = begun
+    let started = faults.iter().filter(|record| record.effect.is_installed());
+    let started = started.filter_map(|record| Some((record.window_ns?.0, record)));
+    let last = started
         .filter(|(from, _)| *from <= at.0)
         .max_by_key(|(from, _)| *from);
     last.map_or(String::new(), |(_, record)| {
@@ -246,16 +257,16 @@ fn cause(faults: &[FaultRecord], at: Time) -> String {
     })
 }
 
-/// Words without their numbers and the run's folder, which differ from run to run.
+/// Replaces numbers by `#` and strips the run directory from paths, since both vary between runs.
 fn masked(words: &str) -> String {
     let mut masked = String::new();
     let words = words.split_inclusive(' ');
     let words = words.map(|word| word.rsplit_once("/nodes/").map_or(word, |(_, file)| file));
-    for sign in words.flat_map(str::chars) {
-        match sign.is_ascii_digit() {
-            true if masked.ends_with('#') => {}
-            true => masked.push('#'),
-            false => masked.push(sign),
+    for character in words.flat_map(str::chars) {
+        if !character.is_ascii_digit() {
+            masked.push(character);
+        } else if !masked.ends_with('#') {
+            masked.push('#');
         }
     }
     masked
@@ -267,7 +278,7 @@ mod tests {
     use ordeal_nemesis::{Effect, PlannedFault, Proof, proof::Dropped};
 
     #[test]
-    fn what_differs_from_run_to_run_is_no_cause() {
+    fn masking_removes_run_specific_numbers() {
         let panic = |index, length| {
             format!(
                 "it panicked: index out of bounds: the len is {length} but the index is {index}"
@@ -278,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_violation_is_put_down_to_the_fault_that_began_last() {
+    fn cause_is_the_most_recent_fault() {
         let record = |fault: &str, from| FaultRecord {
             planned: PlannedFault {
                 id: 1,
@@ -299,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_is_known_by_its_words_and_its_time() {
+    fn crash_signature_has_its_message_and_time() {
         let run = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/runs/earlier");
         let mut opened = Evidence::open(&run).unwrap();
         let death = serde_json::json!({
@@ -318,8 +329,7 @@ mod tests {
         verdict.progress.findings[0].validity = Validity::Invalid;
         let signature = Signature::of(&verdict, &opened.evidence).unwrap().unwrap();
         assert_eq!(signature.kind, "unplanned_death");
-        let words = "its last words: n#/data/#.wal is corrupt; giving up";
-        assert_eq!(signature.cause, words);
+        assert_eq!(signature.cause, "n#/data/#.wal is corrupt; giving up");
         let at = violated_at(&verdict, &opened.evidence).unwrap();
         assert_eq!(at, Time(3_000_000_000));
     }

@@ -1,32 +1,32 @@
-//! How many runs at once: as many as the machine carries without harm to their verdicts.
+//! Adapts the number of concurrent runs to the machine's load.
 //!
-//! Every run tells how long it and its nodes waited for a processor, as a share of what would be
-//! too much to hold anything against them. There is one more at a time as long as that is little,
-//! one less where it comes near, and half as many once it was too much.
+//! Each run reports its *strain*: the time that it and its nodes waited for a CPU, as a fraction of
+//! the amount at which a verdict becomes unreliable. Concurrency rises by one while the strain is
+//! low, falls by one as it approaches 1, and is halved if it reaches 1.
 
-/// Below this share there is room for one more.
+/// Below this strain, one more run is allowed.
 const ROOM_BELOW: f64 = 0.35;
-/// Above this one there is one too many.
+/// Above this strain, one run fewer is allowed.
 const FULL_ABOVE: f64 = 0.7;
 
-/// How many runs go on at once.
+/// The number of concurrent runs, and its bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Parallelism {
-    /// How many now, …
+    /// The current number.
     pub(super) jobs: u16,
-    /// … never fewer than this, …
+    /// The lower bound.
     least: u16,
-    /// … and never more than this.
+    /// The upper bound.
     pub(super) most: u16,
 }
 
 impl Parallelism {
-    /// What was asked for, or what is found out: from one run on, since nobody knows what else this
-    /// machine has to do.
+    /// Returns a fixed number of `jobs`, or an adaptive one. That starts at 1, because the machine
+    /// may have other work.
     pub(crate) fn new(jobs: Option<u16>) -> Self {
-        // Nodes mostly wait, for disks and for each other.
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let most = u16::try_from(processors.saturating_mul(2)).unwrap_or(u16::MAX);
+        // Nodes mostly wait for I/O, so there can be more runs than cores.
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let most = u16::try_from(cores.saturating_mul(2)).unwrap_or(u16::MAX);
         let (least, most) = jobs.map_or((1, most), |jobs| (jobs, jobs));
         Parallelism {
             jobs: least,
@@ -35,7 +35,7 @@ impl Parallelism {
         }
     }
 
-    /// The same after a run with that strain; 1 is too much.
+    /// Returns the concurrency after a run that reported `strain`.
     #[must_use]
     pub(crate) fn after(self, strain: f64) -> Self {
         let jobs = self.jobs;
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn there_are_more_while_nobody_waits_and_fewer_before_it_does_harm() {
+    fn concurrency_follows_the_reported_strain() {
         let jobs = |strains: &[f64]| {
             let first = Parallelism {
                 jobs: 1,

@@ -1,4 +1,4 @@
-//! Does many runs, several at once, until all are done or there is a reason to end.
+//! Executes runs concurrently, until all have finished or the pool is stopped.
 
 use super::parallelism::Parallelism;
 use crate::run::{Interrupt, on_signals};
@@ -14,14 +14,14 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Instant;
 
-/// What came of one of them.
+/// The result of one job.
 #[derive(Debug)]
 pub(crate) struct JobResult<T> {
-    /// How much the machine held it up; 1 is too much.
+    /// The CPU contention that the run experienced. At 1, its verdict is unreliable.
     pub(crate) strain: Option<f64>,
-    /// What is to be done once more, later.
+    /// A job to append to the queue.
     pub(crate) again: Option<T>,
-    /// Whether the others need not be done any more.
+    /// Whether to cancel all other jobs.
     pub(crate) is_last: bool,
 }
 
@@ -35,12 +35,12 @@ impl<T> Default for JobResult<T> {
     }
 }
 
-/// Does runs, several at once, each in a process of its own.
+/// Executes jobs concurrently, each with its own child process.
 pub(crate) struct RunPool {
     children: Mutex<BTreeSet<i32>>,
     interrupt: Interrupt,
-    /// Whether runs were told to end. Set while `children` is locked: whoever is not on that list
-    /// by then does not begin.
+    /// Whether the children were signaled to stop. It is set while `children` is locked, so every
+    /// child is either signaled or never started.
     is_ended: AtomicBool,
     until: Option<Instant>,
 }
@@ -53,7 +53,7 @@ struct Queue<T, E> {
 }
 
 impl RunPool {
-    /// Begins no run after that time, where there is one.
+    /// Creates a pool that starts no job after `until`.
     pub(crate) fn new(until: Option<Instant>) -> Self {
         RunPool {
             children: Mutex::default(),
@@ -63,33 +63,33 @@ impl RunPool {
         }
     }
 
-    /// The signal that asked for an end, if one did.
+    /// Returns the signal that interrupted the pool, if any.
     pub(crate) fn signal(&self) -> Option<u8> {
         self.interrupt.signal()
     }
 
-    /// Whether runs were told to end before their time.
+    /// Returns true if the running children were signaled to stop.
     pub(crate) fn has_ended(&self) -> bool {
         self.is_ended.load(Relaxed)
     }
 
-    /// Whether nothing more is to be begun.
+    /// Returns true if no more jobs may start.
     fn is_over(&self) -> bool {
         let is_late = self.until.is_some_and(|until| Instant::now() >= until);
         self.interrupt.is_asked() || is_late
     }
 
-    /// Does all of it; the first failure ends it.
+    /// Calls `work` for each job in `open`.
     ///
     /// # Errors
-    /// The first failure.
+    /// The first error of `work`, after which no more jobs start.
     pub(crate) fn work<T: Send, E: Send>(
         &self,
         open: Vec<T>,
         parallelism: Parallelism,
         work: impl Fn(T) -> Result<JobResult<T>, E> + Sync,
     ) -> Result<(), E> {
-        // That others were ended before says nothing of these. A signal is known by itself.
+        // An earlier batch may have been canceled. An interrupt is recorded separately.
         self.is_ended.store(false, Relaxed);
         let most = usize::from(parallelism.most).min(open.len());
         let queue = Mutex::new(Queue {
@@ -101,7 +101,7 @@ impl RunPool {
         let turn = Condvar::new();
         let next = || -> Option<T> {
             let waits = |queue: &mut Queue<T, E>| {
-                // Who runs may yet want it done again.
+                // A running job may still add another one to the queue.
                 let is_full = queue.running >= queue.parallelism.jobs;
                 let is_idle = queue.open.is_empty() && queue.running > 0;
                 !self.is_over() && queue.failure.is_none() && (is_full || is_idle)
@@ -142,11 +142,10 @@ impl RunPool {
         queue.into_inner().failure.map_or(Ok(()), Err)
     }
 
-    /// Runs it to its end, or to that of this process, whichever comes first; nothing where runs
-    /// were told to end before it began.
+    /// Runs `command` and waits for it. Returns `None` if the pool was stopped before it started.
     ///
     /// # Errors
-    /// If it cannot be started.
+    /// If the command cannot be started.
     pub(crate) fn run(&self, command: &mut Command) -> io::Result<Option<ExitStatus>> {
         let (mut child, pid) = {
             let mut children = self.children.lock();
@@ -158,45 +157,48 @@ impl RunPool {
             children.insert(pid);
             (child, pid)
         };
-        // Nobody else gets its number before it is taken off the list.
+        // Leave the child unreaped, so that its pid cannot be reused while it is in `children`.
         let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
         while waitid(Id::Pid(Pid::from_raw(pid)), flags) == Err(nix::errno::Errno::EINTR) {}
         self.children.lock().remove(&pid);
         child.wait().map(Some)
     }
 
-    /// Asks every run that goes on to end.
+    /// Sends `signal` to every running child.
     fn end(&self, signal: Signal) {
         let children = self.children.lock();
         self.is_ended.store(true, Relaxed);
         for child in children.iter() {
-            // One that has ended needs none.
+            // The child may already have exited.
             let _ = kill(Pid::from_raw(*child), signal);
         }
     }
 
-    /// Passes on what asks for an end, as long as `work` lasts.
+    /// Calls `work`, and meanwhile forwards termination signals to the children.
     ///
     /// # Errors
-    /// If nobody can listen.
+    /// If the signal handlers cannot be installed.
     pub(crate) fn listening<T>(&self, work: impl FnOnce() -> T) -> io::Result<T> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
             .build()?;
-        let (heard, signals) = mpsc::channel();
-        runtime.block_on(async { on_signals(move |signal| _ = heard.send(signal)) })?;
+        let (sender, signals) = mpsc::channel();
+        runtime.block_on(async { on_signals(move |signal| _ = sender.send(signal)) })?;
         thread::scope(|scope| {
-            // The senders go with it, and so the thread ends.
+            // Dropping the runtime drops the sender, which ends the thread.
             let _runtime = runtime;
-            scope.spawn(move || signals.iter().for_each(|signal| self.pass_on(signal)));
+            scope.spawn(move || signals.iter().for_each(|signal| self.forward(signal)));
             Ok(work())
         })
     }
 
-    fn pass_on(&self, signal: Signal) {
+    fn forward(&self, signal: Signal) {
         if self.interrupt.ask(signal as u8) {
-            crate::console::say("ordeal: interrupted: no further run is begun (again: end)");
+            crate::console::say(
+                "ordeal: interrupted; waiting for the active runs to stop (interrupt again to \
+                 abort them)",
+            );
         }
         self.end(signal);
     }
@@ -210,13 +212,13 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn everything_is_done_once_and_what_is_wanted_again_once_more() {
+    fn every_job_and_requeued_job_runs_once() {
         let pool = RunPool::new(None);
-        let (done, at_once, most) = (Mutex::new(Vec::new()), AtomicU32::new(0), AtomicU32::new(0));
+        let (done, active, most) = (Mutex::new(Vec::new()), AtomicU32::new(0), AtomicU32::new(0));
         let work = |one: u32| {
-            most.fetch_max(at_once.fetch_add(1, Relaxed) + 1, Relaxed);
+            most.fetch_max(active.fetch_add(1, Relaxed) + 1, Relaxed);
             thread::sleep(Duration::from_millis(2));
-            at_once.fetch_sub(1, Relaxed);
+            active.fetch_sub(1, Relaxed);
             done.lock().push(one);
             let again = (one == 3).then_some(30);
             Ok::<_, ()>(JobResult {
@@ -234,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_the_last_one_and_the_end_of_the_time_end_it() {
+    fn stops_on_error_last_job_or_deadline() {
         let count = AtomicU32::new(0);
         let work = |one: u32| {
             count.fetch_add(1, Relaxed);
@@ -266,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn once_runs_were_told_to_end_none_begins_and_none_is_done_again() {
+    fn stopped_pool_starts_and_requeues_nothing() {
         let pool = RunPool::new(None);
         let begins = || pool.run(&mut Command::new("true")).unwrap().is_some();
         assert!(begins());
@@ -289,7 +291,7 @@ mod tests {
         pool.work(vec![1, 2], Parallelism::new(Some(2)), work)
             .unwrap();
         assert_eq!(done.into_inner(), [(1, true), (2, false)]);
-        // Others may follow.
+        // A later batch can still run.
         let next = |_| {
             assert!(!pool.has_ended() && begins());
             Ok::<_, ()>(JobResult::default())

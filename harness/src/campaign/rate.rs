@@ -1,28 +1,28 @@
-//! How often something comes back, and how sure that is.
+//! The reproduction rate of a violation, with its confidence interval.
 
 use std::fmt;
 
-/// So many of so many runs.
+/// The number of runs that reproduced a violation, out of all runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rate {
-    /// In how many it came back.
+    /// The number of runs that reproduced it.
     pub(crate) hits: u32,
-    /// Of how many.
+    /// The total number of runs.
     pub(crate) runs: u32,
 }
 
-/// Of a normal distribution, 95 % lie within so many standard deviations of its middle.
+/// The z-score of a two-sided 95% confidence interval.
 const Z: f64 = 1.959_964;
 
 impl Rate {
-    /// One run more.
+    /// Counts one run.
     pub(crate) fn add(&mut self, is_hit: bool) {
         self.runs += 1;
         self.hits += u32::from(is_hit);
     }
 
-    /// The interval in which the true rate lies with a confidence of 95 %, in percent. Wilson's,
-    /// which holds for few runs, and for none or all of them.
+    /// Returns the 95% Wilson score interval, in percent. Unlike the normal approximation, it is
+    /// accurate for few runs and for rates of 0 and 1.
     pub(crate) fn interval(self) -> (f64, f64) {
         if self.runs == 0 {
             return (0.0, 100.0);
@@ -36,8 +36,8 @@ impl Rate {
         (bound(middle - spread), bound(middle + spread))
     }
 
-    /// Whether at least `percent` of `times` runs will have been hits, whatever the others bring;
-    /// nothing while that is open.
+    /// Returns whether at least `percent` percent of `times` runs will be hits, or `None` if that
+    /// still depends on the remaining runs.
     pub(crate) fn reaches(self, percent: u8, times: u32) -> Option<bool> {
         let needed = (times * u32::from(percent)).div_ceil(100).max(1);
         let misses = self.runs - self.hits;
@@ -55,7 +55,7 @@ impl fmt::Display for Rate {
         let Rate { hits, runs } = self;
         write!(
             f,
-            "{hits} of {runs} runs (95 % sure: {least:.0} to {most:.0} %)"
+            "{hits} of {runs} runs (95% confidence interval: {least:.0}% to {most:.0}%)"
         )
     }
 }
@@ -64,26 +64,31 @@ impl fmt::Display for Rate {
 mod tests {
     use super::*;
 
-    fn formatted(hits: u32, runs: u32) -> String {
-        Rate { hits, runs }.to_string()
+    fn rounded(hits: u32, runs: u32) -> (f64, f64) {
+        let (low, high) = Rate { hits, runs }.interval();
+        (low.round(), high.round())
     }
 
     #[test]
-    fn few_runs_say_little_and_none_of_them_is_certain() {
-        // As Wilson's interval is tabulated.
-        assert_eq!(formatted(13, 20), "13 of 20 runs (95 % sure: 43 to 82 %)");
-        assert_eq!(formatted(0, 20), "0 of 20 runs (95 % sure: 0 to 16 %)");
-        assert_eq!(formatted(20, 20), "20 of 20 runs (95 % sure: 84 to 100 %)");
-        assert_eq!(formatted(0, 0), "0 of 0 runs (95 % sure: 0 to 100 %)");
+    fn interval_matches_tabulated_wilson_values() {
+        assert_eq!(rounded(13, 20), (43.0, 82.0));
+        assert_eq!(rounded(0, 20), (0.0, 16.0));
+        assert_eq!(rounded(20, 20), (84.0, 100.0));
+        assert_eq!(rounded(0, 0), (0.0, 100.0));
+        insta::assert_snapshot!(Rate { hits: 13, runs: 20 });
     }
 
     #[test]
-    fn nobody_runs_on_once_it_is_decided() {
+    fn threshold_is_decided_as_early_as_possible() {
         let reaches = |hits, runs| Rate { hits, runs }.reaches(50, 6);
         assert_eq!(reaches(2, 4), None);
         assert_eq!(reaches(3, 3), Some(true));
         assert_eq!(reaches(0, 3), None);
         assert_eq!(reaches(0, 4), Some(false));
-        assert_eq!(Rate::default().reaches(0, 6), None, "never is no rate");
+        assert_eq!(
+            Rate::default().reaches(0, 6),
+            None,
+            "at least one hit is required"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! The same plan over and over: how often does the same violation come back?
+//! Runs one plan repeatedly to measure how often a violation recurs.
 
 use super::child::{ChildRun, no_verdict, run};
 use super::outcome::Signature;
@@ -13,39 +13,39 @@ use parking_lot::Mutex;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// What is to come back, and who looks for it.
+/// A violation to reproduce, and the resources for running its plan.
 pub(crate) struct Replays<'a> {
-    /// Who does the runs.
+    /// The pool that executes the runs.
     pub(crate) pool: &'a RunPool,
-    /// Where they are done.
-    pub(crate) folder: PathBuf,
-    /// What is looked for.
+    /// The parent directory of the runs.
+    pub(crate) directory: PathBuf,
+    /// The violation to look for.
     pub(crate) signature: Signature,
-    /// How many at once.
+    /// The number of concurrent runs.
     pub(crate) parallelism: Parallelism,
 }
 
 impl Replays<'_> {
-    /// Runs a plan up to so many times, until what was seen is `enough`; tells of every run. Where
-    /// one has no verdict it ends with that, and what was seen before stands.
+    /// Runs `plan` up to `times` times, or until `enough` returns true, and calls `report` after
+    /// each run. If a run has no verdict, returns the error together with the rate so far.
     pub(crate) fn measure(
         &self,
         plan: &str,
         times: u32,
         enough: impl Fn(Rate) -> bool + Sync,
-        tell: impl Fn(Rate) + Sync,
+        report: impl Fn(Rate) + Sync,
     ) -> (Rate, Result<(), Failure>) {
-        let once = |number: u32| self.once(plan, &self.folder.join(number.to_string()));
-        self.count(times, once, enough, tell)
+        let once = |number: u32| self.once(plan, &self.directory.join(number.to_string()));
+        self.count(times, once, enough, report)
     }
 
-    /// The same of whatever is done `once`.
+    /// Implements [`Replays::measure`] for any function `once` that executes one run.
     fn count(
         &self,
         times: u32,
         once: impl Fn(u32) -> Result<Option<(bool, f64)>, Failure> + Sync,
         enough: impl Fn(Rate) -> bool + Sync,
-        tell: impl Fn(Rate) + Sync,
+        report: impl Fn(Rate) + Sync,
     ) -> (Rate, Result<(), Failure>) {
         let seen = Mutex::new(Rate::default());
         let work = |number: u32| -> Result<JobResult<u32>, Failure> {
@@ -54,11 +54,11 @@ impl Replays<'_> {
             };
             let mut seen = seen.lock();
             if enough(*seen) {
-                // It was ended before its time, and says nothing.
+                // This run was canceled, so its result is meaningless.
                 return Ok(JobResult::default());
             }
             seen.add(is_hit.0);
-            tell(*seen);
+            report(*seen);
             Ok(JobResult {
                 strain: Some(is_hit.1),
                 again: None,
@@ -72,12 +72,13 @@ impl Replays<'_> {
         (seen, worked)
     }
 
-    /// Whether it came back, and how much the machine held the run up; nothing where it was ended.
-    fn once(&self, plan: &str, folder: &Path) -> Result<Option<(bool, f64)>, Failure> {
-        // Other faults would be another plan.
-        let judged = match run(self.pool, plan, false, folder)? {
+    /// Runs `plan` once. Returns whether the violation recurred and the run's strain, or `None` if
+    /// the run was interrupted or undecided.
+    fn once(&self, plan: &str, directory: &Path) -> Result<Option<(bool, f64)>, Failure> {
+        // Never regenerate the schedule: that would be a different plan.
+        let judged = match run(self.pool, plan, false, directory)? {
             ChildRun::Interrupted => return Ok(None),
-            ChildRun::Failed(says, _) => return Err(no_verdict(&says, folder)),
+            ChildRun::Failed(summary, _) => return Err(no_verdict(&summary, directory)),
             ChildRun::Judged(judged) => judged,
         };
         let (opened, verdict) = &*judged;
@@ -86,25 +87,25 @@ impl Replays<'_> {
             return Ok(None);
         }
         if verdict.exit() == Exit::Undecided && !is_hit {
-            say("one run is undecided: it does not count");
+            say("one run was undecided and is not counted");
             return Ok(None);
         }
         let strain = opened.evidence.record.strain();
         if !is_hit {
-            // What did not bring it back is of no use.
-            drop(fs::remove_dir_all(folder));
+            // Keep only the runs that reproduce the violation.
+            drop(fs::remove_dir_all(directory));
         }
         Ok(Some((is_hit, strain)))
     }
 }
 
-/// An acknowledged write is not there, for good or for now.
+/// The kinds of anomaly in which an acknowledged write is missing, permanently or temporarily.
 const MISSING: [&str; 3] = ["lost_write", "stale_read", "wrong_sum"];
 
 impl Signature {
-    /// Whether a verdict has it among its findings: the same kind of anomaly on the same axis. What
-    /// brought it about may be another fault; and whether a write that is missing is so for good
-    /// depends on who was asked last.
+    /// Returns true if `verdict` has the same kind of anomaly in the same check category. The cause
+    /// may differ. The [`MISSING`] kinds all match each other, since the final reads decide which
+    /// of them is reported.
     pub(crate) fn is_in(&self, verdict: &Verdict) -> bool {
         let is_missing = |kind: &str| MISSING.contains(&kind);
         let is_about_missing = is_missing(&self.kind);
@@ -127,11 +128,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_came_back_stands_when_a_later_run_has_no_verdict() {
+    fn rate_survives_a_later_failed_run() {
         let pool = RunPool::new(None);
         let replays = Replays {
             pool: &pool,
-            folder: PathBuf::new(),
+            directory: PathBuf::new(),
             signature: Signature {
                 axis: String::new(),
                 kind: String::new(),

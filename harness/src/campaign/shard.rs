@@ -1,84 +1,84 @@
-//! Which part of a campaign is done here: said with `--shard 2/8`, or by what runs many machines.
+//! Selects this machine's shard of a campaign, from `--shard` or from the CI environment.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// One part of several.
+/// One of several disjoint parts of a campaign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Shard {
-    /// Which, counted from 1.
+    /// The shard's number, starting at 1.
     number: u32,
-    /// Of how many.
+    /// The number of shards.
     of: u32,
 }
 
-/// Not a part of anything.
+/// An invalid shard specification.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ShardError {
-    /// It is not written as one.
-    #[error("{0:?} is no shard: write its number, counted from 1, and how many there are, as 2/8")]
+    /// The value of `--shard` is not `N/M`.
+    #[error("invalid shard {0:?}; expected N/M with N from 1 to M, such as 2/8")]
     Malformed(String),
-    /// The surroundings say one half.
-    #[error("{0}={1:?} says no shard; say --shard NUMBER/COUNT, or --shard 1/1 for all of it")]
-    Surroundings(&'static str, String),
+    /// The environment has a job index, but it is invalid or the job count is missing.
+    #[error(
+        "cannot derive a shard from {0} (job {1}); pass --shard N/M, or --shard 1/1 for all runs"
+    )]
+    Environment(&'static str, String),
 }
 
-/// Who runs one job many times, and how each is told which it is: the variable with its number,
-/// that with how many there are, and where the first one begins.
+/// For each CI system: the variable with the job's index, the variable with the number of jobs, and
+/// the first index.
 const ENGINES: [(&str, &str, u32); 4] = [
-    // `strategy.job-index` and `strategy.job-total` of GitHub Actions, which sets no variables of
-    // its own: the workflow hands them over.
+    // GitHub Actions sets no variables; the workflow passes `strategy.job-index` and `job-total`.
     ("ORDEAL_JOB_INDEX", "ORDEAL_JOB_TOTAL", 0),
-    // `parallel: 8` of GitLab; also set by others that follow it.
+    // GitLab's `parallel: 8`, and other systems that use the same names.
     ("CI_NODE_INDEX", "CI_NODE_TOTAL", 1),
-    // An indexed Job of Kubernetes does not tell how many there are: its manifest does.
+    // Kubernetes does not set the count for an indexed Job; the manifest must.
     ("JOB_COMPLETION_INDEX", "JOB_COMPLETIONS", 0),
-    // `sbatch --array=0-7`: the number counts from where the array begins.
+    // Slurm's `sbatch --array=0-7`. The first index is in `SLURM_ARRAY_TASK_MIN`.
     ("SLURM_ARRAY_TASK_ID", "SLURM_ARRAY_TASK_COUNT", u32::MAX),
 ];
 
 impl Shard {
-    /// All of it.
+    /// The whole campaign.
     pub(crate) const ALL: Shard = Shard { number: 1, of: 1 };
 
     fn new(number: u32, of: u32) -> Option<Self> {
         (1..=of).contains(&number).then_some(Shard { number, of })
     }
 
-    /// What the surroundings say; nothing where they do not run many jobs.
+    /// Reads the shard from environment variables. Returns `None` outside a parallel CI job.
     ///
     /// # Errors
-    /// If they say one half only, or what cannot be: a part that is done twice, or by nobody, is
-    /// worse than none.
-    pub(crate) fn of_surroundings(
+    /// If the variables are incomplete or inconsistent. Guessing could skip or duplicate runs.
+    pub(crate) fn from_environment(
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Option<Self>, ShardError> {
         for (number, count, first) in ENGINES {
             let Some(index) = variable(number) else {
                 continue;
             };
-            let of = variable(count).unwrap_or_else(|| format!("an unknown {count}"));
-            let wrong = || ShardError::Surroundings(number, format!("{index} of {of}"));
+            let of = variable(count).unwrap_or_else(|| format!("an unset {count}"));
+            let wrong = || ShardError::Environment(number, format!("{index} of {of}"));
             let parse = |text: &str| text.trim().parse::<u32>().ok();
             let first = match first {
                 u32::MAX => variable("SLURM_ARRAY_TASK_MIN").map_or(Some(0), |min| parse(&min)),
                 first => Some(first),
             };
-            let place = parse(&index).zip(first);
-            let place = place.and_then(|(index, first)| index.checked_sub(first));
-            let shard = place
+            let position = parse(&index).zip(first);
+            let position = position.and_then(|(index, first)| index.checked_sub(first));
+            let shard = position
                 .zip(parse(&of))
-                .and_then(|(place, of)| Self::new(place + 1, of));
+                .and_then(|(position, of)| Self::new(position + 1, of));
             return shard.map(Some).ok_or_else(wrong);
         }
         Ok(None)
     }
 
-    /// Whether the run at that place of the campaign, counted from 0, is done here. The shards take
-    /// turns, and another one begins each time, so that each gets some of everything.
-    pub(crate) fn has(self, place: usize) -> bool {
+    /// Returns true if the run at the zero-based `index` belongs to this shard. Runs are dealt
+    /// round-robin with a rotating start, so that every shard gets every combination.
+    pub(crate) fn has(self, position: usize) -> bool {
         let of = self.of as usize;
-        (place + place / of) % of == (self.number - 1) as usize
+        (position + position / of) % of == (self.number - 1) as usize
     }
 }
 
@@ -104,22 +104,22 @@ mod tests {
     use super::*;
 
     fn shard_of(variables: &[(&str, &str)]) -> Result<Option<Shard>, ShardError> {
-        Shard::of_surroundings(|name| {
+        Shard::from_environment(|name| {
             let mut found = variables.iter().filter(|(known, _)| *known == name);
             found.next().map(|(_, value)| (*value).to_owned())
         })
     }
 
     #[test]
-    fn every_run_is_done_by_one_shard() {
+    fn every_run_belongs_to_exactly_one_shard() {
         let shards: Vec<Shard> = (1..=8).map(|n| format!("{n}/8").parse().unwrap()).collect();
-        for place in 0..50 {
-            assert_eq!(shards.iter().filter(|shard| shard.has(place)).count(), 1);
+        for position in 0..50 {
+            assert_eq!(shards.iter().filter(|shard| shard.has(position)).count(), 1);
         }
-        assert!((0..9).all(|place| Shard::ALL.has(place)));
-        // Two defects and two shards: each has both.
+        assert!((0..9).all(|position| Shard::ALL.has(position)));
+        // With two defects and two shards, each shard gets both defects.
         let first: Shard = "1/2".parse().unwrap();
-        let own: Vec<usize> = (0..8).filter(|place| first.has(*place)).collect();
+        let own: Vec<usize> = (0..8).filter(|position| first.has(*position)).collect();
         assert_eq!(own, [0, 3, 4, 7]);
         for wrong in ["", "0/8", "9/8", "2", "2/0", "-1/3", "a/b", "1/2/3"] {
             assert!(wrong.parse::<Shard>().is_err(), "{wrong}");
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn engines_that_run_many_jobs_tell_each_which_it_is() {
+    fn shard_is_read_from_ci_variables() {
         let shard = |text: &str| Ok(Some(text.parse().unwrap()));
         assert_eq!(shard_of(&[]), Ok(None));
         assert_eq!(
@@ -146,14 +146,14 @@ mod tests {
         ];
         let from = |first| [slurm[0], slurm[1], ("SLURM_ARRAY_TASK_MIN", first)];
         assert_eq!(shard_of(&from("10")), shard("3/8"));
-        assert!(shard_of(&from("1")).is_err(), "the twelfth of eight");
-        // A job of GitLab that is not parallel has no number.
+        assert!(
+            shard_of(&from("job 12 of 8")).is_err(),
+            "the twelfth of eight"
+        );
+        // A GitLab job that is not parallel has no index.
         assert_eq!(shard_of(&[("CI_NODE_TOTAL", "1")]), Ok(None));
         let half = shard_of(&[("JOB_COMPLETION_INDEX", "0")]).unwrap_err();
-        assert!(
-            half.to_string().contains("an unknown JOB_COMPLETIONS"),
-            "{half}"
-        );
+        insta::assert_snapshot!(half);
         assert!(shard_of(&[("CI_NODE_INDEX", "x"), ("CI_NODE_TOTAL", "8")]).is_err());
     }
 }

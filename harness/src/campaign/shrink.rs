@@ -1,12 +1,12 @@
-//! A smaller plan that still shows the same: which one to try next, given what the last one showed.
+//! Chooses the next smaller plan to try, given whether the previous one reproduced the violation.
 //!
 //! ```text
-//!   only the faults around the violation ─▶ without some, then without each ─▶ earlier, shorter
-//!     ─▶ fewer clients ─▶ fewer nodes
+//!   only the faults before the violation ─▶ drop groups of faults, then single ones
+//!     ─▶ earlier and shorter faults ─▶ fewer clients ─▶ fewer nodes
 //! ```
 //!
-//! Nothing here runs anything. A plan that is worse than one before it is never gone back to, but
-//! what was smaller and did not hold when it was looked at again is given up.
+//! This module performs no I/O. The search is greedy, and backtracks only if the smallest plan
+//! fails its final verification.
 
 use super::rate::Rate;
 use crate::plan::{Draft, Plan};
@@ -16,60 +16,62 @@ use ordeal_nemesis::PlannedFault;
 use std::collections::VecDeque;
 use std::fmt;
 
-/// Before the first fault clients need to have something to lose.
+/// The time before the first fault, so that there are writes to lose.
 const BEFORE_MS: u64 = 1_000;
-/// Between two faults, and after the last.
+/// The gap between two faults.
 const BETWEEN_MS: u64 = 1_000;
+/// The time after the last fault.
 const AFTER_MS: u64 = 3_000;
 
 /// One way to make a plan smaller.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Reduction {
-    /// The run ends as soon as the violation is certain.
+    /// Stop the run at the first violation.
     Stop,
-    /// Only these faults.
+    /// Keep only the faults with these ids.
     Only(Vec<u32>),
-    /// Without so many faults, from that place on.
+    /// Remove a range of faults, given as (count, first index).
     Without(usize, usize),
-    /// Faults follow each other at once, and the run ends after the last.
+    /// Shorten the gaps between faults, and end the run soon after the last one.
     Earlier,
-    /// Faults last half as long.
+    /// Halve the duration of long faults.
     Shorter,
-    /// No patient workers and no readers.
+    /// Remove the long-timeout clients and the readers.
     NoExtraWorkers,
-    /// Half of the workers.
+    /// Halve the number of clients.
     HalfOfWorkers,
-    /// So many nodes.
+    /// Use at most this many nodes.
     Nodes(u16),
 }
 
 impl fmt::Display for Reduction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Reduction::Stop => f.write_str("end with the violation"),
-            Reduction::Only(ids) if ids.len() == 1 => f.write_str("only the fault before it"),
-            Reduction::Only(ids) => write!(f, "only the {} faults before it", ids.len()),
-            Reduction::Without(1, _) => f.write_str("one fault less"),
-            Reduction::Without(count, _) => write!(f, "{count} faults less"),
-            Reduction::Earlier => f.write_str("no pauses between faults"),
-            Reduction::Shorter => f.write_str("faults half as long"),
-            Reduction::NoExtraWorkers => f.write_str("no patient workers and readers"),
-            Reduction::HalfOfWorkers => f.write_str("half of the workers"),
-            Reduction::Nodes(count) => write!(f, "{count} nodes"),
+            Reduction::Stop => f.write_str("stop at the first violation"),
+            Reduction::Only(ids) if ids.len() == 1 => f.write_str("keep only the last fault"),
+            Reduction::Only(ids) => write!(f, "keep only the last {} faults", ids.len()),
+            Reduction::Without(1, _) => f.write_str("remove 1 fault"),
+            Reduction::Without(count, _) => write!(f, "remove {count} faults"),
+            Reduction::Earlier => f.write_str("shorten the gaps between faults"),
+            Reduction::Shorter => f.write_str("halve the fault durations"),
+            Reduction::NoExtraWorkers => f.write_str("remove the extra clients"),
+            Reduction::HalfOfWorkers => f.write_str("halve the clients"),
+            Reduction::Nodes(count) => write!(f, "use {count} nodes"),
         }
     }
 }
 
-/// The way from a plan to a smaller one.
+/// The state of the search for a minimal plan.
 pub(crate) struct Shrink {
-    /// All that brought it back, and how often; the last one is the smallest.
+    /// Each plan that reproduced the violation, with its rate. The last is the smallest.
     held: Vec<(Plan, Rate)>,
     open: VecDeque<Reduction>,
     tried: Option<(Reduction, Plan)>,
 }
 
 impl Shrink {
-    /// Of a plan whose violation came after these faults, in the order in which they began.
+    /// Starts a search from `plan`. `before` lists the faults that started before the violation, in
+    /// order.
     pub(crate) fn of(plan: Plan, before: &[u32]) -> Self {
         let last = |count: usize| before[before.len().saturating_sub(count)..].to_vec();
         let count = plan.schedule.faults.len();
@@ -92,32 +94,32 @@ impl Shrink {
         }
     }
 
-    /// No plan is made to end with its first violation.
+    /// Disables [`Reduction::Stop`].
     pub(crate) fn without_stop(&mut self) {
         self.open.retain(|one| *one != Reduction::Stop);
     }
 
-    /// The smallest plan so far.
+    /// Returns the smallest plan so far.
     pub(crate) fn best(&self) -> &Plan {
         &self.last().0
     }
 
-    /// How often that one brought it back.
+    /// Returns the reproduction rate of the smallest plan.
     pub(crate) fn rate(&self) -> Rate {
         self.last().1
     }
 
     fn last(&self) -> &(Plan, Rate) {
-        self.held.last().expect("the first one is never given up")
+        self.held.last().expect("the original plan is always kept")
     }
 
-    /// The smallest plan was looked at again.
+    /// Updates the rate of the smallest plan.
     pub(crate) fn seen(&mut self, rate: Rate) {
         let last = self.held.last_mut();
-        last.expect("the first one is never given up").1 = rate;
+        last.expect("the original plan is always kept").1 = rate;
     }
 
-    /// What to try next, where there is anything left that can be run.
+    /// Returns the next valid candidate, or `None` if no reduction is left.
     pub(crate) fn next(&mut self, targets: &Targets) -> Option<(Reduction, Plan)> {
         while let Some(one) = self.open.pop_front() {
             let smaller = smaller(self.best(), &one);
@@ -126,12 +128,12 @@ impl Shrink {
                 self.tried = Some((one.clone(), plan.clone()));
                 return Some((one, plan));
             }
-            self.go_on(&one, false);
+            self.enqueue_next(&one, false);
         }
         None
     }
 
-    /// Whether what was tried last brought it back often enough, and how often.
+    /// Records whether the last candidate reproduced the violation often enough, and its rate.
     pub(crate) fn judged(&mut self, is_held: bool, rate: Rate) {
         let Some((one, plan)) = self.tried.take() else {
             return;
@@ -139,10 +141,10 @@ impl Shrink {
         if is_held {
             self.held.push((plan, rate));
         }
-        self.go_on(&one, is_held);
+        self.enqueue_next(&one, is_held);
     }
 
-    /// The smallest plan did not hold when it was looked at again; false where there is no other.
+    /// Discards the smallest plan, which failed verification. Returns false if it is the original.
     pub(crate) fn give_up(&mut self) -> bool {
         let is_other = self.held.len() > 1;
         if is_other {
@@ -151,18 +153,18 @@ impl Shrink {
         is_other
     }
 
-    /// What follows from it.
-    fn go_on(&mut self, one: &Reduction, is_held: bool) {
+    /// Enqueues the reduction that follows from the result of `one`.
+    fn enqueue_next(&mut self, one: &Reduction, is_held: bool) {
         let count = self.best().schedule.faults.len();
         let next = match (one, is_held) {
             (Reduction::Only(_), true) => {
                 self.open.retain(|one| !matches!(one, Reduction::Only(_)));
-                // All further runs are short then.
+                // Shorten the plan next, so that all later runs are fast.
                 Some(Reduction::Earlier)
             }
             (Reduction::HalfOfWorkers | Reduction::Shorter, true) => Some(one.clone()),
             (Reduction::Without(size, at), _) => {
-                // What was there is gone, and the next ones are in its place.
+                // If the range was removed, the next faults have moved into its position.
                 let at = if is_held { *at } else { at + size };
                 match (at < count, *size > 1) {
                     (true, _) => Some(Reduction::Without(*size, at)),
@@ -176,7 +178,7 @@ impl Shrink {
     }
 }
 
-/// The plan after that move; nothing where it changes nothing.
+/// Applies the reduction `one`. Returns `None` if it does not apply to `plan`.
 fn smaller(plan: &Plan, one: &Reduction) -> Option<Plan> {
     let mut plan = plan.clone();
     let faults = &mut plan.schedule.faults;
@@ -188,13 +190,13 @@ fn smaller(plan: &Plan, one: &Reduction) -> Option<Plan> {
                 return None;
             }
         }
-        // Without any there is nothing to look for, but that is found out with the last one.
+        // Removing all faults is tried only when a single one is left.
         Reduction::Without(size, _) if *size > 1 && *size >= faults.len() => return None,
         Reduction::Without(size, at) => {
             let end = (at + size).min(faults.len());
             drop(faults.drain((*at).min(end)..end));
         }
-        // A scenario has its own time.
+        // A scenario determines its own duration.
         Reduction::Earlier if plan.scenario.is_some() => return None,
         Reduction::Earlier => {
             let end = closer(faults);
@@ -225,9 +227,10 @@ fn smaller(plan: &Plan, one: &Reduction) -> Option<Plan> {
     Some(plan)
 }
 
-/// Moves faults together, those that overlap as one; when the last one is over.
+/// Shortens the gaps between faults, keeping overlapping faults aligned. Returns the time of the
+/// last heal.
 fn closer(faults: &mut [PlannedFault]) -> u64 {
-    // What the next one begins after, as it was and as it is.
+    // The end of the faults so far, before and after moving them.
     let (mut end, mut moved_end) = (0, BEFORE_MS.saturating_sub(BETWEEN_MS));
     let mut earlier = 0;
     for fault in faults {
@@ -242,7 +245,7 @@ fn closer(faults: &mut [PlannedFault]) -> u64 {
     moved_end
 }
 
-/// Whether it is a plan that a file could have.
+/// Returns true if `plan` passes the validation of a plan file.
 fn can_be_run(plan: &Plan, targets: &Targets) -> bool {
     let draft: Result<Draft, _> = toml::from_str(&plan.to_toml());
     draft.is_ok_and(|draft| draft.validate(targets, || plan.seed).is_ok())
@@ -263,7 +266,8 @@ mod tests {
         draft.validate(&Targets::default(), || 7).unwrap()
     }
 
-    /// Shrinks as long as the plan `shows` it; what is left, and how many were tried.
+    /// Shrinks `plan` with the oracle `shows`. Returns the result and the number of candidates
+    /// tried.
     fn shrunk(plan: Plan, before: &[u32], shows: impl Fn(&Plan) -> bool) -> (Plan, usize) {
         let (mut shrink, mut tried) = (Shrink::of(plan, before), 0);
         while let Some((_, plan)) = shrink.next(&Targets::default()) {
@@ -296,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fault_before_the_violation_is_tried_first_and_all_else_gets_small() {
+    fn shrinks_to_the_single_necessary_fault() {
         let (small, tried) = shrunk(many(), &[1, 2, 3, 4, 5], |plan| {
             faults(plan).contains(&"isolate leader".to_owned())
         });
@@ -307,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn two_faults_that_need_each_other_stay() {
+    fn keeps_two_faults_that_are_both_needed() {
         let needed = ["kill n1".to_owned(), "isolate leader".to_owned()];
         let (small, tried) = shrunk(many(), &[1, 2, 3, 4, 5, 6], |plan| {
             needed.iter().all(|fault| faults(plan).contains(fault)) && plan.nodes == 5
@@ -318,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_move_together_and_those_that_overlap_stay_so() {
+    fn shortening_gaps_preserves_overlaps() {
         let plan = plan(&[
             ("kill n1", 10_000, 2_000),
             ("isolate n2", 20_000, 6_000),
@@ -332,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_hold_is_given_up_and_the_first_plan_never() {
+    fn backtracks_but_keeps_the_original_plan() {
         let mut shrink = Shrink::of(many(), &[5]);
         let first = shrink.best().clone();
         shrink.next(&Targets::default()).unwrap();
@@ -340,7 +344,7 @@ mod tests {
         shrink.judged(true, Rate { hits: 6, runs: 6 });
         assert_eq!(shrink.rate().hits, 6);
         assert!(*shrink.best() != first && shrink.give_up());
-        assert_eq!(shrink.rate().hits, 3, "that of the plan that is left");
+        assert_eq!(shrink.rate().hits, 3, "the remaining plan's rate");
         assert!(*shrink.best() == first && !shrink.give_up());
     }
 }

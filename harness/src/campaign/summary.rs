@@ -1,4 +1,5 @@
-//! What a campaign found: a function of its cases and of what came of them, wherever that was.
+//! Aggregates the outcomes of a campaign. The result does not depend on where or when the runs took
+//! place.
 
 use super::matrix::CaseEntry;
 use super::outcome::{CaseOutcome, Signature};
@@ -6,43 +7,43 @@ use crate::verdict::Exit;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// All of it, to be told.
+/// The results of a campaign.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Summary {
-    /// How many runs there are to do.
+    /// The total number of runs in the campaign.
     pub(crate) planned: usize,
-    /// Runs that look alike: the worst first, then those with the shortest run.
+    /// The runs that are not valid, grouped by signature. The most severe group is first.
     pub(crate) groups: Vec<Group>,
-    /// What was tried, in the campaign's order.
+    /// The results per combination, in campaign order.
     pub(crate) rows: Vec<Combination>,
-    /// Every run that is done, in the campaign's order.
+    /// Every finished run, in campaign order.
     pub(crate) runs: Vec<CaseOutcome>,
 }
 
-/// Runs that look alike.
+/// Runs with the same signature and exit code.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Group {
-    /// What they have in common.
+    /// The shared signature.
     pub(crate) signature: Signature,
-    /// The shortest first.
+    /// The runs, shortest first.
     pub(crate) runs: Vec<CaseOutcome>,
 }
 
-/// A target with a workload under a nemesis.
+/// The results for one target, workload and nemesis.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Combination {
-    /// What is put on trial.
+    /// The name of the target.
     pub(crate) target: String,
-    /// What clients do.
+    /// The name of the workload.
     pub(crate) workload: String,
-    /// What is done to it.
+    /// The name of the nemesis.
     pub(crate) nemesis: String,
-    /// How each of its runs ended that is done.
+    /// The exit status of each finished run.
     pub(crate) exits: Vec<Exit>,
 }
 
 impl Summary {
-    /// What came of these cases; what else was done is left out.
+    /// Summarizes the `outcomes` that belong to `cases`, ignoring any others.
     pub(crate) fn of(cases: &[CaseEntry], outcomes: &[CaseOutcome]) -> Self {
         let mut done: BTreeMap<_, &CaseOutcome> = BTreeMap::new();
         for outcome in outcomes {
@@ -61,12 +62,12 @@ impl Summary {
                 (&known.target, &known.workload, &known.nemesis)
                     == (&row.target, &row.workload, &row.nemesis)
             };
-            let place = rows.iter().position(is_same).unwrap_or_else(|| {
+            let index = rows.iter().position(is_same).unwrap_or_else(|| {
                 rows.push(row);
                 rows.len() - 1
             });
             if let Some(outcome) = done.get(&case.run()) {
-                rows[place].exits.push(outcome.ended());
+                rows[index].exits.push(outcome.ended());
                 runs.push((*outcome).clone());
             }
         }
@@ -78,14 +79,14 @@ impl Summary {
         }
     }
 
-    /// How each run ended that is done.
+    /// Returns the exit status of each finished run.
     pub(crate) fn exits(&self) -> Vec<Exit> {
         self.runs.iter().map(CaseOutcome::ended).collect()
     }
 
-    /// The worst of all runs.
+    /// Returns the most severe exit status of all runs.
     pub(crate) fn exit(&self) -> Exit {
-        // Who has done nothing knows nothing.
+        // A campaign without finished runs must not pass.
         let none = if self.runs.is_empty() && self.planned > 0 {
             Exit::Undecided
         } else {
@@ -95,7 +96,7 @@ impl Summary {
     }
 }
 
-/// Puts together what looks alike.
+/// Groups runs by exit code and signature.
 fn groups(runs: &[CaseOutcome]) -> Vec<Group> {
     let mut alike: BTreeMap<(u8, &Signature), Vec<CaseOutcome>> = BTreeMap::new();
     for run in runs {
@@ -121,7 +122,7 @@ pub(crate) mod tests {
     use crate::campaign::Campaign;
     use crate::target::Targets;
 
-    /// Six runs, and what came of five.
+    /// Returns six cases and the outcomes of five of them.
     pub(crate) fn sample() -> (Vec<CaseEntry>, Vec<CaseOutcome>) {
         let campaign: Campaign =
             toml::from_str("seeds = 3\nworkloads = [\"register\", \"set\"]").unwrap();
@@ -146,7 +147,7 @@ pub(crate) mod tests {
                 case: case.case.clone(),
                 plan: case.plan.clone(),
                 exit,
-                says: "so it was".into(),
+                summary: "a sample finding".into(),
                 signature,
                 operations: 100,
                 took_ms,
@@ -157,22 +158,22 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_looks_alike_is_told_once_and_its_shortest_run_first() {
+    fn groups_runs_by_signature_shortest_first() {
         let (cases, outcomes) = sample();
         let summary = Summary::of(&cases, &outcomes);
         assert_eq!((summary.planned, summary.runs.len()), (6, 5));
         assert_eq!(summary.exit(), Exit::Violated);
-        let told = summary.groups.iter().map(|group| {
+        let actual = summary.groups.iter().map(|group| {
             let took = group.runs.iter().map(|run| run.took_ms);
             (group.signature.kind.as_str(), took.collect::<Vec<_>>())
         });
-        let told: Vec<_> = told.collect();
+        let actual: Vec<_> = actual.collect();
         let expected = [
             ("nonlinearizable", vec![7, 20]),
             ("lost_write", vec![9]),
             ("faults", vec![30]),
         ];
-        assert_eq!(told, expected);
+        assert_eq!(actual, expected);
         let rows = summary
             .rows
             .iter()
@@ -181,7 +182,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn it_does_not_matter_who_did_what_and_when() {
+    fn summary_ignores_order_and_foreign_outcomes() {
         let (cases, mut outcomes) = sample();
         let summary = Summary::of(&cases, &outcomes);
         outcomes.reverse();
@@ -194,7 +195,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn of_two_outcomes_of_a_run_the_worse_counts_and_any_before_none() {
+    fn worse_verdict_wins_between_duplicate_outcomes() {
         let (cases, outcomes) = sample();
         let ended = |exits: &[u8]| {
             let outcomes = exits.iter().map(|exit| CaseOutcome {
@@ -207,6 +208,10 @@ pub(crate) mod tests {
             assert_eq!(ended(&[one, other]), counts, "{one} and {other}");
             assert_eq!(ended(&[other, one]), counts, "{other} and {one}");
         }
-        assert_eq!(ended(&[64, 70]), 70, "the later one");
+        assert_eq!(
+            ended(&[64, 70]),
+            70,
+            "without a verdict, the later one wins"
+        );
     }
 }

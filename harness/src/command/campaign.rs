@@ -1,4 +1,4 @@
-//! `ordeal campaign`, and `ordeal run --runs`: many runs, and one summary.
+//! `ordeal campaign` and `ordeal run --runs`: executes many runs and summarizes them.
 
 use super::report::rendered;
 use super::run::fresh_seed;
@@ -24,51 +24,51 @@ use std::io;
 use std::path::Path;
 use std::time::Instant;
 
-/// The file that a campaign's folder has of it.
+/// The copy of the campaign file in a campaign directory.
 const FILE: &str = "campaign.toml";
-/// All its runs, those of other parts too.
+/// The list of all runs, including those of other shards.
 pub(super) const CASES: &str = "cases.jsonl";
-/// What came of them.
+/// The outcomes of the finished runs.
 pub(super) const JOURNAL: &str = "journal.jsonl";
-/// So often is a run done whose verdict the machine has spoilt.
+/// The maximum number of attempts for a run that is undecided because the machine was overloaded.
 const ATTEMPTS_MAX: u32 = 3;
 
-/// Does the campaign of a file, or goes on with one.
+/// Starts a campaign from a file, or resumes one from its directory.
 pub(crate) fn campaign(args: &CampaignArgs, targets: &Targets) -> Result<Exit, Failure> {
-    let (file, folder) = if args.file.is_dir() {
+    let (file, directory) = if args.file.is_dir() {
         (args.file.join(FILE), args.file.clone())
     } else {
         let name = args.file.file_stem().unwrap_or_default();
         (args.file.clone(), args.results.join("campaigns").join(name))
     };
     let campaign = Campaign::read(&file)?;
-    let shard = part(&args.campaign)?;
-    run_campaign(&campaign, &folder, &args.campaign, shard, targets)
+    let shard = selected_shard(&args.campaign)?;
+    run_campaign(&campaign, &directory, &args.campaign, shard, targets)
 }
 
-/// Which part of a campaign is done here.
-fn part(options: &CampaignOptions) -> Result<Shard, Failure> {
+/// Returns the shard to execute, from the flags or the environment.
+fn selected_shard(options: &CampaignOptions) -> Result<Shard, Failure> {
     match options.shard {
         Some(shard) => Ok(shard),
         None => {
-            let shard = Shard::of_surroundings(|name| std::env::var(name).ok());
+            let shard = Shard::from_environment(|name| std::env::var(name).ok());
             Ok(shard.map_err(Failure::usage)?.unwrap_or(Shard::ALL))
         }
     }
 }
 
-/// Does the run that these flags describe with many seeds.
+/// Executes the run that `args` describes with `runs` consecutive seeds.
 pub(crate) fn many(args: &RunArgs, runs: u64, targets: &Targets) -> Result<Exit, Failure> {
-    let shard = part(&args.campaign)?;
+    let shard = selected_shard(&args.campaign)?;
     let campaign = with_seeds(args, runs, shard)?;
     let name = format!("campaigns/seeds-{}", campaign.first_seed);
-    let folder = args.results.join(name);
-    run_campaign(&campaign, &folder, &args.campaign, shard, targets)
+    let directory = args.results.join(name);
+    run_campaign(&campaign, &directory, &args.campaign, shard, targets)
 }
 
 fn with_seeds(args: &RunArgs, seeds: u64, shard: Shard) -> Result<Campaign, Failure> {
     if args.dry_run {
-        let why = "--runs does not go with --dry-run; leave one of them out";
+        let why = "--runs cannot be combined with --dry-run";
         return Err(Failure::usage(why));
     }
     let file = args.plan.as_deref().map(plan::read).transpose();
@@ -77,8 +77,8 @@ fn with_seeds(args: &RunArgs, seeds: u64, shard: Shard) -> Result<Campaign, Fail
     let seed = run.seed.take().or(planned);
     if seed.is_none() && shard != Shard::ALL {
         return Err(Failure::usage(format!(
-            "every machine draws a first seed of its own, and shard {shard} would be one of \
-             another campaign: say the same --seed for all, or --shard 1/1 for all runs on this one"
+            "shard {shard} needs --seed, or each machine would choose different seeds; pass the \
+             same --seed to all shards, or --shard 1/1 for all runs"
         )));
     }
     let first_seed = seed.unwrap_or_else(fresh_seed);
@@ -91,51 +91,51 @@ fn with_seeds(args: &RunArgs, seeds: u64, shard: Shard) -> Result<Campaign, Fail
     })
 }
 
-/// A case, and how often it was tried.
+/// A case and its attempt number, starting at 1.
 struct CaseAttempt {
     case: Case,
     number: u32,
 }
 
-/// Those who do the runs of a campaign in its folder.
+/// Executes the runs of a campaign in its directory.
 struct CampaignRunner<'a> {
-    folder: &'a Path,
+    directory: &'a Path,
     pool: RunPool,
     journal: Journal<CaseOutcome>,
-    /// How many are to be done here, and are.
+    /// The number of runs in this shard, and the number that have finished.
     count: Mutex<(usize, usize)>,
     stop_at_first: bool,
 }
 
 fn run_campaign(
     campaign: &Campaign,
-    folder: &Path,
+    directory: &Path,
     options: &CampaignOptions,
     shard: Shard,
     targets: &Targets,
 ) -> Result<Exit, Failure> {
-    let begun = Instant::now();
+    let started = Instant::now();
     let all = campaign.cases(targets)?;
-    let _held = campaign::claim(folder)?;
-    let folder = &folder.canonicalize().map_err(writing(folder))?;
-    begin(folder, campaign, &all).map_err(writing(folder))?;
+    let _held = campaign::claim(directory)?;
+    let directory = &directory.canonicalize().map_err(writing(directory))?;
+    write_manifest(directory, campaign, &all).map_err(writing(directory))?;
     let places = all.into_iter().enumerate();
-    let own = places.filter(|(place, _)| shard.has(*place));
+    let own = places.filter(|(index, _)| shard.has(*index));
     let own: Vec<Case> = own.map(|(_, case)| case).collect();
     let entries: Vec<CaseEntry> = own.iter().map(|case| case.entry.clone()).collect();
-    let journal = Journal::open(folder.join(JOURNAL)).map_err(writing(folder))?;
+    let journal = Journal::open(directory.join(JOURNAL)).map_err(writing(directory))?;
     let open = open_cases(own, &journal.done());
     let budget = options.budget.or(campaign.budget);
-    let until = budget.and_then(|budget| begun.checked_add(budget.0));
+    let until = budget.and_then(|budget| started.checked_add(budget.0));
     let (planned, left) = (entries.len(), open.len());
     say(format_args!(
-        "ordeal: {planned} runs, {} of them done; shard {shard}\n\
-         ordeal: to go on after a stop: {}",
+        "ordeal: {planned} runs in shard {shard}, {} already finished\nordeal: to resume after \
+         an interruption: {}",
         planned - left,
-        resume_command(folder, options, shard)
+        resume_command(directory, options, shard)
     ));
     let runner = CampaignRunner {
-        folder,
+        directory,
         pool: RunPool::new(until),
         journal,
         count: Mutex::new((planned, planned - left)),
@@ -143,21 +143,27 @@ fn run_campaign(
     };
     let parallelism = Parallelism::new(options.jobs.or(campaign.jobs));
     let work = || runner.pool.work(open, parallelism, |one| runner.run(one));
-    let worked = runner.pool.listening(work).map_err(writing(folder))?;
+    let worked = runner.pool.listening(work).map_err(writing(directory))?;
     let summary = Summary::of(&entries, &runner.journal.done());
     let left = runner.left(worked.is_err(), budget);
-    let mut exit = publish(folder, &name_of(folder), &summary, left.as_deref(), []);
+    let mut exit = publish(
+        directory,
+        &name_of(directory),
+        &summary,
+        left.as_deref(),
+        [],
+    );
     if let Err(failure) = worked {
         exit = exit.worse(failure.report());
     }
     Ok(exit.or_interrupted(runner.pool.signal()))
 }
 
-/// The command that goes on in that folder, which does not know what flags have said.
-fn resume_command(folder: &Path, options: &CampaignOptions, shard: Shard) -> String {
-    let is_said = shard != Shard::ALL || options.shard.is_some();
+/// Returns the command that resumes the campaign. It repeats the flags, which are not stored.
+fn resume_command(directory: &Path, options: &CampaignOptions, shard: Shard) -> String {
+    let is_sharded = shard != Shard::ALL || options.shard.is_some();
     let flags = [
-        is_said.then(|| format!(" --shard {shard}")),
+        is_sharded.then(|| format!(" --shard {shard}")),
         options.jobs.map(|jobs| format!(" --jobs {jobs}")),
         options
             .budget
@@ -167,11 +173,11 @@ fn resume_command(folder: &Path, options: &CampaignOptions, shard: Shard) -> Str
     let flags: String = flags.into_iter().flatten().collect();
     format!(
         "ordeal campaign {}{flags}",
-        quoted(&folder.to_string_lossy())
+        quoted(&directory.to_string_lossy())
     )
 }
 
-/// What is still to be done: also what had no verdict before.
+/// Returns the cases that have no verdict yet.
 fn open_cases(own: Vec<Case>, before: &[CaseOutcome]) -> Vec<CaseAttempt> {
     let judged = before.iter().filter(|outcome| outcome.is_judged());
     let judged: BTreeSet<_> = judged.map(CaseOutcome::run).collect();
@@ -181,23 +187,23 @@ fn open_cases(own: Vec<Case>, before: &[CaseOutcome]) -> Vec<CaseAttempt> {
         .collect()
 }
 
-/// Says in the folder what is to be done.
-fn begin(folder: &Path, campaign: &Campaign, all: &[Case]) -> io::Result<()> {
-    fs::write(folder.join(FILE), campaign.to_toml())?;
+/// Writes the campaign file and the list of runs to `directory`.
+fn write_manifest(directory: &Path, campaign: &Campaign, all: &[Case]) -> io::Result<()> {
+    fs::write(directory.join(FILE), campaign.to_toml())?;
     let entries = all.iter().map(|case| &case.entry);
-    fs::write(folder.join(CASES), campaign::to_lines(entries))
+    fs::write(directory.join(CASES), campaign::to_lines(entries))
 }
 
-/// What the campaign in a folder is called.
-pub(super) fn name_of(folder: &Path) -> String {
-    let name = folder.file_name().unwrap_or_default();
+/// Returns the name of the campaign in `directory`.
+pub(super) fn name_of(directory: &Path) -> String {
+    let name = directory.file_name().unwrap_or_default();
     name.to_string_lossy().into_owned()
 }
 
-/// Tells the summary, and writes every form of it, and whatever else the folder has. A violation
-/// that was found counts more than a file that cannot be written.
+/// Prints the summary, and writes the reports and the files in `more`. In the exit status, a
+/// violation takes precedence over a write error.
 pub(super) fn publish(
-    folder: &Path,
+    directory: &Path,
     name: &str,
     summary: &Summary,
     left: Option<&str>,
@@ -208,7 +214,7 @@ pub(super) fn publish(
         summary,
         left,
     };
-    let page = printable::path(&folder.join("index.html"));
+    let page = printable::path(&directory.join("index.html"));
     let text = format!("{}\nreport  {page}\n", report::text(&view));
     let exit = end(print(&text), summary.exit());
     let forms = [
@@ -217,10 +223,10 @@ pub(super) fn publish(
         ("junit.xml", report::junit(&view)),
     ];
     let write = |(name, text): (&str, String)| {
-        let path = folder.join(name);
+        let path = directory.join(name);
         fs::write(&path, text).map_err(writing(&path))
     };
-    // What finds room is written, whatever does not.
+    // Try every file, even if an earlier one fails.
     let written: Vec<_> = forms.into_iter().chain(more).map(write).collect();
     match written.into_iter().collect::<Result<(), _>>() {
         Ok(()) => exit,
@@ -229,24 +235,24 @@ pub(super) fn publish(
 }
 
 impl CampaignRunner<'_> {
-    /// Does one run and takes it down; of a valid one nothing else is kept.
+    /// Executes one run and records its outcome. The directory of a valid run is deleted.
     fn run(
         &self,
         CaseAttempt { case, number }: CaseAttempt,
     ) -> Result<JobResult<CaseAttempt>, Failure> {
         let entry = &case.entry;
-        let place = entry.place();
-        let folder = self.folder.join(&place);
+        let relative = entry.directory();
+        let directory = self.directory.join(&relative);
         let plan = case.plan.to_toml();
-        let ran = match campaign::convicted(&folder) {
+        let ran = match campaign::earlier_violation(&directory) {
             Some(before) => before,
-            None => campaign::run(&self.pool, &plan, case.is_drawn, &folder)?,
+            None => campaign::run(&self.pool, &plan, case.is_drawn, &directory)?,
         };
         let (mut outcome, strain) = match ran {
             ChildRun::Interrupted => return Ok(JobResult::default()),
-            ChildRun::Failed(says, exit) => {
-                let mut outcome = CaseOutcome::failed(entry, says, exit);
-                outcome.kept = Some(place);
+            ChildRun::Failed(summary, exit) => {
+                let mut outcome = CaseOutcome::failed(entry, summary, exit);
+                outcome.kept = Some(relative);
                 (outcome, None)
             }
             ChildRun::Judged(judged) => {
@@ -255,7 +261,7 @@ impl CampaignRunner<'_> {
                     return Ok(JobResult::default());
                 }
                 let strain = opened.evidence.record.strain();
-                if is_spoilt(verdict.exit(), strain) && number < ATTEMPTS_MAX {
+                if should_retry(verdict.exit(), strain) && number < ATTEMPTS_MAX {
                     let number = number + 1;
                     return Ok(JobResult {
                         strain: Some(strain),
@@ -270,10 +276,10 @@ impl CampaignRunner<'_> {
         if exit == Exit::Valid {
             outcome.kept = None;
         }
-        self.note(outcome)?;
+        self.record(outcome)?;
         if exit == Exit::Valid {
-            // It is in the journal: what is left of it is only in the way.
-            drop(fs::remove_dir_all(&folder));
+            // The journal entry is all that is needed.
+            drop(fs::remove_dir_all(&directory));
         }
         Ok(JobResult {
             strain,
@@ -282,7 +288,7 @@ impl CampaignRunner<'_> {
         })
     }
 
-    /// What a run found, whatever else of it can be read or written.
+    /// Returns the outcome of a run. It keeps the verdict even if other files are unreadable.
     fn outcome(&self, entry: &CaseEntry, opened: &StoredRun, verdict: &Verdict) -> CaseOutcome {
         let run = &opened.folder;
         if opened.verdict.is_none()
@@ -295,41 +301,41 @@ impl CampaignRunner<'_> {
             let exit = verdict.exit().code();
             CaseOutcome::failed(entry, error.to_string(), exit)
         });
-        let kept = run.path().strip_prefix(self.folder);
+        let kept = run.path().strip_prefix(self.directory);
         outcome.kept = kept.ok().map(Path::to_owned);
         outcome
     }
 
-    fn note(&self, outcome: CaseOutcome) -> Result<(), Failure> {
+    fn record(&self, outcome: CaseOutcome) -> Result<(), Failure> {
         let mut count = self.count.lock();
         count.1 += 1;
         say(report::line(&outcome, count.1, count.0));
-        let noted = self.journal.note(outcome);
+        let noted = self.journal.record(outcome);
         noted.map_err(writing(self.journal.path()))
     }
 
-    /// Why not everything is done, where that is so.
+    /// Returns the reason why some runs have not finished, if any have not.
     fn left(&self, has_failed: bool, budget: Option<Span>) -> Option<String> {
         let (planned, done) = *self.count.lock();
         match self.pool.signal() {
             _ if done == planned => None,
-            _ if has_failed => Some("it ended with an error; the same command goes on".to_owned()),
-            Some(_) => Some("it was interrupted; the same command goes on".to_owned()),
-            None if self.pool.has_ended() => Some("it ended with the first violation".to_owned()),
-            None => budget.map(|budget| format!("the budget of {budget} is spent")),
+            _ if has_failed => Some("an error occurred; repeat the command to resume".to_owned()),
+            Some(_) => Some("interrupted; repeat the command to resume".to_owned()),
+            None if self.pool.has_ended() => Some("stopped at the first violation".to_owned()),
+            None => budget.map(|budget| format!("the time budget of {budget} ran out")),
         }
     }
 }
 
-/// Whether the machine may have kept a run from a verdict. Who is convicted nevertheless is so in
-/// spite of that: the judge holds nothing against a target that the machine has done.
-fn is_spoilt(exit: Exit, strain: f64) -> bool {
+/// Returns true if a run may be undecided only because the machine was overloaded. A violation is
+/// never retried, since the checks already account for overload.
+fn should_retry(exit: Exit, strain: f64) -> bool {
     strain >= 1.0 && exit == Exit::Undecided
 }
 
-/// [`Failure::writing`], with advice.
+/// Like [`Failure::writing`], with a suggested fix.
 fn writing(path: &Path) -> impl Fn(io::Error) -> Failure {
-    let advice = "choose another folder with --results, or with --into where parts are merged";
+    let advice = "choose another directory with --results (--into for `ordeal merge`)";
     move |error| Failure::harness(format!("{}; {advice}", Failure::writing(path)(error)))
 }
 
@@ -341,19 +347,19 @@ mod tests {
     use clap::Parser;
 
     #[test]
-    fn only_what_the_machine_left_undecided_is_done_again() {
+    fn only_undecided_overloaded_runs_are_retried() {
         for exit in [Exit::Valid, Exit::Violated, Exit::NoProgress] {
-            assert!(!is_spoilt(exit, 9.0), "{exit}");
+            assert!(!should_retry(exit, 9.0), "{exit}");
         }
-        assert!(is_spoilt(Exit::Undecided, 1.0) && !is_spoilt(Exit::Undecided, 0.9));
+        assert!(should_retry(Exit::Undecided, 1.0) && !should_retry(Exit::Undecided, 0.9));
     }
 
     #[test]
-    fn who_goes_on_does_what_had_no_verdict_once_more() {
+    fn resume_repeats_runs_without_a_verdict() {
         let campaign: Campaign = toml::from_str("seeds = 3").unwrap();
         let cases = campaign.cases(&Targets::default()).unwrap();
         let outcome =
-            |place: usize, exit| CaseOutcome::failed(&cases[place].entry, "".into(), exit);
+            |index: usize, exit| CaseOutcome::failed(&cases[index].entry, "".into(), exit);
         let before = [outcome(0, 64), outcome(1, 1), outcome(2, 64), outcome(2, 0)];
         let left = open_cases(cases.clone(), &before);
         let left: Vec<u64> = left.iter().map(|one| one.case.plan.seed).collect();
@@ -361,28 +367,27 @@ mod tests {
     }
 
     #[test]
-    fn a_violation_is_told_where_its_page_cannot_be_written() {
+    fn violation_outranks_an_unwritable_report() {
         let (cases, outcomes) = sample();
-        let folder = Path::new("/dev/null/campaign");
+        let directory = Path::new("/dev/null/campaign");
         let ended = |count: usize| {
             let summary = Summary::of(&cases[..count], &outcomes);
-            publish(folder, "x", &summary, None, [])
+            publish(directory, "x", &summary, None, [])
         };
         assert_eq!((ended(1), ended(5)), (Exit::Harness, Exit::Violated));
     }
 
     #[test]
-    fn a_part_of_runs_needs_the_seed_that_the_others_have() {
-        let asked = |flags: &[&str], shard: &str| {
-            let words = [&["ordeal", "run", "--runs", "9"], flags].concat();
-            let Command::Run(args) = Cli::try_parse_from(words).unwrap().command else {
-                unreachable!("it is what was written");
+    fn sharded_runs_require_an_explicit_seed() {
+        let parse = |flags: &[&str], shard: &str| {
+            let argv = [&["ordeal", "run", "--runs", "9"], flags].concat();
+            let Command::Run(args) = Cli::try_parse_from(argv).unwrap().command else {
+                unreachable!("the command is `run`");
             };
             with_seeds(&args, 9, shard.parse().unwrap())
         };
-        let refused = asked(&[], "2/8").unwrap_err().to_string();
-        assert!(refused.contains("say the same --seed"), "{refused}");
-        assert_eq!(asked(&["--seed", "5"], "2/8").unwrap().first_seed, 5);
-        assert!(asked(&[], "1/1").is_ok());
+        insta::assert_snapshot!(parse(&[], "2/8").unwrap_err());
+        assert_eq!(parse(&["--seed", "5"], "2/8").unwrap().first_seed, 5);
+        assert!(parse(&[], "1/1").is_ok());
     }
 }

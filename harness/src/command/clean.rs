@@ -1,9 +1,8 @@
-//! `ordeal clean`: what a killed run has left, for the case that the kernel's own tidying did not
-//! do; and old runs, where that is asked for.
+//! `ordeal clean`: removes leftovers of killed runs and, on request, old runs.
 //!
-//! Ours is what a run's own record names: the process that the user started, the pid namespace and
-//! its first process, each with the time of its start, which tells it from a later one with the
-//! same number. Whatever runs elsewhere is never touched, whatever its name.
+//! It touches only what a run's `sandbox.json` names: the outer process, the pid namespace and its
+//! init process. Each is identified by its start time too, because pids are reused. Processes are
+//! never matched by name.
 
 mod retention;
 
@@ -18,14 +17,14 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Removes what is left of the runs in the results folder, and says what.
+/// Removes the leftovers of the runs in the results directory, and prints each one.
 pub(crate) fn clean(args: &CleanArgs) -> Exit {
     let (runs, checks) = (args.results.join("runs"), abandoned());
     let shown = printable::path(&runs);
-    let mut folders: Vec<PathBuf> = match fs::read_dir(&runs) {
+    let mut directories: Vec<PathBuf> = match fs::read_dir(&runs) {
         Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            say(format_args!("there are no runs in {shown}"));
+            say(format_args!("no runs in {shown}"));
             if checks.is_empty() {
                 return Exit::Valid;
             }
@@ -36,28 +35,28 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
             return Exit::Usage;
         }
     };
-    folders.sort();
+    directories.sort();
     let mut remover = Remover {
         is_dry: args.dry_run,
         ..Remover::default()
     };
-    for folder in &folders {
-        match orphaned_resources(folder) {
+    for directory in &directories {
+        match orphaned_resources(directory) {
             Ok(left) => left.iter().for_each(|one| remover.remove_orphan(one)),
             Err(why) => remover.fails(&why),
         }
     }
     for check in checks {
-        remover.remove_orphan(&OrphanedResource::Folder(check));
+        remover.remove_orphan(&OrphanedResource::Directory(check));
     }
     let (removed, failed) = (remover.removed, remover.failed);
     if remover.is_dry {
-        say(format_args!("{removed} would be removed"));
+        say(format_args!("{removed} leftovers would be removed"));
     } else {
-        say(format_args!("{removed} removed, {failed} could not be"));
+        say(format_args!("{removed} leftovers removed, {failed} failed"));
     }
     if args.runs && runs.exists() {
-        retention::prune(&runs, &folders, args, &mut remover);
+        retention::prune(&runs, &directories, args, &mut remover);
     }
     match remover.failed {
         0 => Exit::Valid,
@@ -65,7 +64,7 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
     }
 }
 
-/// Removes things, or only says that it would, and counts them.
+/// Removes, prints and counts items. In a dry run it only prints them.
 #[derive(Default)]
 struct Remover {
     is_dry: bool,
@@ -74,15 +73,15 @@ struct Remover {
 }
 
 impl Remover {
-    /// Removes something, unless this is a dry run, and says so; whether it is gone, or would be.
-    /// `action` answers `false` where it leaves that to somebody else.
-    fn remove(&mut self, what: &str, action: impl FnOnce() -> io::Result<bool>) -> bool {
+    /// Calls `action` to remove the item `label`, unless this is a dry run. Returns true if the
+    /// item was or would be removed. `action` returns false if another process is using the item.
+    fn remove(&mut self, label: &str, action: impl FnOnce() -> io::Result<bool>) -> bool {
         let removed = if self.is_dry { Ok(true) } else { action() };
         match &removed {
             Ok(false) => {}
-            Ok(true) if self.is_dry => say(format_args!("would remove {what}")),
-            Ok(true) => say(format_args!("removed {what}")),
-            Err(error) => self.fails(&format!("cannot remove {what}: {error}")),
+            Ok(true) if self.is_dry => say(format_args!("would remove {label}")),
+            Ok(true) => say(format_args!("removed {label}")),
+            Err(error) => self.fails(&format!("cannot remove {label}: {error}")),
         }
         let is_removed = removed.unwrap_or(false);
         self.removed += usize::from(is_removed);
@@ -90,7 +89,7 @@ impl Remover {
     }
 
     fn remove_orphan(&mut self, orphan: &OrphanedResource) {
-        self.remove(&orphan.in_words(), || orphan.destroy().map(|()| true));
+        self.remove(&orphan.describe(), || orphan.destroy().map(|()| true));
     }
 
     fn fails(&mut self, why: &str) {
@@ -99,20 +98,20 @@ impl Remover {
     }
 }
 
-/// Something that should have gone with its run, or with whoever was to remove it.
+/// A resource that a killed run or an interrupted `ordeal clean` left behind.
 enum OrphanedResource {
-    /// The first process of a pid namespace: all others in it go with it, and with them their
-    /// mounts, interfaces and rules.
+    /// The init process of a pid namespace. Killing it also removes the namespace's other
+    /// processes, mounts, interfaces and firewall rules.
     Init(u32),
     Link(PathBuf),
-    Folder(PathBuf),
+    Directory(PathBuf),
 }
 
 impl OrphanedResource {
-    fn in_words(&self) -> String {
+    fn describe(&self) -> String {
         match self {
-            Self::Init(pid) => format!("process {pid} and all of its pid namespace"),
-            Self::Link(path) | Self::Folder(path) => printable::path(path),
+            Self::Init(pid) => format!("process {pid} and its pid namespace"),
+            Self::Link(path) | Self::Directory(path) => printable::path(path),
         }
     }
 
@@ -120,45 +119,54 @@ impl OrphanedResource {
         match self {
             Self::Init(pid) => kill_init(*pid).map_err(io::Error::other),
             Self::Link(path) => fs::remove_file(path),
-            Self::Folder(path) => fs::remove_dir_all(path),
+            Self::Directory(path) => fs::remove_dir_all(path),
         }
     }
 }
 
-/// What one entry of the folder of runs has left; the error says why nobody knows.
-fn orphaned_resources(folder: &Path) -> Result<Vec<OrphanedResource>, String> {
-    let name = folder.file_name().unwrap_or_default().to_string_lossy();
-    if folder.is_symlink() {
-        // One that was to become `latest` when its run was killed.
+/// Returns the leftovers of one entry in the runs directory. Fails if its record is unreadable.
+fn orphaned_resources(directory: &Path) -> Result<Vec<OrphanedResource>, String> {
+    let name = directory.file_name().unwrap_or_default().to_string_lossy();
+    if directory.is_symlink() {
+        // The run was killed before it could rename this link to `latest`.
         let is_stale = name.starts_with(".latest-");
-        let link = is_stale.then(|| OrphanedResource::Link(folder.to_owned()));
+        let link = is_stale.then(|| OrphanedResource::Link(directory.to_owned()));
         return Ok(link.into_iter().collect());
     }
     if name.starts_with(retention::REMOVED) {
-        let is_free = hold(folder).is_ok_and(|held| held.is_some());
-        let rest = is_free.then(|| OrphanedResource::Folder(folder.to_owned()));
+        let is_free = hold(directory).is_ok_and(|held| held.is_some());
+        let rest = is_free.then(|| OrphanedResource::Directory(directory.to_owned()));
         return Ok(rest.into_iter().collect());
     }
-    let unread = |error| format!("{}: {error}", printable::path(&folder.join(PROCESSES_FILE)));
-    let Some(processes) = RunProcesses::of(folder).map_err(unread)? else {
-        // No record: an earlier version's run, or nothing of ours. It is left alone.
+    let unread = |error| {
+        format!(
+            "{}: {error}",
+            printable::path(&directory.join(PROCESSES_FILE))
+        )
+    };
+    let Some(processes) = RunProcesses::of(directory).map_err(unread)? else {
+        // Without a record, this is an older version's run or not a run at all. Leave it alone.
         return Ok(Vec::new());
     };
     if is_going_on(&processes) {
         return Ok(Vec::new());
     }
     let mut left = Vec::from_iter(init_of(&processes).map(OrphanedResource::Init));
-    let is_elsewhere = left.is_empty() && hold(folder).is_ok_and(|held| held.is_none());
-    // The nodes' data of a run that was not judged, which a run that ends removes. Its evidence
-    // stays.
-    if !is_elsewhere && !is_finished(folder) {
-        left.extend(node_data(folder).into_iter().map(OrphanedResource::Folder));
+    let is_elsewhere = left.is_empty() && hold(directory).is_ok_and(|held| held.is_none());
+    // A finished run cleans up its node data itself. For a killed run, remove the data but keep the
+    // evidence.
+    if !is_elsewhere && !is_finished(directory) {
+        left.extend(
+            node_data(directory)
+                .into_iter()
+                .map(OrphanedResource::Directory),
+        );
     }
     Ok(left)
 }
 
-/// Whether the process is still there that the user started. From outside of a container it has
-/// another number, and is known by its child.
+/// Returns true if the run's outer process is alive. If the run is in a container, the process has
+/// a different pid here, and is found as the parent of the init process.
 fn is_going_on(processes: &RunProcesses) -> bool {
     let is_outer = |pid: u32| {
         let own = status(pid, "NSpid:").and_then(|pids| pids.last().copied());
@@ -170,7 +178,7 @@ fn is_going_on(processes: &RunProcesses) -> bool {
         || parent().is_some_and(is_outer)
 }
 
-/// The first process of the run's pid namespace, where it is still there.
+/// Returns the pid of the init process of the run's pid namespace, if it is alive.
 fn init_of(processes: &RunProcesses) -> Option<u32> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let mut pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
@@ -183,7 +191,7 @@ fn init_of(processes: &RunProcesses) -> Option<u32> {
     })
 }
 
-/// The numbers that the kernel tells of a process under this name.
+/// Returns the numbers in the field `name` of `/proc/PID/status`.
 fn status(pid: u32, name: &str) -> Option<Vec<u32>> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let numbers = status.lines().find_map(|line| line.strip_prefix(name))?;

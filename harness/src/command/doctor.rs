@@ -1,4 +1,4 @@
-//! `ordeal doctor`: which faults can be injected on this machine, each really tried.
+//! `ordeal doctor`: tests which faults can be injected on this machine.
 
 use crate::args::RESULTS;
 use crate::console::{end, print, say};
@@ -12,67 +12,72 @@ use ordeal_nemesis::sandbox;
 use std::path::Path;
 use std::{fs, process};
 
-/// Prints the table, and whether `ordeal run` works here as it is; undecided where it does not.
+/// Prints the result of each test, and whether a default `ordeal run` works here. If it does not,
+/// the exit status is undecided.
 pub(crate) fn doctor() -> Exit {
     let settings = settings();
     let sandbox = match sandbox::enter() {
         Ok(sandbox) => sandbox,
         Err(error) => {
-            let table = table("NO   no namespaces are to be had here", &settings, &[]);
-            let why = "no fault can be injected without a sandbox".to_owned();
-            let told = format!("{table}{}", last_line(&Err(why)));
-            let exit = end(print(&told), Exit::Harness);
+            let table = table("NO   cannot create namespaces", &settings, &[]);
+            let why = "faults cannot be injected without a sandbox".to_owned();
+            let text = format!("{table}{}", last_line(&Err(why)));
+            let exit = end(print(&text), Exit::Harness);
             say(format_args!("ordeal: {error}"));
             return exit;
         }
     };
     let rows = examine_all(&sandbox);
-    // Whoever is root depends on none of them.
-    let (who, settings) = if sandbox.is_rootless() {
+    // The kernel settings matter only without root.
+    let (privileges, settings) = if sandbox.is_rootless() {
         ("yes  without root, in a user namespace", settings)
     } else {
         ("yes  as root", Vec::new())
     };
-    let usual = default_run(&rows);
-    let printed = print(&(table(who, &settings, &rows) + &last_line(&usual)));
-    let exit = usual.map_or(Exit::Undecided, |_| Exit::Valid);
+    let default = default_run(&rows);
+    let printed = print(&(table(privileges, &settings, &rows) + &last_line(&default)));
+    let exit = default.map_or(Exit::Undecided, |_| Exit::Valid);
     end(printed, exit)
 }
 
-/// The classes of faults that a run without any flags leaves out here: its plan is asked what it
-/// makes of what is missing, as the run itself does.
+/// Returns the fault classes that a default run would omit on this machine. It adapts a plan in the
+/// same way as `ordeal run`.
 ///
 /// # Errors
-/// Why such a run is refused.
+/// The reason why a default run would be rejected.
 fn default_run(rows: &[Row]) -> Result<Vec<FaultClass>, String> {
     let plan = Draft::default().validate(&Targets::default(), || 0);
     let mut plan = plan.map_err(|error| error.to_string())?;
-    let is_had = |class: &FaultClass| {
+    let is_available = |class: &FaultClass| {
         let mut rows = rows.iter().filter(|row| row.fault == *class);
         class.is_offered_by_target() || rows.any(Row::is_available)
     };
     let mut left_out = Vec::new();
-    while let Some(class) = plan.classes().into_keys().find(|class| !is_had(class)) {
+    while let Some(class) = plan
+        .classes()
+        .into_keys()
+        .find(|class| !is_available(class))
+    {
         let missing: Vec<&Row> = rows.iter().filter(|row| row.fault == class).collect();
         let is_drawn_again = plan
             .do_without(&missing)
             .map_err(|error| error.to_string())?;
         if !is_drawn_again || missing.is_empty() {
-            return Err(format!("it needs {class}, which fails as told above"));
+            return Err(format!("it needs {class} faults, which failed above"));
         }
         left_out.push(class);
     }
-    try_results(Path::new("."))?;
+    probe_results_directory(Path::new("."))?;
     Ok(left_out)
 }
 
-/// Makes something where a run without flags that is begun in this folder leaves its evidence.
-fn try_results(folder: &Path) -> Result<(), String> {
-    let results = folder.join(RESULTS);
+/// Verifies that a default run started in `directory` can create its results directory.
+fn probe_results_directory(directory: &Path) -> Result<(), String> {
+    let results = directory.join(RESULTS);
     let here = if results.exists() {
         results
     } else {
-        folder.to_owned()
+        directory.to_owned()
     };
     let probe = here.join(format!(".doctor-{}", process::id()));
     fs::create_dir(&probe)
@@ -81,20 +86,20 @@ fn try_results(folder: &Path) -> Result<(), String> {
             let here = here.canonicalize().unwrap_or_else(|_| here.clone());
             let here = here.display();
             format!(
-                "it keeps its evidence in {here}, where nothing can be made ({error}); \
-                 `--results DIR` names another folder"
+                "cannot write results to {here} ({error}); choose another directory with \
+                 `--results DIR`"
             )
         })
 }
 
-/// What is said of the [`default_run`].
+/// Formats the result of [`default_run`].
 fn last_line(run: &Result<Vec<FaultClass>, String>) -> String {
     let works = "run        yes  `ordeal run` works here";
     match run {
         Ok(left_out) if left_out.is_empty() => format!("{works}\n"),
         Ok(left_out) => {
             let left_out: Vec<String> = left_out.iter().map(ToString::to_string).collect();
-            format!("{works}, without {}\n", left_out.join(" and "))
+            format!("{works}, without {} faults\n", left_out.join(" and "))
         }
         Err(why) => format!("run        NO   `ordeal run` does not work here: {why}\n"),
     }
@@ -114,19 +119,19 @@ fn table(sandbox: &str, settings: &[Setting], rows: &[Row]) -> String {
     text
 }
 
-/// A row as it stands in the table, and in the refusal of a plan that needs it.
+/// Formats one test result, for the table and for the error about a plan that needs the fault.
 pub(super) fn row_text(row: &Row) -> String {
     let (answer, seen) = match &row.result {
         Ok(seen) => ("yes", seen),
         Err(why) => ("NO", why),
     };
-    // The switch can do all of its class; iptables is told effect by effect.
+    // The switch supports every packet fault, whereas iptables has a row per effect.
     let (subject, of) = match row.backend {
         Some(Backend::Iptables) => ("iptables".to_owned(), row.subject() + ": "),
         _ => (row.subject(), String::new()),
     };
     let (mechanism, probe, margin) = (row.mechanism, &row.probe, " ".repeat(16));
-    format!("{subject:<10} {answer:<3}  {of}{mechanism}\n{margin}tried: {probe}\n{margin}{seen}")
+    format!("{subject:<10} {answer:<3}  {of}{mechanism}\n{margin}test: {probe}\n{margin}{seen}")
 }
 
 #[cfg(test)]
@@ -145,20 +150,20 @@ mod tests {
     }
 
     #[test]
-    fn a_run_fails_where_its_evidence_cannot_be_kept() {
-        let folder = tempfile::tempdir().unwrap();
-        assert_eq!(try_results(folder.path()), Ok(()));
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
-        fs::write(folder.path().join(RESULTS), "a file").unwrap();
-        for place in [folder.path(), Path::new("/proc")] {
-            let why = try_results(place).unwrap_err();
+    fn unwritable_results_directory_is_reported() {
+        let directory = tempfile::tempdir().unwrap();
+        assert_eq!(probe_results_directory(directory.path()), Ok(()));
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 0);
+        fs::write(directory.path().join(RESULTS), "a file").unwrap();
+        for place in [directory.path(), Path::new("/proc")] {
+            let why = probe_results_directory(place).unwrap_err();
             assert!(why.contains("`--results DIR`"), "{why}");
             assert!(why.contains(place.to_str().unwrap()), "{why}");
         }
     }
 
     #[test]
-    fn the_last_line_says_what_becomes_of_a_run_without_flags() {
+    fn default_run_omits_unavailable_faults() {
         let here = |missing: &[FaultClass]| {
             let rows = FaultClass::ALL.map(|class| {
                 if missing.contains(&class) {
@@ -167,28 +172,19 @@ mod tests {
                     row(class, Ok("seen"))
                 }
             });
-            last_line(&default_run(&rows))
+            default_run(&rows)
         };
-        let works = "run        yes  `ordeal run` works here";
-        assert_eq!(here(&[]), format!("{works}\n"));
-        // What it has not, nobody misses.
-        assert_eq!(
-            here(&[FaultClass::Clock, FaultClass::Memory]),
-            format!("{works}\n")
-        );
+        assert_eq!(here(&[]), Ok(Vec::new()));
+        // This plan has no such faults, so nothing is omitted.
+        let unused = [FaultClass::Clock, FaultClass::Memory];
+        assert_eq!(here(&unused), Ok(Vec::new()));
         let disks = [FaultClass::PowerLoss, FaultClass::Disk, FaultClass::Damage];
-        let without = here(&disks);
-        assert!(
-            without.starts_with(&format!("{works}, without ")),
-            "{without}"
-        );
-        assert!(
-            without.contains("power-loss") && without.contains("disk"),
-            "{without}"
-        );
-        let fails = "run        NO   `ordeal run` does not work here: it needs partition";
-        assert!(here(&[FaultClass::Partition]).starts_with(fails));
-        // Of two means one is enough.
+        let omitted = here(&disks).unwrap();
+        assert!(omitted.contains(&FaultClass::PowerLoss) && omitted.contains(&FaultClass::Disk));
+        assert!(here(&[FaultClass::Partition]).is_err());
+        let cases = [&[][..], &disks, &[FaultClass::Partition]];
+        insta::assert_snapshot!(cases.map(|missing| last_line(&here(missing))).concat());
+        // One working backend is enough.
         let filtered = [
             row(FaultClass::Disk, Err("no FUSE")),
             row(FaultClass::Disk, Ok("seen")),
@@ -201,24 +197,15 @@ mod tests {
     }
 
     #[test]
-    fn a_row_says_what_how_and_what_was_seen_or_what_helps() {
+    fn failed_row_shows_reason_and_remedy() {
         let row = Row {
             fault: FaultClass::Kill,
             backend: None,
             effects: Vec::new(),
             mechanism: "SIGKILL",
             probe: "kill a process".into(),
-            result: Err("no TUN; `sudo modprobe tun`".into()),
+            result: Err("TUN devices are not available\nrun `sudo modprobe tun`".into()),
         };
-        let told = row_text(&row);
-        let lines: Vec<&str> = told.lines().map(str::trim).collect();
-        assert_eq!(
-            lines,
-            [
-                "kill       NO   SIGKILL",
-                "tried: kill a process",
-                "no TUN; `sudo modprobe tun`"
-            ]
-        );
+        insta::assert_snapshot!(row_text(&row));
     }
 }

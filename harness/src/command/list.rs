@@ -1,4 +1,4 @@
-//! `ordeal list`: what there is to choose from.
+//! `ordeal list`: prints the available targets, workloads, nemeses and scenarios.
 
 use crate::console::{end, print};
 use crate::plan;
@@ -11,19 +11,16 @@ use ordeal_nemesis::planner::Nemesis;
 use ordeal_workloads::WorkloadName;
 use std::fmt::Display;
 
-/// Prints targets, workloads, nemeses and defects, and what `ordeal check` knows.
+/// Prints every name that the other commands accept, with a summary of each.
 pub(crate) fn list(targets: &Targets) -> Exit {
     end(print(&all(targets)), Exit::Valid)
 }
 
 fn all(targets: &Targets) -> String {
     let mut out = section("targets", targets.iter().map(|t| (t.name(), t.summary())));
-    let systems: Vec<Description> = described(targets).collect();
+    let systems: Vec<Description> = built_in_systems(targets).collect();
     let needs = systems.iter().map(|one| (&one.name, one.in_words()));
-    out += &section(
-        "targets that are described already, with what they need",
-        needs,
-    );
+    out += &section("built-in systems and their requirements", needs);
     for system in systems.iter().filter(|system| !system.options.is_empty()) {
         let options = system.options.iter();
         let options = options.map(|(name, choice)| (name, choice.in_words()));
@@ -31,45 +28,48 @@ fn all(targets: &Targets) -> String {
     }
     let workloads = WorkloadName::all();
     let workloads = workloads.map(|w| (w.as_str(), format!("{} ({})", w.summary(), w.functions())));
-    out += &section("workloads, with what a target has to serve", workloads);
+    out += &section("workloads and their operations", workloads);
     let served = served_by_each(targets).into_iter().map(|(name, served)| {
         let names: Vec<&str> = served.into_iter().map(WorkloadName::as_str).collect();
         (name, names.join(", "))
     });
-    out += &section("workloads that each target serves", served);
+    out += &section("workloads supported by each target", served);
     out += &section("nemeses", Nemesis::ALL.map(|n| (n.name(), n.description())));
     out += &section("scenarios", plan::summaries());
     for target in targets.iter() {
         let orders = target.orders(&[]).into_iter();
         let orders: Vec<String> = orders.map(|kind| kind.to_string()).collect();
         let takes = if orders.is_empty() {
-            "none: no fault can be about its members, leaders or logs".to_owned()
+            "none".to_owned()
         } else {
             orders.join(", ")
         };
-        let title = format!("orders of an administrator that {} takes", target.name());
+        let title = format!("admin commands supported by {}", target.name());
         out += &section(&title, [("", takes)]);
-        out += &section(&format!("defects of {}", target.name()), target.defects());
+        out += &section(
+            &format!("seeded defects of {}", target.name()),
+            target.defects(),
+        );
     }
     let models = ModelName::ALL.iter().map(|(name, m)| (name, m.summary()));
-    out += &section("models that check knows", models);
+    out += &section("models for `ordeal check`", models);
     let formats = Format::ALL.map(|(name, format)| (name, format.summary()));
-    out + &section("formats that check reads", formats)
+    out + &section("history formats for `ordeal check`", formats)
 }
 
-/// The ready-made descriptions whose name no target has taken.
-fn described(targets: &Targets) -> impl Iterator<Item = Description> {
+/// Returns the built-in systems, except those shadowed by a Rust target of the same name.
+fn built_in_systems(targets: &Targets) -> impl Iterator<Item = Description> {
     let free = ready_made_names().filter(|name| targets.get(name).is_none());
     free.filter_map(ready_made)
 }
 
-/// Every target with the workloads that it serves.
+/// Returns each target with the workloads that it supports.
 fn served_by_each(targets: &Targets) -> Vec<(String, Vec<WorkloadName>)> {
     let own = targets
         .iter()
         .map(|target| (target.name().to_owned(), target.serves()));
-    let described = described(targets).map(|system| (system.name, system.workloads));
-    let all = own.chain(described).map(|(name, served)| {
+    let built_in_systems = built_in_systems(targets).map(|system| (system.name, system.workloads));
+    let all = own.chain(built_in_systems).map(|(name, served)| {
         let workloads = WorkloadName::all().filter(|workload| workload.is_served(&served));
         (name, workloads.collect())
     });
@@ -97,9 +97,9 @@ mod tests {
 
     const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/systems.md");
 
-    /// `INSTA_UPDATE=always` writes it anew.
+    /// `INSTA_UPDATE=always` regenerates the table.
     #[test]
-    fn the_manual_says_which_target_serves_which_workload() {
+    fn documented_workload_table_is_current() {
         let each = served_by_each(&Targets::default());
         let names = each.iter().map(|(name, _)| format!(" `{name}` |"));
         let mut table = format!(
@@ -119,14 +119,14 @@ mod tests {
         }
         let manual = fs::read_to_string(MANUAL).unwrap();
         let (before, rest) = manual.split_once("<!-- served -->\n").unwrap();
-        let (there, after) = rest.split_once("<!-- end -->").unwrap();
+        let (current, after) = rest.split_once("<!-- end -->").unwrap();
         if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
             let manual = format!("{before}<!-- served -->\n{table}<!-- end -->{after}");
             return fs::write(MANUAL, manual).unwrap();
         }
         assert!(
-            there == table,
-            "`INSTA_UPDATE=always cargo test -p ordeal --lib the_manual_says` writes {MANUAL} anew"
+            current == table,
+            "the table in {MANUAL} is stale; regenerate it with INSTA_UPDATE=always"
         );
     }
 }

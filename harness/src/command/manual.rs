@@ -1,5 +1,5 @@
-//! `ordeal completions` and `ordeal man`: what the command line's own definition says, in the words
-//! of a shell and of `man`.
+//! `ordeal completions` and `ordeal man`: generates shell completions and man pages from the clap
+//! definition.
 
 use crate::args::{Cli, CompletionsArgs, ManArgs};
 use crate::console::{end, print};
@@ -12,7 +12,7 @@ use clap::{Arg, Command, CommandFactory};
 use clap_complete::Shell;
 use std::fs;
 
-/// Prints what the shell has to know to complete a command line of ours.
+/// Prints the completion script for a shell.
 pub(crate) fn completions(args: &CompletionsArgs, targets: &Targets) -> Exit {
     let names = NameCompletions {
         shell: args.shell,
@@ -24,7 +24,7 @@ pub(crate) fn completions(args: &CompletionsArgs, targets: &Targets) -> Exit {
     end(print(&String::from_utf8_lossy(&script)), Exit::Valid)
 }
 
-/// Writes a page for the program and one for each command.
+/// Writes a man page for the program and for each subcommand.
 pub(crate) fn man(args: &ManArgs) -> Result<Exit, Failure> {
     let (dir, shown) = (&args.dir, printable::path(&args.dir));
     let unwritten = |error| Failure::harness(format!("cannot write man pages to {shown}: {error}"));
@@ -33,14 +33,14 @@ pub(crate) fn man(args: &ManArgs) -> Result<Exit, Failure> {
     Ok(Exit::Valid)
 }
 
-/// The names that a flag takes which clap knows as any text: a beginning of one is enough there.
+/// Supplies completions for flags that clap parses as free text, because they accept prefixes.
 struct NameCompletions<'a> {
     shell: Shell,
     targets: &'a Targets,
 }
 
 impl NameCompletions<'_> {
-    /// The command with these names, and without what only the harness says to itself.
+    /// Returns `command` with those completions, and without hidden flags and subcommands.
     fn shown(&self, command: &Command) -> Command {
         let args = command.get_arguments().filter(|arg| !arg.is_hide_set());
         let parts = command.get_subcommands().filter(|part| !part.is_hide_set());
@@ -61,7 +61,7 @@ impl NameCompletions<'_> {
             }
             "like" => owned(system::ready_made_names()),
             "plan" if is_scenario => owned(plan::summaries().into_iter().map(|(name, _)| name)),
-            // It may be a path, too: only bash goes on to files where no name fits.
+            // A target may also be a path, and only bash falls back to file names.
             "target" if self.shell == Shell::Bash => owned(self.targets.names()),
             _ => return arg.clone(),
         };

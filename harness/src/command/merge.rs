@@ -1,4 +1,4 @@
-//! `ordeal merge`: the parts of a campaign that several machines have done, as one.
+//! `ordeal merge`: combines the shards of a campaign into one summary.
 
 use super::campaign::{CASES, JOURNAL, name_of, publish};
 use crate::args::MergeArgs;
@@ -9,30 +9,31 @@ use crate::verdict::Exit;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-/// Merges the parts, and tells the whole.
+/// Merges the shards' journals, and prints and writes the summary.
 pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     let (mut cases, mut outcomes) = (None::<Vec<CaseEntry>>, Vec::<CaseOutcome>::new());
     let mut parts = Vec::new();
     for part in &args.parts {
         let shown = printable::path(part);
-        let no_part = |error| Failure::usage(format!("{shown} is no campaign's folder: {error}"));
+        let no_part =
+            |error| Failure::usage(format!("{shown} is not a campaign directory: {error}"));
         let own = lines(&part.join(CASES)).map_err(no_part)?;
         match &cases {
             _ if own.is_empty() => {
                 let list = printable::path(&part.join(CASES));
-                let why = format!("{list} lists no runs: do that part again");
+                let why = format!("{list} lists no runs; run that shard again");
                 return Err(Failure::usage(why));
             }
             Some(cases) if *cases != own => {
                 let first = printable::path(&args.parts[0]);
                 return Err(Failure::usage(format!(
-                    "{first} and {shown} are of different campaigns: their lists of runs differ"
+                    "{first} and {shown} belong to different campaigns: their lists of runs differ"
                 )));
             }
             _ => cases = Some(own),
         }
         let journal = part.join(JOURNAL);
-        // A part may have had nothing to do.
+        // A shard may have had no runs.
         let done = if journal.exists() {
             lines(&journal).map_err(no_part)?
         } else {
@@ -40,16 +41,16 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
         };
         parts.push((part.canonicalize().map_err(no_part)?, done));
     }
-    // Where it cannot be made, that is said once the parts are told.
+    // If the directory cannot be created, the error is reported after the summary.
     let into = fs::create_dir_all(&args.into).and_then(|()| args.into.canonicalize());
     let into = into.unwrap_or_else(|_| absolute(&args.into));
     let name = parts
         .first()
         .map_or(String::new(), |(part, _)| name_of(part));
     for (part, done) in parts {
-        let way = way(&into, &part);
+        let relative_path = relative_path(&into, &part);
         outcomes.extend(done.into_iter().map(|outcome: CaseOutcome| CaseOutcome {
-            kept: outcome.kept.as_ref().map(|kept| way.join(kept)),
+            kept: outcome.kept.as_ref().map(|kept| relative_path.join(kept)),
             ..outcome
         }));
     }
@@ -60,17 +61,17 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
         (CASES, to_lines(&cases)),
     ];
     let missing = summary.planned - summary.runs.len();
-    let left = (missing > 0).then(|| format!("{missing} runs are in none of the folders"));
+    let left = (missing > 0).then(|| format!("{missing} runs are missing from these shards"));
     let exit = publish(&into, &name, &summary, left.as_deref(), files);
     Ok(match missing {
         0 => exit,
-        // What nobody has done is no pass.
+        // Missing runs must not pass.
         _ => exit.worse(Exit::Undecided),
     })
 }
 
-/// The way from one folder to another, both from the root on.
-fn way(from: &Path, to: &Path) -> PathBuf {
+/// Returns the relative path from `from` to `to`, both of which must be absolute.
+fn relative_path(from: &Path, to: &Path) -> PathBuf {
     let (from, to): (Vec<Component<'_>>, Vec<_>) =
         (from.components().collect(), to.components().collect());
     let same = from
@@ -87,23 +88,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_way_goes_up_and_down_again() {
-        let told = |from: &str, to: &str| way(Path::new(from), Path::new(to)).display().to_string();
-        assert_eq!(told("/a/merged", "/a/shard-1"), "../shard-1");
-        assert_eq!(told("/a", "/a/b/c"), "b/c");
-        assert_eq!(told("/a/b", "/a/b"), "");
-        assert_eq!(told("/x/y", "/z"), "../../z");
+    fn relative_path_ascends_and_descends() {
+        let relative = |from: &str, to: &str| {
+            relative_path(Path::new(from), Path::new(to))
+                .display()
+                .to_string()
+        };
+        assert_eq!(relative("/a/merged", "/a/shard-1"), "../shard-1");
+        assert_eq!(relative("/a", "/a/b/c"), "b/c");
+        assert_eq!(relative("/a/b", "/a/b"), "");
+        assert_eq!(relative("/x/y", "/z"), "../../z");
     }
 
     #[test]
-    fn a_part_without_runs_is_no_pass() {
+    fn shard_without_runs_is_rejected() {
         let part = tempfile::tempdir().unwrap();
         fs::write(part.path().join(CASES), "").unwrap();
         let args = MergeArgs {
             parts: vec![part.path().to_owned()],
             into: part.path().join("merged"),
         };
-        let refused = merge(&args).unwrap_err().to_string();
-        assert!(refused.contains("lists no runs"), "{refused}");
+        let error = merge(&args).unwrap_err();
+        assert_eq!(error.exit, Exit::Usage);
+        assert!(error.to_string().contains(CASES), "{error}");
     }
 }

@@ -1,13 +1,14 @@
-//! `ordeal mutants`: how many seeded defects do ordinary runs find that are told of none?
+//! `ordeal mutants`: measures how many seeded defects default runs detect.
 //!
 //! ```text
 //!   no defect   seed 1  ordeal run plan.toml  valid        a control
-//!   defect A    seed 1  ordeal run plan.toml  violated     found, by consistency and trace
+//!   defect A    seed 1  ordeal run plan.toml  violated     found by consistency and trace
 //!   defect A    seed 2  …
 //! ```
 //!
-//! Each run is a process of its own, with the very plan that `ordeal run --seed N` would have, and
-//! the defect in it. What it came to is one line of a journal: who stops and starts again goes on.
+//! Each run is a child process with the plan of `ordeal run --seed N` plus the defect, so the plan
+//! is not adapted to the defect. Outcomes are recorded in a journal, from which the command
+//! resumes.
 
 mod table;
 
@@ -24,27 +25,27 @@ use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// What came of one run; a line of the journal.
+/// One line of the journal.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct MutantOutcome {
-    /// None for a control.
+    /// The defect, or `None` for a control run.
     defect: Option<String>,
     seed: u64,
-    /// How long faults were to come and go, in milliseconds.
+    /// The planned length of the main phase, in milliseconds.
     time_ms: u64,
     /// The exit code of the run.
     exit: u8,
-    /// Which answers were `invalid`.
+    /// The check categories that were invalid.
     by: Vec<String>,
-    /// How long the main phase lasted: it ends when a violation is certain.
+    /// The actual length of the main phase, which stops at the first violation.
     took_ms: u64,
-    /// What the first of them says, or why the run is undecided.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    says: String,
+    /// The summary of the first invalid check, or the reason why the run is undecided.
+    #[serde(rename = "says", default, skip_serializing_if = "String::is_empty")]
+    summary: String,
 }
 
 impl MutantOutcome {
-    /// Whether the run told that something is wrong with the target.
+    /// Returns true if the run reported a safety or progress violation.
     fn has_found(&self) -> bool {
         matches!(self.exit, 1 | 3)
     }
@@ -54,16 +55,16 @@ impl MutantOutcome {
     }
 }
 
-/// One run to be done.
+/// A run to execute.
 #[derive(Clone, Debug)]
 struct MutantRun {
     defect: Option<String>,
     seed: u64,
 }
 
-/// Runs every defect with every seed, and prints what was found.
+/// Runs every defect with every seed, and prints the table of results.
 pub(crate) fn mutants(args: &MutantsArgs, targets: &Targets) -> Result<Exit, Failure> {
-    let table = tabled(args, targets)?;
+    let table = measure_and_write(args, targets)?;
     let printed = print(&table.text);
     Ok(if table.is_enough {
         end(printed, Exit::Valid)
@@ -72,20 +73,20 @@ pub(crate) fn mutants(args: &MutantsArgs, targets: &Targets) -> Result<Exit, Fai
     })
 }
 
-/// The table, written where it was asked for.
-fn tabled(args: &MutantsArgs, targets: &Targets) -> Result<table::Table, Failure> {
+/// Executes the runs, writes the table to its files, and returns it.
+fn measure_and_write(args: &MutantsArgs, targets: &Targets) -> Result<table::Table, Failure> {
     let page_with = |path: &Path, table: &str| {
         let shown = path.display();
-        let unfit = |why| Failure::usage(format!("cannot put the table into {shown}: {why}"));
+        let unfit = |why| Failure::usage(format!("cannot update the table in {shown}: {why}"));
         let page = fs::read_to_string(path).map_err(|error| unfit(error.to_string()))?;
         table::placed(&page, table).map_err(unfit)
     };
     let write = |path: &Path, text: &str| fs::write(path, text).map_err(Failure::writing(path));
     if let Some(path) = &args.update {
-        // Before the runs, which take long.
+        // Validate the file before the runs, which take a long time.
         page_with(path, "")?;
     }
-    let (outcomes, defects) = measured(args, targets)?;
+    let (outcomes, defects) = measure(args, targets)?;
     let table = table::table(&outcomes, &defects, args);
     write(&args.results.join("mutants.md"), &table.text)?;
     if let Some(path) = &args.update {
@@ -94,15 +95,15 @@ fn tabled(args: &MutantsArgs, targets: &Targets) -> Result<table::Table, Failure
     Ok(table)
 }
 
-/// A defect that was asked for.
+/// A seeded defect to test.
 struct Mutant {
     name: &'static str,
-    /// What it does wrong.
+    /// A description of the bug.
     summary: &'static str,
     notes: DefectNotes,
 }
 
-fn measured(
+fn measure(
     args: &MutantsArgs,
     targets: &Targets,
 ) -> Result<(Vec<MutantOutcome>, Vec<Mutant>), Failure> {
@@ -110,16 +111,17 @@ fn measured(
     let target = targets.get(&args.target);
     let Some(target) = target.filter(|target| !target.defects().is_empty()) else {
         let name = &args.target;
-        let why = format!("target {name} has no seeded defects; `ordeal list` tells which has");
+        let why = format!("target {name} has no seeded defects; see `ordeal list`");
         return Err(Failure::usage(why));
     };
     let all = target.defects();
     for name in &args.defects {
         names::exact("defect", name, all.iter().map(|(name, _)| *name))?;
     }
-    let is_asked =
-        |name: &str| args.defects.is_empty() || args.defects.iter().any(|asked| asked == name);
-    let defects = all.into_iter().filter(|(name, _)| is_asked(name));
+    let is_selected = |name: &str| {
+        args.defects.is_empty() || args.defects.iter().any(|selected| selected == name)
+    };
+    let defects = all.into_iter().filter(|(name, _)| is_selected(name));
     let mutant = |(name, summary)| Mutant {
         name,
         summary,
@@ -135,14 +137,14 @@ fn measured(
             runs.push(MutantRun { defect, seed });
         }
     }
-    let folder = args.results.join("mutants");
-    let _held = campaign::claim(&folder)?;
+    let directory = args.results.join("mutants");
+    let _held = campaign::claim(&directory)?;
     let path = args.results.join("mutants.jsonl");
     let runner = MutantRunner {
         args,
         targets,
         time_ms: args.time.as_millis(),
-        folder,
+        directory,
         pool: RunPool::new(None),
         journal: Journal::open(path.clone()).map_err(Failure::writing(&path))?,
     };
@@ -152,19 +154,19 @@ fn measured(
     Ok((outcomes, defects))
 }
 
-/// Where runs are done.
+/// Executes the runs and records their outcomes.
 struct MutantRunner<'a> {
     args: &'a MutantsArgs,
     targets: &'a Targets,
     time_ms: u64,
-    /// Where the runs are; nobody else does any there.
-    folder: PathBuf,
+    /// The locked parent directory of the runs.
+    directory: PathBuf,
     pool: RunPool,
     journal: Journal<MutantOutcome>,
 }
 
 impl MutantRunner<'_> {
-    /// Does all runs that are not done yet, several at once; the first failure ends it.
+    /// Executes the runs that are not in the journal. Stops at the first error.
     fn work(&self, runs: &[MutantRun]) -> Result<(), Failure> {
         let done = self.journal.done();
         let is_open =
@@ -172,7 +174,7 @@ impl MutantRunner<'_> {
         let open: Vec<MutantRun> = runs.iter().filter(is_open).cloned().collect();
         if open.len() < runs.len() {
             say(format_args!(
-                "ordeal: {} of {} runs are taken from {}; remove it to measure another build",
+                "ordeal: reusing {} of {} runs from {}; delete that file to measure a new build",
                 runs.len() - open.len(),
                 runs.len(),
                 self.journal.path().display()
@@ -185,14 +187,14 @@ impl MutantRunner<'_> {
         match self.pool.signal() {
             Some(signal) => Err(Failure::new(
                 Exit::Interrupted(signal),
-                "interrupted; the same command goes on",
+                "interrupted; repeat the command to resume",
             )),
             None => Ok(()),
         }
     }
 
-    /// The plan of an ordinary run with this seed, and the defect in it; and whether its faults may
-    /// be drawn again.
+    /// Returns the default plan for the run's seed with its defect enabled, and whether the
+    /// schedule may be regenerated.
     fn plan(&self, run: &MutantRun) -> Result<(String, bool), Failure> {
         let draft = Draft {
             target: Some(self.args.target.clone()),
@@ -209,25 +211,25 @@ impl MutantRunner<'_> {
 
     fn run(&self, run: &MutantRun) -> Result<JobResult<MutantRun>, Failure> {
         let name = run.defect.as_deref().unwrap_or("none");
-        // What was kept of shorter or longer runs stays.
-        let folder = format!("{name}-{}-{}ms", run.seed, self.time_ms);
-        let folder = self.folder.join(folder);
+        // The name includes the length, so that runs of other lengths are not overwritten.
+        let directory = format!("{name}-{}-{}ms", run.seed, self.time_ms);
+        let directory = self.directory.join(directory);
         let (plan, is_drawn) = self.plan(run)?;
-        let verdict = match campaign::run(&self.pool, &plan, is_drawn, &folder)? {
+        let verdict = match campaign::run(&self.pool, &plan, is_drawn, &directory)? {
             ChildRun::Judged(judged) => judged.1,
             ChildRun::Interrupted => return Ok(JobResult::default()),
-            ChildRun::Failed(says, _) => return Err(campaign::no_verdict(&says, &folder)),
+            ChildRun::Failed(summary, _) => return Err(campaign::no_verdict(&summary, &directory)),
         };
         if verdict.signal.is_some() {
             return Ok(JobResult::default());
         }
-        // A false alarm may not come back.
+        // Keep a false alarm, which may not recur.
         let is_suspect = run.defect.is_none() && verdict.exit() != Exit::Valid;
         if !self.args.keep && !is_suspect {
-            // What it left can be had again by its plan.
-            drop(fs::remove_dir_all(folder.join("runs")));
+            // The plan remains, so the run can be repeated.
+            drop(fs::remove_dir_all(directory.join("runs")));
         }
-        let (by, says): (_, Vec<_>) = found_by(&verdict).unzip();
+        let (by, summary): (_, Vec<_>) = found_by(&verdict).unzip();
         let unknown = verdict
             .answers()
             .find(|(_, answer)| answer.validity == Validity::Unknown);
@@ -239,18 +241,18 @@ impl MutantRunner<'_> {
             exit: verdict.exit().code(),
             by,
             took_ms: verdict.timing.main_ms,
-            says: says.into_iter().next().or(doubt).unwrap_or_default(),
+            summary: summary.into_iter().next().or(doubt).unwrap_or_default(),
         };
         say(table::line(&outcome));
-        let noted = self.journal.note(outcome);
+        let noted = self.journal.record(outcome);
         noted.map_err(Failure::writing(self.journal.path()))?;
         Ok(JobResult::default())
     }
 }
 
-/// What convicts the target, or says that it does not serve.
+/// Returns the category and summary of each invalid check, other than coverage.
 fn found_by(verdict: &Verdict) -> impl Iterator<Item = (String, String)> {
-    let told = verdict.answers().filter(|(axis, _)| *axis != "coverage");
-    let invalid = told.filter(|(_, answer)| answer.validity == Validity::Invalid);
+    let checks = verdict.answers().filter(|(axis, _)| *axis != "coverage");
+    let invalid = checks.filter(|(_, answer)| answer.validity == Validity::Invalid);
     invalid.map(|(axis, answer)| (axis.to_owned(), answer.summary.clone()))
 }

@@ -1,5 +1,4 @@
-//! `ordeal replay`: how often does a violation come back? `ordeal shrink`: what is the smallest
-//! plan that brings it back?
+//! `ordeal replay` measures how often a violation recurs, and `ordeal shrink` minimizes its plan.
 
 mod shrink;
 
@@ -16,7 +15,7 @@ use std::fmt::Display;
 use std::fs::File;
 use std::path::Path;
 
-/// The run, its verdict, and what is wrong with it.
+/// Opens `run` and returns it with its verdict and the signature of its violation.
 fn sought(run: &Path) -> Result<(StoredRun, Verdict, Signature), Failure> {
     let (mut opened, verdict) = open_judged(run)?;
     if let Some(system) = &mut opened.evidence.plan.system {
@@ -24,14 +23,14 @@ fn sought(run: &Path) -> Result<(StoredRun, Verdict, Signature), Failure> {
     }
     match Signature::of(&verdict, &opened.evidence)? {
         None => Err(Failure::usage(format!(
-            "nothing is wrong with {}: there is nothing to come back",
+            "run {} is valid, so there is no violation to reproduce",
             opened.folder.name()
         ))),
         Some(signature) => Ok((opened, verdict, signature)),
     }
 }
 
-/// Who does the runs of that one, and where; nobody else does any there while the file is open.
+/// Prepares to repeat `run` in the subdirectory `kind`, which stays locked while the file is open.
 fn replays<'a>(
     args: &RerunArgs,
     kind: &str,
@@ -39,46 +38,46 @@ fn replays<'a>(
     signature: Signature,
     pool: &'a RunPool,
 ) -> Result<(Replays<'a>, File), Failure> {
-    let folder = args.results.join(kind).join(run.folder.name());
-    let held = campaign::claim(&folder)?;
+    let directory = args.results.join(kind).join(run.folder.name());
+    let held = campaign::claim(&directory)?;
     let replays = Replays {
         pool,
-        folder,
+        directory,
         signature,
         parallelism: Parallelism::new(args.jobs),
     };
     Ok((replays, held))
 }
 
-/// Runs a plan many times, and tells how often the violation came back.
+/// Runs a plan repeatedly, and prints how often the violation recurred.
 pub(crate) fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
     let (opened, _, signature) = sought(&args.rerun.run)?;
     let pool = RunPool::new(None);
-    let what = format!("{}: {}", signature.axis, signature.kind.replace('_', " "));
+    let label = format!("{}: {}", signature.axis, signature.kind.replace('_', " "));
     let (replays, _held) = replays(&args.rerun, "replays", &opened, signature, &pool)?;
     let plan = opened.evidence.plan.to_toml();
-    let tell = |rate: Rate| {
+    let report = |rate: Rate| {
         say(format_args!(
-            "{what} came back in {} of {}",
+            "{label} recurred in {} of {} runs",
             rate.hits, rate.runs
         ));
     };
-    let measure = || replays.measure(&plan, args.times, |_| false, tell);
+    let measure = || replays.measure(&plan, args.times, |_| false, report);
     let (rate, worked) = pool.listening(measure).map_err(no_signals)?;
-    let mut text = format!("{what} came back in {rate}\n");
+    let mut text = format!("{label} recurred in {rate}\n");
     if rate.hits > 0 {
-        text += &format!("they are kept in {}\n", replays.folder.display());
+        text += &format!("those runs are in {}\n", replays.directory.display());
     }
     let exit = end(print(&text), ended(rate, pool.signal()));
     let failed = worked.err().map(Failure::report);
     Ok(failed.map_or(exit, |failed| exit.worse(failed)))
 }
 
-/// What came back did, whatever became of the other runs.
+/// Returns the exit status. A single recurrence is a violation, regardless of the other runs.
 fn ended(rate: Rate, signal: Option<u8>) -> Exit {
     let exit = match rate {
         Rate { hits: 1.., .. } => Exit::Violated,
-        // Whoever asks whether it is mended has learnt nothing.
+        // Undecided runs do not show that the bug is fixed.
         Rate { runs: 0, .. } => Exit::Undecided,
         _ => Exit::Valid,
     };
@@ -86,7 +85,7 @@ fn ended(rate: Rate, signal: Option<u8>) -> Exit {
 }
 
 fn no_signals(error: impl Display) -> Failure {
-    Failure::harness(format!("cannot listen to signals: {error}"))
+    Failure::harness(format!("cannot install signal handlers: {error}"))
 }
 
 #[cfg(test)]
@@ -94,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn runs_that_are_all_undecided_are_no_pass() {
+    fn only_undecided_runs_do_not_pass() {
         assert_eq!(ended(Rate::default(), None), Exit::Undecided);
         assert_eq!(ended(Rate { hits: 0, runs: 1 }, None), Exit::Valid);
     }

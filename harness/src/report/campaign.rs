@@ -1,5 +1,5 @@
-//! A campaign on one page, in one Markdown summary, in one JUnit file and on the terminal: what
-//! looks alike is told once, with its shortest run.
+//! Renders a campaign as HTML, Markdown, JUnit XML and terminal text. Runs with the same signature
+//! are grouped, shortest first.
 
 mod junit;
 mod markdown;
@@ -11,24 +11,24 @@ pub(crate) use markdown::markdown;
 pub(crate) use page::page;
 pub(crate) use text::{line, text};
 
-use super::figure::{count, thousands};
 use super::sentence::title;
 use crate::campaign::{CaseOutcome, Group, Summary};
 use crate::verdict::Exit;
+use ordeal_checker::render::{counted, grouped};
 use std::cmp::Reverse;
 
-/// Everything that is told of a campaign.
+/// The input of the campaign renderers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CampaignView<'a> {
-    /// What it is called.
+    /// The campaign's name.
     pub(crate) name: &'a str,
-    /// What came of it.
+    /// The campaign's results.
     pub(crate) summary: &'a Summary,
-    /// Why runs are left that nobody has done, if so.
+    /// The reason why some runs have not finished, if any have not.
     pub(crate) left: Option<&'a str>,
 }
 
-/// What runs amount to, in a word.
+/// Returns the label for runs with the status `exit`.
 fn word(exit: Exit) -> &'static str {
     match exit {
         Exit::Valid => "valid",
@@ -40,29 +40,29 @@ fn word(exit: Exit) -> &'static str {
 }
 
 impl CampaignView<'_> {
-    /// All in a word and a sentence.
+    /// Returns the overall result and a summary of the counts.
     fn headline(&self) -> (&'static str, String) {
         let (exits, planned) = (self.summary.exits(), self.summary.planned);
-        let all = count(planned as u64, "run");
+        let all = counted(planned, "run");
         let done = match exits.len() {
             done if done == planned => all,
-            done => format!("{} of {all}", thousands(done as u64)),
+            done => format!("{} of {all}", grouped(done)),
         };
         let word = if exits.is_empty() {
-            "Nothing done"
+            "No results"
         } else {
             title(self.summary.exit())
         };
-        (word, format!("{done}: {}", in_words(&exits)))
+        (word, format!("{done}: {}", tally(&exits)))
     }
 }
 
-/// `2 violated, 12 valid`: the worst first.
-fn in_words(exits: &[Exit]) -> String {
+/// Counts runs by status, most severe first: `2 violated, 12 valid`.
+fn tally(exits: &[Exit]) -> String {
     let mut exits = exits.to_vec();
     exits.sort_by_key(|exit| Reverse(exit.severity()));
     let each = exits.chunk_by(Exit::eq);
-    let each = each.map(|same| format!("{} {}", thousands(same.len() as u64), word(same[0])));
+    let each = each.map(|same| format!("{} {}", grouped(same.len()), word(same[0])));
     if exits.is_empty() {
         "none yet".to_owned()
     } else {
@@ -70,7 +70,7 @@ fn in_words(exits: &[Exit]) -> String {
     }
 }
 
-/// `consistency: nonlinearizable, after a partition`.
+/// Returns the heading of a group: `consistency: nonlinearizable (partition)`.
 fn heading(group: &Group) -> String {
     let signature = &group.signature;
     let kind = signature.kind.replace(['_', '-'], " ");
@@ -80,7 +80,7 @@ fn heading(group: &Group) -> String {
     }
 }
 
-/// Where the report of a run is, seen from the campaign's folder.
+/// Returns the path of a run's report, or of its log, relative to the campaign directory.
 fn report_of(run: &CaseOutcome) -> Option<String> {
     let kept = run.kept.as_ref()?;
     let file = if run.is_judged() {
@@ -103,34 +103,30 @@ mod tests {
         way(&CampaignView {
             name: "nightly <1>",
             summary: &summary,
-            left: Some("the budget of 1h is spent"),
+            left: Some("the time budget of 1h ran out"),
         })
     }
 
     #[test]
-    fn every_form_says_how_many_and_leads_to_the_shortest_run_of_each_kind() {
-        let parts = [
-            "5 of 6 runs: 3 violated, 1 undecided, 1 valid",
-            "the budget of 1h is spent",
-            "consistency: nonlinearizable (partition)",
-        ];
+    fn every_format_links_the_shortest_run_first() {
+        insta::assert_snapshot!("text", render(text));
+        insta::assert_snapshot!("markdown", render(markdown));
         for form in [render(page), render(markdown), render(text)] {
-            for part in parts {
-                assert!(form.contains(part), "{part} in {form}");
-            }
-            let place = |case: &str| form.find(&format!("cases/{case}/runs/latest/report.html"));
+            assert!(
+                form.contains("1h") && form.contains("nonlinearizable"),
+                "{form}"
+            );
+            let position = |case: &str| form.find(&format!("cases/{case}/runs/latest/report.html"));
             let (short, long) = (
-                place("raft-register-mixed-3"),
-                place("raft-register-mixed-2"),
+                position("raft-register-mixed-3"),
+                position("raft-register-mixed-2"),
             );
             assert!(
                 short.is_some() && (long.is_none() || short < long),
                 "{form}"
             );
         }
-        assert!(
-            render(page).contains("The shortest run: <a href=\"./cases/raft-register-mixed-3/")
-        );
+        assert!(render(page).contains("<a href=\"./cases/raft-register-mixed-3/"));
         assert!(!render(page).contains("<1>"));
     }
 
@@ -142,7 +138,7 @@ mod tests {
             xml.contains("tests=\"5\" failures=\"3\" errors=\"1\""),
             "{xml}"
         );
-        assert_eq!(xml.matches("<testcase ").count(), 5);
+        assert_eq!(xml.matches("<testcase ").counted(), 5);
         assert!(xml.contains("name=\"raft-set-mixed-2\""), "{xml}");
     }
 }

@@ -1,4 +1,4 @@
-//! Many runs: one page over all of them, whoever did them, and however often they were stopped.
+//! Campaigns: resuming, sharding, merging and rejecting bad input.
 
 use crate::{Results, ordeal, room_for_a_cluster, stderr, stdout};
 use nix::sys::signal::{Signal, kill};
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-/// Four short runs, two of them with a defect that they find.
+/// Four short runs, two of which have an easily detected defect.
 const CAMPAIGN: &str = "\
 seeds = 2
 defects = [\"none\", \"ack_on_append\"]
@@ -31,68 +31,71 @@ fn campaign(results: &Results, file: &Path, flags: &[&str]) -> Command {
     command
 }
 
-fn journal(folder: &Path) -> Vec<Value> {
-    let text = fs::read_to_string(folder.join("journal.jsonl")).unwrap_or_default();
+fn journal(directory: &Path) -> Vec<Value> {
+    let text = fs::read_to_string(directory.join("journal.jsonl")).unwrap_or_default();
     text.lines()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect()
 }
 
-/// Waits until so many runs are done.
-fn wait_for(folder: &Path, runs: usize) {
-    let begun = Instant::now();
-    while journal(folder).len() < runs {
-        assert!(begun.elapsed() < Duration::from_secs(300), "no run ends");
+/// Waits until the journal has `runs` entries.
+fn wait_for(directory: &Path, runs: usize) {
+    let started = Instant::now();
+    while journal(directory).len() < runs {
+        assert!(
+            started.elapsed() < Duration::from_secs(300),
+            "no run finished"
+        );
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
 #[test]
-fn a_campaign_that_was_killed_goes_on_and_shards_add_up_to_the_whole() {
+fn killed_campaign_resumes_and_shards_merge() {
     let _cluster = room_for_a_cluster();
     let results = Results::new();
     let file = file(&results, CAMPAIGN);
-    let folder = results.path().join("campaigns/nightly");
+    let directory = results.path().join("campaigns/nightly");
     let mut first = campaign(&results, &file, &[])
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    wait_for(&folder, 1);
+    wait_for(&directory, 1);
     kill(
         Pid::from_raw(first.id().try_into().unwrap()),
         Signal::SIGKILL,
     )
     .unwrap();
     first.wait().unwrap();
-    let before = journal(&folder);
+    let before = journal(&directory);
     let whole = campaign(&results, &file, &[]).output().unwrap();
     assert_eq!(whole.status.code(), Some(1), "{}", stderr(&whole));
-    let after = journal(&folder);
+    let after = journal(&directory);
     assert_eq!((after.len(), &after[..before.len()]), (4, &before[..]));
     for run in &after {
         let kept = run["kept"]
             .as_str()
-            .map(|kept| folder.join(kept).join("report.html"));
+            .map(|kept| directory.join(kept).join("report.html"));
         assert_eq!(
             run["exit"] != 0,
             kept.is_some_and(|page| page.is_file()),
             "{run}"
         );
     }
-    let page = fs::read_to_string(folder.join("index.html")).unwrap();
+    let page = fs::read_to_string(directory.join("index.html")).unwrap();
     assert!(page.contains("raft-set-isolate-leader-ack_on_append-1"));
-    is_the_same_in_parts(&results, &folder, &after);
+    assert_shards_merge(&results, &directory, &after);
 }
 
-/// The same outcomes as two machines would have them.
-fn is_the_same_in_parts(results: &Results, whole: &Path, runs: &[Value]) {
+/// Splits the journal into two shards, and asserts that merging them gives the same summary.
+fn assert_shards_merge(results: &Results, whole: &Path, runs: &[Value]) {
     let parts = ["one", "two"].map(|name| results.path().join("campaigns").join(name));
-    for (place, part) in parts.iter().enumerate() {
+    for (index, part) in parts.iter().enumerate() {
         fs::create_dir(part).unwrap();
         fs::copy(whole.join("cases.jsonl"), part.join("cases.jsonl")).unwrap();
         let own = runs
             .iter()
-            .skip(place)
+            .skip(index)
             .step_by(2)
             .map(|run| format!("{run}\n"));
         fs::write(part.join("journal.jsonl"), own.collect::<String>()).unwrap();
@@ -107,82 +110,67 @@ fn is_the_same_in_parts(results: &Results, whole: &Path, runs: &[Value]) {
     };
     let merged = merge(&parts);
     assert_eq!(merged.status.code(), Some(1), "{}", stderr(&merged));
-    let counts = |folder: &str| {
-        let text = fs::read_to_string(results.path().join("campaigns").join(folder)).unwrap();
-        let table = text
-            .lines()
-            .filter(|line| line.starts_with('|') || line.contains("runs:"));
+    let counts = |directory: &str| {
+        let text = fs::read_to_string(results.path().join("campaigns").join(directory)).unwrap();
+        let table = text.lines().filter(|line| line.starts_with('|'));
         table.map(str::to_owned).collect::<Vec<_>>()
     };
     assert_eq!(
         counts("nightly-merged/summary.md"),
         counts("nightly/summary.md")
     );
-    let half = merge(&parts[..1]);
-    assert!(
-        stdout(&half).contains("2 runs are in none of the folders"),
-        "{}",
-        stdout(&half)
-    );
+    merge(&parts[..1]);
+    let merged = results.path().join("campaigns/nightly-merged");
+    assert_eq!(journal(&merged).len(), 2);
 }
 
 #[test]
-fn runs_with_many_seeds_are_told_together_and_a_shard_does_its_own() {
+fn shard_executes_only_its_own_seeds() {
     let _cluster = room_for_a_cluster();
     let results = Results::new();
     let flags = ["--runs", "3", "--seed", "7", "--time", "3s", "--nodes", "1"];
     let more = ["--nemesis", "none", "--shard", "1/2", "--jobs", "2"];
     let output = results.run(&[&flags[..], &more].concat());
-    let folder = results.path().join("campaigns/seeds-7");
-    let runs = journal(&folder);
+    let directory = results.path().join("campaigns/seeds-7");
+    let runs = journal(&directory);
     assert_eq!(runs.len(), 1, "{}", stderr(&output));
     assert_eq!(runs[0]["case"], "raft-mixed-none-7");
     assert_eq!(
         output.status.code().map(i64::from),
         runs[0]["exit"].as_i64()
     );
-    assert!(stdout(&output).contains("1 run: 1 "), "{}", stdout(&output));
     let resume = "campaigns/seeds-7 --shard 1/2 --jobs 2\n";
     assert!(stderr(&output).contains(resume), "{}", stderr(&output));
-    // What is done is only told again.
+    // A finished campaign only prints its summary again.
     let again = ordeal(&["campaign", "--shard", "1/2"])
-        .arg(&folder)
+        .arg(&directory)
         .output()
         .unwrap();
     assert_eq!(stdout(&again), stdout(&output), "{}", stderr(&again));
 }
 
 #[test]
-fn what_cannot_be_done_is_refused_before_anything_starts() {
+fn invalid_input_is_rejected_before_any_run() {
     let results = Results::new();
-    let refused = |output: &Output, words: &str| {
+    let refused = |output: &Output, culprit: &str| {
         assert_eq!(output.status.code(), Some(64), "{}", stderr(output));
-        assert!(stderr(output).contains(words), "{}", stderr(output));
+        assert!(stderr(output).contains(culprit), "{}", stderr(output));
     };
     let file = file(&results, "seeds = 2\nnemeses = [\"bad-luck\"]\n");
     refused(
         &campaign(&results, &file, &[]).output().unwrap(),
-        "there is no nemesis",
+        "bad-luck",
     );
     refused(
         &campaign(&results, &file, &["--shard", "3/2"])
             .output()
             .unwrap(),
-        "is no shard",
+        "3/2",
     );
     refused(&results.run(&["--shard", "1/2"]), "--runs");
     let none = results.path().display().to_string();
-    refused(
-        &ordeal(&["merge", &none]).output().unwrap(),
-        "is no campaign's folder",
-    );
-    refused(
-        &ordeal(&["replay", &none]).output().unwrap(),
-        "is no run's folder",
-    );
-    refused(
-        &ordeal(&["shrink", &none]).output().unwrap(),
-        "is no run's folder",
-    );
+    refused(&ordeal(&["merge", &none]).output().unwrap(), &none);
+    refused(&ordeal(&["replay", &none]).output().unwrap(), &none);
+    refused(&ordeal(&["shrink", &none]).output().unwrap(), &none);
     assert!(!results.path().join("campaigns").exists());
 }

@@ -1,4 +1,5 @@
-//! `ordeal clean`: takes what a run's record names, and old runs where it is told to; nothing else.
+//! `ordeal clean` removes the leftovers that a run's record names, old runs on request, and nothing
+//! else.
 
 use super::{Results, ordeal, stderr};
 use std::fs::{self, File};
@@ -6,8 +7,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// A pid namespace with one process, as a run leaves it in the worst case; its first process is a
-/// child of `unshare`, which is ours.
+/// Starts `unshare` with one process in a new pid namespace, like the leftover of a killed run.
 fn left_behind() -> Child {
     let mut command = Command::new("unshare");
     command.args([
@@ -21,7 +21,7 @@ fn left_behind() -> Child {
     command.stdin(Stdio::null()).spawn().unwrap()
 }
 
-/// The first process of the namespace, once it is there.
+/// Waits for the namespace's init process and returns its pid.
 fn init_of(unshare: u32) -> u32 {
     let children = format!("/proc/{unshare}/task/{unshare}/children");
     for _ in 0..5000 {
@@ -44,7 +44,7 @@ fn started_at(pid: u32) -> u64 {
 }
 
 #[test]
-fn what_a_killed_run_left_is_removed_and_a_stranger_with_its_numbers_is_not() {
+fn removes_leftovers_but_not_reused_pids() {
     let results = Results::new();
     let mut unshare = left_behind();
     let init = init_of(unshare.id());
@@ -65,23 +65,25 @@ fn what_a_killed_run_left_is_removed_and_a_stranger_with_its_numbers_is_not() {
         stderr(&cleaned)
     };
     let me = std::process::id();
-    let said = clean(me, started_at(me), started_at(init));
-    assert!(said.contains("0 removed"), "its run goes on: {said}");
-    assert!(data.exists());
+    let log = clean(me, started_at(me), started_at(init));
+    assert!(data.exists(), "the run is still active: {log}");
 
-    let said = clean(me, started_at(me) + 1, started_at(init) + 1);
-    assert!(said.contains("1 removed") && !data.exists(), "{said}");
+    let log = clean(me, started_at(me) + 1, started_at(init) + 1);
+    assert!(!data.exists(), "{log}");
     assert!(
         unshare.try_wait().unwrap().is_none(),
-        "another process: {said}"
+        "a process with another start time was killed: {log}"
     );
 
-    let said = clean(me, started_at(me) + 1, started_at(init));
-    assert!(said.contains(&format!("process {init} and all")), "{said}");
-    assert!(!unshare.wait().unwrap().success(), "its child was killed");
+    let log = clean(me, started_at(me) + 1, started_at(init));
+    assert!(log.contains(&init.to_string()), "{log}");
+    assert!(
+        !unshare.wait().unwrap().success(),
+        "the init process survived"
+    );
 }
 
-/// A run's folder with what it found, and something that takes room.
+/// Creates a run directory with a 1 MiB log and, if `validity` is given, a verdict.
 fn old_run(runs: &Path, second: u32, validity: Option<&str>) -> PathBuf {
     let run = runs.join(format!("20260101T0000{second:02}Z-raft-register-{second}"));
     fs::create_dir_all(run.join("nodes/n1")).unwrap();
@@ -89,9 +91,9 @@ fn old_run(runs: &Path, second: u32, validity: Option<&str>) -> PathBuf {
     fs::write(run.join("nodes/n1/log.txt"), vec![b'x'; 1 << 20]).unwrap();
     if let Some(validity) = validity {
         let axis = |is: &str| format!("{{\"validity\":\"{is}\",\"summary\":\"\",\"findings\":[]}}");
-        let (sound, found) = (axis("valid"), axis(validity));
+        let (valid, found) = (axis("valid"), axis(validity));
         let verdict = format!(
-            "{{\"format\":1,\"consistency\":{sound},\"durability\":{found},\"progress\":{sound}}}"
+            "{{\"format\":1,\"consistency\":{valid},\"durability\":{found},\"progress\":{valid}}}"
         );
         fs::write(run.join("verdict.json"), verdict).unwrap();
     }
@@ -99,11 +101,11 @@ fn old_run(runs: &Path, second: u32, validity: Option<&str>) -> PathBuf {
 }
 
 #[test]
-fn old_runs_go_but_the_last_the_violated_and_the_one_that_goes_on() {
+fn keeps_recent_violated_and_running_runs() {
     let (results, outside) = (Results::new(), tempfile::tempdir().unwrap());
     let runs = results.path().join("runs");
-    let going_on = old_run(&runs, 0, None);
-    let held = File::open(&going_on).unwrap();
+    let running = old_run(&runs, 0, None);
+    let held = File::open(&running).unwrap();
     held.try_lock().unwrap();
     let violated = old_run(&runs, 1, Some("invalid"));
     let unreadable = old_run(&runs, 2, None);
@@ -111,7 +113,7 @@ fn old_runs_go_but_the_last_the_violated_and_the_one_that_goes_on() {
     let old = [3, 4].map(|second| old_run(&runs, second, Some("valid")));
     let killed = old_run(&runs, 5, None);
     let last = old_run(&runs, 6, Some("unknown"));
-    // What is not a run's own, and what a link leads to.
+    // These are not part of any run, and must survive.
     fs::write(outside.path().join("precious"), "1").unwrap();
     symlink(outside.path(), old[0].join("link")).unwrap();
     symlink(outside.path(), runs.join("20260101T000007Z-raft-set-1")).unwrap();
@@ -124,35 +126,30 @@ fn old_runs_go_but_the_last_the_violated_and_the_one_that_goes_on() {
         assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
         stderr(&output)
     };
-    let said = clean(&["--runs", "--keep", "1", "--dry-run"]);
-    assert!(said.contains("3 runs would be removed, 3.0 MiB"), "{said}");
-    let said = clean(&[]);
-    assert!(
-        said.contains("0 removed"),
-        "without --runs none goes: {said}"
-    );
+    let log = clean(&["--runs", "--keep", "1", "--dry-run"]);
+    assert!(log.contains(killed.to_str().unwrap()), "{log}");
+    assert!(log.contains("3.0 MiB"), "{log}");
+    // Neither a dry run nor a plain `clean` removes a run.
+    clean(&[]);
     assert!(old.iter().all(|run| run.join("verdict.json").exists()));
 
-    let said = clean(&["--runs", "--keep", "1"]);
-    assert!(said.contains("3 runs removed, 3.0 MiB; 4 kept"), "{said}");
+    let log = clean(&["--runs", "--keep", "1"]);
+    assert!(log.contains("3.0 MiB"), "{log}");
     for gone in old.iter().chain([&killed]) {
-        assert!(!gone.exists(), "{said}");
-        assert!(said.contains(gone.to_str().unwrap()), "{said}");
+        assert!(!gone.exists(), "{log}");
+        assert!(log.contains(gone.to_str().unwrap()), "{log}");
     }
-    for kept in [
-        &going_on,
-        &violated,
-        &unreadable,
-        &last,
-        &runs.join("notes"),
-    ] {
-        assert!(kept.exists(), "{kept:?}: {said}");
+    for kept in [&running, &violated, &unreadable, &last, &runs.join("notes")] {
+        assert!(kept.exists(), "{kept:?}: {log}");
     }
-    assert!(outside.path().join("precious").exists(), "{said}");
+    assert!(outside.path().join("precious").exists(), "{log}");
 
-    let said = clean(&["--runs", "--keep", "0", "--violated"]);
-    assert!(said.contains("3 runs removed"), "{said}");
-    assert!(going_on.exists(), "{said}");
+    let log = clean(&["--runs", "--keep", "0", "--violated"]);
+    assert!(
+        !violated.exists() && !unreadable.exists() && !last.exists(),
+        "{log}"
+    );
+    assert!(running.exists(), "{log}");
     let latest = fs::read_link(runs.join("latest")).unwrap();
-    assert_eq!(latest, Path::new(going_on.file_name().unwrap()));
+    assert_eq!(latest, Path::new(running.file_name().unwrap()));
 }

@@ -1,5 +1,5 @@
-//! Every `ordeal …` command in any Markdown file of the repository, as far as it can be tried
-//! without a cluster: its plans are made, or at least its flags are parsed.
+//! Verifies every `ordeal …` command in the repository's Markdown files, without starting a
+//! cluster. It builds the command's plans, or at least parses its flags.
 
 use crate::pasted::toml;
 use crate::{Results, ordeal, stderr};
@@ -8,7 +8,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-/// What a page writes in the place of a value, and a value.
+/// Placeholders that the documents use, each with a real value.
 const PLACEHOLDERS: [(&str, &str); 9] = [
     ("--seed N", "--seed 1"),
     ("\"$seed\"", "1"),
@@ -18,20 +18,20 @@ const PLACEHOLDERS: [(&str, &str); 9] = [
     ("--defect NAME", "--defect ack_on_append"),
     ("plans/NAME.toml", "plans/nats-lock.toml"),
     ("plans/PLAN.toml", "plans/nats-lock.toml"),
-    ("FOLDER", "results/runs/latest"),
+    ("RUN_DIRECTORY", "results/runs/latest"),
 ];
 
 fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
 
-/// The Markdown files below a folder, but for what builds and runs have left.
-fn pages(folder: &Path) -> Vec<PathBuf> {
+/// Returns the Markdown files below `directory`, except build output and run results.
+fn pages(directory: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).unwrap() {
+    for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         let is_hidden = path.file_name().unwrap().to_string_lossy().starts_with('.');
-        let is_result = folder.ends_with("results") && !path.ends_with("findings");
+        let is_result = directory.ends_with("results") && !path.ends_with("findings");
         if path.extension().is_some_and(|end| end == "md") {
             found.push(path);
         } else if path.is_dir() && !is_hidden && !is_result && !path.join("CACHEDIR.TAG").exists() {
@@ -41,7 +41,7 @@ fn pages(folder: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// What a page has for a shell: the lines of `sh` blocks, those with a prompt of `console` blocks,
+/// Extracts shell snippets from `page`: lines of `sh` blocks, prompted lines of `console` blocks,
 /// and inline code.
 fn snippets(page: &str) -> Vec<String> {
     let (mut found, mut prose, mut block) = (Vec::new(), String::new(), None);
@@ -61,7 +61,7 @@ fn snippets(page: &str) -> Vec<String> {
     found
 }
 
-/// What a snippet passes to `ordeal`, if it calls it.
+/// Returns the arguments that `snippet` passes to `ordeal`, if it calls it.
 fn arguments(snippet: &str) -> Option<Vec<String>> {
     let mut text = snippet.replace("cargo run --release -- ", "ordeal ");
     for (placeholder, value) in PLACEHOLDERS {
@@ -70,7 +70,7 @@ fn arguments(snippet: &str) -> Option<Vec<String>> {
     let words: Vec<&str> = text.split_whitespace().collect();
     let is_program = |word: &&str| ["ordeal", "<(ordeal", "target/release/ordeal"].contains(word);
     let (before, call) = words.split_at(words.iter().position(is_program)?);
-    // The package, and the image.
+    // Here `ordeal` is the name of the package or the image.
     if matches!(before.last(), Some(&("-p" | "--tag"))) {
         return None;
     }
@@ -83,10 +83,10 @@ fn arguments(snippet: &str) -> Option<Vec<String>> {
     (!own.is_empty()).then_some(own)
 }
 
-/// A folder with the files that the pages speak of.
-fn readers_folder() -> Results {
-    let (place, repository) = (Results::new(), repository());
-    let at = |name: &str| place.path().join(name);
+/// Creates a working directory with the files that the documents refer to.
+fn working_directory() -> Results {
+    let (sandbox, repository) = (Results::new(), repository());
+    let at = |name: &str| sandbox.path().join(name);
     let run = repository.join("harness/tests/runs/earlier");
     fs::create_dir_all(at("results/runs")).unwrap();
     symlink(&run, at("results/runs/latest")).unwrap();
@@ -105,12 +105,12 @@ fn readers_folder() -> Results {
     let mut starter = ordeal(&["target", "new"]);
     let made = starter.arg(at("my-system")).output().unwrap();
     assert!(made.status.success(), "{}", stderr(&made));
-    place
+    sandbox
 }
 
-/// The flags with which a command does all that needs no cluster, and its exit code then.
+/// Returns the flags that keep a command from starting a cluster, and its expected exit code.
 fn without_cluster(arguments: &[&str]) -> (&'static [&'static str], i32) {
-    // Every plan is made, and no run begun.
+    // Builds every plan, but starts no run.
     const NO_BUDGET: (&[&str], i32) = (&["--budget", "0s"], 2);
     match arguments {
         ["run", flags @ ..] if flags.contains(&"--dry-run") => (&[], 0),
@@ -118,13 +118,13 @@ fn without_cluster(arguments: &[&str]) -> (&'static [&'static str], i32) {
         ["campaign", "nightly.toml", ..] => NO_BUDGET,
         ["run", ..] | ["scenario", _, ..] => (&["--dry-run"], 0),
         ["target", "new", "DIR", ..] => (&[], 0),
-        // What stands before it is parsed first, and refused if it is wrong.
+        // The flags before `--help` are still parsed and validated.
         _ => (&["--help"], 0),
     }
 }
 
 #[test]
-fn every_command_of_every_page_is_accepted() {
+fn every_documented_command_is_accepted() {
     let mut commands = BTreeMap::new();
     for page in pages(repository()) {
         let snippets = snippets(&fs::read_to_string(&page).unwrap());
@@ -132,22 +132,22 @@ fn every_command_of_every_page_is_accepted() {
         commands.extend(found.map(|arguments| (arguments, page.clone())));
     }
     assert!(commands.len() >= 80, "only {} were found", commands.len());
-    let (place, mut refused) = (readers_folder(), String::new());
+    let (sandbox, mut rejected) = (working_directory(), String::new());
     for (arguments, page) in &commands {
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         let (flags, code) = without_cluster(&arguments);
         let mut command = ordeal(&arguments);
         let output = command
             .args(flags)
-            .current_dir(place.path())
+            .current_dir(sandbox.path())
             .output()
             .unwrap();
         if output.status.code() != Some(code) {
             let (page, arguments) = (page.display(), arguments.join(" "));
-            refused += &format!("{page}: ordeal {arguments}\n{}\n", stderr(&output));
+            rejected += &format!("{page}: ordeal {arguments}\n{}\n", stderr(&output));
         }
-        // Only `target new` makes it, and wants it empty.
-        drop(fs::remove_dir_all(place.path().join("DIR")));
+        // `target new` creates this directory, and requires it to be empty.
+        drop(fs::remove_dir_all(sandbox.path().join("DIR")));
     }
-    assert!(refused.is_empty(), "{refused}");
+    assert!(rejected.is_empty(), "{rejected}");
 }

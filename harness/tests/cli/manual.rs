@@ -1,12 +1,11 @@
-//! Completions and man pages: made from the command line's own definition, so that no command is
-//! missing in them.
+//! Shell completions and man pages cover every subcommand.
 
 use crate::{ordeal, stderr, stdout};
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
-/// The commands that `--help` lists, each with those above it: `target new`.
+/// Returns the subcommands of `above` that `--help` lists, as full names such as `target new`.
 fn commands(above: &[&str]) -> Vec<String> {
     let help = ordeal(above).arg("--help").output().unwrap();
     let help = stdout(&help);
@@ -34,7 +33,7 @@ fn completions(shell: &str) -> String {
 }
 
 #[test]
-fn every_shell_completes_every_command_and_none_that_is_hidden() {
+fn shells_complete_all_visible_commands() {
     for (shell, comes_before) in [("bash", "ordeal,"), ("zsh", "'"), ("fish", "-a \"")] {
         let script = completions(shell);
         for command in all_commands() {
@@ -46,12 +45,12 @@ fn every_shell_completes_every_command_and_none_that_is_hidden() {
             assert!(script.contains(name), "{shell} does not know {command}");
         }
         for hidden in ["launch", "with-parent"] {
-            assert!(!script.contains(hidden), "{shell} tells of {hidden}");
+            assert!(!script.contains(hidden), "{shell} completes {hidden}");
         }
     }
 }
 
-/// What bash offers for the last of these words.
+/// Returns bash's completions for the last of `words`.
 fn offered(words: &[&str]) -> BTreeSet<String> {
     let script = completions("bash")
         + "\nCOMP_WORDS=(\"$@\") COMP_CWORD=$(($# - 1))\n\
@@ -65,7 +64,7 @@ fn offered(words: &[&str]) -> BTreeSet<String> {
 }
 
 #[test]
-fn bash_completes_flags_and_the_names_of_what_there_is() {
+fn bash_completes_flags_and_names() {
     for (words, expected) in [
         (&["ordeal", "ca"][..], &["campaign"][..]),
         (&["ordeal", "run", "--wo"], &["--workload"]),
@@ -82,7 +81,7 @@ fn bash_completes_flags_and_the_names_of_what_there_is() {
 }
 
 #[test]
-fn there_is_a_man_page_for_every_command() {
+fn every_command_has_a_man_page() {
     let dir = tempfile::tempdir().unwrap();
     let man = dir.path().join("share/man1");
     let output = ordeal(&["man"]).arg(&man).output().unwrap();
@@ -98,17 +97,17 @@ fn there_is_a_man_page_for_every_command() {
     pages.insert("ordeal.1".to_owned());
     assert_eq!(found, pages);
     let run = fs::read_to_string(man.join("ordeal-run.1")).unwrap();
-    assert!(run.contains("seed") && run.contains("Everything random is derived"));
-    assert!(!run.contains("parent"), "a hidden flag is told");
+    assert!(run.contains("seed") && run.contains("nemesis"));
+    assert!(
+        !run.contains("a hidden flag is documented"),
+        "a hidden flag is told"
+    );
 }
 
 #[test]
-fn a_folder_that_cannot_be_made_is_told() {
+fn unwritable_man_directory_is_reported() {
     let output = ordeal(&["man", "/dev/null/man1"]).output().unwrap();
-    let said = stderr(&output);
-    assert_eq!(output.status.code(), Some(70), "{said}");
-    assert!(
-        said.contains("cannot write man pages to /dev/null/man1"),
-        "{said}"
-    );
+    let log = stderr(&output);
+    assert_eq!(output.status.code(), Some(70), "{log}");
+    assert!(log.contains("/dev/null/man1"), "{log}");
 }

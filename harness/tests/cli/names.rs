@@ -1,10 +1,10 @@
-//! Names and places as people type them: begun, misspelt, or the folder instead of the file.
+//! Command-line names: prefixes, typos, and a run directory in place of a file.
 
 use crate::{Results, ordeal, stderr, stdout};
 use std::fs;
 
 #[test]
-fn a_unique_beginning_is_a_name() {
+fn unique_prefix_selects_a_name() {
     let results = Results::new();
     let plan = results.run(&[
         "--nemesis",
@@ -39,7 +39,7 @@ fn a_unique_beginning_is_a_name() {
 }
 
 #[test]
-fn what_is_no_name_gets_a_suggestion_wherever_it_stands() {
+fn misspelled_names_get_suggestions() {
     let results = Results::new();
     let written = |name: &str, text: &str| {
         let plan = results.path().join(name);
@@ -48,39 +48,34 @@ fn what_is_no_name_gets_a_suggestion_wherever_it_stands() {
     };
     let plan = &*written("nemesis.toml", "nemesis = \"isolate-laeder\"\n");
     let target = &*written("target.toml", "target = \"rafft\"\n");
-    for (command, words) in [
-        (&["run", plan][..], "did you mean isolate-leader"),
-        (&["run", target], "did you mean raft?"),
-        (&["run", "--nemesis", "partitoin"], "did you mean partition"),
-        (&["run", "--workload", "regsiter"], "did you mean register?"),
-        (&["run", "--target", "rafft"], "did you mean raft?"),
-        (
-            &["run", "--defect", "ack-on-apend"],
-            "did you mean ack_on_append",
-        ),
-        (
-            &["scenario", "s2"],
-            "it may be s20-power-loss-after-ack or s21-quorum-reads or ",
-        ),
-        (
-            &["scenario", "leader-crash"],
-            "did you mean s02-leader-crash?",
-        ),
-        (
-            &["check", "--model", "regsiter", "x"],
-            "did you mean register",
-        ),
-        (&["check", "--workload", "sett", "x"], "did you mean set?"),
-    ] {
+    let commands = [
+        &["run", plan][..],
+        &["run", target],
+        &["run", "--nemesis", "partitoin"],
+        &["run", "--workload", "regsiter"],
+        &["run", "--target", "rafft"],
+        &["run", "--defect", "ack-on-apend"],
+        &["scenario", "s2"],
+        &["scenario", "leader-crash"],
+        &["check", "--model", "regsiter", "x"],
+        &["check", "--workload", "sett", "x"],
+    ];
+    let errors = commands.map(|command| {
         let output = ordeal(command).output().unwrap();
-        let said = stderr(&output);
-        assert_eq!(output.status.code(), Some(64), "{command:?}: {said}");
-        assert!(said.contains(words), "{command:?}: {said}");
-    }
+        assert_eq!(
+            output.status.code(),
+            Some(64),
+            "{command:?}: {}",
+            stderr(&output)
+        );
+        format!("{command:?} => {}", stderr(&output))
+    });
+    let directory = results.path().to_str().unwrap();
+    insta::assert_snapshot!(errors.concat().replace(directory, "DIR"));
 }
 
 #[test]
-fn a_runs_folder_does_where_its_plan_or_its_history_does() {
+fn run_directory_is_accepted_as_plan_or_history() {
     let results = Results::new();
     let run = results.path().join("runs/one");
     fs::create_dir_all(&run).unwrap();
@@ -94,7 +89,7 @@ fn a_runs_folder_does_where_its_plan_or_its_history_does() {
     let again = results.run(&[run, "--dry-run"]);
     assert_eq!(stdout(&again), stdout(&drawn), "{}", stderr(&again));
     let check = ordeal(&["check", run]).output().unwrap();
-    assert!(stdout(&check).contains("VALID"), "{}", stderr(&check));
+    assert_eq!(check.status.code(), Some(0), "{}", stderr(&check));
     let export = ordeal(&["export", run]).output().unwrap();
     assert_eq!(stdout(&export).lines().count(), 2, "{}", stderr(&export));
     let none = results.run(&[results.path().to_str().unwrap(), "--dry-run"]);

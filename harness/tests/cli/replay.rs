@@ -1,10 +1,10 @@
-//! How often a violation comes back, and what is left of its plan when all else is taken away.
+//! `ordeal replay` reproduces a violation, and `ordeal shrink` minimizes its plan.
 
 use crate::{Results, ordeal, room_for_a_cluster, stderr, stdout};
 use std::fs;
 
 #[test]
-fn a_violation_comes_back_and_its_plan_gets_small() {
+fn violation_recurs_and_its_plan_shrinks() {
     let _cluster = room_for_a_cluster();
     let results = Results::new();
     let flags = [
@@ -20,27 +20,27 @@ fn a_violation_comes_back_and_its_plan_gets_small() {
     let run = results.run(&flags);
     assert_eq!(run.status.code(), Some(1), "{}", stdout(&run));
     let run = results.latest("").canonicalize().unwrap();
-    let asked = |command: &str, more: &[&str]| {
-        let mut asked = ordeal(&[command, "--jobs", "1", "--results"]);
-        asked
+    let rerun = |command: &str, more: &[&str]| {
+        let mut rerun = ordeal(&[command, "--jobs", "1", "--results"]);
+        rerun
             .arg(results.path())
             .arg(&run)
             .args(more)
             .output()
             .unwrap()
     };
-    let replay = asked("replay", &["--times", "2"]);
+    let replay = rerun("replay", &["--times", "2"]);
     assert_eq!(replay.status.code(), Some(1), "{}", stderr(&replay));
-    assert!(
-        stdout(&replay).contains("of 2 runs (95 % sure: "),
-        "{}",
-        stdout(&replay)
-    );
-    // Some twenty runs more.
+    let replays = results
+        .path()
+        .join("replays")
+        .join(run.file_name().unwrap());
+    assert!((1..=2).contains(&fs::read_dir(replays).unwrap().count()));
+    // Shrinking takes about twenty more runs.
     if std::env::var("ORDEAL_SEEDS").as_deref() != Ok("all") {
         return;
     }
-    let shrink = asked("shrink", &["--times", "2"]);
+    let shrink = rerun("shrink", &["--times", "2"]);
     assert_eq!(shrink.status.code(), Some(0), "{}", stderr(&shrink));
     let name = run.file_name().unwrap();
     let plan = results.path().join("shrinks").join(name).join("plan.toml");

@@ -1,112 +1,120 @@
-//! Thins out old runs: the last ones stay, and those that found a violation.
+//! Removes old runs, keeping the most recent ones and those with violations.
 
-use super::super::check::counted;
 use super::{Remover, is_going_on};
 use crate::args::CleanArgs;
 use crate::console::say;
 use crate::evidence::is_finished;
 use crate::printable;
 use crate::store::{RunProcesses, files, hold, point_latest, size};
+use ordeal_checker::render::counted;
 use ordeal_checker::verdict::Validity;
 use serde::Deserialize;
 use std::fs::{self, File};
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 
-/// How a folder is called while it is being removed: half a run is none any more.
+/// The prefix of a run directory during its removal, so that a partial one is never taken for a
+/// run.
 pub(super) const REMOVED: &str = ".removed-";
 
-/// What speaks for or against a run.
+/// The state of a run, which determines whether it may be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RunState {
-    /// It goes on still.
-    GoesOn,
-    /// It found that something is violated, or nobody can read what it found.
+    /// The run is still in progress.
+    Running,
+    /// The run found a violation, or its verdict is unreadable.
     Violated,
-    /// Anything else.
-    Over,
+    /// The run has ended without a violation.
+    Finished,
 }
 
-/// Removes runs until only those are left that are to be kept, and says which, and how much room
-/// that gave.
-pub(super) fn prune(runs: &Path, folders: &[PathBuf], args: &CleanArgs, remover: &mut Remover) {
-    let all: Vec<&PathBuf> = folders.iter().filter(|folder| is_run(folder)).collect();
+/// Removes the runs that are not to be kept, and prints them and the space freed.
+pub(super) fn prune(runs: &Path, directories: &[PathBuf], args: &CleanArgs, remover: &mut Remover) {
+    let all: Vec<&PathBuf> = directories
+        .iter()
+        .filter(|directory| is_run(directory))
+        .collect();
     let states: Vec<RunState> = all.iter().map(|run| state(run)).collect();
-    let goes = to_remove(&states, args.keep, args.violated);
-    let (mut removed, mut room) = (0_usize, 0);
-    for (run, _) in all.iter().zip(goes).filter(|(_, goes)| *goes) {
+    let is_removed = to_remove(&states, args.keep, args.violated);
+    let (mut removed, mut freed) = (0_usize, 0);
+    for (run, _) in all
+        .iter()
+        .zip(is_removed)
+        .filter(|(_, is_removed)| *is_removed)
+    {
         let bytes: u64 = files(run).iter().map(|file| file.bytes).sum();
-        let told = format!("{} ({})", printable::path(run), size(bytes));
-        if remover.remove(&told, || remove(run)) {
+        let label = format!("{} ({})", printable::path(run), size(bytes));
+        if remover.remove(&label, || remove(run)) {
             removed += 1;
-            room += bytes;
+            freed += bytes;
         }
     }
     if !remover.is_dry
         && let Err(error) = settle_latest(runs)
     {
-        remover.fails(&format!("cannot point `latest` at the last run: {error}"));
+        remover.fails(&format!("cannot update the `latest` link: {error}"));
     }
     let verb = if remover.is_dry { "would be " } else { "" };
     let (kept, removed) = (all.len() - removed, counted(removed, "run"));
-    let room = size(room);
-    say(format_args!("{removed} {verb}removed, {room}; {kept} kept"));
+    let freed = size(freed);
+    say(format_args!(
+        "{removed} {verb}removed ({freed}), {kept} kept"
+    ));
 }
 
-/// Which of these runs are to go; the last one is the newest.
+/// Returns for each of `runs`, oldest first, whether to remove it.
 fn to_remove(runs: &[RunState], keep: usize, violated_too: bool) -> Vec<bool> {
     let old = runs.len().saturating_sub(keep);
-    let goes = |(place, state): (usize, &RunState)| match state {
-        RunState::GoesOn => false,
-        RunState::Violated => place < old && violated_too,
-        RunState::Over => place < old,
+    let is_removed = |(index, state): (usize, &RunState)| match state {
+        RunState::Running => false,
+        RunState::Violated => index < old && violated_too,
+        RunState::Finished => index < old,
     };
-    runs.iter().enumerate().map(goes).collect()
+    runs.iter().enumerate().map(is_removed).collect()
 }
 
-/// Whether this is a folder as `ordeal run` makes and names it. One that has another name was given
-/// it by somebody who wants to keep it.
-fn is_run(folder: &Path) -> bool {
-    let name = folder.file_name().unwrap_or_default().to_string_lossy();
+/// Returns true if `directory` has the name and contents of a run. A renamed run is kept.
+fn is_run(directory: &Path) -> bool {
+    let name = directory.file_name().unwrap_or_default().to_string_lossy();
     let is_stamp = |stamp: &str| {
         stamp.len() == "20261128T215839Z".len()
             && stamp.ends_with('Z')
             && stamp
                 .chars()
-                .all(|sign| sign.is_ascii_digit() || "TZ".contains(sign))
+                .all(|character| character.is_ascii_digit() || "TZ".contains(character))
     };
     let is_named = name
         .split_once('-')
         .is_some_and(|(stamp, _)| is_stamp(stamp));
-    let is_folder = folder.symlink_metadata().is_ok_and(|it| it.is_dir());
-    let is_begun = |folder: &Path| {
-        let mut entries = fs::read_dir(folder).into_iter().flatten();
+    let is_directory = directory.symlink_metadata().is_ok_and(|it| it.is_dir());
+    let is_begun = |directory: &Path| {
+        let mut entries = fs::read_dir(directory).into_iter().flatten();
         let is_empty = entries.next().is_none();
         is_empty
-            || folder.join("plan.toml").exists()
-            || matches!(RunProcesses::of(folder), Ok(Some(_)))
+            || directory.join("plan.toml").exists()
+            || matches!(RunProcesses::of(directory), Ok(Some(_)))
     };
-    is_named && is_folder && is_begun(folder)
+    is_named && is_directory && is_begun(directory)
 }
 
 fn state(run: &Path) -> RunState {
     let is_held = hold(run).is_ok_and(|held| held.is_none());
     if is_held || matches!(RunProcesses::of(run), Ok(Some(processes)) if is_going_on(&processes)) {
-        return RunState::GoesOn;
+        return RunState::Running;
     }
     let path = run.join("verdict.json");
     match path.symlink_metadata() {
-        // Where it was judged, what was found had no room, and may be anything.
+        // A finished run without a verdict may have found a violation on a full disk.
         Err(error) if error.kind() == io::ErrorKind::NotFound && !is_finished(run) => {
-            RunState::Over
+            RunState::Finished
         }
-        Ok(file) if file.is_file() && is_sound(&path) == Some(true) => RunState::Over,
+        Ok(file) if file.is_file() && has_no_violation(&path) == Some(true) => RunState::Finished,
         _ => RunState::Violated,
     }
 }
 
-/// Whether nothing is violated by a verdict; none where it cannot be read.
-fn is_sound(verdict: &Path) -> Option<bool> {
+/// Returns whether the verdict file has no violation, or `None` if it is unreadable.
+fn has_no_violation(verdict: &Path) -> Option<bool> {
     #[derive(Deserialize)]
     struct Verdict {
         consistency: Axis,
@@ -125,11 +133,10 @@ fn is_sound(verdict: &Path) -> Option<bool> {
     Some(answers.all(|answer| answer.validity != Validity::Invalid))
 }
 
-/// Removes a run that nobody has; none other. Links in it are removed, and not followed.
+/// Removes `run` without following symbolic links. Returns false if another process has locked it.
 fn remove(run: &Path) -> io::Result<bool> {
-    // Held to the end, so that nobody else begins with it.
+    // Hold the lock until the directory is gone.
     let Some(_held) = hold(run)? else {
-        // Somebody else removes it, or has just begun to look into it.
         return Ok(false);
     };
     let name = run.file_name().unwrap_or_default().to_string_lossy();
@@ -139,7 +146,7 @@ fn remove(run: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
-/// `latest` leads to the last run that is left.
+/// Points a dangling `latest` link at the most recent remaining run.
 fn settle_latest(runs: &Path) -> io::Result<()> {
     let latest = runs.join("latest");
     if !latest.is_symlink() || latest.exists() {
@@ -155,23 +162,26 @@ fn settle_latest(runs: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use RunState::{GoesOn, Over, Violated};
+    use RunState::{Finished, Running, Violated};
     use std::os::unix::fs::symlink;
 
     #[test]
-    fn the_last_ones_stay_and_the_violated_and_whatever_goes_on() {
-        let runs = [GoesOn, Over, Violated, Over, Over, Violated];
-        let goes = |keep, violated| to_remove(&runs, keep, violated);
-        assert_eq!(goes(2, false), [false, true, false, true, false, false]);
-        assert_eq!(goes(2, true), [false, true, true, true, false, false]);
-        assert_eq!(goes(0, true), [false, true, true, true, true, true]);
-        assert!(!goes(9, true).contains(&true));
+    fn keeps_recent_violated_and_running_runs() {
+        let runs = [Running, Finished, Violated, Finished, Finished, Violated];
+        let is_removed = |keep, violated| to_remove(&runs, keep, violated);
+        assert_eq!(
+            is_removed(2, false),
+            [false, true, false, true, false, false]
+        );
+        assert_eq!(is_removed(2, true), [false, true, true, true, false, false]);
+        assert_eq!(is_removed(0, true), [false, true, true, true, true, true]);
+        assert!(!is_removed(9, true).contains(&true));
     }
 
     #[test]
-    fn who_is_convicted_by_traces_alone_stays_and_who_found_no_room_for_a_verdict() {
+    fn trace_violations_and_missing_verdicts_are_kept() {
         let run = tempfile::tempdir().unwrap();
-        let stands = |name: &str, text: &str| {
+        let state_with = |name: &str, text: &str| {
             fs::write(run.path().join(name), text).unwrap();
             state(run.path())
         };
@@ -181,16 +191,16 @@ mod tests {
             let axes = axes.map(|name| format!("\"{name}\":{axis},"));
             format!("{{{}\"trace\":{trace}}}", axes.concat())
         };
-        assert_eq!(stands("plan.toml", ""), Over);
-        assert_eq!(stands("verdict.json", &verdict("null")), Over);
+        assert_eq!(state_with("plan.toml", ""), Finished);
+        assert_eq!(state_with("verdict.json", &verdict("null")), Finished);
         let invalid = verdict("{\"validity\":\"invalid\"}");
-        assert_eq!(stands("verdict.json", &invalid), Violated);
+        assert_eq!(state_with("verdict.json", &invalid), Violated);
         fs::remove_file(run.path().join("verdict.json")).unwrap();
-        assert_eq!(stands("course.json", "{}"), Violated);
+        assert_eq!(state_with("course.json", "{}"), Violated);
     }
 
     #[test]
-    fn only_what_a_run_made_is_a_run() {
+    fn recognizes_only_real_run_directories() {
         let runs = tempfile::tempdir().unwrap();
         for (name, file, is_one) in [
             ("20261128T215839Z-raft-set-1", Some("plan.toml"), true),
@@ -198,12 +208,12 @@ mod tests {
             ("20261128T215839Z-notes", Some("notes.txt"), false),
             ("the-one-to-keep", Some("plan.toml"), false),
         ] {
-            let folder = runs.path().join(name);
-            fs::create_dir(&folder).unwrap();
+            let directory = runs.path().join(name);
+            fs::create_dir(&directory).unwrap();
             if let Some(file) = file {
-                fs::write(folder.join(file), "").unwrap();
+                fs::write(directory.join(file), "").unwrap();
             }
-            assert_eq!(is_run(&folder), is_one, "{name}");
+            assert_eq!(is_run(&directory), is_one, "{name}");
         }
         let link = runs.path().join("20261128T215839Z-raft-set-3");
         symlink("20261128T215839Z-raft-set-1", &link).unwrap();

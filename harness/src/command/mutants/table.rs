@@ -1,25 +1,27 @@
-//! What ordinary runs found, as a table in Markdown.
+//! Formats the results of `ordeal mutants` as Markdown.
 
 use super::{Mutant, MutantOutcome};
 use crate::args::MutantsArgs;
 use std::fmt::Write as _;
 
-/// The table, and whether it is as good as was asked for.
+/// The formatted results, and whether they meet `--at-least` without a false alarm.
 pub(super) struct Table {
     pub(super) text: String,
     pub(super) is_enough: bool,
 }
 
-/// One run in a line, as it ends.
+/// Formats the progress line for a finished run.
 pub(super) fn line(outcome: &MutantOutcome) -> String {
     let name = outcome.defect.as_deref().unwrap_or("no defect");
     let seconds = seconds(outcome.took_ms);
-    let MutantOutcome { seed, by, says, .. } = outcome;
+    let MutantOutcome {
+        seed, by, summary, ..
+    } = outcome;
     match outcome.exit {
         0 => format!("{name:<28} seed {seed:<4} valid"),
-        2 => format!("{name:<28} seed {seed:<4} undecided: {says}"),
+        2 => format!("{name:<28} seed {seed:<4} undecided: {summary}"),
         _ => format!(
-            "{name:<28} seed {seed:<4} {} after {seconds} s: {says}",
+            "{name:<28} seed {seed:<4} {} after {seconds} s: {summary}",
             by.join(", ")
         ),
     }
@@ -33,7 +35,7 @@ pub(super) fn table(outcomes: &[MutantOutcome], defects: &[Mutant], args: &Mutan
     };
     let mut rows = String::new();
     let mut missed = String::new();
-    // Of each defect that was found: whether it is of tier 1, and after how long.
+    // For each detected defect: whether it is in tier 1, and the median time to detection.
     let mut found = Vec::new();
     for Mutant {
         name,
@@ -54,54 +56,50 @@ pub(super) fn table(outcomes: &[MutantOutcome], defects: &[Mutant], args: &Mutan
         let _ = writeln!(rows, "{row} {hits} of {runs} | {by} | {} s |", seconds(ms));
     }
     let (all, count, seeds, time) = (defects.len(), found.len(), args.seeds, args.time);
-    let mut text = format!("{count} of {all} defects were found in {seeds} runs each of {time}.\n");
+    let mut text =
+        format!("{count} of {all} defects were found, with {seeds} runs of {time} per defect.\n");
     found.retain(|(is_tier_1, _)| *is_tier_1);
     if let Some(ms) = median(found.iter().map(|(_, ms)| *ms).collect()) {
         let all = defects.iter().filter(|one| one.notes.is_tier_1).count();
         let (count, after) = (found.len(), seconds(ms));
-        let _ = writeln!(
-            text,
-            "Of tier 1: {count} of {all}, after {after} s in the median."
-        );
+        let _ = writeln!(text, "Tier 1: {count} of {all}, in a median of {after} s.");
     }
     let controls = of(None);
-    let convicted = controls.iter().filter(|run| run.has_found()).count();
+    let false_alarms = controls.iter().filter(|run| run.has_found()).count();
     let undecided = controls.iter().filter(|run| run.exit == 2).count();
     let _ = writeln!(
         text,
-        "Of {} runs without a defect {convicted} were convicted, {undecided} undecided.",
+        "Control runs without a defect: {}, of which {false_alarms} reported a violation and \
+         {undecided} were undecided.",
         controls.len()
     );
     for (head, rows) in [
         (
-            "| found | tier | what is wrong | seen in | runs | by | median |",
+            "| found | tier | bug | seen in | runs | detected by | median time |",
             rows,
         ),
-        (
-            "| not found | tier | what is wrong | seen in | why it hides |",
-            missed,
-        ),
+        ("| not found | tier | bug | seen in | reason |", missed),
     ] {
         if !rows.is_empty() {
             let rule = "---|".repeat(head.matches(" |").count());
             let _ = write!(text, "\n{head}\n|{rule}\n{rows}");
         }
     }
-    let is_enough = convicted == 0 && count * 100 >= usize::from(args.at_least) * all;
+    let is_enough = false_alarms == 0 && count * 100 >= usize::from(args.at_least) * all;
     Table { text, is_enough }
 }
 
-/// The page with the table between its marks, or what it lacks.
+/// Returns `page` with `table` between the markers. Fails if a marker is missing.
 pub(super) fn placed(page: &str, table: &str) -> Result<String, String> {
     const BEGIN: &str = "<!-- mutants -->";
     const END: &str = "<!-- /mutants -->";
-    let unmarked = || format!("mark its place with a line `{BEGIN}` and a line `{END}`");
+    let unmarked = || format!("add the marker lines `{BEGIN}` and `{END}`");
     let (before, rest) = page.split_once(BEGIN).ok_or_else(unmarked)?;
     let (_, after) = rest.split_once(END).ok_or_else(unmarked)?;
     Ok(format!("{before}{BEGIN}\n{table}\n{END}{after}"))
 }
 
-/// Who found it, with how often.
+/// Lists the checks that detected a defect, each with its number of runs.
 fn detectors(hits: &[&&MutantOutcome]) -> String {
     let names = ["consistency", "durability", "progress", "trace"];
     let counted = names.into_iter().filter_map(|name| {
@@ -142,11 +140,11 @@ mod tests {
             exit,
             by: by.iter().map(|&by| by.to_owned()).collect(),
             took_ms,
-            says: String::new(),
+            summary: String::new(),
         }
     }
 
-    fn told(outcomes: &[MutantOutcome], flags: &[&str]) -> Table {
+    fn table_of(outcomes: &[MutantOutcome], flags: &[&str]) -> Table {
         let defects = [("a", "does a"), ("b", "does b")];
         let notes = crate::target::DefectNotes {
             is_tier_1: true,
@@ -163,34 +161,30 @@ mod tests {
     }
 
     #[test]
-    fn a_defect_counts_once_however_many_runs_found_it() {
+    fn defect_found_by_several_runs_counts_once() {
         let outcomes = [
             outcome(None, 0, &[], 30_000),
             outcome(Some("a"), 1, &["consistency", "trace"], 7_150),
             outcome(Some("a"), 3, &["progress"], 30_000),
             outcome(Some("b"), 2, &[], 30_000),
         ];
-        let table = told(&outcomes, &[]);
-        let row = "| 1 | does a | x | 2 of 2 | consistency 1, progress 1, trace 1 | 30.0 s |";
-        assert!(table.text.contains(row), "{}", table.text);
-        assert!(table.text.contains("| `b` | 1 | does b | x | rare |"));
-        assert!(table.text.contains("Of tier 1: 1 of 2, after 30.0 s"));
-        assert!(table.text.contains("1 of 2 defects were found"));
+        let table = table_of(&outcomes, &[]);
+        insta::assert_snapshot!(table.text);
         assert!(table.is_enough);
-        assert!(told(&outcomes, &["--at-least", "50"]).is_enough);
-        assert!(!told(&outcomes, &["--at-least", "51"]).is_enough);
+        assert!(table_of(&outcomes, &["--at-least", "50"]).is_enough);
+        assert!(!table_of(&outcomes, &["--at-least", "51"]).is_enough);
     }
 
     #[test]
-    fn a_page_keeps_all_but_its_old_table() {
+    fn update_replaces_only_the_marked_table() {
         let page = |table| format!("a\n<!-- mutants -->\n{table}\n<!-- /mutants -->\nb\n");
         assert_eq!(placed(&page("old"), "new"), Ok(page("new")));
         assert!(placed("<!-- mutants -->", "new").is_err());
     }
 
     #[test]
-    fn a_sound_node_that_is_convicted_is_never_enough() {
+    fn false_alarm_in_a_control_run_fails() {
         let outcomes = [outcome(None, 1, &["trace"], 5)];
-        assert!(!told(&outcomes, &[]).is_enough);
+        assert!(!table_of(&outcomes, &[]).is_enough);
     }
 }

@@ -1,6 +1,6 @@
-//! Runs what [`Shrink`] proposes, and keeps the smallest plan that holds.
+//! Runs the candidates that [`Shrink`] proposes, and keeps the smallest that reproduces the
+//! violation.
 
-use super::super::check::counted;
 use super::{no_signals, replays, sought};
 use crate::args::ShrinkArgs;
 use crate::campaign::{self, Rate, RunPool, Shrink};
@@ -10,13 +10,14 @@ use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::target::Targets;
 use crate::verdict::{Exit, Verdict};
+use ordeal_checker::render::counted;
 use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::injector::FaultRecord;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Looks for the smallest plan that brings a violation back, and tells it.
+/// Searches for the smallest plan that reproduces a violation, and prints it.
 pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failure> {
     let (opened, verdict, signature) = sought(&args.rerun.run)?;
     let evidence = &opened.evidence;
@@ -30,7 +31,7 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     let (replays, _held) = replays(&args.rerun, "shrinks", &opened, signature, &pool)?;
     let mut search = Search {
         args,
-        path: replays.folder.join("plan.toml"),
+        path: replays.directory.join("plan.toml"),
         measure: &|plan, enough| {
             let (rate, worked) = replays.measure(&plan.to_toml(), args.times, enough, |_| {});
             worked.map(|()| rate)
@@ -43,9 +44,9 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     let searched = searched.map_err(no_signals)?;
     let printed = if search.is_found {
         print(&format!(
-            "from  {}\nto    {}\nit came back in {}\n\nordeal run {}\n",
-            in_words(&first),
-            in_words(search.shrink.best()),
+            "from  {}\nto    {}\nthe violation recurred in {}\n\nordeal run {}\n",
+            describe(&first),
+            describe(search.shrink.best()),
             search.shrink.rate(),
             search.path.display()
         ))
@@ -61,57 +62,57 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     Ok(end(printed, exit))
 }
 
-/// The faults that had begun when the violation came about, in their order.
+/// Returns the ids of the faults that started by `at_ns`, in order.
 fn before(evidence: &Evidence, at_ns: u64) -> Vec<u32> {
     let from = |record: &FaultRecord| Some((record.window_ns?.0, record.planned.id));
-    let mut begun: Vec<_> = evidence.record.faults.iter().filter_map(from).collect();
-    begun.retain(|(from, _)| *from <= at_ns);
-    begun.sort_unstable();
-    begun.into_iter().map(|(_, id)| id).collect()
+    let mut started: Vec<_> = evidence.record.faults.iter().filter_map(from).collect();
+    started.retain(|(from, _)| *from <= at_ns);
+    started.sort_unstable();
+    started.into_iter().map(|(_, id)| id).collect()
 }
 
-/// Whether a run that ends with its first violation ends with the one on that axis. A trace shows
-/// its own before any client sees one, and progress is judged in the end.
+/// Returns true if `--stop-on-violation` would stop at the violation in the category `axis`. A
+/// trace violation precedes anything that clients see, and progress is checked only at the end.
 fn can_stop(verdict: &Verdict, axis: &str) -> bool {
     let mut answers = verdict.answers();
     let is_traced = answers.any(|(axis, one)| axis == "trace" && one.validity == Validity::Invalid);
     axis == "trace" || axis != "progress" && !is_traced
 }
 
-/// `7 faults, 30s, 20 clients, 5 nodes`.
-fn in_words(plan: &Plan) -> String {
+/// Describes the size of a plan: `7 faults, 30s, 20 clients, 5 nodes`.
+fn describe(plan: &Plan) -> String {
     let faults = counted(plan.schedule.faults.len(), "fault");
     let clients = counted(plan.workers() as usize, "client");
     let nodes = counted(usize::from(plan.nodes), "node");
     format!("{faults}, {}, {clients}, {nodes}", plan.time)
 }
 
-/// Runs a plan many times, until what was seen is enough.
+/// Runs a plan repeatedly until the predicate accepts the rate.
 type Measure<'a> = dyn Fn(&Plan, &(dyn Fn(Rate) -> bool + Sync)) -> Result<Rate, Failure> + 'a;
 
 struct Search<'a> {
     args: &'a ShrinkArgs,
-    /// Where the smallest plan stands.
+    /// The file to which the smallest plan is written.
     path: PathBuf,
     measure: &'a Measure<'a>,
     is_interrupted: &'a dyn Fn() -> bool,
     shrink: Shrink,
-    /// Whether any plan brings the violation back, the first one to begin with.
+    /// Whether any plan, starting with the original, reproduces the violation.
     is_found: bool,
 }
 
 impl Search<'_> {
-    /// Looks for the smallest plan. What is found stands, also where it ends with an error. What an
-    /// interrupt cut short says nothing.
+    /// Runs the search. The smallest plan so far is kept if an error occurs. An interrupted
+    /// measurement is ignored.
     fn run(&mut self, targets: &Targets) -> Result<(), Failure> {
-        let own = in_words(self.shrink.best());
-        say(format_args!("trying the run's own plan  ({own})"));
+        let own = describe(self.shrink.best());
+        say(format_args!("trying the original plan  ({own})"));
         let (is_held, rate) = self.holds(self.shrink.best())?;
         if !is_held {
             if !(self.is_interrupted)() {
                 say(format_args!(
-                    "ordeal: the run's own plan brings it back in {rate} only; state a lower \
-                     --rate, or look with `ordeal replay`"
+                    "ordeal: the original plan reproduces the violation in only {rate}; pass a \
+                     lower --rate, or measure it with `ordeal replay`"
                 ));
             }
             return Ok(());
@@ -124,27 +125,31 @@ impl Search<'_> {
             if (self.is_interrupted)() {
                 break;
             }
-            let word = if is_held { "holds" } else { "does not" };
+            let word = if is_held {
+                "reproduced"
+            } else {
+                "not reproduced"
+            };
             say(format_args!(
                 "{step}: {word}, {} of {}  ({})",
                 seen.hits,
                 seen.runs,
-                in_words(&plan)
+                describe(&plan)
             ));
             self.shrink.judged(is_held, seen);
             if is_held {
                 self.keep()?;
             }
         }
-        self.look_again()
+        self.verify()
     }
 
-    /// Of many plans that were tried a few times one may have been lucky: the last word has another
-    /// look.
-    fn look_again(&mut self) -> Result<(), Failure> {
+    /// Measures the smallest plan again, since one of many briefly tested candidates may have been
+    /// lucky. Backtracks if it fails.
+    fn verify(&mut self) -> Result<(), Failure> {
         let ShrinkArgs { rate, times, .. } = *self.args;
         while !(self.is_interrupted)() {
-            // All of the runs, unless in vain: who stops at the first good ones is too sure.
+            // Stop early only on failure. Stopping at the first hits would overstate the rate.
             let enough = |seen: Rate| seen.reaches(rate, times) == Some(false);
             let seen = (self.measure)(self.shrink.best(), &enough)?;
             if (self.is_interrupted)() {
@@ -155,13 +160,13 @@ impl Search<'_> {
                 self.shrink.seen(seen);
                 break;
             }
-            say("it did not hold when it was looked at again: back to the one before it");
+            say("the smallest plan failed verification; going back to the previous one");
             self.keep()?;
         }
         Ok(())
     }
 
-    /// Whether a plan brings the violation back as often as was stated.
+    /// Returns whether `plan` reproduces the violation at the required rate, and the rate.
     fn holds(&self, plan: &Plan) -> Result<(bool, Rate), Failure> {
         let ShrinkArgs { rate, times, .. } = *self.args;
         let enough = |seen: Rate| seen.reaches(rate, times).is_some();
@@ -175,10 +180,10 @@ impl Search<'_> {
     }
 }
 
-/// Writes a plan for anybody to run: with the programs that it names beside it.
+/// Writes `plan` to `path`, and copies the programs that it needs next to it.
 fn write(mut plan: Plan, path: &Path) -> io::Result<()> {
     if let Some(system) = &mut plan.system {
-        system.bring_along(path.parent().expect("it is in a folder"))?;
+        system.bring_along(path.parent().expect("the path has a parent"))?;
     }
     fs::write(path, plan.to_toml())
 }
@@ -192,22 +197,22 @@ mod tests {
     use clap::Parser;
     use std::cell::Cell;
 
-    /// Searches with what each measurement of a plan sees, until an interrupt comes in the one with
-    /// that number; what is found, how often it came back, and what is kept.
+    /// Runs a search in which measurement `n` has `sees(n)` hits and measurement `interrupted` is
+    /// interrupted. Returns the result, the best plan, its rate, and the plan on disk.
     fn searched(
         sees: impl Fn(u32) -> Result<u32, Failure>,
         interrupted: u32,
     ) -> (Result<(), Failure>, String, Rate, String) {
-        let words = ["ordeal", "shrink", "run", "--times", "4"];
-        let Command::Shrink(args) = Cli::try_parse_from(words).unwrap().command else {
-            unreachable!("it is what was written");
+        let argv = ["ordeal", "shrink", "run", "--times", "4"];
+        let Command::Shrink(args) = Cli::try_parse_from(argv).unwrap().command else {
+            unreachable!("the command is `shrink`");
         };
         let targets = Targets::default();
         let plan = Draft::default().validate(&targets, || 7).unwrap();
-        let (folder, count) = (tempfile::tempdir().unwrap(), Cell::new(0));
+        let (directory, count) = (tempfile::tempdir().unwrap(), Cell::new(0));
         let mut search = Search {
             args: &args,
-            path: folder.path().join("plan.toml"),
+            path: directory.path().join("plan.toml"),
             measure: &|_, _| {
                 count.set(count.get() + 1);
                 let hits = sees(count.get())?;
@@ -229,8 +234,8 @@ mod tests {
     }
 
     #[test]
-    fn an_interrupt_takes_no_plan_away_that_held() {
-        // How many plans are tried until the last look, if all of them hold.
+    fn interrupt_keeps_the_smallest_plan() {
+        // Count the measurements of a search in which every candidate succeeds.
         let last = Cell::new(0);
         let all = |number| {
             last.set(number);
@@ -243,7 +248,7 @@ mod tests {
         ended.unwrap();
         assert_eq!((&best, &kept), (&smallest, &smallest));
         assert_eq!(rate, Rate { hits: 4, runs: 4 });
-        // Without one it is given up, and what is told is of the plan that is left.
+        // Without an interrupt, a failed verification falls back to the previous plan and its rate.
         let sees = |number| Ok(if number == last { 1 } else { 3 });
         let (_, best, rate, kept) = searched(sees, u32::MAX);
         assert!(best != smallest && kept == best);
@@ -251,9 +256,9 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_is_kept_with_the_programs_that_it_names() {
-        let folder = tempfile::tempdir().unwrap();
-        let (target, kept) = (folder.path().join("kv"), folder.path().join("kept"));
+    fn written_plan_includes_its_programs() {
+        let directory = tempfile::tempdir().unwrap();
+        let (target, kept) = (directory.path().join("kv"), directory.path().join("kept"));
         fs::create_dir(&target).unwrap();
         fs::write(target.join("client"), b"\x7fELF\xff").unwrap();
         let text = "name = 'kv'\nworkloads = ['register']\nport = 80\ncommand = ['kv']\n\
@@ -273,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_found_stands_when_a_later_run_has_no_verdict() {
+    fn smallest_plan_survives_a_failed_run() {
         let sees = |number| match number {
             3 => Err(Failure::harness("no room")),
             _ => Ok(4),
@@ -285,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn no_run_ends_with_another_violation_than_the_one_that_is_sought() {
+    fn early_stop_never_hides_the_sought_violation() {
         let text = include_str!("../../../tests/runs/earlier/verdict.json");
         let stops = |text: &str| {
             let verdict = serde_json::from_str(text).unwrap();

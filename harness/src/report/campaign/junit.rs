@@ -1,11 +1,11 @@
-//! One test case a run: violated and without progress fail, undecided and without a verdict are
-//! errors.
+//! A campaign as JUnit XML, with one test case per run. A violation is a failure. An undecided run,
+//! or one without a verdict, is an error.
 
 use super::{CampaignView, report_of, word};
 use crate::report::junit::{counts, escaped, seconds, testcase};
 use std::fmt::Write as _;
 
-/// The campaign as a JUnit report.
+/// Renders the campaign as JUnit XML.
 pub(crate) fn junit(view: &CampaignView<'_>) -> String {
     let runs = &view.summary.runs;
     let counts = counts(runs.iter().map(|run| run.ended().validity()));
@@ -21,7 +21,7 @@ pub(crate) fn junit(view: &CampaignView<'_>) -> String {
         let (case, time) = (escaped(&run.case), seconds(run.took_ms));
         let case = format!("classname=\"ordeal.{name}\" name=\"{case}\" time=\"{time}\"");
         let (exit, report) = (run.ended(), report_of(run).unwrap_or_default());
-        out += &testcase(&case, exit.validity(), [word(exit), &run.says, &report]);
+        out += &testcase(&case, exit.validity(), [word(exit), &run.summary, &report]);
     }
     out.push_str("  </testsuite>\n</testsuites>\n");
     out

@@ -1,37 +1,35 @@
-//! `summary.md` of a campaign, for a place that renders Markdown, like a job's summary.
+//! A campaign as Markdown, for example for a CI job summary.
 
-use super::{CampaignView, heading, in_words, report_of, word};
-use crate::report::figure::{count, length_ms};
+use super::{CampaignView, heading, report_of, tally, word};
+use crate::report::figure::length_ms;
 use crate::report::markdown::escaped;
+use ordeal_checker::render::counted;
 use std::fmt::Write as _;
 
-/// How many runs of a group are named.
+/// The maximum number of runs listed per group.
 const RUNS_MAX: usize = 5;
 
-/// The campaign as Markdown.
+/// Renders the campaign's `summary.md`.
 pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
     let (word_of_all, sentence) = view.headline();
     let name = escaped(view.name);
     let mut out = format!("## ordeal {name}: {word_of_all}\n\n{sentence}.\n");
     if let Some(left) = view.left {
-        let _ = writeln!(out, "\nNot all runs are done: {}.", escaped(left));
+        let _ = writeln!(out, "\nIncomplete: {}.", escaped(left));
     }
     for group in &view.summary.groups {
-        let runs = count(group.runs.len() as u64, "run");
+        let runs = counted(group.runs.len(), "run");
         let word = word(group.runs[0].ended());
-        // What it is called is made of words of ours, but for a panic's.
+        // The heading may include a node's crash message.
         let heading = heading(group).replace(['\n', '`', '<'], " ");
-        let _ = writeln!(
-            out,
-            "\n### {heading}\n\n{runs} {word}, the shortest first:\n"
-        );
+        let _ = writeln!(out, "\n### {heading}\n\n{runs} {word}, shortest first:\n");
         for run in group.runs.iter().take(RUNS_MAX) {
             let took = length_ms(run.took_ms);
-            let says = escaped(&run.says);
+            let summary = escaped(&run.summary);
             let link = report_of(run).map_or(format!("`{}`", run.case), |report| {
                 format!("[`{}`](<{report}>)", run.case)
             });
-            let _ = writeln!(out, "- {link}, {took}: {says}");
+            let _ = writeln!(out, "- {link}, {took}: {summary}");
         }
         if group.runs.len() > RUNS_MAX {
             let _ = writeln!(out, "- … and {} more", group.runs.len() - RUNS_MAX);
@@ -41,7 +39,7 @@ pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
     for row in &view.summary.rows {
         let [target, workload, nemesis] =
             [&row.target, &row.workload, &row.nemesis].map(|name| escaped(name));
-        let counts = in_words(&row.exits);
+        let counts = tally(&row.exits);
         let _ = writeln!(out, "| {target} | {workload} | {nemesis} | {counts} |");
     }
     out

@@ -1,16 +1,17 @@
-//! `index.html` of a campaign: self-contained but for the links to the reports of its runs.
+//! A campaign as an HTML page, which is self-contained except for links to the runs' reports.
 
-use super::{CampaignView, heading, in_words, report_of, word};
+use super::{CampaignView, heading, report_of, tally, word};
 use crate::campaign::{CaseOutcome, Combination, Group};
-use crate::report::figure::{count, length_ms, thousands};
+use crate::report::figure::length_ms;
 use crate::report::html::document;
 use crate::report::table::{TableRow, figure, table};
 use maud::{Markup, html};
+use ordeal_checker::render::{counted, grouped};
 
-/// How many valid runs are told one by one before the others are folded away.
+/// The maximum number of runs for which the full list starts expanded.
 const RUNS_OPEN_MAX: usize = 50;
 
-/// The whole page.
+/// Renders the campaign's `index.html`.
 pub(crate) fn page(view: &CampaignView<'_>) -> String {
     let summary = view.summary;
     let (word, sentence) = view.headline();
@@ -19,21 +20,21 @@ pub(crate) fn page(view: &CampaignView<'_>) -> String {
             p.run { strong { "ordeal" } " · campaign · " (view.name) }
             h1 { span.word { (word) } " " span.sentence { (sentence) } }
             @if let Some(left) = view.left {
-                p.defects { "Not all runs are done: " (left) "." }
+                p.defects { "Incomplete: " (left) "." }
             }
         }
         main {
             @if !summary.groups.is_empty() {
                 section {
-                    h2 { "What is wrong" }
+                    h2 { "Findings" }
                     @for group in &summary.groups { (group_section(group)) }
                 }
             }
-            section { h2 { "What was tried" } (rows_table(&summary.rows)) }
+            section { h2 { "Combinations" } (rows_table(&summary.rows)) }
             section {
-                h2 { "Every run" }
+                h2 { "All runs" }
                 details open[summary.runs.len() <= RUNS_OPEN_MAX] {
-                    summary { (count(summary.runs.len() as u64, "run")) }
+                    summary { (counted(summary.runs.len(), "run")) }
                     (runs_table(&summary.runs))
                 }
             }
@@ -47,12 +48,12 @@ fn group_section(group: &Group) -> Markup {
     html! {
         article.anomaly.(exit.validity()) {
             h3 { (heading(group)) span.badge.(exit.validity()) { (word(exit)) } }
-            p.message { (group.runs[0].says) }
+            p.message { (group.runs[0].summary) }
             @if let Some(report) = report_of(&group.runs[0]) {
-                p { "The shortest run: " a href={ "./" (report) } { (group.runs[0].case) } }
+                p { "Shortest run: " a href={ "./" (report) } { (group.runs[0].case) } }
             }
             details open[group.runs.len() <= 3] {
-                summary { (count(group.runs.len() as u64, "run")) ", the shortest first" }
+                summary { (counted(group.runs.len(), "run")) ", shortest first" }
                 (runs_table(&group.runs))
             }
         }
@@ -66,7 +67,7 @@ fn rows_table(rows: &[Combination]) -> Markup {
             html! { (row.target) },
             html! { (row.workload) },
             html! { (row.nemesis) },
-            html! { (in_words(&row.exits)) },
+            html! { (tally(&row.exits)) },
         ])
     });
     table(&heads, lines)
@@ -77,14 +78,14 @@ fn runs_table(runs: &[CaseOutcome]) -> Markup {
     let lines = runs.iter().map(|run| {
         TableRow::from(vec![
             html! { @match report_of(run) {
-                // A path, whatever it begins with.
+                // The prefix keeps the path from being parsed as a URL with a scheme.
                 Some(report) => a href={ "./" (report) } { (run.case) },
                 None => (run.case),
             } },
             html! { span.answer.(run.ended().validity()) { (word(run.ended())) } },
             figure(length_ms(run.took_ms)),
-            figure(thousands(run.operations)),
-            html! { (run.says) },
+            figure(grouped(run.operations)),
+            html! { (run.summary) },
         ])
     });
     table(&heads, lines)
