@@ -137,6 +137,13 @@ impl Campaign {
         Ok(campaign)
     }
 
+    /// Returns true if the campaign's plans depend on other files: a plan, a target or a mix.
+    pub(crate) fn refers_to_files(&self) -> bool {
+        let lists = self.targets.iter().chain(&self.workloads);
+        let mut names = lists.chain(&self.run.target).chain(&self.run.workload);
+        self.plan.is_some() || names.any(|name| names::is_path(name))
+    }
+
     /// Serializes the campaign as a campaign file.
     pub(crate) fn to_toml(&self) -> String {
         toml::to_string(self).expect("a campaign can be represented as TOML")

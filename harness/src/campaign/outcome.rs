@@ -209,7 +209,7 @@ impl DecisiveFinding<'_> {
                     .and_then(|finding| finding.details["type"].as_str());
                 outcome.unwrap_or_default().replace('_', " ")
             }
-            Some(death) => masked(&death.last_words()),
+            Some(death) => masked(death.death.last_words().unwrap_or_default()),
             None if self.axis == "trace" => String::new(),
             None => cause(&evidence.record.faults, self.time(evidence)?),
         };

@@ -115,9 +115,10 @@ fn run_campaign(
     targets: &Targets,
 ) -> Result<Exit, Failure> {
     let started = Instant::now();
-    let all = campaign.cases(targets)?;
+    let mut all = campaign.cases(targets)?;
     let _held = campaign::claim(directory)?;
     let directory = &directory.canonicalize().map_err(writing(directory))?;
+    keep_stored_identities(directory, campaign, &mut all);
     write_manifest(directory, campaign, &all).map_err(writing(directory))?;
     let places = all.into_iter().enumerate();
     let own = places.filter(|(index, _)| shard.has(*index));
@@ -185,6 +186,24 @@ fn open_cases(own: Vec<Case>, before: &[CaseOutcome]) -> Vec<CaseAttempt> {
     own.filter(|case| !judged.contains(&case.entry.run()))
         .map(|case| CaseAttempt { case, number: 1 })
         .collect()
+}
+
+/// Gives `cases` the plan hashes stored in `directory`, if the campaign is unchanged.
+///
+/// A plan embeds the files of a built-in system, so its hash can change with the version of ordeal.
+/// Without this, resuming after an upgrade would drop the finished runs from the summary.
+fn keep_stored_identities(directory: &Path, campaign: &Campaign, cases: &mut [Case]) {
+    let is_unchanged =
+        Campaign::read(&directory.join(FILE)).is_ok_and(|stored| stored == *campaign);
+    if !is_unchanged || campaign.refers_to_files() {
+        return;
+    }
+    let stored: Vec<CaseEntry> = campaign::lines(&directory.join(CASES)).unwrap_or_default();
+    for (case, stored) in cases.iter_mut().zip(stored) {
+        if case.entry.case == stored.case {
+            case.entry = stored;
+        }
+    }
 }
 
 /// Writes the campaign file and the list of runs to `directory`.
@@ -364,6 +383,25 @@ mod tests {
         let left = open_cases(cases.clone(), &before);
         let left: Vec<u64> = left.iter().map(|one| one.case.plan.seed).collect();
         assert_eq!(left, [1]);
+    }
+
+    #[test]
+    fn only_unchanged_campaigns_keep_stored_identities() {
+        let parse = |text: &str| toml::from_str::<Campaign>(text).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let original = parse("seeds = 1\ntargets = ['etcd']");
+        let mut stored = original.cases(&Targets::default()).unwrap();
+        stored[0].entry.plan = "from an older version".into();
+        write_manifest(directory.path(), &original, &stored).unwrap();
+        let is_kept = |campaign: &Campaign| {
+            let mut cases = campaign.cases(&Targets::default()).unwrap();
+            keep_stored_identities(directory.path(), campaign, &mut cases);
+            cases[0].entry == stored[0].entry
+        };
+        assert!(is_kept(&original));
+        assert!(!is_kept(&parse(
+            "seeds = 1\ntargets = ['etcd']\nrun.nodes = 3"
+        )));
     }
 
     #[test]

@@ -138,7 +138,7 @@ mod tests {
             xml.contains("tests=\"5\" failures=\"3\" errors=\"1\""),
             "{xml}"
         );
-        assert_eq!(xml.matches("<testcase ").counted(), 5);
+        assert_eq!(xml.matches("<testcase ").count(), 5);
         assert!(xml.contains("name=\"raft-set-mixed-2\""), "{xml}");
     }
 }
