@@ -1,22 +1,23 @@
-//! How long does it take to judge a long run, and how much memory?
+//! Measures the time and memory needed to check a long run.
 //!
 //! ```text
 //! cargo run --release -p ordeal-workloads --example long_run -- register
 //! cargo run --release -p ordeal-workloads --example long_run -- bank 600 2000
 //! ```
 //!
-//! The history of a run of so many seconds, with so many operations in each, is written to a file,
-//! by clients of a system that is right. Then a process of its own judges it as `ordeal run` does:
-//! line by line, with all checks of the workload. It should take less time than the run did, and
-//! less than 1 GiB.
+//! The example simulates a correct system for the given number of seconds at the given rate, and
+//! writes the history to a file. A separate process then streams the file through all checks of the
+//! workload, as `ordeal run` does. Checking should take less time than the simulated run, and less
+//! than 1 GiB of memory.
 
-#![allow(clippy::unwrap_used, reason = "it says where it failed")]
-#![allow(clippy::disallowed_methods, reason = "it measures time")]
+#![allow(clippy::unwrap_used, reason = "a panic reports the failure")]
+#![allow(clippy::disallowed_methods, reason = "this example measures time")]
 
+use ordeal_checker::finding::Validity;
 use ordeal_checker::history::{Event, EventKind, Outcome, Process, Reason, Time};
-use ordeal_checker::verdict::Validity;
 use ordeal_workloads::check::{DEFAULT_BUDGET, HistoryError, check_all};
-use ordeal_workloads::{Generator, Request, Workload, WorkloadName};
+use ordeal_workloads::workload::{Generator, Workload};
+use ordeal_workloads::{Request, WorkloadName};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -26,66 +27,73 @@ use std::process::{Command, exit};
 use std::time::Instant;
 
 const WORKERS: u32 = 50;
-/// So many nodes are asked for all that was written.
+/// The number of nodes that receive the final requests.
 const NODES: u64 = 5;
-/// Of one in so many operations nobody hears what became of it.
-const UNKNOWN: u64 = 1_000;
+/// About one write in this many has an indeterminate outcome.
+const INDETERMINATE_ONE_IN: u64 = 1_000;
 
-const USAGE: &str = "usage: long_run WORKLOAD [SECONDS [OPERATIONS_A_SECOND]]";
+const USAGE: &str = "usage: long_run WORKLOAD [SECONDS [OPERATIONS_PER_SECOND]]";
 
 fn main() {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    if let [option, name, path] = &words[..]
-        && option == "--judge"
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    if let [option, name, path] = &args[..]
+        && option == "--check"
     {
-        return judge(name.parse().unwrap(), Path::new(path));
+        return check_file(name.parse().unwrap(), Path::new(path));
     }
-    let number = |place: usize, usual| match words.get(place) {
-        None => Ok(usual),
-        Some(word) => word.parse().map_err(|_| format!("{word} is no number")),
+    let number = |index: usize, default| match args.get(index) {
+        None => Ok(default),
+        Some(arg) => arg
+            .parse()
+            .map_err(|_| format!("expected a positive integer, got {arg}")),
     };
-    let name = words.first().ok_or("which workload?".to_owned());
-    let name = name.and_then(|name| name.parse::<WorkloadName>().map_err(|why| why.to_string()));
+    let name = args.first().ok_or("missing workload name".to_owned());
+    let name = name.and_then(|name| {
+        name.parse::<WorkloadName>()
+            .map_err(|error| error.to_string())
+    });
     let (name, seconds, rate) = match (name, number(1, 600), number(2, 2_000)) {
         (Ok(name), Ok(seconds @ 1..), Ok(rate @ 1..)) => (name, seconds, rate),
-        (Err(why), ..) | (_, Err(why), _) | (.., Err(why)) => fail(&format!("{why}; {USAGE}")),
+        (Err(error), ..) | (_, Err(error), _) | (.., Err(error)) => {
+            fail(&format!("{error}; {USAGE}"))
+        }
         _ => fail(USAGE),
     };
     let path = std::env::temp_dir().join(format!("ordeal-long-run-{}", std::process::id()));
-    let file = File::create(&path).unwrap_or_else(|why| fail(&format!("{why}: {path:?}")));
+    let file = File::create(&path).unwrap_or_else(|error| fail(&format!("{error}: {path:?}")));
     let written = write(&*name.build(WORKERS), seconds, rate, BufWriter::new(file));
-    println!("{name}: {seconds} s with {rate} operations each");
+    println!("{name}: {seconds} s at {rate} operations per second");
     let this = std::env::current_exe().unwrap();
-    let words = ["--judge", name.as_str(), path.to_str().unwrap()];
-    let judged = written.and_then(|()| Command::new(this).args(words).status());
+    let args = ["--check", name.as_str(), path.to_str().unwrap()];
+    let status = written.and_then(|()| Command::new(this).args(args).status());
     fs::remove_file(&path).unwrap();
-    match judged {
+    match status {
         Ok(status) if status.success() => {}
         Ok(_) => exit(1),
-        Err(why) => fail(&why.to_string()),
+        Err(error) => fail(&error.to_string()),
     }
 }
 
-fn fail(why: &str) -> ! {
-    eprintln!("{why}");
+fn fail(error: &str) -> ! {
+    eprintln!("{error}");
     exit(64)
 }
 
-/// Somebody who asks, and what is under way.
+/// A simulated client and its request in flight.
 struct Worker {
     requests: Box<dyn Generator>,
     process: u64,
     pending: Option<Request>,
 }
 
-/// A history on its way to a file.
+/// A simulated run that writes its history to `file`.
 struct Run<'a, W> {
-    load: &'a dyn Workload,
+    workload: &'a dyn Workload,
     file: W,
     events: u64,
-    /// What the system holds.
-    held: Value,
-    /// Nanoseconds from one event to the next.
+    /// The state of the reference model.
+    state: Value,
+    /// The interval between events, in nanoseconds.
     step: u64,
 }
 
@@ -116,39 +124,41 @@ impl<W: Write> Run<'_, W> {
         self.file.write_all(b"\n")
     }
 
-    /// The system does what a worker has asked, and mostly tells it.
-    fn answer(&mut self, worker: &mut Worker) -> io::Result<()> {
+    /// Applies the pending request of `worker`, if any, and records its completion.
+    fn complete(&mut self, worker: &mut Worker) -> io::Result<()> {
         let Some(request) = worker.pending.take() else {
             return Ok(());
         };
-        let answer = self.load.apply(&mut self.held, &request);
-        let is_lost =
-            self.events.is_multiple_of(UNKNOWN) && !request.is_read() && !request.takes_one();
-        let why = Reason::default();
-        let (kind, outcome) = match answer {
-            _ if is_lost => (EventKind::Info, Outcome::Info(why)),
-            None => (EventKind::Fail, Outcome::Fail(why)),
+        let complete = self.workload.apply(&mut self.state, &request);
+        let is_indeterminate = self.events.is_multiple_of(INDETERMINATE_ONE_IN)
+            && !request.is_read()
+            && !request.takes_one();
+        let error = Reason::default();
+        let (kind, outcome) = match complete {
+            _ if is_indeterminate => (EventKind::Info, Outcome::Info(error)),
+            None => (EventKind::Fail, Outcome::Fail(error)),
             Some(result) => (EventKind::Ok, Outcome::Ok(result)),
         };
         worker.requests.learn(&request, &outcome);
         let value = outcome.ok().cloned().unwrap_or_default();
         self.record((kind, worker.process), &request, value, None)?;
-        worker.process += u64::from(is_lost) * (u64::from(WORKERS) + NODES);
+        worker.process += u64::from(is_indeterminate) * (u64::from(WORKERS) + NODES);
         Ok(())
     }
 }
 
-/// Each worker hears of what it asked when its turn comes again.
-fn write(load: &dyn Workload, seconds: u64, rate: u64, file: impl Write) -> io::Result<()> {
+/// Writes the history of a run. Workers take turns, and each request completes at the start of its
+/// worker's next turn.
+fn write(workload: &dyn Workload, seconds: u64, rate: u64, file: impl Write) -> io::Result<()> {
     let mut run = Run {
-        load,
+        workload,
         file,
         events: 0,
-        held: Value::Null,
+        state: Value::Null,
         step: 500_000_000 / rate,
     };
     let worker = |number| Worker {
-        requests: load.generator(1, number),
+        requests: workload.generator(1, number),
         process: number.into(),
         pending: None,
     };
@@ -156,26 +166,26 @@ fn write(load: &dyn Workload, seconds: u64, rate: u64, file: impl Write) -> io::
     let (mut used, count) = (BTreeSet::new(), workers.len());
     for turn in 0..usize::try_from(seconds * rate).unwrap() {
         let worker = &mut workers[turn % count];
-        run.answer(worker)?;
+        run.complete(worker)?;
         let request = worker.requests.next_request();
         used.extend(request.keys());
-        let asked = (EventKind::Invoke, worker.process);
-        run.record(asked, &request, request.value.clone(), None)?;
+        let invocation = (EventKind::Invoke, worker.process);
+        run.record(invocation, &request, request.value.clone(), None)?;
         worker.pending = Some(request);
     }
-    let mut settling = Vec::new();
+    let mut cleanup = Vec::new();
     for worker in &mut workers {
-        run.answer(worker)?;
-        settling.extend(worker.requests.final_requests());
+        run.complete(worker)?;
+        cleanup.extend(worker.requests.final_requests());
     }
     for node in 0..NODES {
         let process = u64::from(WORKERS) + node;
-        let last = load.final_requests(&used).into_iter();
-        for request in last.chain(std::mem::take(&mut settling)) {
+        let last = workload.final_requests(&used).into_iter();
+        for request in last.chain(std::mem::take(&mut cleanup)) {
             let phase = Some("final");
-            let asked = (EventKind::Invoke, process);
-            run.record(asked, &request, request.value.clone(), phase)?;
-            let (kind, value) = match load.apply(&mut run.held, &request) {
+            let invocation = (EventKind::Invoke, process);
+            run.record(invocation, &request, request.value.clone(), phase)?;
+            let (kind, value) = match workload.apply(&mut run.state, &request) {
                 Some(result) => (EventKind::Ok, result),
                 None => (EventKind::Fail, Value::Null),
             };
@@ -185,12 +195,12 @@ fn write(load: &dyn Workload, seconds: u64, rate: u64, file: impl Write) -> io::
     run.file.flush()
 }
 
-/// Says what a history amounts to, and what it took to find that out.
-fn judge(name: WorkloadName, path: &Path) {
-    let begun = Instant::now();
+/// Checks the history at `path`, and prints the result, the elapsed time and the peak memory.
+fn check_file(name: WorkloadName, path: &Path) {
+    let start = Instant::now();
     let lines = || BufReader::new(File::open(path).unwrap()).lines();
-    let (events, worst) = judged(&*name.build(WORKERS), lines);
-    let took = begun.elapsed().as_secs_f64();
+    let (events, worst) = check_lines(&*name.build(WORKERS), lines);
+    let took = start.elapsed().as_secs_f64();
     println!(
         "{events} events, {worst}: {took:.1} s, peak {} MB",
         peak_megabytes()
@@ -200,17 +210,17 @@ fn judge(name: WorkloadName, path: &Path) {
     }
 }
 
-fn judged<Lines>(load: &dyn Workload, lines: impl Fn() -> Lines) -> (usize, Validity)
+fn check_lines<Lines>(workload: &dyn Workload, lines: impl Fn() -> Lines) -> (usize, Validity)
 where
     Lines: Iterator<Item = io::Result<String>>,
 {
     let event = |line: io::Result<String>| Ok(serde_json::from_str(&line.unwrap()).unwrap());
     let events = || Ok::<_, HistoryError>(lines().map(event));
-    let (count, checks) = (lines().count(), load.checks());
-    let judgements = check_all(&checks, &DEFAULT_BUDGET, count as u64, events).unwrap();
-    let findings = judgements.into_iter().map(|judgement| {
-        let finding = judgement.finding;
-        println!("  {}: {}", finding.validity, finding.summary);
+    let (count, checks) = (lines().count(), workload.checks());
+    let results = check_all(&checks, &DEFAULT_BUDGET, count as u64, events).unwrap();
+    let findings = results.into_iter().map(|result| {
+        let finding = result.finding;
+        println!("  {}: {}", finding.validity, finding.details);
         finding.validity
     });
     (count, Validity::worst(findings))
@@ -228,11 +238,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_right_for_every_workload() {
+    fn generated_history_is_valid_for_every_workload() {
         for name in WorkloadName::all() {
-            let (load, mut file) = (name.build(WORKERS), Vec::new());
-            write(&*load, 2, 2_000, &mut file).unwrap();
-            let (events, worst) = judged(&*load, || file.lines());
+            let (workload, mut file) = (name.build(WORKERS), Vec::new());
+            write(&*workload, 2, 2_000, &mut file).unwrap();
+            let (events, worst) = check_lines(&*workload, || file.lines());
             assert!(events > 8_000, "{name}");
             assert_eq!(worst, Validity::Valid, "{name}");
         }

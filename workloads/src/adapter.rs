@@ -1,19 +1,20 @@
-//! Judges with a step in front of them, which refuses an event or renames what it asks for.
+//! Wrappers that validate or rewrite each event before a checker sees it.
 
 use crate::check::{CheckResult, Checker, HistoryError};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::history::Event;
 use std::borrow::Cow;
 
-/// That judge, shown each event as `adapt` returns it.
+/// Returns a checker that passes each event through `adapt`, which may rewrite or reject it.
 pub(crate) fn adapted(
-    judge: Box<dyn Checker>,
+    checker: Box<dyn Checker>,
     adapt: impl FnMut(&Event) -> Result<Cow<'_, Event>, HistoryError> + Send + 'static,
 ) -> Box<dyn Checker> {
-    Box::new(Adapted { judge, adapt })
+    Box::new(Adapted { checker, adapt })
 }
 
-/// That check, for a workload that has the same operations under other names.
+/// Returns a checker that passes each event through `normalize`, so that a workload can reuse a
+/// checker that expects other operation names or values.
 pub(crate) fn normalized(
     checker: Box<dyn Checker>,
     normalize: fn(&Event) -> Cow<'_, Event>,
@@ -22,17 +23,17 @@ pub(crate) fn normalized(
 }
 
 struct Adapted<F> {
-    judge: Box<dyn Checker>,
+    checker: Box<dyn Checker>,
     adapt: F,
 }
 
 impl<F: FnMut(&Event) -> Result<Cow<'_, Event>, HistoryError> + Send> Checker for Adapted<F> {
     fn observe(&mut self, line: usize, event: &Event) -> Result<(), HistoryError> {
         let event = (self.adapt)(event)?;
-        self.judge.observe(line, &event)
+        self.checker.observe(line, &event)
     }
 
     fn finish(self: Box<Self>, budget: &Budget) -> CheckResult {
-        self.judge.finish(budget)
+        self.checker.finish(budget)
     }
 }

@@ -1,5 +1,6 @@
-//! Transactions append to lists and read them: a list tells in which order its elements came, so
-//! that every anomaly of isolation shows, and every lost write.
+//! The `append` workload: transactions that append to lists and read them.
+//!
+//! A list reveals the order of its appends, which exposes isolation anomalies and lost writes.
 
 use crate::check::Axis;
 use crate::durability::lists::list_durability;
@@ -8,38 +9,39 @@ use crate::observable_write;
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
-use crate::steps::{self, TransactionLoad, line};
-use crate::window::FREE;
-use ordeal_checker::judge::ModelName;
+use crate::steps::{self, TransactionWorkload, line};
+use crate::window::RESERVED_KEYS;
+use ordeal_checker::check::ModelName;
 use serde_json::{Value, json};
 
 pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "append",
-    summary: "transactions append to lists and read them; strictly serializable, is any lost?",
-    functions: "txn of append and r",
+    summary: "transactions on lists, checked for strict serializability and lost writes",
+    functions: "txn with append and r steps",
     requests: &[steps::form(
         r#"[["append",3,17],["r",4,null]]"#,
-        "the same steps, done all at once or not at all: `[[\"append\",3,17],[\"r\",4,[9,12]]]`. \
-         `r` reads what is there, its own transaction's steps included: a list, or `null` where \
-         nothing was appended",
+        "The steps, executed atomically, with each read filled in: \
+         `[[\"append\",3,17],[\"r\",4,[9,12]]]`. An `r` step returns the list, including the \
+         transaction's own appends, or `null` if nothing was appended",
     )],
     share: Share::Always(2),
     detects: DetectionAxes::INCONSISTENT,
     manual: Manual {
         clients: "append to lists and read them, in transactions",
-        promise: "strictly serializable",
-        text: "Transactions of one to four steps: `append` puts an element at the end of a list, \
-               `r` reads the whole list. They are strictly serializable, and every acknowledged \
-               element is there at the end. A list tells in which order its elements came, so that \
-               no anomaly can hide.",
-        right: || {
+        guarantee: "strict serializability",
+        text: "Each transaction has one to four steps. `append` adds an element to the end of a \
+             list, and `r` reads the entire list. Transactions must be strictly serializable, \
+             and the final reads must contain every acknowledged element. Because a list reveals \
+             the order of its appends, the checker can reconstruct the dependencies between \
+             transactions.",
+        valid: || {
             vec![
                 line(1, json!([["append", 1, 5]]), ""),
                 line(2, json!([["r", 1, [5]]]), "final"),
             ]
         },
-        fault: "The second transaction did not see the first one, which was over.",
-        wrong: || {
+        violation: "the second transaction does not see the first, which had already completed.",
+        invalid: || {
             vec![
                 line(1, json!([["append", 1, 5]]), ""),
                 line(2, json!([["append", 1, 6], ["r", 1, [6]]]), ""),
@@ -54,10 +56,10 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         (Axis::Durability, list_durability),
     ],
     build: |windows| {
-        Box::new(TransactionLoad {
+        Box::new(TransactionWorkload {
             windows,
             write: "append",
-            probed: Key(FREE + 10),
+            probe_key: Key(RESERVED_KEYS + 10),
             shows: |list, element| match list {
                 Value::Null => Some(false),
                 list => observable_write::has(list, element),
@@ -69,15 +71,18 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
 };
 
 fn examples() -> Vec<(Request, Value)> {
-    let key = Key(FREE + 11);
-    let two = vec![json!(["append", key, 6]), read(key)];
-    let seen = |list: Value| json!(["r", key, list]);
+    let key = Key(RESERVED_KEYS + 11);
+    let steps = vec![json!(["append", key, 6]), read(key)];
+    let read_step = |list: Value| json!(["r", key, list]);
     vec![
-        (transaction([read(key)]), json!([seen(json!(null))])),
-        (transaction(two.clone()), json!([two[0], seen(json!([6]))])),
+        (transaction([read(key)]), json!([read_step(json!(null))])),
         (
-            transaction(two.clone()),
-            json!([two[0], seen(json!([6, 6]))]),
+            transaction(steps.clone()),
+            json!([steps[0], read_step(json!([6]))]),
+        ),
+        (
+            transaction(steps.clone()),
+            json!([steps[0], read_step(json!([6, 6]))]),
         ),
     ]
 }

@@ -1,8 +1,9 @@
-//! Accounts between which money is moved: no transfer may be half done, none may be lost, and
-//! nobody may be in debt.
+//! The `bank` workload: transfers between accounts. Transfers must be atomic and durable, and no
+//! balance may become negative.
 
 use crate::check::{Axis, HistoryCheck};
 use crate::durability::sums::SumDurability;
+use crate::facts::{Object, SumName};
 use crate::form::RequestForm;
 use crate::model_check::model_checker;
 use crate::observable_write::ObservableWrite;
@@ -12,8 +13,8 @@ use crate::samples::SampleOperation;
 use crate::seed;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::workload::{Generator, Workload};
+use ordeal_checker::check::ModelName;
 use ordeal_checker::history::Event;
-use ordeal_checker::judge::ModelName;
 use rand::RngExt;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
@@ -21,43 +22,43 @@ use std::fmt::Display;
 
 pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "bank",
-    summary: "money is moved between eight accounts; is the total the same in every read?",
-    functions: "transfer, and read of all accounts",
+    summary: "transfers between eight accounts, checked for a constant total and lost transfers",
+    functions: "transfer, read of all accounts",
     requests: &[
         RequestForm {
             may_be_declined: true,
             ..RequestForm::write(
                 "transfer",
                 r#"{"from":1,"to":2,"amount":5}"#,
-                "`null`; `fail` where the first account has too little. Eight accounts, `0` to \
-                 `7`, hold 100 each at first",
+                "`null`, or a `fail` response if `from` has insufficient funds. Accounts `0` to \
+                 `7` start with 100 each",
             )
         },
         RequestForm::read(
             "read",
             "null",
-            r#"all balances at one moment: `{"0":100,"1":95,…}`"#,
+            r#"A snapshot of all balances: `{"0":100,"1":95,…}`"#,
         )
-        .wants(
+        .requires(
             |_, result| result.is_object(),
-            r#"read of all accounts answers balances: {"0":100,"1":100}"#,
+            r#"a read of all accounts must return balances such as {"0":100,"1":100}"#,
         ),
     ],
     share: Share::None,
     detects: DetectionAxes {
-        old_answer: None,
-        old_last_answer: Some(Axis::Durability),
-        second_write: Some(Axis::Durability),
+        stale_response: None,
+        stale_final_response: Some(Axis::Durability),
+        repeated_write: Some(Axis::Durability),
     },
     manual: Manual {
-        clients: "move money between accounts",
-        promise: "the total stays, nobody is in debt",
-        text: "`transfer` moves money between eight accounts, which hold 100 each at first, and \
-               `read` without a key gives all balances. The total is 800 in every read, nobody is \
-               in debt, and at the end each account has what the acknowledged transfers left.",
-        right: || moved_and_read(105),
-        fault: "The money has left one account, and never came to the other.",
-        wrong: || moved_and_read(100),
+        clients: "transfer money between accounts",
+        guarantee: "constant total, no negative balance",
+        text: "`transfer` moves money between eight accounts that start with 100 each. `read` has \
+             no key and returns all balances. Every read must show a total of 800 and no \
+             negative balance, and the final balances must reflect every acknowledged transfer.",
+        valid: || sample(105),
+        violation: "the money left account 0 but never reached account 1.",
+        invalid: || sample(100),
     },
     checks: &[
         (Axis::Consistency, || {
@@ -65,41 +66,42 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         }),
         (Axis::Durability, || SUMS.checker()),
     ],
-    build: |_| Box::new(BankLoad),
+    build: |_| Box::new(Bank),
 };
 
-/// 5 are moved from the first account to the second, and that one holds this then.
-fn moved_and_read(second: i64) -> Vec<SampleOperation<'static>> {
-    let held = balances_with(&[(0, 95), (1, second)]);
+/// Returns a history that transfers 5 from account 0 to account 1, then reads the balance `second`
+/// in account 1.
+fn sample(second: i64) -> Vec<SampleOperation<'static>> {
+    let state = balances_with(&[(0, 95), (1, second)]);
     vec![
         (1, transfer(0, 1, 5), Some(Value::Null), ""),
-        (2, balances(), Some(held), "final"),
+        (2, balances(), Some(state), "final"),
     ]
 }
 
-/// What all accounts hold where these hold something else than at first.
+/// Returns the initial balances, with the `(account, balance)` pairs in `changed` substituted.
 fn balances_with(changed: &[(u64, i64)]) -> Value {
     let all = (0..ACCOUNTS).map(|account| {
-        let its = changed.iter().find(|(its, _)| *its == account);
-        let balance = its.map_or(FIRST_BALANCE, |(_, balance)| *balance);
+        let entry = changed.iter().find(|(entry, _)| *entry == account);
+        let balance = entry.map_or(INITIAL_BALANCE, |(_, balance)| *balance);
         (account.to_string(), json!(balance))
     });
     Value::Object(all.collect::<Map<_, _>>())
 }
 
-/// Accounts are numbered below this, …
+/// The number of accounts in the `bank` workload. They are numbered from 0.
 pub const ACCOUNTS: u64 = 8;
-/// … and hold so much at first.
-pub const FIRST_BALANCE: i64 = 100;
-/// What they hold in all.
+/// The initial balance of each account in the `bank` workload.
+pub const INITIAL_BALANCE: i64 = 100;
+/// The sum of all balances.
 const TOTAL: &str = "800";
-/// The most that is moved at once.
+/// The largest amount of one transfer.
 const AMOUNT_MAX: i64 = 5;
 
-struct BankLoad;
+struct Bank;
 
-impl Workload for BankLoad {
-    /// Two transfers to one look at all accounts.
+impl Workload for Bank {
+    /// Generates two transfers for each read, on average.
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let mut rng = seed::derive(seed, "bank", u64::from(worker));
         Box::new(move || {
@@ -122,7 +124,7 @@ impl Workload for BankLoad {
 
     fn probes(&self, count: u64) -> [Request; 2] {
         let from = count % ACCOUNTS;
-        // Nothing moves: whoever looks at a new cluster next finds what was there at first.
+        // Transfer nothing, so that later reads of a new cluster still see the initial balances.
         [transfer(from, (from + 1) % ACCOUNTS, 0), balances()]
     }
 
@@ -147,22 +149,22 @@ impl Workload for BankLoad {
         )]
     }
 
-    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
-        if held.is_null() {
-            *held = balances_with(&[]);
+    fn apply(&self, state: &mut Value, request: &Request) -> Option<Value> {
+        if state.is_null() {
+            *state = balances_with(&[]);
         }
         if request.f == "read" {
-            return Some(held.clone());
+            return Some(state.clone());
         }
-        let of = |name: &str| request.value[name].to_string();
+        let field = |name: &str| request.value[name].to_string();
         let amount = request.value["amount"].as_i64()?;
-        let [from, to] = [of("from"), of("to")];
-        let left = held[&from].as_i64()? - amount;
-        if left < 0 {
+        let [from, to] = [field("from"), field("to")];
+        let remaining = state[&from].as_i64()? - amount;
+        if remaining < 0 {
             return None;
         }
-        held[from] = json!(left);
-        held[&to] = json!(held[&to].as_i64()? + amount);
+        state[from] = json!(remaining);
+        state[&to] = json!(state[&to].as_i64()? + amount);
         Some(Value::Null)
     }
 
@@ -172,9 +174,9 @@ impl Workload for BankLoad {
 }
 
 const SUMS: SumDurability = SumDurability {
-    noun: "account",
-    first: FIRST_BALANCE,
-    adds: moved,
+    object: Object::Account,
+    initial: INITIAL_BALANCE,
+    adds: transfer_deltas,
     reads: |_, balances| {
         let balances = balances.as_object().into_iter().flatten();
         let seen = balances.filter_map(|(number, seen)| Some((name(number), seen.as_i64()?)));
@@ -183,27 +185,27 @@ const SUMS: SumDurability = SumDurability {
 };
 
 fn balances() -> Request {
-    Request::whole("read", Value::Null)
+    Request::keyless("read", Value::Null)
 }
 
 fn transfer(from: u64, to: u64, amount: i64) -> Request {
-    Request::whole(
+    Request::keyless(
         "transfer",
         json!({"from": from, "to": to, "amount": amount}),
     )
 }
 
-fn name(number: impl Display) -> String {
-    format!("account {number}")
+fn name(number: impl Display) -> SumName {
+    SumName::Account(number.to_string())
 }
 
-/// What a transfer does to each of its accounts, the one that has less first.
-fn moved(event: &Event) -> Vec<(String, i64)> {
-    let of = |name: &str| event.value.get(name);
-    let (Some(from), Some(to)) = (of("from"), of("to")) else {
+/// Returns the balance changes of a transfer, source first, or nothing for any other event.
+fn transfer_deltas(event: &Event) -> Vec<(SumName, i64)> {
+    let field = |name: &str| event.value.get(name);
+    let (Some(from), Some(to)) = (field("from"), field("to")) else {
         return Vec::new();
     };
-    let amount = of("amount").and_then(Value::as_i64).unwrap_or(0);
+    let amount = field("amount").and_then(Value::as_i64).unwrap_or(0);
     vec![(name(from), amount.saturating_neg()), (name(to), amount)]
 }
 
@@ -212,8 +214,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_total_is_that_of_all_accounts() {
+    fn total_matches_the_initial_balances() {
         let accounts = i64::try_from(ACCOUNTS).unwrap();
-        assert_eq!((accounts * FIRST_BALANCE).to_string(), TOTAL);
+        assert_eq!((accounts * INITIAL_BALANCE).to_string(), TOTAL);
     }
 }

@@ -1,11 +1,10 @@
-//! The workloads by their names, and what follows from their specs: for each, for all, and for a
-//! request that one of them makes.
+//! Looks up workloads by name, and the properties of a request in the spec of its workload.
 
 use crate::SPECS;
 use crate::check::Axis;
 use crate::form::{self, RequestForm};
 use crate::operation::{Key, Kind};
-use crate::request::{Request, misspelt, steps_in};
+use crate::request::{Request, find_malformed_number, steps_in};
 use crate::spec::{Share, WorkloadSpec};
 use crate::window::Windows;
 use crate::workload::Workload;
@@ -16,26 +15,30 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-/// What a system may do wrong.
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::aliases::{Mistake, NoWorkload};
+
+/// A class of incorrect system behavior that a workload may detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mistake {
-    /// A write is acknowledged, and gone at the end.
+pub enum Misbehavior {
+    /// An acknowledged write is missing at the end of the run.
     LostWrite,
-    /// An answer is of some time ago.
+    /// A response reflects an outdated state.
     OldAnswer,
-    /// The same of the answers that end a run.
+    /// A response in the final phase reflects an outdated state.
     OldLastAnswer,
-    /// A write happens a second time, later.
+    /// A write is applied a second time, after it was acknowledged.
     SecondWrite,
 }
 
-/// What each of them asks for, one after another.
+/// Returns the request forms of all workloads.
 fn forms() -> impl Iterator<Item = &'static RequestForm> {
     SPECS.iter().flat_map(|spec| spec.requests)
 }
 
-/// The kind of the operation that an event is about, as its form says: but a transaction that only
-/// reads changes nothing, and what no workload asks for may change anything.
+/// Returns whether the operation `f` with the argument `value` is a read or a write.
+///
+/// A transaction is a read if all of its steps are reads. An unknown operation counts as a write.
 pub fn kind_of(f: &str, value: &Value) -> Kind {
     if f == "txn" && steps_in(value).all(|(name, _, _)| name == "r") {
         return Kind::Read;
@@ -44,16 +47,16 @@ pub fn kind_of(f: &str, value: &Value) -> Kind {
     form.map_or(Kind::Write, |form| form.kind)
 }
 
-/// Whether that result says that there was nothing to take, as of an empty queue: the operation
-/// has only read then.
+/// Returns true if `result` means that the operation `f` found nothing to remove, as when dequeuing
+/// from an empty queue. Such an operation changed nothing.
 pub fn found_nothing(f: &str, result: &Value) -> bool {
     forms().any(|form| form.f == f && (form.found_nothing)(result))
 }
 
-/// What the workload that makes a request says of it.
 impl Request {
-    /// What an invocation asks, where a workload asks for such a thing.
-    pub fn asked(event: &Event) -> Option<Self> {
+    /// Reconstructs the request of an invocation. Returns `None` if no workload sends such
+    /// requests.
+    pub fn from_invocation(event: &Event) -> Option<Self> {
         let key = event.key.as_ref().map(Key::deserialize);
         let key = key.transpose().ok()?;
         let mut forms = forms();
@@ -66,80 +69,84 @@ impl Request {
         })
     }
 
-    /// What it does to its object.
+    /// Returns whether this request is a read or a write.
     pub fn kind(&self) -> Kind {
         kind_of(self.f, &self.value)
     }
 
-    /// True where it changes nothing, so that not knowing its outcome does no harm.
+    /// Returns true if the request changes nothing, so that an indeterminate outcome is harmless.
     pub fn is_read(&self) -> bool {
         self.kind() == Kind::Read
     }
 
-    /// True where its answer grows with all that was ever written, and so does the time it takes.
-    pub fn is_whole_read(&self) -> bool {
-        self.form().is_some_and(|form| form.is_whole_read)
+    /// Returns true if the response, and hence the latency, grows with the total amount of data
+    /// written.
+    pub fn is_full_read(&self) -> bool {
+        self.form().is_some_and(|form| form.is_full_read)
     }
 
-    /// True where it takes one element and answers with it, or with `null`: a client that hears no
-    /// answer may have looked first, and know which it was.
+    /// Returns true if the request removes one element and returns it, or null if there is none. A
+    /// client that peeked first may know the element even if the outcome is indeterminate.
     pub fn takes_one(&self) -> bool {
         found_nothing(self.f, &Value::Null)
     }
 
-    /// True where its answer may be any text, which stands for no number.
-    pub fn is_answered_in_text(&self) -> bool {
-        self.form().is_some_and(|form| form.is_any_text)
+    /// Returns true if the result may be an arbitrary string, which must not be decoded as a
+    /// number.
+    pub fn returns_text(&self) -> bool {
+        self.form().is_some_and(|form| form.allows_text)
     }
 
-    /// What is to be known of requests like this.
     fn form(&self) -> Option<&'static RequestForm> {
-        let is_its = |form: &&RequestForm| form.f == self.f && form.has_key == self.key.is_some();
-        forms().find(is_its)
+        let matches = |form: &&RequestForm| form.f == self.f && form.has_key == self.key.is_some();
+        forms().find(matches)
     }
 
-    /// Whether that can be its result: what it wants, if not. A value that nobody ever wrote is one
-    /// all the same; a number that is written as text is the client's own mistake.
+    /// Checks that `result` has the right shape for this request.
+    ///
+    /// A value that no client wrote is accepted here, because it is evidence for the checker. A
+    /// number encoded as a string or a float is rejected, because it indicates a bug in the client.
     ///
     /// # Errors
-    /// If it is none.
-    pub fn fits(&self, result: &Value) -> Result<(), String> {
+    /// If `result` has the wrong shape. The message describes the expected one.
+    pub fn validate_result(&self, result: &Value) -> Result<(), String> {
         let Some(form) = self.form() else {
             return Ok(());
         };
-        if let Some(wanted) = form.wants
-            && !(wanted.is_met)(self, result)
+        if let Some(rule) = form.requires
+            && !(rule.is_met)(self, result)
         {
-            return Err(wanted.words.to_owned());
+            return Err(rule.message.to_owned());
         }
-        let misspelt = misspelt(result).filter(|_| !form.is_any_text);
-        match misspelt {
+        let malformed = find_malformed_number(result).filter(|_| !form.allows_text);
+        match malformed {
             Some(value) => Err(format!(
-                "{value} stands for a number: write it as one, as 17"
+                "numbers must be JSON integers, such as 17, got {value}"
             )),
             None => Ok(()),
         }
     }
 
-    /// Whether a node that serves may say no all the same: because of what is there.
+    /// Returns true if a healthy node may fail the operation `f` because of the current state, for
+    /// example a transfer with insufficient funds.
     pub fn may_be_declined(f: &str) -> bool {
         forms().any(|form| form.f == f && form.may_be_declined)
     }
 }
 
-/// One of the workloads.
+/// The name of a built-in workload.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WorkloadName(usize);
 
 impl WorkloadName {
-    /// Compare-and-set registers under independent keys.
+    /// The `register` workload: compare-and-set registers under independent keys.
     pub const REGISTER: WorkloadName = WorkloadName(0);
-    /// A set that only grows.
+    /// The `set` workload: a grow-only set.
     pub const SET: WorkloadName = WorkloadName(1);
-    /// Several at once.
+    /// The `mixed` workload, which runs several workloads concurrently.
     pub const MIXED: WorkloadName = WorkloadName(SPECS.len() - 1);
 
-    /// All of them, in the order in which they are listed.
+    /// Returns all workloads, in the order in which the documentation lists them.
     pub fn all() -> impl Iterator<Item = WorkloadName> {
         (0..SPECS.len()).map(WorkloadName)
     }
@@ -148,85 +155,87 @@ impl WorkloadName {
         SPECS[self.0]
     }
 
-    /// Whether it is made of others.
+    /// Returns true for [`WorkloadName::MIXED`].
     pub fn is_mix(self) -> bool {
         self == Self::MIXED
     }
 
-    /// The name on the command line and in a plan.
+    /// Returns the name as it is written on the command line and in plans.
     pub fn as_str(self) -> &'static str {
         self.spec().name
     }
 
-    /// What it does and what it finds, in one line.
+    /// Returns a one-line description of the workload and its checks.
     pub fn summary(self) -> String {
         let summary = self.spec().summary;
         if self.is_mix() {
             let [always, served] = [names(self.parts()), names(Self::optional_parts())];
-            format!("{summary}: {always}; and {served} where served")
+            format!("{summary}: {always}; also {served} if the target supports them")
         } else {
             summary.to_owned()
         }
     }
 
-    /// Which requests a target has to serve, in one line.
+    /// Returns a one-line list of the operations that a target must support.
     pub fn functions(self) -> &'static str {
         self.spec().functions
     }
 
-    /// On which axis its checks find that mistake; nothing where it is none to this workload. What
-    /// is made of others finds what they do.
-    pub fn finds(self, mistake: Mistake) -> Option<Axis> {
+    /// Returns the category of the check that detects `misbehavior`, or `None` if this workload
+    /// permits or cannot observe it. The mixed workload detects everything that its components do.
+    pub fn detects(self, misbehavior: Misbehavior) -> Option<Axis> {
         let axes = &self.spec().detects;
-        match mistake {
-            Mistake::LostWrite => Some(Axis::Durability),
-            Mistake::OldAnswer => axes.old_answer,
-            Mistake::OldLastAnswer => axes.old_last_answer,
-            Mistake::SecondWrite => axes.second_write,
+        match misbehavior {
+            Misbehavior::LostWrite => Some(Axis::Durability),
+            Misbehavior::OldAnswer => axes.stale_response,
+            Misbehavior::OldLastAnswer => axes.stale_final_response,
+            Misbehavior::SecondWrite => axes.repeated_write,
         }
     }
 
-    /// The workloads that it is always made of, where it is none of its own.
+    /// Returns the mandatory components of the mixed workload, or nothing for any other workload.
     pub fn parts(self) -> impl Iterator<Item = WorkloadName> {
         let parts = Self::all().filter(|part| matches!(part.spec().share, Share::Always(_)));
         parts.filter(move |_| self.is_mix())
     }
 
-    /// What a mix has besides, where a target serves that.
+    /// Returns the components that the mixed workload includes only if the target supports them.
     fn optional_parts() -> impl Iterator<Item = WorkloadName> {
-        Self::all().filter(|part| matches!(part.spec().share, Share::WhereServed(_)))
+        Self::all().filter(|part| matches!(part.spec().share, Share::Optional(_)))
     }
 
-    /// Whether a target serves it that serves those: it does where it serves all parts.
+    /// Returns true if a target that supports the workloads `by` can run this one. The mixed
+    /// workload requires all of its mandatory components.
     pub fn is_served(self, by: &[WorkloadName]) -> bool {
         by.contains(&self) || self.is_mix() && self.parts().all(|part| by.contains(&part))
     }
 
-    /// The first workload that makes all these requests.
-    pub fn that_asks<'a>(events: impl IntoIterator<Item = &'a Event>) -> Option<WorkloadName> {
+    /// Returns the first workload whose operations include all of those in `events`.
+    pub fn infer<'a>(events: impl IntoIterator<Item = &'a Event>) -> Option<WorkloadName> {
         let names = events
             .into_iter()
-            .flat_map(|event| form::names(&event.f, event.key.is_some(), &event.value));
+            .flat_map(|event| form::signatures(&event.f, event.key.is_some(), &event.value));
         let names: BTreeSet<(String, bool)> = names.collect();
         Self::all().find(|workload| {
             let requests = workload.spec().requests.iter();
-            let own: BTreeSet<(String, bool)> = requests.flat_map(RequestForm::names).collect();
+            let own: BTreeSet<(String, bool)> =
+                requests.flat_map(RequestForm::signatures).collect();
             names.is_subset(&own)
         })
     }
 
-    /// The workload, for so many workers.
+    /// Creates the workload for `workers` concurrent workers.
     pub fn build(self, workers: u32) -> Box<dyn Workload> {
         self.on(Windows::for_workers(workers))
     }
 
-    /// The workload on these keys.
+    /// Creates the workload with the key usage that `windows` describes.
     pub(crate) fn on(self, windows: Windows) -> Box<dyn Workload> {
         (self.spec().build)(windows)
     }
 
-    /// Its place in the list.
-    pub(crate) fn place(self) -> u64 {
+    /// Returns the position of this workload in [`WorkloadName::all`].
+    pub(crate) fn index(self) -> u64 {
         self.0 as u64
     }
 }
@@ -243,10 +252,10 @@ impl fmt::Debug for WorkloadName {
     }
 }
 
-/// There is no workload of that name.
+/// The error for parsing an unknown workload name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no workload {0:?}; there are: {names}", names = names(WorkloadName::all()))]
-pub struct NoWorkload(String);
+#[error("unknown workload {0:?}; expected one of: {names}", names = names(WorkloadName::all()))]
+pub struct ParseWorkloadError(String);
 
 fn names(of: impl Iterator<Item = WorkloadName>) -> String {
     let names: Vec<&str> = of.map(WorkloadName::as_str).collect();
@@ -254,12 +263,12 @@ fn names(of: impl Iterator<Item = WorkloadName>) -> String {
 }
 
 impl FromStr for WorkloadName {
-    type Err = NoWorkload;
+    type Err = ParseWorkloadError;
 
     fn from_str(name: &str) -> Result<Self, Self::Err> {
         let mut all = WorkloadName::all();
         let found = all.find(|known| known.as_str() == name);
-        found.ok_or_else(|| NoWorkload(name.to_owned()))
+        found.ok_or_else(|| ParseWorkloadError(name.to_owned()))
     }
 }
 
@@ -281,7 +290,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_take_that_finds_nothing_is_told_by_its_result() {
+    fn empty_removal_is_recognized_by_its_result() {
         use serde_json::json;
         for (f, nothing, something) in [
             ("dequeue", json!(null), json!(5)),
@@ -289,15 +298,37 @@ mod tests {
             ("release", json!(false), json!(null)),
         ] {
             assert!(found_nothing(f, &nothing) && !found_nothing(f, &something));
-            assert_eq!(Request::whole(f, ()).takes_one(), f == "dequeue");
+            assert_eq!(Request::keyless(f, ()).takes_one(), f == "dequeue");
         }
         assert!(!found_nothing("enqueue", &Value::Null));
     }
 
     #[test]
-    fn requests_of_one_name_are_of_one_kind_in_all_workloads() {
+    fn operation_name_determines_kind_across_workloads() {
         for form in forms().filter(|form| form.f != "txn") {
             assert_eq!(kind_of(form.f, &Value::Null), form.kind, "{}", form.f);
         }
+    }
+
+    #[test]
+    fn results_of_the_wrong_shape_are_rejected() {
+        let mut lines = BTreeSet::new();
+        for form in forms().filter(|form| form.requires.is_some()) {
+            let request = Request {
+                key: form.has_key.then_some(Key(3)),
+                ..Request::keyless(
+                    form.f,
+                    serde_json::from_str::<Value>(form.argument).unwrap(),
+                )
+            };
+            let results = [Value::from("x"), Value::Null];
+            let error = results
+                .iter()
+                .find_map(|result| request.validate_result(result).err());
+            lines.insert(format!("{} => {}", form.f, error.unwrap()));
+        }
+        let error = Request::keyless("dequeue", ()).validate_result(&"17".into());
+        lines.insert(format!("dequeue => {}", error.unwrap_err()));
+        insta::assert_snapshot!(Vec::from_iter(lines).join("\n"));
     }
 }

@@ -5,9 +5,9 @@
 
 use crate::operation::InvalidEvent;
 use ordeal_checker::budget::Budget;
+use ordeal_checker::check::EventError;
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::{Event, MalformedHistory};
-use ordeal_checker::judge;
 use ordeal_checker::linearizability::MonitorError;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -231,7 +231,7 @@ pub enum HistoryError {
     Foreign(#[from] InvalidEvent),
     /// The consistency model rejected an event.
     #[error(transparent)]
-    Unread(#[from] judge::Unjudgeable),
+    Unread(#[from] EventError),
     /// The invocations and completions of a process do not form a valid sequence.
     #[error("event {index}: {source}")]
     Malformed {
@@ -256,7 +256,7 @@ mod tests {
     use crate::request::Request;
     use crate::samples::history;
     use crate::{Key, WorkloadName};
-    use ordeal_checker::verdict::Validity;
+    use ordeal_checker::finding::Validity;
     use serde_json::{Value, json};
     use std::cell::Cell;
 

@@ -1,8 +1,9 @@
-//! Counters that are added to: every read is the sum of some order, and in the end all of it.
+//! The `counter` workload: additions to counters, checked for linearizability and lost additions.
 
 use crate::adapter::normalized;
 use crate::check::{Axis, HistoryCheck};
 use crate::durability::sums::SumDurability;
+use crate::facts::{Object, SumName};
 use crate::form::RequestForm;
 use crate::model_check::model_checker;
 use crate::observable_write::{self, ObservableWrite};
@@ -10,10 +11,10 @@ use crate::operation::Key;
 use crate::request::Request;
 use crate::samples::SampleOperation;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
-use crate::window::{FREE, Windows};
+use crate::window::{RESERVED_KEYS, Windows};
 use crate::workload::{Generator, Workload};
+use ordeal_checker::check::ModelName;
 use ordeal_checker::history::{Event, EventKind};
-use ordeal_checker::judge::ModelName;
 use rand::RngExt;
 use serde_json::{Value, json};
 use std::borrow::Cow;
@@ -21,52 +22,52 @@ use std::collections::BTreeSet;
 
 pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "counter",
-    summary: "numbers are added to counters and read; linearizable, is any addition lost?",
-    functions: "add to a key, and read of it",
+    summary: "additions to counters, checked for linearizability and lost additions",
+    functions: "add and read, with a key",
     requests: &[
-        RequestForm::write("add", "5", "`null`").of_key(),
+        RequestForm::write("add", "5", "`null`").keyed(),
         RequestForm::read(
             "read",
             "null",
-            "the sum; `0` or `null` where nothing was added",
+            "The sum, or `0` or `null` if nothing was added",
         )
-        .of_key(),
+        .keyed(),
     ],
     share: Share::None,
     detects: DetectionAxes::INCONSISTENT,
     manual: Manual {
-        clients: "add to numbers",
-        promise: "every read is a sum of the additions before it",
-        text: "`add` to numbers under independent keys, and `read` of them; a counter that nobody \
-               added to is 0, or `null`. Every read is the sum of the additions before it in some \
-               order, as for registers, and at the end of all of them.",
-        right: || added_and_read(7),
-        fault: "An addition is lost.",
-        wrong: || added_and_read(5),
+        clients: "add to counters and read them",
+        guarantee: "linearizability",
+        text: "`add` and `read` operate on counters under independent keys. A counter that was \
+             never added to reads as 0 or `null`. Each counter must be linearizable, and its \
+             final value must include every acknowledged addition.",
+        valid: || sample(7),
+        violation: "the second addition is lost.",
+        invalid: || sample(5),
     },
     checks: &[
         (Axis::Consistency, || {
-            normalized(model_checker(ModelName::Counter, None), in_order)
+            normalized(model_checker(ModelName::Counter, None), normalize)
         }),
         (Axis::Durability, || SUMS.checker()),
     ],
-    build: |windows| Box::new(CounterLoad(windows)),
+    build: |windows| Box::new(Counter(windows)),
 };
 
-/// 5 and 2 are added, and that is read.
-fn added_and_read(sum: i64) -> Vec<SampleOperation<'static>> {
+/// Returns a history that adds 5 and 2, then reads `sum`.
+fn sample(sum: i64) -> Vec<SampleOperation<'static>> {
     let key = Key(1);
     let add = |delta: i64| (1, Request::of("add", key, delta), Some(Value::Null), "");
     vec![add(5), add(2), (2, read(key), Some(json!(sum)), "final")]
 }
 
-/// The most that is added at once: so much that a sum tells which additions are in it.
+/// The largest addend. The range is wide so that a sum usually identifies the additions in it.
 const DELTA_MAX: i64 = 1_000_000;
 
-struct CounterLoad(Windows);
+struct Counter(Windows);
 
-impl Workload for CounterLoad {
-    /// Two additions to one read.
+impl Workload for Counter {
+    /// Generates two additions for each read, on average.
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let mut window = self.0.begin(seed, "counter", worker);
         Box::new(move || {
@@ -89,12 +90,12 @@ impl Workload for CounterLoad {
     }
 
     fn probes(&self, _: u64) -> [Request; 2] {
-        let key = Key(FREE + 30);
+        let key = Key(RESERVED_KEYS + 30);
         [Request::of("add", key, 1), read(key)]
     }
 
     fn examples(&self) -> Vec<(Request, Value)> {
-        let key = Key(FREE + 31);
+        let key = Key(RESERVED_KEYS + 31);
         vec![
             (Request::of("add", key, 3), Value::Null),
             (Request::of("add", key, 4), Value::Null),
@@ -104,19 +105,19 @@ impl Workload for CounterLoad {
 
     fn observable_writes(&self, count: u64) -> Vec<ObservableWrite> {
         let key = observable_write::key(count);
-        // Where nothing was added there may be nothing.
+        // A counter that was never added to may read as null.
         let has_grown = |_: &[Value], sum: &Value| Some(sum.as_i64().unwrap_or(0) != 0);
         let add = Request::of("add", key, 1);
         vec![ObservableWrite::new([], add, read(key), has_grown)]
     }
 
-    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
+    fn apply(&self, state: &mut Value, request: &Request) -> Option<Value> {
         let key = request.key?.0.to_string();
-        let there = held[&key].as_i64().unwrap_or(0);
+        let sum = state[&key].as_i64().unwrap_or(0);
         if request.f == "read" {
-            return Some(json!(there));
+            return Some(json!(sum));
         }
-        held[key] = json!(there + request.value.as_i64()?);
+        state[key] = json!(sum + request.value.as_i64()?);
         Some(Value::Null)
     }
 
@@ -126,8 +127,8 @@ impl Workload for CounterLoad {
 }
 
 const SUMS: SumDurability = SumDurability {
-    noun: "counter",
-    first: 0,
+    object: Object::Counter,
+    initial: 0,
     adds: |event| match (event.f.as_str(), event.value.as_i64()) {
         ("add", Some(delta)) => vec![(key_of(event), delta)],
         _ => Vec::new(),
@@ -139,13 +140,12 @@ fn read(key: Key) -> Request {
     Request::of("read", key, Value::Null)
 }
 
-fn key_of(event: &Event) -> String {
-    format!("k{}", event.key.as_ref().unwrap_or(&Value::Null))
+fn key_of(event: &Event) -> SumName {
+    SumName::Counter(event.key.as_ref().unwrap_or(&Value::Null).to_string())
 }
 
-/// Where nothing was added yet there may be nothing, which is zero; and what an addition answers
-/// says nothing.
-fn in_order(event: &Event) -> Cow<'_, Event> {
+/// Rewrites a null read as 0 and discards the result of an addition, as the counter model expects.
+fn normalize(event: &Event) -> Cow<'_, Event> {
     let value = match (event.f.as_str(), &event.value) {
         _ if event.kind != EventKind::Ok => return Cow::Borrowed(event),
         ("read", Value::Null) => json!(0),

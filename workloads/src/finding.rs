@@ -1,46 +1,50 @@
-//! How the judges of this crate put what they found into a [`Finding`].
+//! Builds the [`Finding`] of a check that this crate implements itself.
 
-use ordeal_checker::verdict::{Anomaly, Finding, Validity};
+use crate::facts::{Inconclusive, Summary};
+use ordeal_checker::finding::{Anomaly, Finding, Validity};
+use std::collections::BTreeSet;
 
-/// What a judge has found. Any anomaly makes it invalid; without one, a doubt makes it unknown.
+/// The outcome of a check. It is invalid if there are anomalies, otherwise unknown if it is
+/// inconclusive, and otherwise valid.
 pub(crate) struct Conclusion<'a> {
     /// The name of the check.
     pub(crate) check: &'a str,
-    /// The summary if there are anomalies.
-    pub(crate) invalid: String,
-    /// Why the history shows too little, if it does.
-    pub(crate) doubt: Option<String>,
-    /// The summary if there is neither an anomaly nor a doubt.
-    pub(crate) valid: String,
+    pub(crate) summary: Summary,
+    pub(crate) inconclusive: Option<Inconclusive>,
+    pub(crate) anomalies: Vec<Anomaly>,
     pub(crate) statistics: &'a [(&'a str, usize)],
 }
 
 impl Conclusion<'_> {
-    /// The finding, given all anomalies.
-    pub(crate) fn with(self, anomalies: Vec<Anomaly>) -> Finding {
-        let (validity, summary) = match self.doubt {
-            _ if !anomalies.is_empty() => (Validity::Invalid, self.invalid),
-            Some(doubt) => (Validity::Unknown, doubt),
-            None => (Validity::Valid, self.valid),
+    /// Returns the finding, without counts.
+    pub(crate) fn into_finding(self) -> Finding {
+        let mut finding = match &self.inconclusive {
+            _ if !self.anomalies.is_empty() => {
+                Finding::new(self.check, Validity::Invalid, &self.summary)
+            }
+            Some(reason) => Finding::new(self.check, Validity::Unknown, reason),
+            None => Finding::new(self.check, Validity::Valid, &self.summary),
         };
-        let named = |&(name, count): &(&str, usize)| (name.to_owned(), count.into());
-        Finding {
-            check: self.check.to_owned(),
-            validity,
-            summary,
-            anomalies,
-            statistics: self.statistics.iter().map(named).collect(),
-        }
+        let entry = |&(name, count): &(&str, usize)| (name.to_owned(), count.into());
+        finding.statistics = self.statistics.iter().map(entry).collect();
+        finding.anomalies = self.anomalies;
+        finding
+    }
+
+    /// Returns the finding of a durability check that examined `acknowledged` writes and proved
+    /// that `lost` of them are lost.
+    pub(crate) fn into_durability_finding(self, acknowledged: usize, lost: usize) -> Finding {
+        let mut finding = self.into_finding();
+        finding.counts.acknowledged = Some(acknowledged as u64);
+        finding.counts.lost = Some(lost as u64);
+        finding
     }
 }
 
-/// An anomaly of the object `key`, witnessed by the events with these indices.
-pub(crate) fn anomaly(kind: &str, key: Option<String>, message: String, events: &[u64]) -> Anomaly {
-    Anomaly {
-        kind: kind.to_owned(),
-        key,
-        message,
-        events: events.to_vec(),
-        lines: Vec::new(),
-    }
+/// Returns the number of distinct operations that come first in the anomalies of `kind`. An anomaly
+/// about a loss starts with the lost write, which several anomalies may share.
+pub(crate) fn count_writes(anomalies: &[Anomaly], kind: &str) -> usize {
+    let of_kind = anomalies.iter().filter(|anomaly| anomaly.kind == kind);
+    let writes = of_kind.filter_map(|anomaly| anomaly.events.first());
+    writes.collect::<BTreeSet<_>>().len()
 }

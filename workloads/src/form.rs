@@ -1,114 +1,115 @@
-//! How requests look, and what answers them: all that whoever writes a client has to know.
+//! The shape of each request and of its result, as a client implementer needs to know them.
 
 use crate::operation::Kind;
 use crate::request::{Request, steps_in};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// A request that a workload makes.
+/// The description of one type of request.
 #[derive(Clone, Copy)]
 pub(crate) struct RequestForm {
-    /// Its name in a history.
+    /// The operation name in the history.
     pub(crate) f: &'static str,
-    /// Whether it may change what is there.
+    /// Whether the request is a read or a write.
     pub(crate) kind: Kind,
-    /// Whether it is about one of several objects.
+    /// Whether the request has a key.
     pub(crate) has_key: bool,
-    /// An argument, as JSON.
+    /// An example argument, as JSON.
     pub(crate) argument: &'static str,
-    /// What answers that, in Markdown.
-    pub(crate) answer: &'static str,
-    /// What a result has to be, where not any will do.
-    pub(crate) wants: Option<ResultRule>,
-    /// Whether a result may be text that looks like a number.
-    pub(crate) is_any_text: bool,
-    /// Whether a node that serves may say no all the same: because of what is there.
+    /// The description of the result for the protocol reference, in Markdown.
+    pub(crate) result: &'static str,
+    /// The constraint on the result, or `None` if any result is accepted.
+    pub(crate) requires: Option<ResultRule>,
+    /// Whether the result may be a string that looks like a number.
+    pub(crate) allows_text: bool,
+    /// Whether a healthy node may fail the request because of the current state.
     pub(crate) may_be_declined: bool,
-    /// Whether its answer grows with all that was ever written, and so does the time it takes.
-    pub(crate) is_whole_read: bool,
-    /// Whether a result says that there was nothing to take, so that nothing was written.
+    /// Whether the response, and hence the latency, grows with the total amount of data written.
+    pub(crate) is_full_read: bool,
+    /// Returns true for a result that means there was nothing to remove, so that nothing changed.
     pub(crate) found_nothing: fn(&Value) -> bool,
 }
 
-/// What a result has to be.
+/// A constraint on the shape of a result.
 #[derive(Clone, Copy)]
 pub(crate) struct ResultRule {
     pub(crate) is_met: fn(&Request, &Value) -> bool,
-    /// The same in words.
-    pub(crate) words: &'static str,
+    /// The error message for a result that breaks the constraint.
+    pub(crate) message: &'static str,
 }
 
 impl RequestForm {
-    /// A request that may change what is there. It has no key, and any result will do.
+    /// Describes a write without a key that accepts any result.
     pub(crate) const fn write(
         f: &'static str,
         argument: &'static str,
-        answer: &'static str,
+        result: &'static str,
     ) -> Self {
         RequestForm {
             f,
             kind: Kind::Write,
             has_key: false,
             argument,
-            answer,
-            wants: None,
-            is_any_text: false,
+            result,
+            requires: None,
+            allows_text: false,
             may_be_declined: false,
-            is_whole_read: false,
+            is_full_read: false,
             found_nothing: |_| false,
         }
     }
 
-    /// The same that changes nothing, so that not knowing its outcome does no harm.
+    /// Describes a read without a key that accepts any result.
     pub(crate) const fn read(
         f: &'static str,
         argument: &'static str,
-        answer: &'static str,
+        result: &'static str,
     ) -> Self {
         RequestForm {
             kind: Kind::Read,
-            ..Self::write(f, argument, answer)
+            ..Self::write(f, argument, result)
         }
     }
 
-    /// The same about one of several objects.
-    pub(crate) const fn of_key(self) -> Self {
+    /// Marks the request as having a key.
+    pub(crate) const fn keyed(self) -> Self {
         RequestForm {
             has_key: true,
             ..self
         }
     }
 
-    /// The same that takes something away, and writes nothing where its result is such a one.
-    pub(crate) const fn takes_unless(self, found_nothing: fn(&Value) -> bool) -> Self {
+    /// Marks the request as a removal that changes nothing if `found_nothing` holds for its result.
+    pub(crate) const fn removes_unless(self, found_nothing: fn(&Value) -> bool) -> Self {
         RequestForm {
             found_nothing,
             ..self
         }
     }
 
-    /// The same, with a result that has to be so.
-    pub(crate) const fn wants(
+    /// Requires the result to satisfy `is_met`, and rejects other results with `message`.
+    pub(crate) const fn requires(
         self,
         is_met: fn(&Request, &Value) -> bool,
-        words: &'static str,
+        message: &'static str,
     ) -> Self {
         RequestForm {
-            wants: Some(ResultRule { is_met, words }),
+            requires: Some(ResultRule { is_met, message }),
             ..self
         }
     }
 
-    /// What tells it from others.
-    pub(crate) fn names(&self) -> BTreeSet<(String, bool)> {
-        let argument = serde_json::from_str(self.argument).expect("a test reads each of them");
-        names(self.f, self.has_key, &argument)
+    /// Returns the signatures that identify this request; see [`signatures`].
+    pub(crate) fn signatures(&self) -> BTreeSet<(String, bool)> {
+        let argument =
+            serde_json::from_str(self.argument).expect("example arguments are valid JSON");
+        signatures(self.f, self.has_key, &argument)
     }
 }
 
-/// What tells a request from others: its name, and whether it has a key; of a transaction, the same
-/// of each step.
-pub(crate) fn names(f: &str, has_key: bool, argument: &Value) -> BTreeSet<(String, bool)> {
+/// Returns the signatures that identify a request: its name and whether it has a key. A transaction
+/// has one signature per type of step.
+pub(crate) fn signatures(f: &str, has_key: bool, argument: &Value) -> BTreeSet<(String, bool)> {
     match f {
         "txn" => {
             let steps = steps_in(argument);

@@ -1,26 +1,15 @@
-//! What clients do to a replicated system, and what must then hold.
+//! Workloads for ordeal: the requests that clients send, and the checks on the resulting history.
 //!
-//! A [`Load`] gives every worker a seeded stream of [`Request`]s, names those that end a run, and
-//! judges the events that were recorded. All of it is pure: clocks, sockets and processes belong to
-//! the harness. Adding one is a file, and its line in the table below.
+//! A [`Workload`](workload::Workload) gives each worker a seeded stream of [`Request`]s, supplies
+//! the requests of the final phase, and checks the recorded events. [`WorkloadName`] lists the
+//! built-in workloads, and [`Mix`] combines several of them.
 //!
-//! [`Workload`], [`Name`], [`Op`] and [`Ret`] are the same for registers and a set alone.
-//!
-//! It reads best in this order, in which each line needs only those before it, except that `mixed`
-//! is one of the workloads in the catalogue:
-//!
-//! ```text
-//!   operation, intent, request     what clients ask
-//!   check, finding, durability     what must hold, judged by the events
-//!   load, spec                     what a workload is, and what it says of itself
-//!   register, set, …               the workloads
-//!   catalogue, manual              what follows from all of them
-//!   mix, mixed                     several at once
-//! ```
+//! The crate is deterministic and does no I/O. Clocks, sockets and processes belong to the harness.
 
-/// The workloads there are, in the order in which they are listed: each is a file with its `SPEC`.
+/// Declares the module of each workload and collects their `SPEC`s. The order determines the key
+/// ranges in a mix, so changing it changes every seeded run.
 ///
-/// `cargo fmt` does not see these files: `rustfmt workloads/src/*.rs` does.
+/// `cargo fmt` does not find modules that a macro declares; use `rustfmt workloads/src/*.rs`.
 macro_rules! workloads {
     ($($visibility:vis mod $name:ident;)*) => {
         $($visibility mod $name;)*
@@ -50,72 +39,66 @@ pub mod catalogue;
 pub mod check;
 mod compat;
 mod durability;
+mod facts;
 mod finding;
 mod form;
-pub mod intent;
-
+pub mod large_value;
 pub mod manual;
 pub mod mix;
 mod model_check;
 mod observable_write;
 pub mod operation;
 pub mod pairing;
+mod placeholder;
+mod render;
 pub mod request;
 mod samples;
 pub mod seed;
 mod spec;
 mod steps;
-pub mod text;
-mod typed_workload;
 mod validation;
 mod window;
 mod worker;
 pub mod workload;
 
-/// The former names of the traits in [`mod@workload`].
+pub use bank::{ACCOUNTS, INITIAL_BALANCE};
+pub use catalogue::WorkloadName;
+pub use check::Axis;
+pub use mix::Mix;
+pub use observable_write::ObservableWrite;
+pub use operation::{Key, Kind};
+pub use request::Request;
+
+/// Items that only the other ordeal crates use. They are not part of the stable API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::placeholder::{Placeholders, placeholder_note};
+}
+
+#[allow(deprecated, reason = "released paths")]
+pub use compat::{
+    aliases::FIRST_BALANCE,
+    check::{Check, Watch},
+    intent::{Generator, Intent, LastValues, Seen},
+    load::{Load, Requests},
+    op::{Op, Ret},
+    workload::{Name, UnknownWorkload, Workload, workload},
+};
+
+/// The deprecated predecessors of [`workload::Generator`].
+#[allow(deprecated, reason = "released paths")]
+pub mod intent {
+    pub use crate::compat::intent::{Generator, Intent, LastValues, Seen};
+}
+
+/// The deprecated predecessors of the traits in [`mod@workload`].
 #[allow(deprecated, reason = "released paths")]
 pub mod load {
     pub use crate::compat::load::{Load, Requests};
 }
 
-pub use bank::{ACCOUNTS, FIRST_BALANCE};
-pub use catalogue::WorkloadName;
-pub use check::Axis;
+/// The former name of [`large_value`].
 #[allow(deprecated, reason = "released paths")]
-pub use check::{Check, Watch};
-pub use intent::{Generator, Intent, LastValues, Seen};
-#[allow(deprecated, reason = "released paths")]
-pub use load::{Load, Requests};
-pub use mix::Mix;
-pub use observable_write::ObservableWrite;
-pub use operation::{Key, Kind, Op, Ret};
-pub use request::Request;
-pub use typed_workload::{Name, UnknownWorkload, Workload};
-
-/// The workload of that name, for so many workers.
-pub fn workload(name: Name, workers: u32) -> Box<dyn Workload> {
-    match name {
-        Name::Register => Box::new(register::Register::for_workers(workers)),
-        Name::Set => Box::new(set::Set),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_name_is_its_own_workload() {
-        for name in Name::ALL {
-            assert_eq!(name.as_str().parse(), Ok(name));
-            assert_eq!(workload(name, 10).name(), name);
-        }
-    }
-
-    #[test]
-    fn a_register_is_read_and_written_all_the_while_and_a_set_is_read_in_the_end_only() {
-        let kinds = |name: Name| WorkloadName::from(name).build(10).kinds();
-        assert_eq!(kinds(Name::Register), [Kind::Read, Kind::Write].into());
-        assert_eq!(kinds(Name::Set), [Kind::Write].into());
-    }
+pub mod text {
+    pub use crate::compat::aliases::{number_in, of};
 }

@@ -1,97 +1,98 @@
-//! Locks with fencing tokens: one holder at a time, each with a larger token than those before it,
-//! and nobody loses a lock that it has not released.
+//! The `lock` workload: locks with fencing tokens.
+//!
+//! A lock has at most one holder at a time, each holder gets a larger token than the previous one,
+//! and a holder keeps the lock until it releases it. The final phase tests both held and released
+//! locks:
 //!
 //! ```text
-//!   p1  ├ acquire k1 → 17 ┤   (the run ends here)
-//!   final                  ├ acquire k1 ┤ must be refused    ├ release k1 ┤ it has it still
+//!   p1  ├ acquire k1 → 17 ┤   (the main phase ends)
+//!   final                  ├ acquire k1 ┤ must fail    ├ release k1 ┤ must succeed
 //!
 //!   p2  ├ acquire k2 → 5 ┤ ├ release k2 ┤
-//!   final                                 ├ release k2 → false ┤ it has it no more
+//!   final                                 ├ release k2 ┤ must return false
 //! ```
 
 mod durability;
 
 use crate::check::{Axis, CheckResult, Checker, HistoryCheck, HistoryError};
-use crate::durability::were;
-use crate::finding::anomaly;
+use crate::facts::{LockAnomaly, LockViolation, Summary};
 use crate::form::RequestForm;
 use crate::model_check::model_checker;
 use crate::observable_write::{self, ObservableWrite};
-use crate::operation::{InvalidEvent, Key};
+use crate::operation::{InvalidEvent, Key, Problem};
 use crate::pairing::Pending;
 use crate::request::Request;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
-use crate::window::{FREE, KeyWindow, Windows};
-use crate::worker::{PROBER, unique};
+use crate::window::{KeyWindow, RESERVED_KEYS, Windows};
+use crate::worker::{PROBE_WORKER, unique};
 use crate::workload::{Generator, Workload};
 use durability::lock_durability;
 use ordeal_checker::budget::Budget;
+use ordeal_checker::check::ModelName;
+use ordeal_checker::finding::{Anomaly, Details, Validity};
 use ordeal_checker::history::{Event, EventKind, Outcome, Process};
-use ordeal_checker::judge::ModelName;
-use ordeal_checker::verdict::{Anomaly, Validity};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "lock",
-    summary: "locks are taken and released; one holder at a time, with a larger token each?",
-    functions: "acquire, which returns a token, and release",
+    summary: "locks with fencing tokens, checked for mutual exclusion and lost locks",
+    functions: "acquire (returns a token), release",
     requests: &[
         RequestForm {
             may_be_declined: true,
             ..RequestForm::write(
                 "acquire",
                 "17001",
-                "a fencing token, a number that is larger each time; `fail` where somebody has \
-                 that lock, which never expires. `value` names the holder",
+                "A fencing token: an integer that increases with each acquisition. Respond with \
+                 `fail` if the lock is held. `value` identifies the holder. Locks never expire",
             )
-            .of_key()
-            .wants(
+            .keyed()
+            .requires(
                 |_, result| result.is_i64(),
-                "acquire answers a token, which is a number",
+                "acquire must return an integer fencing token",
             )
         },
         RequestForm::write(
             "release",
             "17001",
-            "`null`, or `false` where that holder does not have it",
+            "`null`, or `false` if this holder does not hold the lock",
         )
-        .of_key()
-        .takes_unless(|result| *result == false)
-        .wants(
+        .keyed()
+        .removes_unless(|result| *result == false)
+        .requires(
             |_, result| result.is_null() || result.is_boolean(),
-            "release answers null, or false where it was not held",
+            "release must return null, or false if the lock was not held",
         ),
     ],
     share: Share::Always(1),
     detects: DetectionAxes {
-        second_write: None,
+        repeated_write: None,
         ..DetectionAxes::INCONSISTENT
     },
     manual: Manual {
         clients: "acquire and release locks",
-        promise: "one holder at a time",
-        text: "`acquire` takes the lock of a key under the name in `value`, and returns a fencing \
-               token; it fails where somebody has the lock. `release` gives it back, and answers \
-               `false` where it was not held under that name. There is one holder at a time, each \
-               with a larger token than those before. Nobody loses a lock before it is released: \
-               it must not expire. Where a lock is still held at the end another client is \
-               refused, and then the holder releases it; what was released is asked for again, and \
-               must not be held under that name.",
-        right: || {
+        guarantee: "mutual exclusion",
+        text: "`acquire` takes the lock `key` for the holder named in `value` and returns a \
+             fencing token. It fails if the lock is held. `release` frees the lock, or returns \
+             `false` if that holder does not hold it. A lock must have at most one holder at a \
+             time, tokens must increase, and a lock must not expire. In the final phase, a lock \
+             that is still held must be refused to another holder and then released by its own. \
+             A lock that was released is released again, which must return `false`.",
+        valid: || {
             vec![
-                (1, ask("acquire", 1001), Some(json!(17)), ""),
-                (1, ask("release", 1001), Some(Value::Null), ""),
-                (2, ask("acquire", 1002), Some(json!(19)), ""),
-                (2, ask("release", 1002), Some(Value::Null), ""),
+                (1, lock_request("acquire", 1001), Some(json!(17)), ""),
+                (1, lock_request("release", 1001), Some(Value::Null), ""),
+                (2, lock_request("acquire", 1002), Some(json!(19)), ""),
+                (2, lock_request("release", 1002), Some(Value::Null), ""),
             ]
         },
-        fault: "Two have it at once.",
-        wrong: || {
+        violation: "two clients hold the lock at the same time.",
+        invalid: || {
             vec![
-                (1, ask("acquire", 1001), Some(json!(17)), ""),
-                (2, ask("acquire", 1002), Some(json!(18)), ""),
-                (1, ask("release", 1001), Some(Value::Null), ""),
+                (1, lock_request("acquire", 1001), Some(json!(17)), ""),
+                (2, lock_request("acquire", 1002), Some(json!(18)), ""),
+                (1, lock_request("release", 1001), Some(Value::Null), ""),
             ]
         },
     },
@@ -99,21 +100,21 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         (Axis::Consistency, mutual_exclusion),
         (Axis::Durability, lock_durability),
     ],
-    build: |windows| Box::new(LockLoad(windows)),
+    build: |windows| Box::new(Lock(windows)),
 };
 
-fn ask(f: &'static str, holder: i64) -> Request {
+fn lock_request(f: &'static str, holder: i64) -> Request {
     Request::of(f, Key(1), holder)
 }
 
-struct LockLoad(Windows);
+struct Lock(Windows);
 
-impl Workload for LockLoad {
+impl Workload for Lock {
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
-        Box::new(LockRequests {
+        Box::new(LockGenerator {
             window: self.0.begin(seed, "lock", worker),
             worker,
-            taken: 0,
+            acquisitions: 0,
             held: None,
             failed: 0,
             abandoned: Vec::new(),
@@ -121,31 +122,31 @@ impl Workload for LockLoad {
         })
     }
 
-    /// Whoever holds one settles that.
+    /// Returns nothing, because each worker's generator supplies the final requests for its own
+    /// locks.
     fn final_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
         Vec::new()
     }
 
     fn probes(&self, count: u64) -> [Request; 2] {
-        let key = Key(FREE + count);
-        ["acquire", "release"].map(|f| Request::of(f, key, unique(PROBER, count)))
+        let key = Key(RESERVED_KEYS + count);
+        ["acquire", "release"].map(|f| Request::of(f, key, unique(PROBE_WORKER, count)))
     }
 
-    /// Whatever a token is, it is something.
     fn examples(&self) -> Vec<(Request, Value)> {
-        let ask = |f, holder: i64| Request::of(f, Key(FREE * 2), holder);
+        let lock_request = |f, holder: i64| Request::of(f, Key(RESERVED_KEYS * 2), holder);
         vec![
-            (ask("acquire", 1), json!("*")),
-            (ask("release", 2), json!(false)),
-            (ask("release", 1), Value::Null),
-            (ask("acquire", 2), json!("*")),
+            (lock_request("acquire", 1), json!("*")),
+            (lock_request("release", 2), json!(false)),
+            (lock_request("release", 1), Value::Null),
+            (lock_request("acquire", 2), json!("*")),
         ]
     }
 
     fn observable_writes(&self, count: u64) -> Vec<ObservableWrite> {
         let (key, holder) = (observable_write::key(count), observable_write::value(count));
         let [acquire, release] = ["acquire", "release"].map(|f| Request::of(f, key, holder));
-        // Who can release it had it until then.
+        // A release succeeds only if the lock was held.
         let was_held = |_: &[Value], released: &Value| Some(released.is_null());
         let was_free = |_: &[Value], released: &Value| Some(!released.is_null());
         vec![
@@ -172,16 +173,16 @@ impl Workload for LockLoad {
         })
     }
 
-    /// Any token that is larger than the last one.
-    fn allows(&self, held: &mut Value, request: &Request, answer: &Value) -> bool {
+    /// Accepts any token that is larger than the previous one.
+    fn allows(&self, held: &mut Value, request: &Request, result: &Value) -> bool {
         let key = request.key.map_or(String::new(), |key| key.0.to_string());
         let last = held[&key]["token"].as_i64();
         match (self.apply(held, request), request.f) {
             (Some(_), "acquire") => {
-                held[key]["token"] = answer.clone();
-                answer.as_i64() > last
+                held[key]["token"] = result.clone();
+                result.as_i64() > last
             }
-            (right, _) => right.as_ref() == Some(answer),
+            (expected, _) => expected.as_ref() == Some(result),
         }
     }
 
@@ -190,37 +191,39 @@ impl Workload for LockLoad {
     }
 }
 
-/// Is there one holder at a time?
+/// Creates a checker for mutual exclusion and increasing fencing tokens.
 fn mutual_exclusion() -> Box<dyn Checker> {
-    Box::new(MutualExclusionJudge {
-        judge: model_checker(ModelName::FencedLock, None),
+    Box::new(MutualExclusionChecker {
+        checker: model_checker(ModelName::FencedLock, None),
         pending: Pending::default(),
         holders: BTreeSet::new(),
         denied: Vec::new(),
     })
 }
 
-/// A worker may release a lock as another process than it took it, where it did something else in
-/// between and heard nothing of that. So each holder counts as a process of its own.
-struct MutualExclusionJudge {
-    judge: Box<dyn Checker>,
-    /// The holder on whose behalf a process asks.
-    pending: Pending<Process>,
-    /// Who has a lock for certain.
+/// Checks the history against the fenced lock model, treating each holder as its own process.
+///
+/// A worker gets a new process id after an indeterminate operation, so the process that releases a
+/// lock may differ from the one that acquired it.
+struct MutualExclusionChecker {
+    checker: Box<dyn Checker>,
+    /// The holder and the `Event::index` of each pending invocation.
+    pending: Pending<(Process, u64)>,
+    /// The holders that are known to hold a lock.
     holders: BTreeSet<Process>,
-    /// When one of them was told that it has none.
+    /// The releases that returned false although the holder was known to hold the lock.
     denied: Vec<Anomaly>,
 }
 
-impl Checker for MutualExclusionJudge {
+impl Checker for MutualExclusionChecker {
     fn observe(&mut self, line: usize, event: &Event) -> Result<(), HistoryError> {
         let mut event = event.clone();
-        let holder = match event.kind {
+        let (holder, invocation) = match event.kind {
             EventKind::Invoke => {
                 let holder = event.value.as_u64().map(Process);
-                let holder = holder.ok_or_else(|| InvalidEvent::new(&event, "has no holder"))?;
-                self.pending.invoke(event.process, holder);
-                holder
+                let holder = holder.ok_or_else(|| InvalidEvent::new(&event, Problem::Holder))?;
+                self.pending.invoke(event.process, (holder, event.index));
+                (holder, event.index)
             }
             _ => self.pending.complete(&event)?,
         };
@@ -229,77 +232,84 @@ impl Checker for MutualExclusionJudge {
         if event.kind == EventKind::Ok && !is_release {
             self.holders.insert(holder);
         }
-        let is_over = is_release && matches!(event.kind, EventKind::Ok | EventKind::Info);
-        if is_over && self.holders.remove(&holder) && is_refused(&event) {
-            self.denied.push(denied(&event));
+        let may_have_released = is_release && matches!(event.kind, EventKind::Ok | EventKind::Info);
+        if may_have_released && self.holders.remove(&holder) && is_refused(&event) {
+            let violation = LockViolation::Denied {
+                holder: holder.0,
+                at: event.time,
+            };
+            self.denied
+                .push(anomaly("denied_lock", &event, violation).with_events([invocation]));
         }
-        // Who releases what it does not hold changes nothing.
+        // A release by a non-holder has no effect, so the model sees it as a failed operation.
         if is_refused(&event) {
             (event.kind, event.value) = (EventKind::Fail, Value::Null);
         }
-        self.judge.observe(line, &event)
+        self.checker.observe(line, &event)
     }
 
     fn finish(self: Box<Self>, budget: &Budget) -> CheckResult {
-        let mut judgement = self.judge.finish(budget);
-        let count = self.denied.len();
-        if count > 0 {
-            let mut finding = ordeal_checker::verdict::Finding::from(judgement.finding);
-            let words = format!("{} told that they are not held", were(count, "held lock"));
-            finding.summary = match finding.validity {
-                Validity::Invalid => format!("{}; {words}", finding.summary),
-                _ => words,
-            };
+        let mut result = self.checker.finish(budget);
+        let finding = &mut result.finding;
+        finding.property = Some("mutual exclusion".to_owned());
+        if !self.denied.is_empty() {
+            let is_invalid = finding.validity == Validity::Invalid;
+            finding.details = Details::new(&Summary::DeniedReleases {
+                denied: self.denied.len(),
+                other: if is_invalid {
+                    finding.anomalies.len()
+                } else {
+                    0
+                },
+            });
             finding.validity = Validity::Invalid;
-            finding.anomalies.extend(self.denied);
-            judgement.finding = finding.into();
+            finding.anomalies.splice(..0, self.denied);
         }
-        judgement
+        result
     }
 }
 
-/// The holder of a lock was told that it does not hold it.
-fn denied(event: &Event) -> Anomaly {
-    let (holder, time) = (event.process.0, event.time);
-    let key = event.key.as_ref().map(|key| format!("k{key}"));
-    let message = format!(
-        "the holder {holder} of the lock {} was told at {time} that it does not hold it",
-        key.as_deref().unwrap_or_default()
-    );
-    anomaly("denied_lock", key, message, &[event.index])
+/// Creates an anomaly of the lock that `event` accesses.
+fn anomaly(kind: &str, event: &Event, violation: LockViolation) -> Anomaly {
+    let facts = LockAnomaly {
+        key: event.key.clone().unwrap_or_default(),
+        violation,
+    };
+    Anomaly::new(kind, &facts).with_key(event.key.as_ref().map(|key| format!("k{key}")))
 }
 
+/// Returns true if `event` completes a release that found the lock not held by that holder.
 fn is_refused(event: &Event) -> bool {
     event.f == "release" && event.kind == EventKind::Ok && event.value == json!(false)
 }
 
-/// So often a release may fail before a worker thinks that it has nothing to release.
-const RELEASES_MAX: u32 = 100;
+/// The number of times that a worker retries a failed release before it moves on.
+const RELEASE_RETRIES_MAX: u32 = 100;
 
-/// Takes a lock, each time under another name, and releases it next: again, where that surely
-/// failed.
-struct LockRequests {
+/// Alternates between acquiring a lock, under a fresh holder id each time, and releasing it.
+/// Retries a release that definitely failed.
+struct LockGenerator {
     window: KeyWindow,
     worker: u32,
-    taken: u64,
+    acquisitions: u64,
     held: Option<(Key, Value)>,
-    /// How often that could not be released.
+    /// The number of failed attempts to release `held`.
     failed: u32,
-    /// What it has still, and gave up to release.
+    /// The locks that the worker still holds but has stopped trying to release.
     abandoned: Vec<(Key, Value)>,
-    /// Under which name it released each lock last.
+    /// The holder id under which the worker last released each lock.
     released: BTreeMap<Key, Value>,
 }
 
-impl Generator for LockRequests {
+impl Generator for LockGenerator {
     fn next_request(&mut self) -> Request {
         self.window.advance();
         if let Some((key, holder)) = &self.held {
             return Request::of("release", *key, holder.clone());
         }
-        self.taken += 1;
+        self.acquisitions += 1;
         let key = self.window.key();
-        Request::of("acquire", key, unique(self.worker, self.taken))
+        Request::of("acquire", key, unique(self.worker, self.acquisitions))
     }
 
     fn learn(&mut self, request: &Request, outcome: &Outcome<Value>) {
@@ -308,25 +318,25 @@ impl Generator for LockRequests {
                 self.held = request.key.map(|key| (key, request.value.clone()));
                 self.failed = 0;
             }
-            ("release", Outcome::Fail(_)) if self.failed < RELEASES_MAX => self.failed += 1,
+            ("release", Outcome::Fail(_)) if self.failed < RELEASE_RETRIES_MAX => self.failed += 1,
             ("release", Outcome::Fail(_)) => self.abandoned.extend(self.held.take()),
             ("release", Outcome::Ok(_)) => self.released.extend(self.held.take()),
-            // Whether it still has it is not known.
+            // It is unknown whether the worker still holds the lock.
             ("release", Outcome::Info(_)) => self.held = None,
             _ => {}
         }
     }
 
-    /// Nobody else gets a lock that it still holds, and it can release it; what it has released it
-    /// does not hold.
+    /// Releases each released lock again, which must return false. For each lock that is still
+    /// held, tries to acquire it as another holder, which must fail, and then releases it.
     fn final_requests(&mut self) -> Vec<Request> {
         let released = std::mem::take(&mut self.released).into_iter();
         let released = released.map(|(key, holder)| Request::of("release", key, holder));
         let mut requests: Vec<Request> = released.collect();
         let held = std::mem::take(&mut self.abandoned).into_iter();
         for (key, holder) in held.chain(self.held.take()) {
-            self.taken += 1;
-            let other = unique(self.worker, self.taken);
+            self.acquisitions += 1;
+            let other = unique(self.worker, self.acquisitions);
             requests.push(Request::of("acquire", key, other));
             requests.push(Request::of("release", key, holder));
         }
@@ -340,15 +350,15 @@ mod tests {
     use ordeal_checker::history::Reason;
 
     #[test]
-    fn who_could_not_release_a_lock_has_it_still() {
-        let load = (SPEC.build)(Windows::for_workers(2));
+    fn failed_release_is_retried() {
+        let workload = (SPEC.build)(Windows::for_workers(2));
         let no = || Reason::default();
         for (outcome, is_held) in [
             (Outcome::Ok(Value::Null), false),
             (Outcome::Info(no()), false),
             (Outcome::Fail(no()), true),
         ] {
-            let mut requests = load.generator(1, 0);
+            let mut requests = workload.generator(1, 0);
             let acquire = requests.next_request();
             requests.learn(&acquire, &Outcome::Ok(json!(17)));
             let release = requests.next_request();
@@ -356,12 +366,35 @@ mod tests {
             requests.learn(&release, &outcome);
             assert_eq!(requests.next_request() == release, is_held, "{outcome:?}");
             let again = requests.final_requests();
-            let asks_again = again.last() == Some(&release);
-            assert_eq!(asks_again, !matches!(outcome, Outcome::Info(_)));
+            let releases_again = again.last() == Some(&release);
+            assert_eq!(releases_again, !matches!(outcome, Outcome::Info(_)));
             assert_eq!(
                 again.len(),
-                if is_held { 2 } else { usize::from(asks_again) }
+                if is_held {
+                    2
+                } else {
+                    usize::from(releases_again)
+                }
             );
         }
+    }
+
+    #[test]
+    fn release_refused_to_the_holder_is_a_violation() {
+        let events = crate::samples::history(&[
+            (1, lock_request("acquire", 1001), Some(json!(17)), ""),
+            (1, lock_request("release", 1001), Some(json!(false)), ""),
+        ]);
+        let budget = crate::check::DEFAULT_BUDGET;
+        let finding = crate::check::run(mutual_exclusion(), &events, &budget)
+            .unwrap()
+            .finding;
+        assert_eq!(finding.validity, Validity::Invalid);
+        let anomaly = &finding.anomalies[0];
+        assert_eq!(
+            (anomaly.kind.as_str(), &anomaly.events[..]),
+            ("denied_lock", &[2][..])
+        );
+        insta::assert_snapshot!(crate::samples::rendered(&finding));
     }
 }

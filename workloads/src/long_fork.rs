@@ -1,4 +1,5 @@
-//! Registers that are written once each, and read in groups: do all see the writes in one order?
+//! The `long-fork` workload: write-once registers that are read in groups. All readers must observe
+//! the writes in the same order.
 
 use crate::check::{Axis, HistoryCheck};
 use crate::durability::transactions::txn_register_durability;
@@ -8,11 +9,11 @@ use crate::operation::Key;
 use crate::request::{Request, read, transaction};
 use crate::seed;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
-use crate::steps::{self, last_reads, line};
+use crate::steps::{self, final_reads, line};
 use crate::txn;
-use crate::window::{FREE, Windows};
+use crate::window::{RESERVED_KEYS, Windows};
 use crate::workload::{Generator, Workload};
-use ordeal_checker::judge::ModelName;
+use ordeal_checker::check::ModelName;
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
 use serde_json::{Value, json};
@@ -20,22 +21,22 @@ use std::collections::BTreeSet;
 
 pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "long-fork",
-    summary: "registers are written once and read in groups; do all see the same write first?",
-    functions: "txn of one w, or of several r",
+    summary: "write-once registers read in groups, checked for long forks and lost writes",
+    functions: "txn with one w step or several r steps",
     requests: &[txn::FORM],
     share: Share::None,
     detects: DetectionAxes {
-        old_answer: None,
-        old_last_answer: Some(Axis::Durability),
-        second_write: None,
+        stale_response: None,
+        stale_final_response: Some(Axis::Durability),
+        repeated_write: None,
     },
     manual: Manual {
-        clients: "write registers, and read several at once",
-        promise: "all see the writes in one order",
-        text: "Transactions of one `w`, to a register that nobody else ever writes, or of several \
-               `r`, of four registers of one group. All see the writes in one order, and each \
-               acknowledged write is there at the end.",
-        right: || {
+        clients: "write registers once, and read them in groups",
+        guarantee: "no long fork",
+        text: "A transaction either writes one register, which is never written again, or reads a \
+             group of four registers. All readers must observe the writes in the same order, and \
+             the final reads must contain every acknowledged write.",
+        valid: || {
             vec![
                 line(1, json!([["w", 1, 1]]), ""),
                 line(3, json!([["r", 1, 1], ["r", 2, null]]), ""),
@@ -43,8 +44,8 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
                 line(3, json!([["r", 1, 1], ["r", 2, 1]]), "final"),
             ]
         },
-        fault: "One saw the first write and not the second, another the second and not the first.",
-        wrong: || {
+        violation: "one reader sees only the first write, and another sees only the second.",
+        invalid: || {
             vec![
                 line(1, json!([["w", 1, 1]]), ""),
                 line(2, json!([["w", 2, 1]]), ""),
@@ -60,17 +61,17 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         }),
         (Axis::Durability, txn_register_durability),
     ],
-    build: |windows| Box::new(LongForkLoad(windows)),
+    build: |windows| Box::new(LongFork(windows)),
 };
 
-/// So many registers, of as many workers, are read together.
-const GROUP: u64 = 4;
-/// The registers of one round: more than there are workers.
-const ROUND: u64 = 1_000;
+/// The number of registers that one transaction reads. Each is written by a different worker.
+const GROUP_SIZE: u64 = 4;
+/// The number of keys reserved for each round. It exceeds the maximum number of workers.
+const KEYS_PER_ROUND: u64 = 1_000;
 
-struct LongForkLoad(Windows);
+struct LongFork(Windows);
 
-impl Workload for LongForkLoad {
+impl Workload for LongFork {
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         Box::new(Rounds::new(self, "long-fork", seed, worker))
     }
@@ -79,21 +80,24 @@ impl Workload for LongForkLoad {
         let mut rounds = Rounds::new(self, "long-fork reads", seed, worker);
         Some(Box::new(move || {
             rounds.done += 1;
-            rounds.group()
+            rounds.read_group()
         }))
     }
 
     fn final_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
-        last_reads(used)
+        final_reads(used)
     }
 
     fn probes(&self, count: u64) -> [Request; 2] {
-        let key = Key(FREE + count);
+        let key = Key(RESERVED_KEYS + count);
         [write(key), transaction([read(key)])]
     }
 
     fn examples(&self) -> Vec<(Request, Value)> {
-        let keys = [Key(FREE + ROUND), Key(FREE + ROUND + 1)];
+        let keys = [
+            Key(RESERVED_KEYS + KEYS_PER_ROUND),
+            Key(RESERVED_KEYS + KEYS_PER_ROUND + 1),
+        ];
         vec![
             (write(keys[0]), json!([["w", keys[0], 1]])),
             (
@@ -105,13 +109,13 @@ impl Workload for LongForkLoad {
 
     fn observable_writes(&self, count: u64) -> Vec<ObservableWrite> {
         let key = observable_write::key(count);
-        let is_it = |_: &[Value], seen: &Value| Some(seen[0][2] == 1);
+        let is_written = |_: &[Value], seen: &Value| Some(seen[0][2] == 1);
         let seen = transaction([read(key)]);
-        vec![ObservableWrite::new([], write(key), seen, is_it)]
+        vec![ObservableWrite::new([], write(key), seen, is_written)]
     }
 
-    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
-        steps::apply(held, request)
+    fn apply(&self, state: &mut Value, request: &Request) -> Option<Value> {
+        steps::apply(state, request)
     }
 
     fn checks(&self) -> Vec<HistoryCheck> {
@@ -123,48 +127,52 @@ fn write(key: Key) -> Request {
     transaction([json!(["w", key, 1])])
 }
 
-/// In each round a worker writes its own register once, and reads some groups.
+/// A generator that works in rounds. In each round, a worker writes its own register for that round
+/// and then reads some groups.
 struct Rounds {
     rng: ChaCha8Rng,
-    /// The first register of all.
+    /// The first key of round 0.
     first: u64,
     workers: u64,
     worker: u64,
     done: u64,
 }
 
-/// Requests of a round: one write, and reads.
-const LENGTH: u64 = 3;
+/// The number of requests per round: one write, followed by reads.
+const REQUESTS_PER_ROUND: u64 = 3;
 
 impl Rounds {
-    fn new(fork: &LongForkLoad, name: &str, seed: u64, worker: u32) -> Self {
+    fn new(workload: &LongFork, name: &str, seed: u64, worker: u32) -> Self {
         Rounds {
             rng: seed::derive(seed, name, u64::from(worker)),
-            // Others than those who were counted write, too.
-            workers: 2 * u64::from(fork.0.workers),
-            first: fork.0.first,
+            // Allow for workers beyond the configured concurrency, such as long-timeout clients.
+            workers: 2 * u64::from(workload.0.workers),
+            first: workload.0.first,
             worker: u64::from(worker),
             done: 0,
         }
     }
 
-    /// Some registers of this round, or of the one before.
-    fn group(&mut self) -> Request {
-        let round = (self.done / LENGTH).saturating_sub(self.rng.random_range(0..2));
+    /// Returns a read of a random group from the current or the previous round.
+    fn read_group(&mut self) -> Request {
+        let round = (self.done / REQUESTS_PER_ROUND).saturating_sub(self.rng.random_range(0..2));
         let group = self
             .rng
-            .random_range(0..self.workers.div_ceil(GROUP).max(1));
-        let first = self.first + round * ROUND + group * GROUP;
-        transaction((first..first + GROUP).map(|key| read(Key(key))))
+            .random_range(0..self.workers.div_ceil(GROUP_SIZE).max(1));
+        let first = self.first + round * KEYS_PER_ROUND + group * GROUP_SIZE;
+        transaction((first..first + GROUP_SIZE).map(|key| read(Key(key))))
     }
 }
 
 impl Generator for Rounds {
     fn next_request(&mut self) -> Request {
-        let (round, place) = (self.done / LENGTH, self.done % LENGTH);
-        let request = match place {
-            0 => write(Key(self.first + round * ROUND + self.worker)),
-            _ => self.group(),
+        let (round, position) = (
+            self.done / REQUESTS_PER_ROUND,
+            self.done % REQUESTS_PER_ROUND,
+        );
+        let request = match position {
+            0 => write(Key(self.first + round * KEYS_PER_ROUND + self.worker)),
+            _ => self.read_group(),
         };
         self.done += 1;
         request

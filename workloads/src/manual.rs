@@ -1,52 +1,57 @@
-//! What the manuals say of each workload: `docs/workloads.md` and the table of requests in
-//! `docs/reference/client-protocol.md` have it from here.
+//! Generates the tables and sections of `docs/workloads.md`, and the request table of
+//! `docs/reference/client-protocol.md`, from the workload specs.
 
-use crate::catalogue::{Mistake, WorkloadName};
+use crate::catalogue::{Misbehavior, WorkloadName};
 use crate::check::Axis;
 use crate::form::RequestForm;
 use crate::samples::{SampleOperation, events};
 use crate::spec::{Manual, Share};
 use std::fmt::Write;
 
-/// All workloads at a glance.
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::aliases::mistakes;
+
+/// Returns a Markdown table with one row per workload.
 pub fn overview() -> String {
-    let mut out = "| workload | clients | must hold |\n|---|---|---|\n".to_owned();
+    let mut out = "| workload | what clients do | checked for |\n|---|---|---|\n".to_owned();
     for name in WorkloadName::all() {
         let Manual {
-            clients, promise, ..
+            clients, guarantee, ..
         } = name.spec().manual;
-        let usual = if name.is_mix() { ", the usual one" } else { "" };
+        let note = if name.is_mix() { " (default)" } else { "" };
         _ = writeln!(
             out,
-            "| [`{name}`](#{name}){usual} | {clients} | {promise} |"
+            "| [`{name}`](#{name}){note} | {clients} | {guarantee} |"
         );
     }
     out
 }
 
-/// Which mistakes of a system each workload finds, and on which axis.
-pub fn mistakes() -> String {
+/// Returns a Markdown table of the check category in which each workload detects each misbehavior.
+pub fn misbehaviors() -> String {
     let all = [
-        (Mistake::LostWrite, "a write is lost"),
-        (Mistake::OldAnswer, "an answer is old"),
-        (Mistake::OldLastAnswer, "an answer at the end is old"),
-        (Mistake::SecondWrite, "a write happens twice"),
+        (Misbehavior::LostWrite, "lost write"),
+        (Misbehavior::OldAnswer, "stale response"),
+        (Misbehavior::OldLastAnswer, "stale final response"),
+        (Misbehavior::SecondWrite, "write applied twice"),
     ];
-    let titles = all.iter().map(|(_, words)| format!(" {words} |"));
+    let titles = all.iter().map(|(_, title)| format!(" {title} |"));
     let mut out = format!("| workload |{}\n", titles.collect::<String>());
     out += &format!("|---|{}\n", "---|".repeat(all.len()));
     for name in WorkloadName::all().filter(|name| !name.is_mix()) {
-        let cells = all.iter().map(|(mistake, _)| match name.finds(*mistake) {
-            Some(Axis::Consistency) => " consistency |",
-            Some(Axis::Durability) => " durability |",
-            None => " – |",
-        });
+        let cells = all
+            .iter()
+            .map(|(misbehavior, _)| match name.detects(*misbehavior) {
+                Some(Axis::Consistency) => " consistency |",
+                Some(Axis::Durability) => " durability |",
+                None => " – |",
+            });
         _ = writeln!(out, "| `{name}` |{}", cells.collect::<String>());
     }
     out
 }
 
-/// A section for each workload, with its two histories.
+/// Returns one Markdown section per workload, each with a valid and an invalid history.
 pub fn sections() -> String {
     let sections = WorkloadName::all().map(|name| {
         let manual = &name.spec().manual;
@@ -55,21 +60,24 @@ pub fn sections() -> String {
         } else {
             String::new()
         };
-        let [right, wrong] = [manual.right, manual.wrong].map(|history| json_lines(&history()));
-        let (text, fault) = (manual.text, manual.fault);
-        format!("## {name}\n\n{parts}{text}\n\n{right}\n{fault}\n\n{wrong}")
+        let [valid, invalid] = [manual.valid, manual.invalid].map(|history| json_lines(&history()));
+        let (text, violation) = (manual.text, manual.violation);
+        format!(
+            "## {name}\n\n{parts}{text}\n\nValid:\n\n{valid}\nInvalid, because \
+             {violation}\n\n{invalid}"
+        )
     });
     sections.collect::<Vec<_>>().join("\n")
 }
 
-/// What `mixed` is made of.
+/// Returns a Markdown table of the components of `mixed` and their weights.
 fn shares() -> String {
-    let mut out = "| requests of | share |\n|---|---|\n".to_owned();
+    let mut out = "| workload | weight |\n|---|---|\n".to_owned();
     for name in WorkloadName::all() {
         _ = match name.spec().share {
             Share::Always(share) => writeln!(out, "| `{name}` | {share} |"),
-            Share::WhereServed(share) => {
-                writeln!(out, "| `{name}`, where the target serves it | {share} |")
+            Share::Optional(share) => {
+                writeln!(out, "| `{name}`, if the target supports it | {share} |")
             }
             Share::None => Ok(()),
         };
@@ -79,19 +87,20 @@ fn shares() -> String {
 
 fn json_lines(history: &[SampleOperation<'_>]) -> String {
     let events = events(history).into_iter();
-    let lines = events.map(|event| serde_json::to_string(&event).expect("text and numbers"));
+    let lines =
+        events.map(|event| serde_json::to_string(&event).expect("events can be serialized"));
     format!("```json\n{}\n```\n", lines.collect::<Vec<_>>().join("\n"))
 }
 
-/// Every request that a client may hear, with what answers it.
+/// Returns a Markdown table of every request that a client may receive, with its result.
 pub fn protocol() -> String {
     let printed = |form: &RequestForm| {
         (
             form.f,
             form.has_key,
             form.argument,
-            form.answer,
-            form.is_whole_read,
+            form.result,
+            form.is_full_read,
         )
     };
     let mut rows: Vec<(RequestForm, Vec<String>)> = Vec::new();
@@ -108,12 +117,12 @@ pub fn protocol() -> String {
     let mut out = "| workload | request | result |\n|---|---|---|\n".to_owned();
     for (id, (form, names)) in (1..).zip(rows) {
         let key = if form.has_key { "3" } else { "null" };
-        let within = if form.is_whole_read { 10_000 } else { 1_000 };
-        let (f, argument, answer) = (form.f, form.argument, form.answer);
+        let timeout_ms = if form.is_full_read { 10_000 } else { 1_000 };
+        let (f, argument, result) = (form.f, form.argument, form.result);
         _ = writeln!(
             out,
             "| {} | `{{\"id\":{id},\"f\":\"{f}\",\"key\":{key},\"value\":{argument},\
-             \"within_ms\":{within}}}` | {answer} |",
+             \"timeout_ms\":{timeout_ms}}}` | {result} |",
             names.join(", ")
         );
     }

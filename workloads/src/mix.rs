@@ -1,5 +1,5 @@
-//! Which workloads run at once, how many requests each has, and on which keys: as a file says it.
-//! The workload that this makes is in `mixed.rs`.
+//! The configuration of a mixed workload: its components, their weights and their key usage.
+//! `mixed.rs` builds the workload from it.
 
 use crate::catalogue::WorkloadName;
 use crate::window::Windows;
@@ -8,128 +8,141 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::RangeInclusive;
 
-/// Of how many requests each workload has how many.
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::aliases::BadMix;
+
+/// The relative weight of each component workload.
 pub(crate) type Shares = BTreeMap<WorkloadName, u32>;
 
-/// Several workloads at once.
+/// A validated configuration for running several workloads concurrently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "MixFile")]
 pub struct Mix(MixFile);
 
-/// A mix as it stands in a file.
+/// The serialized form of a [`Mix`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct MixFile {
-    /// How many keys each workload has in use at a time.
+    /// The number of keys that each component uses at a time.
     #[serde(skip_serializing_if = "Option::is_none")]
     keys: Option<u64>,
-    /// How many requests a worker makes before it goes on to the next keys.
+    /// The number of requests after which a worker moves to the next window of keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     requests_per_key: Option<u64>,
-    /// How much more the first of those keys are used than the last.
+    /// The bias toward the first keys of a window. 0 is uniform.
     #[serde(skip_serializing_if = "Option::is_none")]
     skew: Option<u32>,
-    /// Some values of registers and elements of queues are texts of so many letters at the most.
+    /// The maximum size, in bytes, of the large values in registers and queues.
     #[serde(skip_serializing_if = "Option::is_none")]
     padding: Option<u32>,
-    /// The same shares all the while.
+    /// The weights for the entire run. Mutually exclusive with `phases`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     shares: Shares,
-    /// Or others one after another, and then from the first on again.
+    /// A sequence of weights that each worker cycles through.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     phases: Vec<Phase>,
 }
 
-/// What a worker does for a while.
+/// A period during which a worker uses fixed weights.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Phase {
-    /// So many requests long.
+    /// The length of the phase, in requests per worker.
     pub(crate) requests: u64,
     pub(crate) shares: Shares,
 }
 
 const KEYS: RangeInclusive<u64> = 1..=1_000;
 const REQUESTS: RangeInclusive<u64> = 1..=1_000_000;
-/// Each workload has a billion keys: enough for days.
+/// The maximum ratio of `keys` to `requests_per_key`. It makes a component's billion keys last for
+/// days.
 const KEYS_PER_REQUEST: u64 = 20;
 const SKEW_MAX: u32 = 100;
 const SHARE_MAX: u32 = 1_000;
-/// The bundled node takes requests of a megabyte.
+/// The limit for `padding`. The bundled node accepts requests of up to one megabyte.
 const PADDING_MAX: u32 = 500_000;
 
-/// A mix that cannot be.
+/// The reason why a mix configuration is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadMix {
-    /// It says nothing, or all twice.
-    #[error("say either `shares = {{ register = 3, queue = 1 }}` or `phases`")]
+pub enum MixError {
+    /// Both or neither of `shares` and `phases` are set.
+    #[error(
+        "set exactly one of `shares` and `phases`, for example `shares = {{ register = 3, queue \
+         = 1 }}`"
+    )]
     Shares,
-    /// A number is out of its bounds.
-    #[error("`{0}` is {1} to {2}")]
+    /// A setting is out of range. The fields are its name, minimum and maximum.
+    #[error("`{0}` must be between {1} and {2}")]
     Bounds(&'static str, u64, u64),
-    /// Keys would run out.
-    #[error("`keys` is {KEYS_PER_REQUEST} times `requests_per_key` at the most")]
+    /// `keys` is so large relative to `requests_per_key` that a run could exhaust its keys.
+    #[error("`keys` must be at most {KEYS_PER_REQUEST} times `requests_per_key`")]
     Hasty,
-    /// Nobody would ask for anything.
-    #[error("one share at least is above 0")]
+    /// All shares of a phase are zero.
+    #[error("at least one share must be greater than 0")]
     Nothing,
-    /// It is no workload of its own.
-    #[error("`mixed` is a mix itself: name its workloads")]
+    /// `mixed` is listed as a component.
+    #[error("`mixed` cannot be part of a mix; list its workloads instead")]
     Mixed,
-    /// What they ask for would be in one place.
-    #[error("`{0}` and `{1}` both ask for `{2}` of all that there is: leave out one of them")]
+    /// Two workloads use the same keyless operation, and so would share one object.
+    #[error(
+        "`{0}` and `{1}` cannot be mixed because both use `{2}` without a key; remove one of them"
+    )]
     OneObject(WorkloadName, WorkloadName, &'static str),
 }
 
-fn within(name: &'static str, value: u64, bounds: &RangeInclusive<u64>) -> Result<(), BadMix> {
+fn check_range(
+    name: &'static str,
+    value: u64,
+    bounds: &RangeInclusive<u64>,
+) -> Result<(), MixError> {
     if bounds.contains(&value) {
         Ok(())
     } else {
-        Err(BadMix::Bounds(name, *bounds.start(), *bounds.end()))
+        Err(MixError::Bounds(name, *bounds.start(), *bounds.end()))
     }
 }
 
 impl TryFrom<MixFile> for Mix {
-    type Error = BadMix;
+    type Error = MixError;
 
-    fn try_from(written: MixFile) -> Result<Self, BadMix> {
-        if written.shares.is_empty() == written.phases.is_empty() {
-            return Err(BadMix::Shares);
+    fn try_from(file: MixFile) -> Result<Self, MixError> {
+        if file.shares.is_empty() == file.phases.is_empty() {
+            return Err(MixError::Shares);
         }
-        within("keys", written.keys.unwrap_or(1), &KEYS)?;
-        let requests = written.requests_per_key.unwrap_or(40);
-        within("requests_per_key", requests, &REQUESTS)?;
-        if written.keys.unwrap_or(1) > KEYS_PER_REQUEST * requests {
-            return Err(BadMix::Hasty);
+        check_range("keys", file.keys.unwrap_or(1), &KEYS)?;
+        let requests = file.requests_per_key.unwrap_or(40);
+        check_range("requests_per_key", requests, &REQUESTS)?;
+        if file.keys.unwrap_or(1) > KEYS_PER_REQUEST * requests {
+            return Err(MixError::Hasty);
         }
-        let skew = written.skew.unwrap_or(0);
-        within("skew", skew.into(), &(0..=SKEW_MAX.into()))?;
-        let padding = written.padding.unwrap_or(0);
-        within("padding", padding.into(), &(0..=PADDING_MAX.into()))?;
-        let mix = Mix(written);
+        let skew = file.skew.unwrap_or(0);
+        check_range("skew", skew.into(), &(0..=SKEW_MAX.into()))?;
+        let padding = file.padding.unwrap_or(0);
+        check_range("padding", padding.into(), &(0..=PADDING_MAX.into()))?;
+        let mix = Mix(file);
         for Phase { requests, shares } in mix.phases() {
-            within("requests", requests, &REQUESTS)?;
+            check_range("requests", requests, &REQUESTS)?;
             for share in shares.values() {
-                within("shares", (*share).into(), &(0..=SHARE_MAX.into()))?;
+                check_range("shares", (*share).into(), &(0..=SHARE_MAX.into()))?;
             }
             if shares.values().sum::<u32>() == 0 {
-                return Err(BadMix::Nothing);
+                return Err(MixError::Nothing);
             }
         }
         let parts = mix.parts();
         if parts.iter().any(|part| part.is_mix()) {
-            return Err(BadMix::Mixed);
+            return Err(MixError::Mixed);
         }
-        // Transactions have keys in their steps.
-        let of_all = parts.iter().flat_map(|part| {
+        // A transaction has no key of its own, but its steps do.
+        let keyless = parts.iter().flat_map(|part| {
             let forms = part.spec().requests.iter();
-            let of_all = forms.filter(|form| !form.has_key && form.f != "txn");
-            of_all.map(|form| (form.f, *part))
+            let keyless = forms.filter(|form| !form.has_key && form.f != "txn");
+            keyless.map(|form| (form.f, *part))
         });
-        let mut asked = BTreeMap::new();
-        for (f, part) in of_all {
-            if let Some(other) = asked.insert(f, part) {
-                return Err(BadMix::OneObject(other, part, f));
+        let mut users = BTreeMap::new();
+        for (f, part) in keyless {
+            if let Some(other) = users.insert(f, part) {
+                return Err(MixError::OneObject(other, part, f));
             }
         }
         Ok(mix)
@@ -137,32 +150,33 @@ impl TryFrom<MixFile> for Mix {
 }
 
 impl Mix {
-    pub(crate) fn usual(shares: Shares) -> Self {
+    pub(crate) fn with_shares(shares: Shares) -> Self {
         Mix(MixFile {
             shares,
             ..MixFile::default()
         })
     }
 
-    /// The workloads that it has.
+    /// Returns the workloads that have a nonzero share in some phase.
     pub fn parts(&self) -> BTreeSet<WorkloadName> {
         let phases = self.phases();
         let shares = phases.iter().flat_map(|phase| &phase.shares);
-        let asked = shares.filter(|(_, share)| **share > 0);
-        asked.map(|(name, _)| *name).collect()
+        let users = shares.filter(|(_, share)| **share > 0);
+        users.map(|(name, _)| *name).collect()
     }
 
-    /// How much of all that is asked is for that one, roughly.
+    /// Returns the share of `name` summed over all phases, weighted by phase length. It
+    /// approximates the workload's relative number of requests.
     pub(crate) fn share_of(&self, name: WorkloadName) -> u64 {
         let phases = self.phases().into_iter();
-        let of_phase = phases.map(|phase| {
+        let weights = phases.map(|phase| {
             let share = phase.shares.get(&name).copied().unwrap_or(0);
             phase.requests * u64::from(share)
         });
-        of_phase.sum()
+        weights.sum()
     }
 
-    /// One after another; one without an end where it is always the same.
+    /// Returns the phases. A mix with constant shares has a single phase, which repeats.
     pub(crate) fn phases(&self) -> Vec<Phase> {
         if self.0.phases.is_empty() {
             vec![Phase {
@@ -174,26 +188,26 @@ impl Mix {
         }
     }
 
-    /// The keys of so many workers.
+    /// Returns the key usage for `workers` workers, with defaults for the settings that are absent.
     pub(crate) fn windows(&self, workers: u32) -> Windows {
-        let usual = Windows::for_workers(workers);
+        let default = Windows::for_workers(workers);
         Windows {
-            keys: self.0.keys.unwrap_or(usual.keys),
-            length: self.0.requests_per_key.unwrap_or(usual.length),
-            skew: self.0.skew.or(usual.skew),
-            longest: self.0.padding.unwrap_or(usual.longest),
-            ..usual
+            keys: self.0.keys.unwrap_or(default.keys),
+            length: self.0.requests_per_key.unwrap_or(default.length),
+            skew: self.0.skew.or(default.skew),
+            longest: self.0.padding.unwrap_or(default.longest),
+            ..default
         }
     }
 }
 
 impl fmt::Display for Mix {
-    /// `register 3, queue 1; then queue 1`
+    /// Formats the shares of each phase: `register 3, queue 1; then queue 1`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (place, phase) in self.phases().iter().enumerate() {
-            f.write_str(if place > 0 { "; then " } else { "" })?;
-            for (place, (name, share)) in phase.shares.iter().enumerate() {
-                f.write_str(if place > 0 { ", " } else { "" })?;
+        for (index, phase) in self.phases().iter().enumerate() {
+            f.write_str(if index > 0 { "; then " } else { "" })?;
+            for (index, (name, share)) in phase.shares.iter().enumerate() {
+                f.write_str(if index > 0 { ", " } else { "" })?;
                 write!(f, "{name} {share}")?;
             }
         }
@@ -204,46 +218,50 @@ impl fmt::Display for Mix {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     #[test]
-    fn what_cannot_be_is_refused_in_words() {
-        let why = |value: Value| {
-            serde_json::from_value::<Mix>(value)
-                .unwrap_err()
-                .to_string()
-        };
-        for (value, words) in [
-            (json!({}), "say either"),
-            (json!({"shares": {"register": 0}}), "above 0"),
-            (json!({"shares": {"mixed": 1}}), "is a mix itself"),
+    fn invalid_mixes_are_rejected() {
+        let [set, session] = ["set", "session"].map(|name| name.parse().unwrap());
+        let mut lines = Vec::new();
+        for (value, expected) in [
+            (json!({}), MixError::Shares),
+            (json!({"shares": {"register": 0}}), MixError::Nothing),
+            (json!({"shares": {"mixed": 1}}), MixError::Mixed),
             (
                 json!({"shares": {"set": 1, "session": 1}}),
-                "`read-set` of all",
+                MixError::OneObject(set, session, "read-set"),
             ),
-            (json!({"shares": {"set": 1}, "keys": 900}), "20 times"),
+            (json!({"shares": {"set": 1}, "keys": 900}), MixError::Hasty),
             (
                 json!({"shares": {"set": 1}, "keys": 0}),
-                "`keys` is 1 to 1000",
+                MixError::Bounds("keys", 1, 1_000),
             ),
-            (json!({"shares": {"sett": 1}}), "no workload \"sett\""),
-            (json!({"shares": {"set": 1}, "size": 1}), "unknown field"),
         ] {
-            let why = why(value);
-            assert!(why.contains(words), "{words}: {why}");
+            let file: MixFile = serde_json::from_value(value.clone()).unwrap();
+            assert_eq!(Mix::try_from(file), Err(expected.clone()));
+            lines.push(format!("{value} => {expected}"));
         }
+        for value in [
+            json!({"shares": {"sett": 1}}),
+            json!({"shares": {"set": 1}, "size": 1}),
+        ] {
+            let error = serde_json::from_value::<Mix>(value.clone()).unwrap_err();
+            lines.push(format!("{value} => {error}"));
+        }
+        insta::assert_snapshot!(lines.join("\n"));
     }
 
     #[test]
-    fn a_mix_reads_back_as_it_was_written() {
+    fn mix_round_trips_through_json() {
         let phase = |name: &str| json!({"requests": 9, "shares": {name: 1}});
-        let written = json!({"skew": 2, "phases": [phase("queue"), phase("register")]});
-        let mix: Mix = serde_json::from_value(written.clone()).unwrap();
-        assert_eq!(json!(mix), written);
-        assert_eq!(mix.to_string(), "queue 1; then register 1");
+        let file = json!({"skew": 2, "phases": [phase("queue"), phase("register")]});
+        let mix: Mix = serde_json::from_value(file.clone()).unwrap();
+        assert_eq!(json!(mix), file);
+        insta::assert_snapshot!(mix.to_string());
         assert_eq!(mix.parts().len(), 2);
-        let unasked = json!({"shares": {"register": 0, "queue": 1}});
-        let mix: Mix = serde_json::from_value(unasked).unwrap();
+        let zero_share = json!({"shares": {"register": 0, "queue": 1}});
+        let mix: Mix = serde_json::from_value(zero_share).unwrap();
         assert_eq!(mix.parts().len(), 1);
     }
 }

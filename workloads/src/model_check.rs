@@ -1,67 +1,71 @@
-//! Consistency by a model of the checker.
+//! Checks consistency with one of the checker crate's built-in models.
 
 use crate::check::{CheckResult, Checker, HistoryError};
+use crate::placeholder;
 use ordeal_checker::budget::Budget;
+use ordeal_checker::check::{self, CheckOptions, ModelName};
+use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Event;
-use ordeal_checker::judge::{self, ModelName, Question};
-use ordeal_checker::verdict::Validity;
 
 /// Creates a checker for `model` at its strictest level. `initial` overrides the model's initial
 /// value, in the syntax of the `--initial` flag.
 pub(crate) fn model_checker(model: ModelName, initial: Option<&str>) -> Box<dyn Checker> {
-    let mut question = Question::default();
+    let mut options = CheckOptions::default();
     if let Some(initial) = initial {
-        question.initial = initial.parse().expect("built-in initial values are valid");
+        options.initial = initial.parse().expect("built-in initial values are valid");
     }
-    let judge = judge::Judge::asked_in_words(model, &question, |key| Some(format!("k{key}")));
-    Box::new(ModelJudge {
-        judge: judge.expect("every model supports its default options"),
+    let inner = check::Checker::with_key_format(model, &options, |key| Some(format!("k{key}")));
+    let checker = Box::new(ModelChecker {
+        inner: inner.expect("every model supports its default options"),
         model,
         events: 0,
-    })
+    });
+    match model {
+        ModelName::Register
+        | ModelName::ListAppend
+        | ModelName::RwRegister
+        | ModelName::LongFork => placeholder::restored(checker),
+        _ => placeholder::explained(checker),
+    }
 }
 
-struct ModelJudge {
-    judge: judge::Judge,
+struct ModelChecker {
+    inner: check::Checker,
     model: ModelName,
     events: u32,
 }
 
-/// An effort is meant for one key, of which nobody asks for more than this.
-const EVENTS_OF_A_KEY: u32 = 100_000;
+/// An upper estimate of the number of events for one key, which is what a [`Budget`] is meant for.
+const EVENTS_PER_KEY: u32 = 100_000;
 
-impl ModelJudge {
-    /// Transactions are about all keys at once: there is as much to search as there are of them.
-    fn budget(&self, budget: &Budget) -> Budget {
-        let is_of_all = [ModelName::ListAppend, ModelName::RwRegister];
-        let times = if is_of_all.contains(&self.model) {
-            1 + self.events / EVENTS_OF_A_KEY
-        } else {
-            1
+impl ModelChecker {
+    /// Scales `budget` by the length of the history if the model searches all keys together.
+    fn scale(&self, budget: &Budget) -> Budget {
+        let factor = match self.model {
+            ModelName::ListAppend | ModelName::RwRegister => 1 + self.events / EVENTS_PER_KEY,
+            _ => 1,
         };
         Budget {
-            states_max: budget.states_max.saturating_mul(times.into()),
+            states_max: budget.states_max.saturating_mul(factor.into()),
             bytes_max: budget.bytes_max,
-            wall_max: budget.wall_max.map(|wall| wall.saturating_mul(times)),
+            wall_max: budget.wall_max.map(|wall| wall.saturating_mul(factor)),
         }
     }
 }
 
-impl Checker for ModelJudge {
+impl Checker for ModelChecker {
     fn observe(&mut self, line: usize, event: &Event) -> Result<(), HistoryError> {
         self.events = self.events.saturating_add(1);
-        Ok(self.judge.see(line, event)?)
+        Ok(self.inner.record(line, event)?)
     }
 
     fn finish(self: Box<Self>, budget: &Budget) -> CheckResult {
-        let budget = self.budget(budget);
-        let judged = self.judge.finish(&budget);
-        let finding: ordeal_checker::finding::Finding = judged.finding.into();
+        let budget = self.scale(budget);
+        let result = self.inner.finish(&budget);
+        let is_invalid = result.finding.validity == Validity::Invalid;
         CheckResult {
-            explanation: judged
-                .explanation
-                .filter(|_| finding.validity == Validity::Invalid),
-            finding,
+            finding: result.finding,
+            explanation: result.explanation.filter(|_| is_invalid),
         }
     }
 }

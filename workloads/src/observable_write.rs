@@ -1,27 +1,29 @@
-//! Requests that change something, each with what shows whether it did. So a client can be held to
-//! its word: what it says of a request must be what came of it.
+//! Writes paired with reads that reveal whether they took effect. The harness uses them to verify
+//! that a client reports outcomes truthfully.
 
 use crate::operation::Key;
 use crate::request::Request;
-use crate::worker::{PROBER, unique};
+use crate::worker::{PROBE_WORKER, unique};
 use serde_json::Value;
 
-/// Keys from here on, and their values, are used for nothing else.
+/// The first key that is reserved for observable writes.
 const FIRST_KEY: u64 = 3_000_000_000_000;
+/// The first value counter that is reserved for observable writes.
 const FIRST_VALUE: u64 = 1_000_000;
 
-/// Tells by the answers to what was asked before, and by that to what was asked after.
+/// Decides whether a write took effect, from the results of the requests before and after it.
 type HasHappened = dyn Fn(&[Value], &Value) -> Option<bool> + Send + Sync;
 
-/// A request that changes something, and what shows whether it did where nobody else asks.
+/// A write, with requests that reveal whether it took effect, provided that no other client is
+/// active.
 pub struct ObservableWrite {
-    /// What has to be asked before: it makes what the request changes, or tells how it is.
+    /// The requests to send first. They set up or read the state that the write changes.
     pub before: Vec<Request>,
-    /// The request itself.
+    /// The write under test.
     pub request: Request,
-    /// What has to be asked after it.
+    /// The request to send afterward, whose result reveals the effect.
     pub after: Request,
-    /// What the request takes away if it happens, where it does that.
+    /// The element or elements that the write removes if it takes effect, if it is a removal.
     pub taken: Option<Value>,
     has_happened: Box<HasHappened>,
 }
@@ -42,7 +44,7 @@ impl ObservableWrite {
         }
     }
 
-    /// The same of a request that takes this away.
+    /// Marks the write as a removal of `taken`.
     pub(crate) fn taking(self, taken: Value) -> Self {
         ObservableWrite {
             taken: Some(taken),
@@ -50,24 +52,24 @@ impl ObservableWrite {
         }
     }
 
-    /// Whether the request has happened, by the results of what was asked before and after it;
-    /// nothing where they do not tell.
+    /// Returns whether the write took effect, given the results of [`Self::before`] and
+    /// [`Self::after`]. Returns `None` if they are inconclusive.
     pub fn has_happened(&self, before: &[Value], after: &Value) -> Option<bool> {
         (self.has_happened)(before, after)
     }
 }
 
-/// An object that only the `count`th request is about.
+/// Returns the key that is reserved for observable write number `count`.
 pub(crate) fn key(count: u64) -> Key {
     Key(FIRST_KEY + count)
 }
 
-/// A value that only the `count`th request has.
+/// Returns the value that is reserved for observable write number `count`.
 pub(crate) fn value(count: u64) -> i64 {
-    unique(PROBER, FIRST_VALUE + count)
+    unique(PROBE_WORKER, FIRST_VALUE + count)
 }
 
-/// Whether a list has this element; nothing where it is no list.
+/// Returns whether `list` contains `element`, or `None` if `list` is not an array.
 pub(crate) fn has(list: &Value, element: i64) -> Option<bool> {
     list.as_array().map(|list| list.contains(&element.into()))
 }

@@ -1,14 +1,16 @@
-//! Invocations and completions, put together as they come.
+//! Pairs the invocations of a history with their completions, one event at a time.
 
 use crate::check::{CheckResult, Checker, HistoryError};
-use crate::operation::InvalidEvent;
+use crate::operation::{InvalidEvent, Problem};
 use ordeal_checker::budget::Budget;
+use ordeal_checker::finding::Finding;
 use ordeal_checker::history::{Event, EventKind, Process, Time};
-use ordeal_checker::verdict::Finding;
 use std::collections::BTreeMap;
 
-/// What is kept of each process's pending invocation: here, and nowhere else in this crate, a
-/// completion finds its invocation.
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::aliases::Ending;
+
+/// The state kept for the pending invocation of each process. All pairing in this crate uses it.
 #[derive(Clone, Debug)]
 pub(crate) struct Pending<T>(BTreeMap<Process, T>);
 
@@ -19,76 +21,81 @@ impl<T> Default for Pending<T> {
 }
 
 impl<T> Pending<T> {
-    /// Keeps this of an invocation; returns what was kept of the one before, if that is pending.
+    /// Stores the state of a new invocation. Returns the state of the previous one if `process`
+    /// never completed it.
     pub(crate) fn invoke(&mut self, process: Process, invocation: T) -> Option<T> {
         self.0.insert(process, invocation)
     }
 
-    /// What was kept of the invocation that this event completes.
+    /// Removes and returns the state of the invocation that `event` completes.
     ///
     /// # Errors
-    /// If its process has asked for nothing.
+    /// If the event's process has no pending invocation.
     pub(crate) fn complete(&mut self, event: &Event) -> Result<T, InvalidEvent> {
         let invocation = self.0.remove(&event.process);
-        invocation.ok_or_else(|| InvalidEvent::new(event, "completes what was never invoked"))
+        invocation.ok_or_else(|| InvalidEvent::new(event, Problem::NotInvoked))
     }
 
-    /// What was kept of those that were never completed.
+    /// Returns the state of the invocations that never completed.
     pub(crate) fn into_values(self) -> impl Iterator<Item = T> {
         self.0.into_values()
     }
 }
 
-/// One operation of a client.
+/// An invocation and its completion.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Operation {
-    /// What was asked, of which node, and when.
+    /// The event that records the request, the node that it was sent to, and the time.
     pub invocation: Event,
-    /// What its client heard; nothing where it was still waiting at the end.
+    /// The event that records the outcome, or `None` if the history has none.
     pub completion: Option<Event>,
 }
 
-/// How an operation ended, as far as its client knows.
+/// The outcome of an operation, as its client observed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Ending {
-    /// It happened.
+pub enum OperationStatus {
+    /// The operation took effect.
     Ok,
-    /// It did not happen, and never will.
+    /// The operation did not take effect and never will.
     Fail,
-    /// Nobody knows; also where it was never completed.
+    /// The outcome is indeterminate, or the operation never completed.
     Info,
 }
 
-impl Ending {
-    /// All of them, in their order.
-    pub const ALL: [Ending; 3] = [Ending::Ok, Ending::Fail, Ending::Info];
+impl OperationStatus {
+    /// All statuses, in sort order.
+    pub const ALL: [OperationStatus; 3] = [
+        OperationStatus::Ok,
+        OperationStatus::Fail,
+        OperationStatus::Info,
+    ];
 
-    /// As a history writes it.
-    pub fn word(self) -> &'static str {
+    /// Returns the name of the status in a history: `ok`, `fail` or `info`.
+    pub fn as_str(self) -> &'static str {
         match self {
-            Ending::Ok => "ok",
-            Ending::Fail => "fail",
-            Ending::Info => "info",
+            OperationStatus::Ok => "ok",
+            OperationStatus::Fail => "fail",
+            OperationStatus::Info => "info",
         }
     }
 }
 
-/// Pairs each completion with its invocation; holds the operations that are pending.
+/// Pairs each completion with its invocation, and holds the operations that are still pending.
 ///
-/// Unlike a checker's history this takes whatever is there: a report must come out of the worst
-/// run. A completion without an invocation is left out.
+/// Unlike the checker, it accepts malformed histories, so that a report can be produced for any
+/// run. It ignores a completion that has no invocation.
 #[derive(Debug, Default)]
 pub struct Pairing {
     pending: Pending<Event>,
 }
 
 impl Pairing {
-    /// Takes the next event, and gives the operation that is over with it.
-    pub fn see(&mut self, event: Event) -> Option<Operation> {
+    /// Consumes the next event, and returns the operation that it completes or abandons, if any.
+    pub fn observe(&mut self, event: Event) -> Option<Operation> {
         if event.kind == EventKind::Invoke {
-            // Whoever asks again will never hear of what it asked before.
-            let given_up = self.pending.invoke(event.process, event);
-            return given_up.map(Operation::pending);
+            // A process that invokes again has abandoned its previous operation.
+            let abandoned = self.pending.invoke(event.process, event);
+            return abandoned.map(Operation::pending);
         }
         let invocation = self.pending.complete(&event).ok()?;
         Some(Operation {
@@ -97,7 +104,7 @@ impl Pairing {
         })
     }
 
-    /// The operations that were never completed.
+    /// Returns the operations that never completed.
     pub fn into_pending(self) -> impl Iterator<Item = Operation> {
         self.pending.into_values().map(Operation::pending)
     }
@@ -111,103 +118,105 @@ impl Operation {
         }
     }
 
-    /// The completion, where it says that the operation happened.
+    /// Returns the completion if the operation succeeded.
     pub fn success(&self) -> Option<&Event> {
         let completion = self.completion.as_ref();
         completion.filter(|event| event.kind == EventKind::Ok)
     }
 
-    /// True where it certainly did not happen.
+    /// Returns true if the operation definitely did not take effect.
     pub fn has_failed(&self) -> bool {
-        self.ending() == Ending::Fail
+        self.status() == OperationStatus::Fail
     }
 
-    /// True for what ends a run: it was asked once the cluster had recovered.
+    /// Returns true if the operation belongs to the final phase, after the cluster recovered.
     pub fn is_final(&self) -> bool {
         self.phase() == Some("final")
     }
 
-    /// How it ended, as far as its client knows.
-    pub fn ending(&self) -> Ending {
+    /// Returns the outcome as the client observed it.
+    pub fn status(&self) -> OperationStatus {
         match self.completion.as_ref().map(|event| event.kind) {
-            Some(EventKind::Ok) => Ending::Ok,
-            Some(EventKind::Fail) => Ending::Fail,
-            Some(EventKind::Info | EventKind::Invoke) | None => Ending::Info,
+            Some(EventKind::Ok) => OperationStatus::Ok,
+            Some(EventKind::Fail) => OperationStatus::Fail,
+            Some(EventKind::Info | EventKind::Invoke) | None => OperationStatus::Info,
         }
     }
 
-    /// Who asked.
+    /// Returns the process that invoked the operation.
     pub fn process(&self) -> Process {
         self.invocation.process
     }
 
-    /// When it was asked.
+    /// Returns the time of the invocation.
     pub fn invoked(&self) -> Time {
         self.invocation.time
     }
 
-    /// When its client stopped waiting, if ever; never before it was asked.
+    /// Returns the time of the completion, if there is one. It is never earlier than the
+    /// invocation.
     pub fn completed(&self) -> Option<Time> {
         let completion = self.completion.as_ref();
         completion.map(|event| event.time.max(self.invoked()))
     }
 
-    /// How many nanoseconds its client waited, if it did not wait for ever.
+    /// Returns the latency in nanoseconds, or `None` if the operation never completed.
     pub fn latency(&self) -> Option<u64> {
         Some(self.completed()?.0 - self.invoked().0)
     }
 
-    /// Outside the main phase, the name of the phase.
+    /// Returns the name of the phase, or `None` for the main phase.
     pub fn phase(&self) -> Option<&str> {
         self.invocation.phase.as_deref()
     }
 
-    /// Who answered, or was asked.
+    /// Returns the node that responded, or else the node that the request was sent to.
     pub fn node(&self) -> Option<&str> {
         let completion = self.completion.as_ref();
-        let answered = completion.and_then(|event| event.node.as_deref());
-        answered.or(self.invocation.node.as_deref())
+        let responder = completion.and_then(|event| event.node.as_deref());
+        responder.or(self.invocation.node.as_deref())
     }
 
-    /// In which term it happened, where the target says that.
+    /// Returns the term in which the operation completed, if the target reports terms.
     pub fn term(&self) -> Option<u64> {
         self.completion.as_ref()?.term
     }
 }
 
-/// A judge of whole operations.
+/// A checker that consumes paired operations instead of events.
 pub(crate) trait OperationChecker: Send + 'static {
-    /// Takes note of an operation that is over, or never will be.
+    /// Records an operation that has completed or never will.
     fn record(&mut self, operation: &Operation);
 
+    /// Returns the result for all recorded operations.
     fn finding(self) -> Finding;
 }
 
-/// Shows a judge each operation when it completes, and the pending ones at the end.
+/// Passes each operation to `checker` when it completes, and the pending ones at the end.
 struct Paired<J> {
     pairing: Pairing,
-    judge: J,
+    checker: J,
 }
 
-/// That judge of operations as a judge of events.
-pub(crate) fn paired(judge: impl OperationChecker) -> Box<dyn Checker> {
+/// Adapts `checker` to consume events.
+pub(crate) fn paired(checker: impl OperationChecker) -> Box<dyn Checker> {
     let pairing = Pairing::default();
-    Box::new(Paired { pairing, judge })
+    Box::new(Paired { pairing, checker })
 }
 
 impl<J: OperationChecker> Checker for Paired<J> {
     fn observe(&mut self, _: usize, event: &Event) -> Result<(), HistoryError> {
-        if let Some(operation) = self.pairing.see(event.clone()) {
-            self.judge.record(&operation);
+        if let Some(operation) = self.pairing.observe(event.clone()) {
+            self.checker.record(&operation);
         }
         Ok(())
     }
 
     fn finish(mut self: Box<Self>, _: &Budget) -> CheckResult {
         for operation in self.pairing.into_pending() {
-            self.judge.record(&operation);
+            self.checker.record(&operation);
         }
-        ordeal_checker::finding::Finding::from(self.judge.finding()).into()
+        self.checker.finding().into()
     }
 }
 
@@ -234,21 +243,21 @@ mod tests {
     }
 
     #[test]
-    fn every_invocation_is_one_operation_whatever_else_is_there() {
+    fn every_invocation_yields_exactly_one_operation() {
         use EventKind::{Info, Invoke, Ok};
         let events = [
             event(0, 1, Ok), // stray
             event(1, 1, Invoke),
             event(2, 2, Invoke),
             event(3, 1, Ok),
-            event(4, 2, Invoke), // without an answer to the first
+            event(4, 2, Invoke), // abandons the first
             event(5, 2, Info),
-            event(6, 3, Invoke), // never answered
+            event(6, 3, Invoke), // never completes
         ];
         let mut pairing = Pairing::default();
         let mut found: Vec<Operation> = Vec::new();
         for event in events {
-            found.extend(pairing.see(event));
+            found.extend(pairing.observe(event));
         }
         found.extend(pairing.into_pending());
         let index = |event: &Event| event.index;

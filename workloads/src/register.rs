@@ -1,82 +1,91 @@
-//! Compare-and-set registers under independent keys.
+//! The `register` workload: compare-and-set registers under independent keys.
 //!
-//! A handful of keys is in use at a time; after a fixed number of operations a worker goes on to
-//! the next handful. So every key has a history that is short enough to be searched, and long
-//! enough to be interesting: with ten workers about a hundred operations.
+//! Workers use a small window of keys and move to the next window after a fixed number of
+//! operations. The history of each key is thus short enough to search but long enough to have
+//! contention: about 100 operations with ten workers.
 //!
 //! ```text
 //!   keys 0–4          keys 5–9          keys 10–14
 //!   ├─ 40 operations ─┼─ 40 operations ─┼─ …          of each worker
 //! ```
 //!
-//! Every written value is unique, which makes a stale read visible at once and lets the checker
-//! decide in near-linear time.
+//! Every written value is unique, so a read identifies its write and the checker can decide
+//! linearizability in near-linear time.
 
 mod linearizable;
-mod watch;
+mod monitor;
 
 use crate::check::{Axis, HistoryCheck, Monitor};
 use crate::durability::registers::register_durability;
 use crate::form::RequestForm;
-use crate::intent::{Generator as OpGenerator, Intent};
+
+use crate::large_value::MAX_PADDED;
 use crate::observable_write::{self, ObservableWrite};
-use crate::operation::{Key, Op};
+use crate::operation::Key;
 use crate::request::Request;
 use crate::samples::SampleOperation;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
-use crate::text::LARGE;
-use crate::typed_workload::{Name, Workload as OpWorkload};
-use crate::window::{FREE, LONGEST, PROBED, Windows};
-use crate::worker::{PROBER, unique, unique_values};
-use crate::workload::{Generator, Intents, Workload};
+
+use crate::window::{PADDING_DEFAULT, PROBE_KEY, RESERVED_KEYS, Windows};
+use crate::worker::{PROBE_WORKER, unique, unique_values};
+use crate::workload::{Generator, Workload};
+use ordeal_checker::history::Outcome;
+use ordeal_checker::model::{RegisterOp, RegisterRet};
 use rand::RngExt;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
-use std::iter::repeat_with;
+use std::collections::{BTreeMap, BTreeSet};
+
+#[allow(deprecated, reason = "released paths")]
+pub use crate::compat::workload::Register;
 
 pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "register",
-    summary: "reads, unique writes and compare-and-set on independent keys; linearizable?",
-    functions: "read, write and cas of a key",
+    summary: "registers with compare-and-set, checked for linearizability and lost writes",
+    functions: "read, write and cas, with a key",
     requests: &[
         RequestForm::read(
             "read",
             "null",
-            "`17`, or `null` where nothing was ever written",
+            "The value, such as `17`, or `null` if the key was never written",
         )
-        .of_key(),
+        .keyed(),
         WRITE,
         RequestForm::write(
             "cas",
             "[17,18]",
-            "`true`, or `false` where it held something else; `[null,18]` wants that nothing was \
-             ever written",
+            "`true`, or `false` if the register holds a different value. `[null,18]` expects a \
+             key that was never written",
         )
-        .of_key(),
+        .keyed(),
     ],
     share: Share::Always(6),
     detects: DetectionAxes::INCONSISTENT,
     manual: Manual {
-        clients: "read, write and compare-and-set numbers",
-        promise: "linearizable",
-        text: "`read`, `write` and `cas`, which compares and sets, of a number under a key. There \
-               is one order of all operations, in which what was over comes before what began \
-               later, and each read has the last write. The last acknowledged write is there at \
-               the end.",
-        right: || vec![written(), (2, read(Key(1)), Some(json!(5)), "final")],
-        fault: "The write was acknowledged, and is gone.",
-        wrong: || vec![written(), (2, read(Key(1)), Some(Value::Null), "final")],
+        clients: "read, write and compare-and-set integers",
+        guarantee: "linearizability",
+        text: "`read`, `write` and `cas` (compare-and-set) operate on integers under independent \
+             keys. Each register must be linearizable: its operations must have a total order \
+             that respects real time, in which every read returns the most recent write. The \
+             final reads must reflect the last acknowledged write.",
+        valid: || vec![sample_write(), (2, read(Key(1)), Some(json!(5)), "final")],
+        violation: "the acknowledged write is lost.",
+        invalid: || {
+            vec![
+                sample_write(),
+                (2, read(Key(1)), Some(Value::Null), "final"),
+            ]
+        },
     },
     checks: &[
         (Axis::Consistency, linearizable::linearizable),
         (Axis::Durability, register_durability),
     ],
-    build: |windows| Box::new(RegisterLoad(windows)),
+    build: |windows| Box::new(RegisterWorkload(windows)),
 };
 
-pub(crate) const WRITE: RequestForm = RequestForm::write("write", "17", "`null`").of_key();
+pub(crate) const WRITE: RequestForm = RequestForm::write("write", "17", "`null`").keyed();
 
-fn written() -> SampleOperation<'static> {
+fn sample_write() -> SampleOperation<'static> {
     (1, Request::of("write", Key(1), 5), Some(Value::Null), "")
 }
 
@@ -84,16 +93,19 @@ fn read(key: Key) -> Request {
     Request::of("read", key, Value::Null)
 }
 
-/// The workload on whatever keys.
-struct RegisterLoad(Windows);
+struct RegisterWorkload(Windows);
 
-impl Workload for RegisterLoad {
+impl Workload for RegisterWorkload {
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
-        Intents::of(intents(self.0, seed, worker), self.0.longest)
+        Box::new(RegisterGenerator {
+            next_step: steps(self.0, seed, worker),
+            last_seen: BTreeMap::new(),
+            longest: self.0.longest,
+        })
     }
 
-    /// Reads of the keys that the others are at; of four, one is of a key that they left long ago,
-    /// which must still hold what it held then.
+    /// Reads the current window. One read in four goes to an earlier window, whose keys must have
+    /// kept their values.
     fn read_generator(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
         let mut window = self.0.begin(seed, "register reads", worker);
         Some(Box::new(move || read(window.advance().any_key())))
@@ -104,14 +116,15 @@ impl Workload for RegisterLoad {
     }
 
     fn probes(&self, count: u64) -> [Request; 2] {
-        probe(count).each_ref().map(Request::from)
+        let value = unique(PROBE_WORKER, count);
+        [Request::of("write", PROBE_KEY, value), read(PROBE_KEY)]
     }
 
-    /// None of them relies on a compare-and-set, which not every target has.
+    /// No read or write depends on a preceding `cas`, because some targets do not support it.
     fn examples(&self) -> Vec<(Request, Value)> {
-        let [one, other, large] = [FREE, FREE + 1, FREE + 2].map(Key);
-        let in_text = |f, value: Value| Request {
-            longest: LONGEST,
+        let [one, other, large] = [RESERVED_KEYS, RESERVED_KEYS + 1, RESERVED_KEYS + 2].map(Key);
+        let with_large_value = |f, value: Value| Request {
+            longest: PADDING_DEFAULT,
             ..Request::of(f, large, value)
         };
         let cas = |key, expect: Value, new: i64| Request::of("cas", key, json!([expect, new]));
@@ -124,33 +137,33 @@ impl Workload for RegisterLoad {
             (cas(one, json!(4), 6), json!(true)),
             (cas(other, Value::Null, 1), json!(true)),
             (cas(other, Value::Null, 2), json!(false)),
-            (in_text("write", json!(LARGE)), Value::Null),
-            (read(large), json!(LARGE)),
-            (in_text("cas", json!([LARGE, 1])), json!(true)),
+            (with_large_value("write", json!(MAX_PADDED)), Value::Null),
+            (read(large), json!(MAX_PADDED)),
+            (with_large_value("cas", json!([MAX_PADDED, 1])), json!(true)),
         ]
     }
 
-    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
+    fn apply(&self, state: &mut Value, request: &Request) -> Option<Value> {
         let (key, value) = (request.key?.0.to_string(), &request.value);
-        let there = held[&key].clone();
+        let current = state[&key].clone();
         Some(match request.f {
             "write" => {
-                held[key] = value.clone();
+                state[key] = value.clone();
                 Value::Null
             }
-            "cas" if there == value[0] => {
-                held[key] = value[1].clone();
+            "cas" if current == value[0] => {
+                state[key] = value[1].clone();
                 json!(true)
             }
             "cas" => json!(false),
-            _ => there,
+            _ => current,
         })
     }
 
     fn observable_writes(&self, count: u64) -> Vec<ObservableWrite> {
         let key = observable_write::key(count);
         let [old, new] = [2 * count, 2 * count + 1].map(observable_write::value);
-        let is_new = move |_: &[Value], there: &Value| Some(*there == new);
+        let is_new = move |_: &[Value], current: &Value| Some(*current == new);
         let write = |value| Request::of("write", key, value);
         let cas = Request::of("cas", key, json!([old, new]));
         vec![
@@ -160,7 +173,7 @@ impl Workload for RegisterLoad {
     }
 
     fn monitor(&self) -> Option<Box<dyn Monitor>> {
-        Some(Box::new(watch::LinearizabilityWatch::new()))
+        Some(Box::new(monitor::LinearizabilityMonitor::new()))
     }
 
     fn checks(&self) -> Vec<HistoryCheck> {
@@ -168,150 +181,158 @@ impl Workload for RegisterLoad {
     }
 }
 
-fn probe(count: u64) -> [Op; 2] {
-    let (key, value) = (PROBED, unique(PROBER, count));
-    [Op::Write { key, value }, Op::Read { key }]
+/// A register operation whose expected value, if it has one, is not yet known.
+///
+/// A compare-and-set with a random expected value would almost never succeed, so the worker expects
+/// the value that it saw last. Only that value depends on the target's responses; the sequence of
+/// steps is determined by the seed.
+pub(crate) enum Step {
+    Read,
+    Write(i64),
+    CasLastSeen(i64),
 }
 
-/// Reads, unique writes and compare-and-set on independent keys.
-#[derive(Clone, Copy, Debug)]
-pub struct Register {
-    /// How many keys are in use at a time.
-    pub keys: u64,
-    /// How many operations a worker does before it goes on to the next keys.
-    pub operations_per_window: u64,
-}
-
-impl Register {
-    /// As many keys as keep their histories short: two workers share one, and five are in use at
-    /// the least.
-    pub fn for_workers(workers: u32) -> Self {
-        let windows = Windows::for_workers(workers);
-        Register {
-            keys: windows.keys,
-            operations_per_window: windows.length,
-        }
-    }
-
-    /// All keys are used alike.
-    fn windows(&self) -> Windows {
-        Windows {
-            workers: 0,
-            first: 0,
-            keys: self.keys,
-            length: self.operations_per_window,
-            skew: Some(0),
-            longest: 0,
-        }
-    }
-}
-
-#[allow(deprecated)]
-impl OpWorkload for Register {
-    fn name(&self) -> Name {
-        Name::Register
-    }
-
-    fn generator(&self, seed: u64, worker: u32) -> Box<dyn OpGenerator> {
-        intents(self.windows(), seed, worker)
-    }
-
-    /// Every key that was used, so that the end of each history is looked at too.
-    fn final_reads(&self, used: &BTreeSet<Key>) -> Vec<Op> {
-        used.iter().map(|key| Op::Read { key: *key }).collect()
-    }
-
-    fn probe(&self, count: u64) -> [Op; 2] {
-        probe(count)
-    }
-
-    fn watch(&self) -> Option<Box<dyn crate::Watch>> {
-        crate::WorkloadName::REGISTER.load(1).watch()
-    }
-
-    fn checks(&self) -> Vec<Box<dyn crate::Check>> {
-        crate::WorkloadName::REGISTER.load(1).checks()
-    }
-}
-
-/// Four reads to three writes and three compare-and-sets.
-fn intents(windows: Windows, seed: u64, worker: u32) -> Box<dyn OpGenerator> {
+/// Returns a closure that yields the steps of `worker`: 40% reads, 30% writes and 30% `cas`.
+pub(crate) fn steps(windows: Windows, seed: u64, worker: u32) -> impl FnMut() -> (Key, Step) {
     let mut window = windows.begin(seed, "register", worker);
     let mut values = unique_values(worker);
-    Box::new(repeat_with(move || {
+    move || {
         let key = window.advance().key();
-        match window.rng.random_range(0..10) {
-            0..4 => Intent::Op(Op::Read { key }),
-            4..7 => Intent::Op(Op::Write {
-                key,
-                value: values(),
-            }),
-            _ => Intent::CasSeen { key, new: values() },
+        let step = match window.rng.random_range(0..10) {
+            0..4 => Step::Read,
+            4..7 => Step::Write(values()),
+            _ => Step::CasLastSeen(values()),
+        };
+        (key, step)
+    }
+}
+
+/// The number of registers whose last value a worker keeps. Keys are used in increasing order, so
+/// only the highest ones matter.
+pub(crate) const REMEMBERED_KEYS_MAX: usize = 64;
+
+struct RegisterGenerator<F> {
+    next_step: F,
+    /// The value that this worker last read from or wrote to each register.
+    last_seen: BTreeMap<Key, Option<i64>>,
+    longest: u32,
+}
+
+impl<F> RegisterGenerator<F> {
+    fn request(&self, key: Key, step: &Step) -> Request {
+        let request = match *step {
+            Step::Read => read(key),
+            Step::Write(value) => Request::of("write", key, value),
+            Step::CasLastSeen(new) => {
+                let expect = self.last_seen.get(&key).copied().flatten();
+                Request::of("cas", key, json!([expect, new]))
+            }
+        };
+        Request {
+            longest: self.longest,
+            ..request
         }
-    }))
+    }
+}
+
+impl<F: FnMut() -> (Key, Step) + Send> Generator for RegisterGenerator<F> {
+    fn next_request(&mut self) -> Request {
+        let (key, step) = (self.next_step)();
+        self.request(key, &step)
+    }
+
+    fn learn(&mut self, request: &Request, outcome: &Outcome<Value>) {
+        let result = outcome
+            .ok()
+            .and_then(|value| request.register_result(value));
+        let value = match request.register_op().zip(result) {
+            Some((_, RegisterRet::Value(value))) => value,
+            Some((RegisterOp::Write(value), _)) => Some(value),
+            Some((RegisterOp::Cas { new, .. }, RegisterRet::Swapped(true))) => Some(new),
+            _ => return,
+        };
+        self.last_seen.extend(request.key.map(|key| (key, value)));
+        if self.last_seen.len() > REMEMBERED_KEYS_MAX {
+            self.last_seen.pop_first();
+        }
+    }
+
+    fn describe_next(&mut self) -> String {
+        match (self.next_step)() {
+            (key, Step::CasLastSeen(new)) => format!("cas {key} last-seen → {new}"),
+            (key, step) => self.request(key, &step).to_string(),
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn stream(seed: u64, worker: u32, count: usize) -> Vec<Intent> {
-        let mut generator = Register::for_workers(10).generator(seed, worker);
-        (0..count).map(|_| generator.next_intent()).collect()
+    fn uniform() -> RegisterWorkload {
+        RegisterWorkload(Windows {
+            skew: Some(0),
+            ..Windows::for_workers(10)
+        })
+    }
+
+    fn stream(seed: u64, worker: u32, count: usize) -> Vec<Request> {
+        let mut generator = uniform().generator(seed, worker);
+        (0..count).map(|_| generator.next_request()).collect()
     }
 
     #[test]
-    fn the_same_seed_gives_the_same_stream_byte_for_byte() {
-        let bytes = |seed| serde_json::to_vec(&stream(seed, 3, 1_000)).unwrap();
-        assert_eq!(bytes(42), bytes(42));
-        assert_ne!(bytes(42), bytes(43));
+    fn stream_is_determined_by_the_seed() {
+        assert_eq!(stream(42, 3, 1_000), stream(42, 3, 1_000));
+        assert_ne!(stream(42, 3, 1_000), stream(43, 3, 1_000));
     }
 
-    /// A change of these lines changes every recorded seed: say so in the commit.
+    /// If this test fails, recorded seeds no longer reproduce their runs.
     #[test]
-    fn the_first_operations_of_seed_one_are_these() {
-        let text: Vec<_> = stream(1, 2, 8).iter().map(ToString::to_string).collect();
-        assert_eq!(
-            text,
-            [
-                "read k3",
-                "read k2",
-                "read k4",
-                "cas k0 last-seen → 1002",
-                "read k1",
-                "write k0 = 2002",
-                "write k0 = 3002",
-                "read k1",
-            ]
-        );
+    fn stream_of_seed_one_is_stable() {
+        let request = |f, key, value: Value| Request {
+            longest: PADDING_DEFAULT,
+            ..Request::of(f, Key(key), value)
+        };
+        let read = |key| request("read", key, Value::Null);
+        let write = |value: i64| request("write", 0, json!(value));
+        let cas = request("cas", 0, json!([null, 1002]));
+        let expected = [
+            read(3),
+            read(2),
+            read(4),
+            cas,
+            read(1),
+            write(2002),
+            write(3002),
+            read(1),
+        ];
+        assert_eq!(stream(1, 2, 8), expected);
+        let mut generator = uniform().generator(1, 2);
+        let descriptions = [(); 8].map(|()| generator.describe_next());
+        insta::assert_snapshot!(descriptions.join("\n"));
     }
 
     #[test]
-    fn a_reader_reads_what_others_are_at_and_what_they_have_left() {
-        let load = RegisterLoad(Register::for_workers(10).windows());
-        let mut reader = load.read_generator(1, 12).unwrap();
-        let mut old = 0;
-        for place in 0..400_u64 {
-            let Some(Op::Read { key }) = reader.next_request().op() else {
-                panic!("a reader only reads")
-            };
-            let first = place / 40 * 5;
-            assert!(key.0 < first + 5, "nobody is there yet");
-            old += u32::from(key.0 < first);
+    fn reader_covers_current_and_earlier_windows() {
+        let mut reader = uniform().read_generator(1, 12).unwrap();
+        let mut earlier = 0;
+        for count in 0..400_u64 {
+            let request = reader.next_request();
+            assert!(request.is_read());
+            let (key, first) = (request.key.unwrap(), count / 40 * 5);
+            assert!(key.0 < first + 5, "{key} belongs to a future window");
+            earlier += u32::from(key.0 < first);
         }
-        assert!((60..120).contains(&old), "{old} of 400");
+        assert!((60..120).contains(&earlier), "{earlier} of 400");
     }
 
     #[test]
     fn workers_move_through_the_keys_together() {
         for worker in 0..4 {
-            for (place, intent) in stream(7, worker, 400).iter().enumerate() {
-                let key = match intent {
-                    Intent::Op(op) => op.key().unwrap(),
-                    Intent::CasSeen { key, .. } => *key,
-                };
-                let window = place as u64 / 40;
-                assert!((window * 5..window * 5 + 5).contains(&key.0));
+            for (count, request) in (0..).zip(stream(7, worker, 400)) {
+                let first = count / 40 * 5;
+                assert!((first..first + 5).contains(&request.key.unwrap().0));
             }
         }
     }

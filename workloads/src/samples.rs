@@ -1,13 +1,14 @@
-//! Histories of one operation after another, for the manual and for tests.
+//! Builds sequential histories for the documentation and for tests.
 
 use crate::request::Request;
 use ordeal_checker::history::{Event, EventKind, Process, Time};
 use serde_json::{Value, json};
 
-/// Who asks what, the result or nothing where nobody knows, and the phase.
+/// A process, its request, the result (`None` if indeterminate), and the phase (empty for the main
+/// phase).
 pub(crate) type SampleOperation<'a> = (u64, Request, Option<Value>, &'a str);
 
-/// Their events, a nanosecond each.
+/// Returns the invocation and completion of each operation, one nanosecond apart.
 pub(crate) fn events(lines: &[SampleOperation<'_>]) -> Vec<Event> {
     let mut events = Vec::new();
     for (process, request, result, phase) in lines {
@@ -34,7 +35,7 @@ pub(crate) fn events(lines: &[SampleOperation<'_>]) -> Vec<Event> {
     events
 }
 
-/// The same of one node in one term, a second each.
+/// Returns the events of `lines`, one second apart and all on node n1 in term 3.
 #[cfg(test)]
 pub(crate) fn history(lines: &[SampleOperation<'_>]) -> Vec<Event> {
     let events = events(lines).into_iter();
@@ -45,4 +46,30 @@ pub(crate) fn history(lines: &[SampleOperation<'_>]) -> Vec<Event> {
         ..event
     });
     events.collect()
+}
+
+/// Returns one event per line, all on node n1 in term 3. A line has the process, the event kind,
+/// the time in seconds, the request, and the value if the event is a completion.
+#[cfg(test)]
+pub(crate) fn timed_events(lines: &[(u64, EventKind, u64, &Request, Value)]) -> Vec<Event> {
+    let mut events = Vec::new();
+    for (process, kind, seconds, request, result) in lines {
+        let operation = (*process, (*request).clone(), Some(result.clone()), "");
+        let event = history(&[operation]).remove(usize::from(*kind != EventKind::Invoke));
+        events.push(Event {
+            index: events.len() as u64,
+            kind: *kind,
+            time: Time(seconds * 1_000_000_000),
+            ..event
+        });
+    }
+    events
+}
+
+/// Returns the summary of `finding` and the message of each anomaly, for a snapshot.
+#[cfg(test)]
+pub(crate) fn rendered(finding: &ordeal_checker::finding::Finding) -> String {
+    let messages = finding.anomalies.iter();
+    let messages = messages.map(|anomaly| format!("\n{} => {}", anomaly.kind, anomaly.details));
+    format!("{}{}", finding.details, messages.collect::<String>())
 }

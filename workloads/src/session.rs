@@ -1,9 +1,10 @@
-//! Writes that are sent twice, and must happen once: what sessions are for, or idempotency keys.
+//! The `session` workload: each write is sent twice and must take effect once. It tests client
+//! sessions and idempotency keys.
 
 use crate::adapter::normalized;
 use crate::check::Axis;
 use crate::form::RequestForm;
-use crate::set::{READ_SET, SetLoad, added, set_consistency, set_durability, whole};
+use crate::set::{READ_SET, SetWorkload, read_set, sample_add, set_consistency, set_durability};
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 
 use ordeal_checker::history::Event;
@@ -12,34 +13,39 @@ use std::borrow::Cow;
 
 pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "session",
-    summary: "each element is sent twice, as one write; is any there twice, or lost?",
-    functions: "add-once, and read-set of all with repetitions",
+    summary: "set insertions that are each sent twice, checked for duplicates and lost elements",
+    functions: "add-once, read-set (including duplicates)",
     requests: &[
         RequestForm::write(
             "add-once",
             "5",
-            "`null`. The client sends it twice, in whatever way the system has to make one write \
-             of both",
+            "`null`. The client must send the write twice, using the system's deduplication \
+             mechanism, such as a session or an idempotency key",
         ),
         READ_SET,
     ],
-    share: Share::WhereServed(1),
+    share: Share::Optional(1),
     detects: DetectionAxes {
-        old_answer: None,
+        stale_response: None,
         ..DetectionAxes::INCONSISTENT
     },
     manual: Manual {
         clients: "send each write twice",
-        promise: "it happens once",
-        text: "`add-once` puts an element into the set, and is sent twice by its client, as one \
-               write of one session (or with one idempotency key). `read-set` at the end has each \
-               element once.",
-        right: || vec![added("add-once"), (2, whole(), Some(json!([5])), "final")],
-        fault: "The second request was taken for another write.",
-        wrong: || {
+        guarantee: "exactly-once writes",
+        text: "`add-once` adds an element to the set. The client sends it twice, with the same \
+             session sequence number or idempotency key. The final `read-set` must contain each \
+             acknowledged element exactly once.",
+        valid: || {
             vec![
-                added("add-once"),
-                (2, whole(), Some(json!([5, 5])), "final"),
+                sample_add("add-once"),
+                (2, read_set(), Some(json!([5])), "final"),
+            ]
+        },
+        violation: "the retry was applied as a second write.",
+        invalid: || {
+            vec![
+                sample_add("add-once"),
+                (2, read_set(), Some(json!([5, 5])), "final"),
             ]
         },
     },
@@ -48,7 +54,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         (Axis::Durability, || normalized(set_durability(), as_set)),
     ],
     build: |_| {
-        Box::new(SetLoad {
+        Box::new(SetWorkload {
             add: "add-once",
             examples: &[16],
             spec: &SPEC,
@@ -56,7 +62,7 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     },
 };
 
-/// For the checks of a set it does not matter how elements came in.
+/// Renames `add-once` to `add`, so that the checks of the `set` workload apply.
 fn as_set(event: &Event) -> Cow<'_, Event> {
     match event.f.as_str() {
         "add-once" => Cow::Owned(Event {

@@ -1,4 +1,5 @@
-//! What each workload says of itself: all that there is to know before it is used.
+//! The static description of a workload, from which the catalogue and the documentation are
+//! derived.
 
 use crate::check::{Axis, Checker, HistoryCheck};
 use crate::form::RequestForm;
@@ -6,21 +7,21 @@ use crate::samples::SampleOperation;
 use crate::window::Windows;
 use crate::workload::Workload;
 
-/// One workload.
+/// The static description of one workload.
 pub(crate) struct WorkloadSpec {
-    /// Its name on the command line and in a plan.
+    /// The name on the command line and in plans.
     pub(crate) name: &'static str,
-    /// What it does and what it finds, in one line.
+    /// A one-line description of the workload and its checks.
     pub(crate) summary: &'static str,
-    /// Which requests a target has to serve, in one line, …
+    /// A one-line list of the operations that a target must support.
     pub(crate) functions: &'static str,
-    /// … and one by one.
+    /// The form of each request that the workload sends.
     pub(crate) requests: &'static [RequestForm],
-    /// What part of `mixed` it is.
+    /// The workload's role in the default mix.
     pub(crate) share: Share,
-    /// Which mistakes of a system it finds.
+    /// The misbehaviors that the workload detects.
     pub(crate) detects: DetectionAxes,
-    /// What the manual says of it.
+    /// The workload's entry in `docs/workloads.md`.
     pub(crate) manual: Manual,
     /// The checks of the workload, each with its category.
     pub(crate) checks: &'static [(Axis, NewChecker)],
@@ -40,48 +41,48 @@ impl WorkloadSpec {
     }
 }
 
-/// How much of what `mixed` asks for is for a workload.
+/// The weight of a workload in the default mix.
 pub(crate) enum Share {
-    /// So much, and a target that does not serve it does not serve `mixed`.
+    /// A mandatory component: a target that does not support it cannot run `mixed`.
     Always(u32),
-    /// So much of a target that serves it.
-    WhereServed(u32),
-    /// Nothing.
+    /// An optional component, included only if the target supports it.
+    Optional(u32),
+    /// Not a component.
     None,
 }
 
-/// On which axis a mistake shows; nothing where a system may do that, or nobody looks. A write that
-/// is lost shows on durability.
+/// The check category in which each misbehavior is detected, or `None` if the workload permits or
+/// cannot observe it. A lost write is always detected as a durability violation.
 pub(crate) struct DetectionAxes {
-    /// An answer of some time ago, …
-    pub(crate) old_answer: Option<Axis>,
-    /// … and at the end of the run.
-    pub(crate) old_last_answer: Option<Axis>,
-    /// A write that happens a second time.
-    pub(crate) second_write: Option<Axis>,
+    /// The category that detects a stale response in the main phase.
+    pub(crate) stale_response: Option<Axis>,
+    /// The category that detects a stale response in the final phase.
+    pub(crate) stale_final_response: Option<Axis>,
+    /// The category that detects a write that is applied twice.
+    pub(crate) repeated_write: Option<Axis>,
 }
 
 impl DetectionAxes {
-    /// All of that on consistency.
+    /// Detects every misbehavior as a consistency violation.
     pub(crate) const INCONSISTENT: DetectionAxes = DetectionAxes {
-        old_answer: Some(Axis::Consistency),
-        old_last_answer: Some(Axis::Consistency),
-        second_write: Some(Axis::Consistency),
+        stale_response: Some(Axis::Consistency),
+        stale_final_response: Some(Axis::Consistency),
+        repeated_write: Some(Axis::Consistency),
     };
 }
 
-/// What the manuals say of it.
+/// The documentation of a workload.
 pub(crate) struct Manual {
-    /// What clients do, …
+    /// A short phrase that describes the clients' operations.
     pub(crate) clients: &'static str,
-    /// … and what must then hold, in a few words each.
-    pub(crate) promise: &'static str,
-    /// What else there is to know, in Markdown.
+    /// A short phrase that names the checked property.
+    pub(crate) guarantee: &'static str,
+    /// The full description, in Markdown.
     pub(crate) text: &'static str,
-    /// The smallest history that is right.
-    pub(crate) right: fn() -> Vec<SampleOperation<'static>>,
-    /// What is wrong with another one, …
-    pub(crate) fault: &'static str,
-    /// … which is this.
-    pub(crate) wrong: fn() -> Vec<SampleOperation<'static>>,
+    /// Returns a minimal valid history.
+    pub(crate) valid: fn() -> Vec<SampleOperation<'static>>,
+    /// The reason why the `invalid` history is invalid, as a clause that follows "because".
+    pub(crate) violation: &'static str,
+    /// Returns a minimal invalid history.
+    pub(crate) invalid: fn() -> Vec<SampleOperation<'static>>,
 }

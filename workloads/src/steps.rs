@@ -1,4 +1,5 @@
-//! Transactions of a few steps, each on another object, of which about half change it.
+//! The shared implementation of the transactional workloads. A transaction has a few steps on
+//! distinct keys, and about half of the steps are writes.
 
 use crate::check::HistoryCheck;
 use crate::form::RequestForm;
@@ -8,38 +9,39 @@ use crate::request::{Request, read, transaction};
 use crate::samples::SampleOperation;
 use crate::spec::WorkloadSpec;
 use crate::window::Windows;
-use crate::worker::{PROBER, unique, unique_values};
+use crate::worker::{PROBE_WORKER, unique, unique_values};
 use crate::workload::{Generator, Workload};
 use rand::RngExt;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// So many steps at the most.
+/// The maximum number of steps in a transaction.
 const STEPS_MAX: usize = 4;
-/// So many objects are read at once in the end.
-const READ_AT_ONCE: usize = 10;
+/// The number of keys that one final transaction reads.
+const KEYS_PER_FINAL_READ: usize = 10;
 
-/// A workload of such transactions: `append` and `txn` differ only in this.
-pub(crate) struct TransactionLoad {
+/// A transactional workload. Its fields are the only differences between `append` and `txn`.
+pub(crate) struct TransactionWorkload {
     pub(crate) windows: Windows,
-    /// The step that changes an object: `append` or `w`.
+    /// The name of the write step: `append` or `w`.
     pub(crate) write: &'static str,
-    /// The object with which the harness looks whether a node serves.
-    pub(crate) probed: Key,
-    /// Whether the result of a read shows a written value; nothing where it does not tell.
+    /// The key that probes use.
+    pub(crate) probe_key: Key,
+    /// Returns whether the result of a read step shows a written value, or `None` if it is
+    /// malformed.
     pub(crate) shows: fn(&Value, i64) -> Option<bool>,
     pub(crate) examples: fn() -> Vec<(Request, Value)>,
     pub(crate) spec: &'static WorkloadSpec,
 }
 
-impl TransactionLoad {
-    /// A transaction that writes the value, and one that reads its object.
+impl TransactionWorkload {
+    /// Returns a transaction that writes `value` to `key`, and one that reads `key`.
     fn write_and_read(&self, key: Key, value: i64) -> [Request; 2] {
         [json!([self.write, key, value]), read(key)].map(|step| transaction([step]))
     }
 }
 
-impl Workload for TransactionLoad {
+impl Workload for TransactionWorkload {
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let (write, mut values) = (self.write, unique_values(worker));
         let mut window = self.windows.begin(seed, write, worker);
@@ -57,7 +59,7 @@ impl Workload for TransactionLoad {
         })
     }
 
-    /// Transactions that only read, also what was left long ago.
+    /// Generates read-only transactions, some of which read keys from earlier windows.
     fn read_generator(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
         let mut window = self.windows.begin(seed, "transactions that read", worker);
         Some(Box::new(move || {
@@ -68,11 +70,11 @@ impl Workload for TransactionLoad {
     }
 
     fn final_requests(&self, used: &BTreeSet<Key>) -> Vec<Request> {
-        last_reads(used)
+        final_reads(used)
     }
 
     fn probes(&self, count: u64) -> [Request; 2] {
-        self.write_and_read(self.probed, unique(PROBER, count))
+        self.write_and_read(self.probe_key, unique(PROBE_WORKER, count))
     }
 
     fn examples(&self) -> Vec<(Request, Value)> {
@@ -82,12 +84,12 @@ impl Workload for TransactionLoad {
     fn observable_writes(&self, count: u64) -> Vec<ObservableWrite> {
         let (value, shows) = (observable_write::value(count), self.shows);
         let [write, read] = self.write_and_read(observable_write::key(count), value);
-        let is_there = move |_: &[Value], steps: &Value| shows(&steps[0][2], value);
-        vec![ObservableWrite::new([], write, read, is_there)]
+        let is_visible = move |_: &[Value], steps: &Value| shows(&steps[0][2], value);
+        vec![ObservableWrite::new([], write, read, is_visible)]
     }
 
-    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
-        apply(held, request)
+    fn apply(&self, state: &mut Value, request: &Request) -> Option<Value> {
+        apply(state, request)
     }
 
     fn checks(&self) -> Vec<HistoryCheck> {
@@ -95,51 +97,51 @@ impl Workload for TransactionLoad {
     }
 }
 
-/// What transactions do to the objects that a system holds: all of their steps at once.
-pub(crate) fn apply(held: &mut Value, request: &Request) -> Option<Value> {
+/// Applies all steps of the transaction `request` to `state` atomically, and returns its result.
+pub(crate) fn apply(state: &mut Value, request: &Request) -> Option<Value> {
     let steps = request.value.as_array()?.iter();
     let done = steps.map(|step| {
         let (key, value) = (step[1].to_string(), &step[2]);
-        match (step[0].as_str(), &held[&key]) {
-            (Some("r"), there) => return json!(["r", step[1], there]),
+        match (step[0].as_str(), &state[&key]) {
+            (Some("r"), current) => return json!(["r", step[1], current]),
             (Some("append"), Value::Array(_)) => {
-                let list = held[key].as_array_mut();
+                let list = state[key].as_array_mut();
                 list.into_iter().for_each(|list| list.push(value.clone()));
             }
-            (Some("append"), _) => held[key] = json!([value]),
-            _ => held[key] = value.clone(),
+            (Some("append"), _) => state[key] = json!([value]),
+            _ => state[key] = value.clone(),
         }
         step.clone()
     });
     Some(done.collect())
 }
 
-/// What answers a transaction.
-pub(crate) const fn form(argument: &'static str, answer: &'static str) -> RequestForm {
-    let form = RequestForm::write("txn", argument, answer);
-    form.wants(
+/// Returns the form of a `txn` request with the given example argument and result description.
+pub(crate) const fn form(argument: &'static str, result: &'static str) -> RequestForm {
+    let form = RequestForm::write("txn", argument, result);
+    form.requires(
         Request::has_steps_of,
-        "txn answers its steps in their order, each read with what it has seen",
+        "txn must return its steps in order, with the value of each read filled in",
     )
 }
 
-/// A transaction of a history, whose reads have seen that.
+/// Returns a successful sample transaction whose result is `done`.
 pub(crate) fn line(process: u64, done: Value, phase: &'static str) -> SampleOperation<'static> {
     let steps = done.as_array().into_iter().flatten();
-    let asked = transaction(steps.map(|step| {
+    let request = transaction(steps.map(|step| {
         if step[0] == "r" {
             json!(["r", step[1], null])
         } else {
             step.clone()
         }
     }));
-    (process, asked, Some(done), phase)
+    (process, request, Some(done), phase)
 }
 
-/// Reads of all these, a few at once.
-pub(crate) fn last_reads(used: &BTreeSet<Key>) -> Vec<Request> {
+/// Returns read-only transactions that together read every key in `used`.
+pub(crate) fn final_reads(used: &BTreeSet<Key>) -> Vec<Request> {
     let used: Vec<Key> = used.iter().copied().collect();
-    let groups = used.chunks(READ_AT_ONCE);
+    let groups = used.chunks(KEYS_PER_FINAL_READ);
     groups
         .map(|keys| transaction(keys.iter().copied().map(read)))
         .collect()

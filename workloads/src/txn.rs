@@ -1,5 +1,5 @@
-//! Transactions write registers and read them: each value is written once, so that a read names the
-//! transaction that it saw.
+//! The `txn` workload: transactions that write and read registers. Every written value is unique,
+//! so a read identifies the transaction that it observed.
 
 use crate::check::Axis;
 use crate::durability::transactions::txn_register_durability;
@@ -8,32 +8,32 @@ use crate::model_check::model_checker;
 use crate::operation::Key;
 use crate::request::{Request, read, transaction};
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
-use crate::steps::{self, TransactionLoad, line};
-use crate::window::FREE;
-use ordeal_checker::judge::ModelName;
+use crate::steps::{self, TransactionWorkload, line};
+use crate::window::RESERVED_KEYS;
+use ordeal_checker::check::ModelName;
 use serde_json::{Value, json};
 
 pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "txn",
-    summary: "transactions write registers and read them; strictly serializable, is any lost?",
-    functions: "txn of w and r",
+    summary: "transactions on registers, checked for strict serializability and lost writes",
+    functions: "txn with w and r steps",
     requests: &[FORM],
     share: Share::None,
     detects: DetectionAxes::INCONSISTENT,
     manual: Manual {
         clients: "write and read registers, in transactions",
-        promise: "strictly serializable",
-        text: "The same with registers: `w` writes a number that nobody else writes, `r` reads. \
-               Transactions are strictly serializable, and the last acknowledged write of each \
-               register is there at the end.",
-        right: || {
+        guarantee: "strict serializability",
+        text: "Each transaction has one to four steps. `w` writes a unique integer to a register, \
+             and `r` reads a register. Transactions must be strictly serializable, and the final \
+             reads must reflect the last acknowledged write to each register.",
+        valid: || {
             vec![
                 line(1, json!([["w", 1, 5], ["w", 2, 6]]), ""),
                 line(2, json!([["r", 1, 5], ["r", 2, 6]]), "final"),
             ]
         },
-        fault: "Half of the transaction is there.",
-        wrong: || {
+        violation: "only one of the transaction's two writes is visible.",
+        invalid: || {
             vec![
                 line(1, json!([["w", 1, 5], ["w", 2, 6]]), ""),
                 line(2, json!([["r", 1, 5], ["r", 2, null]]), "final"),
@@ -47,11 +47,11 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         (Axis::Durability, txn_register_durability),
     ],
     build: |windows| {
-        Box::new(TransactionLoad {
+        Box::new(TransactionWorkload {
             windows,
             write: "w",
-            probed: Key(FREE + 20),
-            shows: |held, value| Some(*held == value),
+            probe_key: Key(RESERVED_KEYS + 20),
+            shows: |current, value| Some(*current == value),
             examples,
             spec: &SPEC,
         })
@@ -60,11 +60,11 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
 
 pub(crate) const FORM: RequestForm = steps::form(
     r#"[["w",3,17],["r",4,null]]"#,
-    "the same with registers: `[[\"w\",3,17],[\"r\",4,9]]`",
+    "The steps, executed atomically, with each read filled in: `[[\"w\",3,17],[\"r\",4,9]]`",
 );
 
 fn examples() -> Vec<(Request, Value)> {
-    let (one, other) = (Key(FREE + 21), Key(FREE + 22));
+    let (one, other) = (Key(RESERVED_KEYS + 21), Key(RESERVED_KEYS + 22));
     let both = vec![json!(["w", one, 6]), json!(["w", other, 7])];
     let seen = json!([["r", one, 6], ["r", other, 7]]);
     vec![

@@ -1,7 +1,9 @@
-//! Ids that are given once: whoever forgets what it gave gives it again.
+//! The `unique-ids` workload: an id generator must never issue the same id twice, even after a
+//! crash.
 
 use crate::check::{Axis, Checker, HistoryCheck};
-use crate::finding::{Conclusion, anomaly};
+use crate::facts::{Inconclusive, ReissuedId, Summary};
+use crate::finding::{Conclusion, count_writes};
 use crate::form::RequestForm;
 use crate::model_check::model_checker;
 use crate::observable_write::ObservableWrite;
@@ -11,33 +13,36 @@ use crate::request::Request;
 use crate::samples::SampleOperation;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
 use crate::workload::{Generator, Workload};
+use ordeal_checker::check::ModelName;
+use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::Time;
-use ordeal_checker::judge::ModelName;
-use ordeal_checker::verdict::{Anomaly, Finding};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "unique-ids",
-    summary: "clients ask for ids; does anybody get one that was given before?",
+    summary: "an id generator, checked for duplicate ids",
     functions: "generate",
     requests: &[RequestForm {
-        is_any_text: true,
-        ..RequestForm::write("generate", "null", "an id that nobody was given before")
-            .wants(|_, result| !result.is_null(), "generate answers an id")
+        allows_text: true,
+        ..RequestForm::write("generate", "null", "An id that has not been issued before").requires(
+            |_, result| !result.is_null(),
+            "generate must return an id other than null",
+        )
     }],
     share: Share::Always(1),
     detects: DetectionAxes {
-        second_write: None,
+        repeated_write: None,
         ..DetectionAxes::INCONSISTENT
     },
     manual: Manual {
-        clients: "ask for ids",
-        promise: "none is given twice",
-        text: "`generate` returns an id: any JSON but `null`. No id is given twice.",
-        right: || vec![given(1, 1), given(2, 2)],
-        fault: "After a crash the system has forgotten what it gave.",
-        wrong: || vec![given(1, 1), given(2, 1)],
+        clients: "request ids",
+        guarantee: "uniqueness",
+        text: "`generate` returns an id, which may be any JSON value except `null`. No id may be \
+             issued twice.",
+        valid: || vec![issued(1, 1), issued(2, 2)],
+        violation: "the same id is issued twice, as if a crash had reset the generator.",
+        invalid: || vec![issued(1, 1), issued(2, 1)],
     },
     checks: &[
         (Axis::Consistency, || {
@@ -45,19 +50,19 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
         }),
         (Axis::Durability, id_durability),
     ],
-    build: |_| Box::new(Ids),
+    build: |_| Box::new(UniqueIds),
 };
 
-/// A client gets that id.
-fn given(client: u64, id: i64) -> SampleOperation<'static> {
+/// Returns a sample operation in which `client` receives `id`.
+fn issued(client: u64, id: i64) -> SampleOperation<'static> {
     (client, generate(), Some(json!(id)), "")
 }
 
-struct Ids;
+struct UniqueIds;
 
-impl Workload for Ids {
+impl Workload for UniqueIds {
     fn generator(&self, _: u64, _: u32) -> Box<dyn Generator> {
-        Box::new(Ids)
+        Box::new(UniqueIds)
     }
 
     fn final_requests(&self, _: &BTreeSet<Key>) -> Vec<Request> {
@@ -68,7 +73,6 @@ impl Workload for Ids {
         [generate(), generate()]
     }
 
-    /// Whatever an id looks like, it is something.
     fn examples(&self) -> Vec<(Request, Value)> {
         vec![(generate(), json!("*"))]
     }
@@ -79,18 +83,18 @@ impl Workload for Ids {
             before,
             generate(),
             generate(),
-            is_one_left_out,
+            is_one_skipped,
         )]
     }
 
-    fn apply(&self, given: &mut Value, request: &Request) -> Option<Value> {
-        let id = json!(given.as_object().map_or(1, |given| given.len() + 1));
-        self.allows(given, request, &id).then_some(id)
+    fn apply(&self, issued: &mut Value, request: &Request) -> Option<Value> {
+        let id = json!(issued.as_object().map_or(1, |issued| issued.len() + 1));
+        self.allows(issued, request, &id).then_some(id)
     }
 
-    /// Any id that is new.
-    fn allows(&self, given: &mut Value, _: &Request, id: &Value) -> bool {
-        std::mem::replace(&mut given[id.to_string()], json!(true)).is_null()
+    /// Accepts any id that has not been issued before.
+    fn allows(&self, issued: &mut Value, _: &Request, id: &Value) -> bool {
+        std::mem::replace(&mut issued[id.to_string()], json!(true)).is_null()
     }
 
     fn checks(&self) -> Vec<HistoryCheck> {
@@ -98,61 +102,70 @@ impl Workload for Ids {
     }
 }
 
-impl Generator for Ids {
+impl Generator for UniqueIds {
     fn next_request(&mut self) -> Request {
         generate()
     }
 }
 
-/// Is an id that somebody has been given given again to whoever asks later?
+/// Creates a checker that finds ids that were issued again to a request that began after the first
+/// one completed, which shows that the system lost its record of them.
 fn id_durability() -> Box<dyn Checker> {
-    paired(IdDurabilityJudge::default())
+    paired(IdDurabilityChecker::default())
 }
 
 #[derive(Default)]
-struct IdDurabilityJudge {
-    /// By id, when the first who got it knew, and the index of its invocation.
+struct IdDurabilityChecker {
+    /// For each id, the completion time and invocation index of the first operation that received
+    /// it.
     first: BTreeMap<String, (Time, u64)>,
     forgotten: Vec<Anomaly>,
 }
 
-impl OperationChecker for IdDurabilityJudge {
+impl OperationChecker for IdDurabilityChecker {
     fn record(&mut self, operation: &Operation) {
         let (invocation, Some(completion)) = (&operation.invocation, operation.success()) else {
             return;
         };
         let id = completion.value.to_string();
         let own = (completion.time, invocation.index);
-        let (known, first) = *self.first.entry(id.clone()).or_insert(own);
+        let (known, first) = *self.first.entry(id).or_insert(own);
         if first != invocation.index && known < invocation.time {
-            let (process, at) = (invocation.process, invocation.time);
-            let message =
-                format!("{process} asked at {at} and got the id {id}, which was given by {known}");
-            let forgotten = anomaly("forgotten_id", None, message, &[first, invocation.index]);
-            self.forgotten.push(forgotten);
+            let facts = ReissuedId {
+                id: completion.value.clone(),
+                process: invocation.process,
+                at: invocation.time,
+                first_issued: known,
+            };
+            let anomaly = Anomaly::new("forgotten_id", &facts);
+            self.forgotten
+                .push(anomaly.with_events([first, invocation.index]));
         }
     }
 
     fn finding(self) -> Finding {
-        let (forgotten, all) = (self.forgotten.len(), self.first.len());
+        let (issued, reissued) = (
+            self.first.len(),
+            count_writes(&self.forgotten, "forgotten_id"),
+        );
         let conclusion = Conclusion {
             check: "forgotten_ids",
-            invalid: format!("{forgotten} ids were forgotten, and given again"),
-            doubt: (all == 0).then(|| "no id was given".to_owned()),
-            valid: format!("none of {all} ids was forgotten"),
-            statistics: &[("given", all)],
+            summary: Summary::Ids { issued, reissued },
+            inconclusive: (issued == 0).then_some(Inconclusive::NoIds),
+            anomalies: self.forgotten,
+            statistics: &[("given", issued)],
         };
-        conclusion.with(self.forgotten)
+        conclusion.into_durability_finding(issued, reissued)
     }
 }
 
 fn generate() -> Request {
-    Request::whole("generate", Value::Null)
+    Request::keyless("generate", Value::Null)
 }
 
-/// Whether one was given between those before and the one after; nothing where ids are no numbers
-/// that always grow by the same.
-fn is_one_left_out(before: &[Value], after: &Value) -> Option<bool> {
+/// Returns whether one id was skipped between the ids `before` and the id `after`. Returns `None`
+/// unless the ids are integers with a constant increment.
+fn is_one_skipped(before: &[Value], after: &Value) -> Option<bool> {
     let numbers = before.iter().chain([after]).map(Value::as_i64);
     let numbers: Vec<i64> = numbers.collect::<Option<_>>()?;
     let steps: Vec<i64> = numbers.windows(2).map(|pair| pair[1] - pair[0]).collect();

@@ -1,23 +1,82 @@
-//! Refuses events that are no history of [`Op`] and [`Ret`], before a judge sees them.
+//! Parses register and set events, and rejects malformed ones before a checker sees them.
 
 use crate::adapter::adapted;
 use crate::check::{Checker, HistoryError};
-use crate::operation::{InvalidEvent, Op, Ret};
+use crate::operation::{InvalidEvent, Key, Problem};
 use crate::pairing::Pending;
-use ordeal_checker::history::{EventKind, Processes};
+use ordeal_checker::history::{Event, EventKind, Processes};
+use ordeal_checker::model::{RegisterOp, RegisterRet};
+use serde::Deserialize;
+use serde_json::Value;
 use std::borrow::Cow;
 
-/// That judge, shown only well-formed operations whose names `admits` takes.
-pub(crate) fn validated(admits: fn(&str) -> bool, judge: Box<dyn Checker>) -> Box<dyn Checker> {
-    let (mut pending, mut processes) = (Pending::default(), Processes::default());
-    adapted(judge, move |event| {
-        if !admits(&event.f) {
-            return Err(InvalidEvent::new(event, "is no operation of this workload").into());
+/// Parses the key and the operation of a register invocation.
+pub(crate) fn register_op(event: &Event) -> Result<(Key, RegisterOp), InvalidEvent> {
+    let invalid = |problem| InvalidEvent::new(event, problem);
+    let op = register_argument(&event.f, &event.value).map_err(invalid)?;
+    let key = event.key.as_ref().and_then(Value::as_u64);
+    Ok((Key(key.ok_or_else(|| invalid(Problem::Key))?), op))
+}
+
+/// Parses the register operation `f` with the argument `value`.
+pub(crate) fn register_argument(f: &str, value: &Value) -> Result<RegisterOp, Problem> {
+    match f {
+        "read" => Ok(RegisterOp::Read),
+        "write" => value
+            .as_i64()
+            .map(RegisterOp::Write)
+            .ok_or(Problem::Integer),
+        "cas" => {
+            let (expect, new) = Deserialize::deserialize(value).or(Err(Problem::CasArgument))?;
+            Ok(RegisterOp::Cas { expect, new })
         }
+        _ => Err(Problem::UnknownOperation),
+    }
+}
+
+/// Parses `value` as the result of the successful operation `op`.
+pub(crate) fn register_result(op: &RegisterOp, value: &Value) -> Result<RegisterRet, Problem> {
+    Ok(match op {
+        RegisterOp::Read => {
+            RegisterRet::Value(Option::deserialize(value).or(Err(Problem::Integer))?)
+        }
+        RegisterOp::Write(_) | RegisterOp::WriteNil => RegisterRet::Written,
+        RegisterOp::Cas { .. } | RegisterOp::CasNil { .. } => {
+            RegisterRet::Swapped(value.as_bool().ok_or(Problem::Boolean)?)
+        }
+    })
+}
+
+/// Parses a set invocation. Returns the element of an `add`, or `None` for a `read-set`.
+pub(crate) fn set_op(event: &Event) -> Result<Option<i64>, InvalidEvent> {
+    let element = match event.f.as_str() {
+        "add" => event.value.as_i64().map(Some).ok_or(Problem::Integer),
+        "read-set" => Ok(None),
+        _ => Err(Problem::UnknownOperation),
+    };
+    element.map_err(|problem| InvalidEvent::new(event, problem))
+}
+
+/// Parses the result of a successful `read-set`.
+pub(crate) fn set_elements(value: &Value) -> Result<Vec<i64>, Problem> {
+    Vec::deserialize(value).or(Err(Problem::IntegerList))
+}
+
+/// Returns a checker that passes events to `checker` only after validating them.
+///
+/// `parse_op` must accept every invocation, `check_result` must accept the result of every
+/// successful operation, and each process must alternate between invocations and completions.
+pub(crate) fn validated<Op: Send + 'static>(
+    parse_op: fn(&Event) -> Result<Op, InvalidEvent>,
+    check_result: fn(&Op, &Value) -> Result<(), Problem>,
+    checker: Box<dyn Checker>,
+) -> Box<dyn Checker> {
+    let (mut pending, mut processes) = (Pending::default(), Processes::default());
+    adapted(checker, move |event| {
         let (index, process, time) = (event.index, event.process, event.time);
         let malformed = |source| HistoryError::Malformed { index, source };
         if event.kind == EventKind::Invoke {
-            pending.invoke(process, Op::from_event(event)?);
+            pending.invoke(process, parse_op(event)?);
             processes.invoke(process, time, 0).map_err(malformed)?;
         } else {
             let op = pending.complete(event)?;
@@ -25,7 +84,8 @@ pub(crate) fn validated(admits: fn(&str) -> bool, judge: Box<dyn Checker>) -> Bo
             let state = processes.complete(process, time, is_info);
             state.map_err(malformed)?;
             if event.kind == EventKind::Ok {
-                Ret::from_event(&op, event)?;
+                check_result(&op, &event.value)
+                    .map_err(|problem| InvalidEvent::new(event, problem))?;
             }
         }
         Ok(Cow::Borrowed(event))
@@ -33,58 +93,82 @@ pub(crate) fn validated(admits: fn(&str) -> bool, judge: Box<dyn Checker>) -> Bo
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use super::*;
-    use ordeal_checker::history::{Event, Process, Time};
-
+    use crate::check::{DEFAULT_BUDGET, run};
+    use crate::durability::registers::register_durability;
+    use crate::request::Request;
+    use crate::samples::{history, timed_events};
+    use crate::set::{read_set, set_durability};
     use serde_json::json;
 
-    /// Events as a table: process, kind, time, operation, value of the completion.
-    pub(crate) fn events(lines: &[(u64, EventKind, u64, &Op, serde_json::Value)]) -> Vec<Event> {
-        let line = |(index, (process, kind, time, op, value)): (usize, &(_, _, _, &Op, _))| {
-            let invoke = *kind == EventKind::Invoke;
-            Event {
-                index: index as u64,
-                process: Process(*process),
-                kind: *kind,
-                f: op.f().into(),
-                key: op.key().map(|key| json!(key)),
-                value: if invoke {
-                    op.argument()
-                } else {
-                    Clone::clone(value)
-                },
-                time: Time(*time * 1_000_000_000),
-                node: Some("n1".into()),
-                term: Some(3),
-                log_index: None,
-                error: None,
-                phase: None,
-            }
-        };
-        lines.iter().enumerate().map(line).collect()
-    }
-
-    fn refused(lines: &[(u64, EventKind, u64, &Op, serde_json::Value)]) -> String {
-        let mut judge = crate::Check::begin(&crate::durability::registers::register_durability);
-        let events = events(lines);
-        let refused = events
-            .iter()
-            .find_map(|event| judge.observe(1, event).err());
-        refused.expect("one of them cannot be").to_string()
+    #[test]
+    fn malformed_operations_are_rejected() {
+        let keyed = |f, value: Value| Request::of(f, Key(1), value);
+        let register: fn() -> Box<dyn Checker> = register_durability;
+        let mut messages = Vec::new();
+        for (checker, request, result, problem) in [
+            (register, read_set(), json!([]), Problem::UnknownOperation),
+            (
+                register,
+                Request::keyless("read", ()),
+                json!(1),
+                Problem::Key,
+            ),
+            (
+                register,
+                keyed("write", json!("x")),
+                json!(null),
+                Problem::Integer,
+            ),
+            (
+                register,
+                keyed("read", json!(null)),
+                json!("x"),
+                Problem::Integer,
+            ),
+            (
+                register,
+                keyed("cas", json!(5)),
+                json!(true),
+                Problem::CasArgument,
+            ),
+            (
+                register,
+                keyed("cas", json!([5, 6])),
+                json!(6),
+                Problem::Boolean,
+            ),
+            (set_durability, read_set(), json!(5), Problem::IntegerList),
+        ] {
+            let events = history(&[(1, request, Some(result), "")]);
+            let Err(HistoryError::Foreign(error)) = run(checker(), &events, &DEFAULT_BUDGET) else {
+                panic!("accepted {events:?}");
+            };
+            assert_eq!(error.problem, problem);
+            messages.push(format!("{problem:?} => {error}"));
+        }
+        insta::assert_snapshot!(messages.join("\n"));
     }
 
     #[test]
-    fn what_no_client_can_have_seen_is_refused() {
+    fn invocations_and_completions_must_alternate() {
         use EventKind::{Invoke, Ok};
-        let (op, none) = (Op::ReadSet, serde_json::Value::Null);
-        assert_eq!(
-            refused(&[(1, Ok, 1, &op, json!([]))]),
-            "event 0: \"read-set\" completes what was never invoked"
-        );
-        assert_eq!(
-            refused(&[(1, Invoke, 1, &op, none.clone()), (1, Invoke, 2, &op, none)]),
-            "event 1: process p1 invoked at 2.000000 s while its last operation was still open"
-        );
+        let read = read_set();
+        let check =
+            |lines| run(set_durability(), &timed_events(lines), &DEFAULT_BUDGET).unwrap_err();
+        let stray = [(1, Ok, 1, &read, json!([]))];
+        let twice = [1, 2].map(|time| (1, Invoke, time, &read, Value::Null));
+        assert!(matches!(
+            check(&stray[..]),
+            HistoryError::Foreign(InvalidEvent {
+                problem: Problem::NotInvoked,
+                ..
+            })
+        ));
+        assert!(matches!(
+            check(&twice[..]),
+            HistoryError::Malformed { index: 1, .. }
+        ));
     }
 }

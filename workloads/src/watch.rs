@@ -1,9 +1,11 @@
-//! Whoever watches a register sees every change of it, once and in one order.
+//! The `watch` workload: all watchers of a register must see each change exactly once, in the same
+//! order.
 
 use crate::adapter::normalized;
 use crate::check::{Axis, Checker, HistoryCheck};
 use crate::durability::lists::list_durability;
-use crate::finding::{Conclusion, anomaly};
+use crate::facts::{Inconclusive, Summary, WatchAnomaly, WatchViolation};
+use crate::finding::Conclusion;
 use crate::form::RequestForm;
 use crate::observable_write::{self, ObservableWrite};
 use crate::operation::Key;
@@ -12,11 +14,11 @@ use crate::register::WRITE;
 use crate::request::Request;
 use crate::samples::SampleOperation;
 use crate::spec::{DetectionAxes, Manual, Share, WorkloadSpec};
-use crate::window::{FREE, Windows};
-use crate::worker::{PROBER, WORKERS_MAX, unique, unique_values};
+use crate::window::{RESERVED_KEYS, Windows};
+use crate::worker::{PROBE_WORKER, WORKERS_MAX, unique, unique_values};
 use crate::workload::{Generator, Workload};
+use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::{Event, Time};
-use ordeal_checker::verdict::{Anomaly, Finding};
 use rand::RngExt;
 use serde_json::{Value, json};
 use std::borrow::Cow;
@@ -24,49 +26,49 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
     name: "watch",
-    summary: "registers are written and watched; does everybody see each change, in one order?",
-    functions: "write of a key, and watch, which returns all that it has held",
+    summary: "watched registers, checked for missed, repeated and reordered changes",
+    functions: "write and watch, with a key",
     requests: &[
         WRITE,
         RequestForm::read(
             "watch",
             "null",
-            "all that the register has held since it was first written, in order: `[17,18]`, or \
-             `[]`; `fail` where the system does not know all of it any more. No register is \
+            "Every value that the register has held, oldest first, such as `[17,18]` or `[]`. \
+             Respond with `fail` if the system has discarded part of that history. No key is \
              written more than 1,000 times",
         )
-        .of_key()
-        .wants(
+        .keyed()
+        .requires(
             |_, result| result.is_array(),
-            "watch answers a list of all that the key has held",
+            "watch must return a list of every value that the key has held",
         ),
     ],
-    share: Share::WhereServed(1),
+    share: Share::Optional(1),
     detects: DetectionAxes {
-        old_answer: None,
+        stale_response: None,
         ..DetectionAxes::INCONSISTENT
     },
     manual: Manual {
-        clients: "write, and follow the changes",
-        promise: "nobody misses one",
-        text: "`write` writes a number under a key, and `watch` answers all that the key has held \
-               since it was first written, in order: `[]` where it never was. A watch may be late \
-               until the end. Nobody sees a change twice or out of order, or misses one that was \
-               acknowledged. A key is written 1,000 times at the most: a system may keep no more \
-               changes than that.",
-        right: || written_and_watched(json!([5, 6])),
-        fault: "The register holds the last value, and who watched it has missed the first one.",
-        wrong: || written_and_watched(json!([6])),
+        clients: "write registers and watch their changes",
+        guarantee: "ordered change delivery",
+        text: "`write` sets an integer under a key. `watch` returns every value that the key has \
+             held, oldest first, or `[]` if it was never written. A watch may lag during the \
+             main phase, but it must not repeat, reorder or skip a change, and a final watch \
+             must include every acknowledged write. A key is written at most 1,000 times, so a \
+             system need not retain more changes than that.",
+        valid: || sample(json!([5, 6])),
+        violation: "the watcher sees the last value but misses the first.",
+        invalid: || sample(json!([6])),
     },
     checks: &[
         (Axis::Consistency, change_order),
         (Axis::Durability, || normalized(list_durability(), as_list)),
     ],
-    build: |windows| Box::new(WatchLoad(windows)),
+    build: |windows| Box::new(WatchWorkload(windows)),
 };
 
-/// 5 and 6 are written, and that is seen.
-fn written_and_watched(seen: Value) -> Vec<SampleOperation<'static>> {
+/// Returns a history that writes 5 and 6, and then watches `seen`.
+fn sample(seen: Value) -> Vec<SampleOperation<'static>> {
     let write = |value: i64| {
         (
             1,
@@ -78,15 +80,15 @@ fn written_and_watched(seen: Value) -> Vec<SampleOperation<'static>> {
     vec![write(5), write(6), (2, watch(Key(1)), Some(seen), "final")]
 }
 
-struct WatchLoad(Windows);
+struct WatchWorkload(Windows);
 
-/// So often a key is written at the most.
+/// The maximum number of writes to one key, by all workers together.
 const WRITES_MAX: u32 = 1_000;
 
-impl Workload for WatchLoad {
+impl Workload for WatchWorkload {
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         let mut window = self.0.begin(seed, "watch", worker);
-        // Others than those who were counted write, too.
+        // Allow for workers beyond the configured concurrency. Any further ones only watch.
         let writers = (2 * self.0.workers).clamp(1, WORKERS_MAX);
         if worker >= writers {
             return Box::new(move || watch(window.advance().any_key()));
@@ -101,7 +103,7 @@ impl Workload for WatchLoad {
             let writes = writes_by_key.entry(key).or_default();
             *writes += 1;
             if *writes == WRITES_MAX / writers {
-                window.leave();
+                window.skip_to_next();
             }
             Request::of("write", key, values())
         })
@@ -117,12 +119,15 @@ impl Workload for WatchLoad {
     }
 
     fn probes(&self, count: u64) -> [Request; 2] {
-        let key = Key(FREE + 100 + count);
-        [Request::of("write", key, unique(PROBER, count)), watch(key)]
+        let key = Key(RESERVED_KEYS + 100 + count);
+        [
+            Request::of("write", key, unique(PROBE_WORKER, count)),
+            watch(key),
+        ]
     }
 
     fn examples(&self) -> Vec<(Request, Value)> {
-        let key = Key(FREE + 41);
+        let key = Key(RESERVED_KEYS + 41);
         vec![
             (watch(key), json!([])),
             (Request::of("write", key, 6), Value::Null),
@@ -138,16 +143,16 @@ impl Workload for WatchLoad {
         vec![ObservableWrite::new([], write, watch(key), is_seen)]
     }
 
-    fn apply(&self, held: &mut Value, request: &Request) -> Option<Value> {
+    fn apply(&self, state: &mut Value, request: &Request) -> Option<Value> {
         let key = request.key?.0.to_string();
         if request.f == "watch" {
-            let seen = held.get(key).cloned();
+            let seen = state.get(key).cloned();
             return Some(seen.unwrap_or_else(|| json!([])));
         }
-        if held[&key].is_null() {
-            held[&key] = json!([]);
+        if state[&key].is_null() {
+            state[&key] = json!([]);
         }
-        held[key].as_array_mut()?.push(request.value.clone());
+        state[key].as_array_mut()?.push(request.value.clone());
         Some(Value::Null)
     }
 
@@ -160,7 +165,8 @@ fn watch(key: Key) -> Request {
     Request::of("watch", key, Value::Null)
 }
 
-/// All that a register has held is a list to which each write appends.
+/// Rewrites `write` as a list append and `watch` as a list read, so that the list durability check
+/// applies.
 fn as_list(event: &Event) -> Cow<'_, Event> {
     let (step, value) = match event.f.as_str() {
         "write" => ("append", &event.value),
@@ -174,29 +180,32 @@ fn as_list(event: &Event) -> Cow<'_, Event> {
     })
 }
 
-/// Do all see the changes in one order, which is that of the writes?
+/// Creates a checker that verifies that all watchers see one order of changes, and that this order
+/// is consistent with the writes.
 fn change_order() -> Box<dyn Checker> {
-    paired(WatchJudge::default())
+    paired(WatchChecker::default())
 }
 
 #[derive(Default)]
-struct WatchJudge {
-    /// By register.
+struct WatchChecker {
+    /// The state of each register, by the JSON text of its key.
     registers: BTreeMap<String, WatchedRegister>,
+    operations: u64,
     watches: usize,
     anomalies: Vec<Anomaly>,
 }
 
-/// What was written to one, and the longest list of changes that anybody saw.
+/// The writes to one register, and the longest sequence of its changes that any watch returned.
 #[derive(Default)]
 struct WatchedRegister {
+    key: Value,
     writes: BTreeMap<String, WatchedWrite>,
     longest: Vec<Value>,
-    /// When each of them was seen first.
+    /// The time at which each element of `longest` was first observed.
     seen: Vec<Time>,
-    /// The invocation of the watch that saw it.
+    /// The invocation index of the watch that returned `longest`.
     longest_event: u64,
-    /// Of the watches that end a run: how many changes each saw, when it was asked, and its event.
+    /// The number of changes, invocation time and invocation index of each final watch.
     final_watches: Vec<(usize, Time, u64)>,
 }
 
@@ -207,14 +216,13 @@ struct WatchedWrite {
     has_failed: bool,
 }
 
-impl OperationChecker for WatchJudge {
+impl OperationChecker for WatchChecker {
     fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
-        let key = invocation
-            .key
-            .as_ref()
-            .map_or(String::new(), Value::to_string);
-        let register = self.registers.entry(key.clone()).or_default();
+        self.operations += 1;
+        let key = invocation.key.clone().unwrap_or_default();
+        let register = self.registers.entry(key.to_string()).or_default();
+        register.key = key;
         let completion = operation.success();
         if invocation.f == "write" {
             let write = WatchedWrite {
@@ -237,16 +245,16 @@ impl OperationChecker for WatchJudge {
         }
         let seen_at = completion.map_or(Time(u64::MAX), |completion| completion.time);
         let common = register.longest.len().min(changes.len());
-        let differs = (0..common).find(|place| register.longest[*place] != changes[*place]);
-        if let Some(place) = differs {
-            let (one, other) = (&register.longest[place], &changes[place]);
-            let (number, process) = (place + 1, invocation.process);
-            let message = format!(
-                "change {number} of k{key} was {one} to one client, and {other} to {process}"
-            );
-            let events = [register.longest_event, invocation.index];
-            let two_orders = anomaly("two_orders", Some(format!("k{key}")), message, &events);
-            self.anomalies.push(two_orders);
+        let differs = (0..common).find(|index| register.longest[*index] != changes[*index]);
+        if let Some(index) = differs {
+            let violation = WatchViolation::Diverged {
+                position: index + 1,
+                process: invocation.process,
+                other: register.longest[index].clone(),
+            };
+            let anomaly = register.anomaly(&changes[index], violation);
+            self.anomalies
+                .push(anomaly.with_events([invocation.index, register.longest_event]));
         } else if changes.len() > common {
             (register.longest, register.longest_event) = (changes.clone(), invocation.index);
             register.seen.resize(changes.len(), seen_at);
@@ -255,84 +263,106 @@ impl OperationChecker for WatchJudge {
 
     fn finding(self) -> Finding {
         let mut anomalies = self.anomalies;
-        for (key, register) in &self.registers {
-            anomalies.extend(register.anomalies(key));
+        for register in self.registers.values() {
+            anomalies.extend(register.invalid_changes());
+            anomalies.extend(register.missed_changes());
         }
-        let (count, watches) = (anomalies.len(), self.watches);
+        let watches = self.watches;
         let conclusion = Conclusion {
             check: "watches",
-            invalid: format!("{count} times changes came out of order, or were none"),
-            doubt: (watches == 0).then(|| "nobody watched".to_owned()),
-            valid: format!("{watches} watches saw the changes in one order"),
+            summary: Summary::Watches {
+                watches,
+                anomalies: anomalies.len(),
+            },
+            inconclusive: (watches == 0).then_some(Inconclusive::NoWatches),
+            anomalies,
             statistics: &[("watches", watches)],
         };
-        conclusion.with(anomalies)
+        let mut finding = conclusion.into_finding();
+        finding.property = Some("ordered change delivery".to_owned());
+        finding.counts.operations = Some(self.operations);
+        finding
     }
 }
 
 impl WatchedRegister {
-    /// The changes that were seen and cannot have been, in that order.
-    fn anomalies(&self, key: &str) -> Vec<Anomaly> {
-        let anomaly = |kind: &str, message: String, write: Option<&WatchedWrite>| {
-            let mut events = Vec::from_iter(write.map(|write| write.event));
-            events.push(self.longest_event);
-            anomaly(kind, Some(format!("k{key}")), message, &events)
+    fn anomaly(&self, value: &Value, violation: WatchViolation) -> Anomaly {
+        let kind = match violation {
+            WatchViolation::Diverged { .. } => "two_orders",
+            WatchViolation::NeverWritten | WatchViolation::SeenBeforeWritten { .. } => {
+                "invented_change"
+            }
+            WatchViolation::WriteFailed => "failed_change",
+            WatchViolation::Repeated => "repeated_change",
+            WatchViolation::Reordered { .. } => "reordered_change",
+            WatchViolation::Missed => "missed_change",
         };
-        let (mut all, mut seen_before) = (Vec::new(), BTreeSet::new());
-        // The write that began last of those that were seen so far.
+        let facts = WatchAnomaly {
+            key: self.key.clone(),
+            value: value.clone(),
+            violation,
+        };
+        Anomaly::new(kind, &facts).with_key(format!("k{}", self.key))
+    }
+
+    /// Returns an anomaly for each change in `longest` that contradicts the writes.
+    fn invalid_changes(&self) -> Vec<Anomaly> {
+        let (mut anomalies, mut seen_before) = (Vec::new(), BTreeSet::new());
+        // Among the changes so far, the one whose write began last.
         let mut latest: Option<(&Value, &WatchedWrite)> = None;
-        for (value, seen_at) in self.longest.iter().zip(&self.seen) {
-            let Some(write) = self.writes.get(&value.to_string()) else {
-                let message = format!("k{key} was seen to be {value}, which nobody had written");
-                all.push(anomaly("invented_change", message, None));
+        for (value, &seen) in self.longest.iter().zip(&self.seen) {
+            let write = self.writes.get(&value.to_string());
+            let mut report = |violation| {
+                let events = [Some(self.longest_event), write.map(|write| write.event)];
+                anomalies.push(
+                    self.anomaly(value, violation)
+                        .with_events(events.into_iter().flatten()),
+                );
+            };
+            let Some(write) = write else {
+                report(WatchViolation::NeverWritten);
                 continue;
             };
-            if write.invoked > *seen_at {
-                let message = format!(
-                    "k{key} was seen to be {value} at {seen_at}, and nobody wrote that before {}",
-                    write.invoked
-                );
-                all.push(anomaly("invented_change", message, Some(write)));
+            if write.invoked > seen {
+                report(WatchViolation::SeenBeforeWritten {
+                    seen,
+                    written: write.invoked,
+                });
             }
             if write.has_failed {
-                let message = format!("k{key} was seen to be {value}, whose write had failed");
-                all.push(anomaly("failed_change", message, Some(write)));
+                report(WatchViolation::WriteFailed);
             }
             if !seen_before.insert(value.to_string()) {
-                let message = format!("k{key} was seen to become {value} twice");
-                all.push(anomaly("repeated_change", message, Some(write)));
+                report(WatchViolation::Repeated);
             }
             if let Some((later, other)) = latest
                 && write.acknowledged.is_some_and(|at| at < other.invoked)
             {
-                let message = format!(
-                    "k{key} was seen to become {later} before {value}, which was acknowledged \
-                     before {later} was asked for"
-                );
-                all.push(anomaly("reordered_change", message, Some(write)));
+                let later = later.clone();
+                report(WatchViolation::Reordered { later });
             }
             if latest.is_none_or(|(_, other)| other.invoked < write.invoked) {
                 latest = Some((value, write));
             }
         }
-        for (changes, invoked, event) in &self.final_watches {
-            let mut missed = self.longest.iter().skip(*changes);
-            let was_there = |value: &&Value| {
-                let write = self.writes.get(&value.to_string());
-                let acknowledged = write.and_then(|write| write.acknowledged);
-                acknowledged.is_some_and(|at| at < *invoked)
-            };
-            if let Some(value) = missed.find(was_there) {
-                let message = format!(
-                    "the watch that ended the run did not see k{key} become {value}, which was \
-                     acknowledged before"
-                );
-                let mut missed = anomaly("missed_change", message, None);
-                missed.events.push(*event);
-                all.push(missed);
-            }
-        }
-        all
+        anomalies
+    }
+
+    /// Returns an anomaly for each final watch that ends before a change in `longest` that was
+    /// acknowledged before the watch began.
+    fn missed_changes(&self) -> impl Iterator<Item = Anomaly> {
+        self.final_watches
+            .iter()
+            .filter_map(|&(length, invoked, event)| {
+                let was_acknowledged = |value: &&Value| {
+                    let write = self.writes.get(&value.to_string());
+                    let acknowledged = write.and_then(|write| write.acknowledged);
+                    acknowledged.is_some_and(|at| at < invoked)
+                };
+                let value = self.longest.iter().skip(length).find(was_acknowledged)?;
+                let anomaly = self.anomaly(value, WatchViolation::Missed);
+                Some(anomaly.with_events([event, self.longest_event]))
+            })
     }
 }
 
@@ -341,10 +371,11 @@ mod tests {
     use super::*;
     use crate::check::DEFAULT_BUDGET;
     use crate::check::run;
-    use crate::samples::history;
-    use ordeal_checker::verdict::Validity;
+    use crate::samples::{history, rendered};
+    use ordeal_checker::finding::Validity;
 
-    fn kinds(one: &[i64], other: &[i64]) -> Vec<String> {
+    /// Checks a history that writes 5 and 6, and has a watch of `one` and a final watch of `other`.
+    fn check(one: &[i64], other: &[i64]) -> Finding {
         let write = |value: i64| Request::of("write", Key(1), value);
         let history = history(&[
             (1, write(5), Some(Value::Null), ""),
@@ -352,22 +383,22 @@ mod tests {
             (2, watch(Key(1)), Some(json!(one)), ""),
             (3, watch(Key(1)), Some(json!(other)), "final"),
         ]);
-        let judged = run(change_order(), &history, &DEFAULT_BUDGET).unwrap();
-        let anomalies = judged.finding.anomalies.into_iter();
-        anomalies.map(|anomaly| anomaly.kind.to_string()).collect()
+        run(change_order(), &history, &DEFAULT_BUDGET)
+            .unwrap()
+            .finding
     }
 
     #[test]
-    fn no_key_is_written_more_often_than_a_system_may_remember() {
+    fn writes_per_key_are_bounded() {
         for workers in [1, 10, 100, 999] {
-            let load = WatchLoad(Windows {
+            let workload = WatchWorkload(Windows {
                 keys: 2,
                 length: 1_000_000,
                 ..Windows::for_workers(workers)
             });
             let mut writes: BTreeMap<Key, u32> = BTreeMap::new();
             for worker in 0..WORKERS_MAX.min(3 * workers) {
-                let mut requests = load.generator(1, worker);
+                let mut requests = workload.generator(1, worker);
                 for _ in 0..5_000 / workers {
                     let request = requests.next_request();
                     if request.f == "write" {
@@ -381,38 +412,48 @@ mod tests {
     }
 
     #[test]
-    fn nobody_sees_a_change_that_is_written_only_later() {
+    fn change_seen_before_its_write_is_invented() {
         let write = Request::of("write", Key(1), 5);
         let history = history(&[
             (2, watch(Key(1)), Some(json!([5])), ""),
             (1, write, Some(Value::Null), ""),
             (3, watch(Key(1)), Some(json!([5])), "final"),
         ]);
-        let judged = run(change_order(), &history, &DEFAULT_BUDGET).unwrap();
-        assert_eq!(judged.finding.anomalies[0].kind, "invented_change");
+        let result = run(change_order(), &history, &DEFAULT_BUDGET).unwrap();
+        assert_eq!(result.finding.anomalies[0].kind, "invented_change");
+        insta::assert_snapshot!(rendered(&result.finding));
     }
 
     #[test]
-    fn who_does_not_know_all_changes_leaves_it_undecided() {
+    fn missing_final_watch_makes_the_result_unknown() {
         let write = Request::of("write", Key(1), 5);
         let history = history(&[
             (1, write, Some(Value::Null), ""),
             (2, watch(Key(1)), Some(json!([5])), ""),
             (3, watch(Key(1)), None, "final"),
         ]);
-        let checks = WatchLoad(Windows::for_workers(1)).checks().into_iter();
-        let judged = checks.map(|check| check.run(&history, &DEFAULT_BUDGET).unwrap());
-        let worst = judged.map(|judged| judged.finding.validity).max();
+        let checks = WatchWorkload(Windows::for_workers(1)).checks().into_iter();
+        let result = checks.map(|check| check.run(&history, &DEFAULT_BUDGET).unwrap());
+        let worst = result.map(|result| result.finding.validity).max();
         assert_eq!(worst, Some(Validity::Unknown));
     }
 
     #[test]
-    fn who_is_late_sees_less_until_the_end_and_nobody_sees_another_order() {
-        assert!(kinds(&[5], &[5, 6]).is_empty());
-        assert_eq!(kinds(&[5, 6], &[5]), ["missed_change"]);
-        assert_eq!(kinds(&[5, 6], &[6]), ["two_orders", "missed_change"]);
-        assert_eq!(kinds(&[6, 5], &[6, 5]), ["reordered_change"]);
-        assert_eq!(kinds(&[5, 6, 7], &[5, 6]), ["invented_change"]);
-        assert_eq!(kinds(&[5, 5], &[5, 5]), ["repeated_change"]);
+    fn watches_may_lag_but_not_diverge() {
+        let cases: [(&[i64], &[i64], &[&str]); 6] = [
+            (&[5], &[5, 6], &[]),
+            (&[5, 6], &[5], &["missed_change"]),
+            (&[5, 6], &[6], &["two_orders", "missed_change"]),
+            (&[6, 5], &[6, 5], &["reordered_change"]),
+            (&[5, 6, 7], &[5, 6], &["invented_change"]),
+            (&[5, 5], &[5, 5], &["repeated_change"]),
+        ];
+        let messages = cases.map(|(one, other, expected)| {
+            let finding = check(one, other);
+            let kinds = finding.anomalies.iter().map(|anomaly| &anomaly.kind);
+            assert_eq!(Vec::from_iter(kinds), expected);
+            format!("{one:?}, {other:?} => {}", rendered(&finding))
+        });
+        insta::assert_snapshot!(messages.join("\n\n"));
     }
 }

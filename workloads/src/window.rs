@@ -1,46 +1,47 @@
-//! What all workloads of a mix share: which objects a worker uses now, which none ever does, and
-//! how large values are.
+//! Chooses the keys that workers access, and defines the reserved keys and the size of large
+//! values.
 //!
-//! A worker uses a handful of objects, and after a while the next handful, so that each has a
-//! history that is short enough to be searched, and long enough to be interesting.
+//! A worker uses a small window of keys and periodically moves to the next window. The history of
+//! each key is thus short enough to search but long enough to have contention.
 
 use crate::operation::Key;
 use crate::seed;
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
 
-/// How keys are used, by all workers alike.
+/// The key usage that all workers of a workload share.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Windows {
-    /// How many workers there are.
+    /// The configured number of workers.
     pub(crate) workers: u32,
-    /// The first key of all.
+    /// The first key of the first window.
     pub(crate) first: u64,
-    /// How many keys are in use at a time.
+    /// The number of keys in a window.
     pub(crate) keys: u64,
-    /// How many requests a worker makes before it goes on to the next keys.
+    /// The number of requests after which a worker moves to the next window.
     pub(crate) length: u64,
-    /// How much more the first keys of a handful are used than the last; `None` for not at all in
-    /// one handful, and more and more in the next two.
+    /// The bias toward the first keys of a window, where 0 is uniform. If `None`, successive
+    /// windows cycle through 0, 1 and 2.
     pub(crate) skew: Option<u32>,
-    /// Where numbers may be stored as long texts, so many letters these have at the most.
+    /// The maximum padding of a large value in bytes, or 0 to disable large values.
     pub(crate) longest: u32,
 }
 
-/// So long are texts that are stored in the place of numbers, where nobody says anything else.
-pub(crate) const LONGEST: u32 = 100_000;
+/// The default maximum padding of a large value, in bytes.
+pub(crate) const PADDING_DEFAULT: u32 = 100_000;
 
-/// The register with which the harness looks whether a node serves; no worker comes that far.
-pub(crate) const PROBED: Key = Key(1_000_000_000_000);
+/// The register that the harness uses to probe whether a node is serving. No worker reaches this
+/// key.
+pub(crate) const PROBE_KEY: Key = Key(1_000_000_000_000);
 
-/// Keys from here on are used by no worker.
-pub(crate) const FREE: u64 = 2_000_000_000_000;
+/// The first of the keys that are reserved for probes and examples. No worker uses them.
+pub(crate) const RESERVED_KEYS: u64 = 2_000_000_000_000;
 
-/// So many handfuls differ in their skew.
+/// The number of skews that successive windows cycle through by default.
 const SKEWS: u64 = 3;
 
 impl Windows {
-    /// Two workers share a key, and five are in use at the least.
+    /// Returns the default usage: one key for every two workers, and at least five keys.
     pub(crate) fn for_workers(workers: u32) -> Self {
         Windows {
             workers,
@@ -48,16 +49,17 @@ impl Windows {
             keys: u64::from(workers / 2).max(5),
             length: 40,
             skew: None,
-            longest: LONGEST,
+            longest: PADDING_DEFAULT,
         }
     }
 
-    /// The same, from that key on.
+    /// Returns the same usage with the first window starting at the key `first`.
     pub(crate) fn from(self, first: u64) -> Self {
         Windows { first, ..self }
     }
 
-    /// Of a worker that has made no request yet, with its generator for the choice of that name.
+    /// Returns the initial position of `worker`, with a random number generator derived from `seed`
+    /// and `name`.
     pub(crate) fn begin(self, seed: u64, name: &str, worker: u32) -> KeyWindow {
         KeyWindow {
             windows: self,
@@ -68,42 +70,43 @@ impl Windows {
     }
 }
 
-/// Where one worker is.
+/// The position of one worker in the sequence of windows.
 pub(crate) struct KeyWindow {
     windows: Windows,
     done: u64,
-    /// The first key that its latest request may be about.
+    /// The first key of the current window.
     pub(crate) first: u64,
     pub(crate) rng: ChaCha8Rng,
 }
 
 impl KeyWindow {
-    /// Counts a request.
+    /// Counts one request, and moves to the window that the request belongs to.
     pub(crate) fn advance(&mut self) -> &mut Self {
         self.first = self.windows.first + self.done / self.windows.length * self.windows.keys;
         self.done += 1;
         self
     }
 
-    /// Goes on to the next keys with the next request.
-    pub(crate) fn leave(&mut self) {
+    /// Skips the rest of the current window, so that the next request uses a new one.
+    pub(crate) fn skip_to_next(&mut self) {
         self.done = self.done.next_multiple_of(self.windows.length);
     }
 
-    /// One of the keys in use: the smallest of several draws, where some are hot.
+    /// Returns a random key of the current window. It is the minimum of `skew + 1` uniform samples.
     pub(crate) fn key(&mut self) -> Key {
         let Windows { keys, skew, .. } = self.windows;
-        let handful = (self.first - self.windows.first) / keys;
-        let skew = skew.map_or(handful % SKEWS, u64::from);
-        let drawn = (0..=skew).map(|_| self.rng.random_range(0..keys)).min();
-        Key(self.first + drawn.unwrap_or(0))
+        let window = (self.first - self.windows.first) / keys;
+        let skew = skew.map_or(window % SKEWS, u64::from);
+        let offset = (0..=skew).map(|_| self.rng.random_range(0..keys)).min();
+        Key(self.first + offset.unwrap_or(0))
     }
 
-    /// The same, or in one case of four a key that everybody left long ago.
+    /// Returns a key from an earlier window with probability 1/4, and otherwise one from the
+    /// current window.
     pub(crate) fn any_key(&mut self) -> Key {
-        let left = self.windows.first..self.first;
-        if self.rng.random_ratio(1, 4) && !left.is_empty() {
-            Key(self.rng.random_range(left))
+        let earlier = self.windows.first..self.first;
+        if self.rng.random_ratio(1, 4) && !earlier.is_empty() {
+            Key(self.rng.random_range(earlier))
         } else {
             self.key()
         }
@@ -115,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_some_handfuls_one_key_is_hot() {
+    fn skew_increases_over_successive_windows() {
         let mut window = Windows::for_workers(10).begin(1, "keys", 0);
         let mut shares = || {
             (0..40).for_each(|_| _ = window.advance());

@@ -1,9 +1,9 @@
 //! The traits that every workload implements.
 
 use crate::check::{HistoryCheck, Monitor};
-use crate::intent::{Generator as OpGenerator, LastValues};
+
 use crate::observable_write::ObservableWrite;
-use crate::operation::{Key, Kind, Ret};
+use crate::operation::{Key, Kind};
 use crate::request::Request;
 use ordeal_checker::history::{Event, Outcome};
 use serde_json::Value;
@@ -103,41 +103,17 @@ impl<F: FnMut() -> Request + Send> Generator for F {
     }
 }
 
-/// A stream of intents, with what its worker has seen.
-pub(crate) struct Intents {
-    generator: Box<dyn OpGenerator>,
-    seen: LastValues,
-    longest: u32,
-}
+#[cfg(test)]
+mod tests {
+    use crate::{Kind, WorkloadName};
 
-impl Intents {
-    /// Numbers may be stored as texts of so many letters.
-    pub(crate) fn of(generator: Box<dyn OpGenerator>, longest: u32) -> Box<dyn Generator> {
-        Box::new(Intents {
-            generator,
-            seen: LastValues::default(),
-            longest,
-        })
-    }
-}
-
-impl Generator for Intents {
-    fn next_request(&mut self) -> Request {
-        Request {
-            longest: self.longest,
-            ..(&self.generator.next_intent().with(&self.seen)).into()
-        }
-    }
-
-    fn learn(&mut self, request: &Request, outcome: &Outcome<Value>) {
-        if let (Some(op), Some(value)) = (request.op(), outcome.ok())
-            && let Ok(ret) = Ret::from_value(&op, value)
-        {
-            self.seen.learn(&op, &ret);
-        }
-    }
-
-    fn describe_next(&mut self) -> String {
-        self.generator.next_intent().to_string()
+    #[test]
+    fn kinds_exclude_reads_of_the_final_phase() {
+        let kinds = |name: WorkloadName| name.build(10).kinds();
+        assert_eq!(
+            kinds(WorkloadName::REGISTER),
+            [Kind::Read, Kind::Write].into()
+        );
+        assert_eq!(kinds(WorkloadName::SET), [Kind::Write].into());
     }
 }

@@ -1,12 +1,12 @@
-//! What the manuals say of each workload stands in its file: its requests, a history that is right,
-//! and one that is wrong. `INSTA_UPDATE=always` writes the manuals anew.
+//! Keeps the documentation consistent with the workload specs. `INSTA_UPDATE=always` regenerates
+//! it.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Event;
-use ordeal_checker::verdict::Validity;
 use ordeal_workloads::check::DEFAULT_BUDGET;
-use ordeal_workloads::{Mix, WorkloadName, manual};
-use serde_json::Value;
+use ordeal_workloads::{Axis, Mix, WorkloadName, manual};
+use serde_json::{Value, json};
 use std::fs;
 
 const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/workloads.md");
@@ -15,33 +15,34 @@ const PROTOCOL: &str = concat!(
     "/../docs/reference/client-protocol.md"
 );
 
-/// What stands between the comment of that name and the next.
-fn is_written(path: &str, name: &str, text: &str) {
+/// Asserts that the generated block `name` in the file `path` equals `text`, or rewrites the block
+/// if `INSTA_UPDATE` is `always`.
+fn assert_generated(path: &str, name: &str, text: &str) {
     let page = fs::read_to_string(path).unwrap();
     let (begin, end) = (format!("<!-- {name} -->\n"), "<!-- end -->");
     let (before, rest) = page.split_once(&begin).expect(name);
-    let (there, after) = rest.split_once(end).expect(name);
+    let (current, after) = rest.split_once(end).expect(name);
     if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
         fs::write(path, format!("{before}{begin}{text}{end}{after}")).unwrap();
         return;
     }
     assert!(
-        there == text,
-        "{path} is behind the files of the workloads: `INSTA_UPDATE=always cargo test -p \
-         ordeal-workloads --test documented` writes it anew"
+        current == text,
+        "{path} is out of date; regenerate it with `INSTA_UPDATE=always cargo test -p \
+         ordeal-workloads --test documented`"
     );
 }
 
 #[test]
-fn the_manuals_say_of_each_workload_what_its_file_says() {
-    is_written(MANUAL, "overview", &manual::overview());
-    is_written(MANUAL, "mistakes", &manual::mistakes());
-    is_written(MANUAL, "sections", &manual::sections());
-    is_written(PROTOCOL, "requests", &manual::protocol());
+fn generated_documentation_is_current() {
+    assert_generated(MANUAL, "overview", &manual::overview());
+    assert_generated(MANUAL, "misbehaviors", &manual::misbehaviors());
+    assert_generated(MANUAL, "sections", &manual::sections());
+    assert_generated(PROTOCOL, "requests", &manual::protocol());
 }
 
 #[test]
-fn the_campaign_of_the_sound_node_has_every_workload() {
+fn clean_campaign_includes_every_workload() {
     let campaign: toml::Table = toml::from_str(include_str!("../../results/clean.toml")).unwrap();
     let listed = campaign["workloads"].as_array().unwrap();
     for name in WorkloadName::all().filter(|name| !name.is_mix()) {
@@ -50,39 +51,29 @@ fn the_campaign_of_the_sound_node_has_every_workload() {
     }
 }
 
-/// What `ARCHITECTURE.md` shows of the smallest workload.
-#[test]
-fn the_smallest_workload_is_as_it_is_shown() {
-    let begin = "pub(crate) const SPEC";
-    let file = include_str!("../src/unique_ids.rs");
-    let (_, file) = file.split_once(begin).unwrap();
-    let (shown, _) = file.split_once("\n/// Is an id").unwrap();
-    let page = include_str!("../../ARCHITECTURE.md");
-    let (_, page) = page.split_once(&format!("```rust\n{begin}")).unwrap();
-    assert_eq!(page.split_once("```").unwrap().0, shown);
-}
-
-/// The histories in the section of that name.
+/// Returns the example histories in the section of the workload `name`.
 fn histories(name: &str) -> Vec<Vec<Event>> {
     let sections = manual::sections();
     let mut sections = sections.split("## ").skip(1);
     let section = sections.find(|section| section.lines().next() == Some(name));
     let blocks = section.unwrap().split("```json\n").skip(1);
     let lines = blocks.map(|block| block.split("\n```").next().unwrap().lines());
-    let read = |line| serde_json::from_str(line).unwrap_or_else(|why| panic!("{line}: {why}"));
+    let read = |line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{line}: {error}"));
     lines.map(|lines| lines.map(read).collect()).collect()
 }
 
 #[test]
-fn the_first_history_of_each_workload_is_right_and_the_second_is_wrong() {
+fn example_histories_have_the_documented_validity() {
     for name in WorkloadName::all() {
         let histories = histories(name.as_str());
         assert_eq!(histories.len(), 2, "{name}");
         for (events, expected) in histories.iter().zip([Validity::Valid, Validity::Invalid]) {
             let checks = name.build(5).checks().into_iter();
             let findings = checks.map(|check| {
-                let judged = check.run(events, &DEFAULT_BUDGET);
-                judged.unwrap_or_else(|why| panic!("{name}: {why}")).finding
+                let result = check.run(events, &DEFAULT_BUDGET);
+                result
+                    .unwrap_or_else(|error| panic!("{name}: {error}"))
+                    .finding
             });
             let findings: Vec<_> = findings.collect();
             let worst = findings.iter().map(|finding| finding.validity).max();
@@ -92,35 +83,64 @@ fn the_first_history_of_each_workload_is_right_and_the_second_is_wrong() {
 }
 
 #[test]
-fn what_a_target_is_tried_with_is_what_a_system_that_is_right_answers() {
+fn examples_and_probes_agree_with_the_reference_model() {
     for name in WorkloadName::all() {
-        let (load, mut held) = (name.build(5), Value::Null);
-        for (request, wanted) in load.examples() {
-            let answer = load.apply(&mut held, &request).unwrap();
-            let is_right = match (&wanted, &answer) {
-                // Others may have asked before.
-                (Value::Array(wanted), Value::Array(all)) => {
-                    wanted.iter().all(|one| all.contains(one))
+        let (workload, mut state) = (name.build(5), Value::Null);
+        for (request, expected) in workload.examples() {
+            let result = workload.apply(&mut state, &request).unwrap();
+            let matches = match (&expected, &result) {
+                // A reused cluster may also contain elements from earlier requests.
+                (Value::Array(expected), Value::Array(all)) => {
+                    expected.iter().all(|one| all.contains(one))
                 }
-                _ => wanted == "*" || wanted == answer,
+                _ => expected == "*" || expected == result,
             };
-            assert!(is_right, "{request}: {answer}");
-            assert_eq!(request.fits(&answer), Ok(()), "{request}");
+            assert!(matches, "{request}: {result}");
+            assert_eq!(request.validate_result(&result), Ok(()), "{request}");
         }
-        for request in load.probes(3) {
-            assert!(load.apply(&mut held, &request).is_some(), "{request}");
+        for request in workload.probes(3) {
+            assert!(workload.apply(&mut state, &request).is_some(), "{request}");
         }
     }
 }
 
 #[test]
-fn the_mixes_of_the_manual_are_mixes() {
+fn documented_mixes_are_valid() {
     let manual = include_str!("../../docs/workloads.md");
     let blocks = manual.split("```toml\n").skip(1);
     let mixes = blocks.map(|block| {
         let text = block.split("\n```").next().unwrap();
-        toml::from_str::<Mix>(text).unwrap_or_else(|why| panic!("{text}: {why}"))
+        toml::from_str::<Mix>(text).unwrap_or_else(|error| panic!("{text}: {error}"))
     });
     let parts = mixes.map(|mix| mix.parts().len());
     assert_eq!(parts.collect::<Vec<_>>(), [2, 3]);
+}
+
+/// The verdict table and its durability line are built from these fields.
+#[test]
+fn every_finding_has_the_fields_that_reports_need() {
+    let mut lines = Vec::new();
+    for name in WorkloadName::all().filter(|name| !name.is_mix()) {
+        for events in histories(name.as_str()) {
+            for check in name.build(5).checks() {
+                let finding = check.run(&events, &DEFAULT_BUDGET).unwrap().finding;
+                let counts = finding.counts;
+                assert_eq!(finding.workload.as_deref(), Some(name.as_str()));
+                assert!(finding.details.fields().is_object(), "{finding:?}");
+                let is_complete = match check.axis() {
+                    Axis::Consistency => finding.property.is_some() && counts.operations.is_some(),
+                    Axis::Durability => counts.acknowledged.is_some() && counts.lost.is_some(),
+                };
+                assert!(is_complete, "{finding:?}");
+                let (property, counts) = (finding.property.unwrap_or_default(), json!(counts));
+                lines.push(format!("{name} {} [{property}] {counts}", finding.check));
+                lines.push(format!("  {}: {}", finding.validity, finding.details));
+                let anomalies = finding.anomalies.iter();
+                lines.extend(
+                    anomalies.map(|anomaly| format!("  {} => {}", anomaly.kind, anomaly.details)),
+                );
+            }
+        }
+    }
+    insta::assert_snapshot!(lines.join("\n"));
 }

@@ -173,3 +173,32 @@ impl Requests for Released<Box<dyn Generator>> {
         self.current.describe_next()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::{DEFAULT_BUDGET, Effort, HistoryError, judge_all};
+    use crate::samples::history;
+
+    #[test]
+    fn summaries_have_a_workload_prefix_only_in_a_mix() {
+        let events = history(&(WorkloadName::REGISTER.spec().manual.invalid)());
+        for (name, prefix) in [
+            (WorkloadName::REGISTER, ""),
+            (WorkloadName::MIXED, "register: "),
+        ] {
+            let current = name.build(2).checks()[0]
+                .run(&events, &DEFAULT_BUDGET)
+                .unwrap();
+            let (checks, effort) = (name.load(2).checks(), Effort::default());
+            let released = checks[0].judge(&events, &effort).unwrap();
+            assert_eq!(
+                released.finding.summary,
+                format!("{prefix}{}", current.finding.details)
+            );
+            assert_eq!(released.finding.validity, current.finding.validity);
+            let read = || Ok::<_, HistoryError>(events.iter().cloned().map(Ok));
+            assert_eq!(judge_all(&checks, &effort, 4, read).unwrap()[0], released);
+        }
+    }
+}

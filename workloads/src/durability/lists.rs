@@ -1,46 +1,47 @@
-//! Lists that transactions append to: an element that was acknowledged, and is not in a final read
-//! of its list, is lost.
+//! Durability of lists: an acknowledged element is lost if the final reads of its list lack it.
 
-use super::{Acknowledgers, attempt, attempted_read, were};
+use super::{Acknowledgers, to_add, to_set_read};
 use crate::check::Checker;
+use crate::facts::{Inconclusive, Object, Summary};
 use crate::finding::Conclusion;
 use crate::operation::Key;
 use crate::pairing::{Operation, OperationChecker, paired};
 use crate::request::steps_in;
-use crate::window::FREE;
+use crate::window::RESERVED_KEYS;
+use ordeal_checker::anomaly::Scope;
 use ordeal_checker::anomaly::lost_write::{self, Add, AddOutcome, SetRead};
-use ordeal_checker::verdict::{Anomaly, Finding};
+use ordeal_checker::finding::{Anomaly, Finding};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Looks for acknowledged elements that the final reads have lost.
+/// Creates a checker that finds acknowledged list elements that are missing from the final reads.
 pub(crate) fn list_durability() -> Box<dyn Checker> {
-    paired(ListDurabilityJudge::default())
+    paired(ListDurabilityChecker::default())
 }
 
-/// What was appended to one list, and what its final reads have: of a long run, in few bytes.
+/// The appends to one list and its final reads.
 #[derive(Default)]
 struct List {
     appends: Vec<Add>,
-    /// Each with its elements beside it, so that reads that have seen the same can share them.
+    /// The final reads. Their elements are stored separately, so that equal reads share one copy.
     reads: Vec<(SetRead, Arc<[i64]>)>,
 }
 
 #[derive(Default)]
-struct ListDurabilityJudge {
+struct ListDurabilityChecker {
     acknowledgers: Acknowledgers,
     lists: BTreeMap<Key, List>,
 }
 
-impl OperationChecker for ListDurabilityJudge {
+impl OperationChecker for ListDurabilityChecker {
     fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
         for (name, key, value) in steps_in(&invocation.value) {
             let Some(element) = value.as_i64().filter(|_| name == "append") else {
                 continue;
             };
-            let append = attempt(element, operation, &mut self.acknowledgers);
+            let append = to_add(element, operation, &mut self.acknowledgers);
             self.lists.entry(key).or_default().appends.push(append);
         }
         let Some(completion) = operation.success().filter(|_| operation.is_final()) else {
@@ -62,7 +63,7 @@ impl OperationChecker for ListDurabilityJudge {
                 Some(same) => same.clone(),
                 None => elements.collect(),
             };
-            list.reads.push((attempted_read(operation), elements));
+            list.reads.push((to_set_read(operation), elements));
         }
     }
 
@@ -76,31 +77,30 @@ impl OperationChecker for ListDurabilityJudge {
             if !list.reads.is_empty() {
                 acknowledged += added;
                 read += 1;
-            } else if added > 0 && key.0 < FREE {
+            } else if added > 0 && key.0 < RESERVED_KEYS {
                 unread += 1;
             }
-            lost.extend(list.lost().map(|one| Anomaly {
-                key: Some(key.to_string()),
-                ..one
-            }));
+            lost.extend(list.lost().map(|anomaly| anomaly.with_key(key.to_string())));
         }
-        let doubt = match (acknowledged, unread) {
-            (0, _) => Some("no list was appended to and then read at the end".to_owned()),
+        let object = Object::List;
+        let inconclusive = match (acknowledged, unread) {
+            (0, _) => Some(Inconclusive::NothingRead { object }),
             (_, 0) => None,
-            _ => Some(format!(
-                "{} appended to and not read at the end; the others lost no element",
-                were(unread, "list")
-            )),
+            (_, count) => Some(Inconclusive::Unread { object, count }),
         };
-        let count = lost.len();
+        let lost_count = lost.len();
         let conclusion = Conclusion {
             check: "lost_writes",
-            invalid: format!("{count} of {acknowledged} acknowledged elements are lost"),
-            doubt,
-            valid: format!("none of {acknowledged} acknowledged elements of {read} lists is lost"),
+            summary: Summary::Lists {
+                acknowledged,
+                lost: lost_count,
+                lists: read,
+            },
+            inconclusive,
+            anomalies: lost,
             statistics: &[("acknowledged", acknowledged), ("lists_read", read)],
         };
-        conclusion.with(lost)
+        conclusion.into_durability_finding(acknowledged, lost_count)
     }
 }
 
@@ -110,9 +110,9 @@ impl List {
             elements: Some(elements.to_vec()),
             ..read.clone()
         });
-        let finding = lost_write::check(&self.appends, &Vec::from_iter(reads));
-        let anomalies = finding.anomalies.into_iter();
-        anomalies.filter(|one| one.kind == "lost_write")
+        let finding =
+            lost_write::check_set(&self.appends, &Vec::from_iter(reads), Scope::Durability);
+        finding.anomalies.into_iter()
     }
 }
 
@@ -123,11 +123,12 @@ mod tests {
     use crate::check::run;
     use crate::request::{read, transaction};
     use crate::samples::history;
-    use ordeal_checker::verdict::Validity;
+    use ordeal_checker::finding::Validity;
     use serde_json::json;
 
-    /// Two elements are appended, the second one perhaps, and the list is read at the end.
-    fn judged(second: Option<Value>, last: Value) -> Finding {
+    /// Checks a history that appends 5 and 6 and then reads `last`. `second` is the result of the
+    /// second append, or `None` if it is indeterminate.
+    fn check(second: Option<Value>, last: Value) -> Finding {
         let append = |element: i64| transaction([json!(["append", 1, element])]);
         let history = history(&[
             (1, append(5), Some(json!([["append", 1, 5]])), ""),
@@ -140,16 +141,19 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledged_element_that_is_not_there_is_lost() {
+    fn missing_acknowledged_element_is_lost() {
         let done = || Some(json!([["append", 1, 6]]));
-        let whole = judged(done(), json!([["r", 1, [5, 6]]]));
-        assert_eq!(whole.validity, Validity::Valid, "{whole:?}");
+        let intact = check(done(), json!([["r", 1, [5, 6]]]));
+        assert_eq!(intact.validity, Validity::Valid, "{intact:?}");
         let without = || json!([["r", 1, [5]]]);
-        let lost = judged(done(), without());
-        assert_eq!(lost.summary, "1 of 2 acknowledged elements are lost");
+        let lost = check(done(), without());
+        assert_eq!(
+            (lost.counts.lost, lost.counts.acknowledged),
+            (Some(1), Some(2))
+        );
         assert_eq!(lost.anomalies[0].key.as_deref(), Some("k1"));
-        assert_eq!(judged(None, without()).validity, Validity::Valid);
-        let nothing = judged(done(), json!([["r", 1, null]]));
+        assert_eq!(check(None, without()).validity, Validity::Valid);
+        let nothing = check(done(), json!([["r", 1, null]]));
         assert_eq!(nothing.anomalies.len(), 2, "{nothing:?}");
     }
 }

@@ -1,206 +1,197 @@
-//! Is the last acknowledged write of every register still there?
+//! Durability of registers: no final read may return a value that an acknowledged write superseded.
 //!
 //! ```text
 //!   write 1  ├────┤ ok
 //!   write 2           ├────┤ ok at 3.1 s by n2, term 4
-//!   final read                    ├───┤ → 1        2 is lost: it followed 1, and nothing after it
+//!   final read                    ├───┤ → 1        2 is lost: it began after 1 took effect
 //! ```
 //!
-//! Written values are unique, so a final read names the write that it saw. If an acknowledged
-//! write began only after that one had happened, it must have come later, and a register that
-//! shows the earlier one has lost it. A write has happened once it has returned, or somebody has
-//! seen its value; and a compare-and-set directly after the write of what it expects.
+//! Written values are unique, so a final read identifies the write that it observed. An
+//! acknowledged write that began after the observed write took effect must be ordered after it, and
+//! is therefore lost. A write is known to have taken effect once it has returned or a client has
+//! observed its value. A compare-and-set takes effect directly after the write of its expected
+//! value.
 //!
-//! All that began after the write that is there had happened is lost, and not only the last of it:
-//! had any of it remained, the register would show that, or something later still. Sound whatever
-//! else happened; not complete, for which there is the search for a linearization.
+//! All acknowledged writes that began after that point are lost, not only the last one: if any had
+//! survived, the register would hold its value or a later one. The check is sound but not complete;
+//! the linearizability check finds the remaining violations.
 
 mod writes;
 
-use super::{Acknowledger, Acknowledgers, counted, were};
+use super::{Acknowledger, Acknowledgers};
 use crate::check::Checker;
-use crate::finding::{Conclusion, anomaly};
-use crate::operation::{Key, Op, Ret};
+use crate::facts::{
+    Inconclusive, LossGroup, Object, ReadAt, RegisterAnomaly, RegisterLosses, Summary,
+};
+use crate::finding::Conclusion;
+use crate::operation::Key;
 use crate::pairing::{Operation, OperationChecker, paired};
-use crate::validation::validated;
-use crate::window::{FREE, PROBED};
-use ordeal_checker::verdict::{Anomaly, Finding};
+use crate::placeholder::Placeholders;
+use crate::validation::{register_op, register_result, validated};
+use crate::window::{PROBE_KEY, RESERVED_KEYS};
+use ordeal_checker::finding::{Anomaly, Finding};
+use ordeal_checker::model::{RegisterOp, RegisterRet};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use writes::{FinalRead, LostWrite, OvertakenWrites, RegisterWrites};
 
-/// Looks for acknowledged writes that the final reads have lost.
+/// Creates a checker that finds acknowledged register writes that the final reads have lost.
 pub(crate) fn register_durability() -> Box<dyn Checker> {
-    validated(|_| true, paired(RegisterDurabilityJudge::default()))
+    validated(
+        register_op,
+        |(_, op), result| register_result(op, result).map(drop),
+        paired(RegisterDurabilityChecker::default()),
+    )
 }
 
-/// The writes and final reads of every register, as far as the history was seen.
+/// The writes and final reads of every register.
 #[derive(Default)]
-pub(crate) struct RegisterDurabilityJudge {
+pub(crate) struct RegisterDurabilityChecker {
     acknowledgers: Acknowledgers,
+    placeholders: Placeholders,
     registers: BTreeMap<Key, RegisterWrites>,
 }
 
-impl RegisterDurabilityJudge {
-    /// Takes note of what an operation did to one register; `ret` counts where it succeeded.
-    pub(crate) fn record_as(&mut self, op: &Op, ret: Option<&Ret>, operation: &Operation) {
-        if let Some(key) = op.key() {
-            let register = self.registers.entry(key).or_default();
-            register.record(op, ret, operation, &mut self.acknowledgers);
+impl RegisterDurabilityChecker {
+    /// Records `op` on the register `key`, with the timing and outcome of `operation`. `ret` is
+    /// ignored unless the operation succeeded.
+    pub(crate) fn record_as(
+        &mut self,
+        key: Key,
+        op: &RegisterOp,
+        ret: Option<&RegisterRet>,
+        operation: &Operation,
+    ) {
+        if let Some(completion) = operation.success() {
+            self.placeholders.observe(completion);
+        }
+        let register = self.registers.entry(key).or_default();
+        register.record(op, ret, operation, &mut self.acknowledgers);
+    }
+
+    fn lost_write(&self, key: Key, lost: &LostWrite<'_>) -> Anomaly {
+        let facts = RegisterAnomaly::LostWrite {
+            key: key.0,
+            value: lost.value,
+            write: (&lost.acknowledgement).into(),
+            read: lost.read.into(),
+            observed: lost
+                .read
+                .seen
+                .map(|seen| self.placeholders.restore(&seen.into())),
+            nodes_with_value: self.registers[&key].nodes_with(lost.value),
+        };
+        let anomaly = Anomaly::new("lost_write", &facts).with_key(key.to_string());
+        anomaly.with_events([lost.acknowledgement.index, lost.read.index])
+    }
+
+    fn invented_value(&self, key: Key, read: &FinalRead, value: i64) -> Anomaly {
+        let facts = RegisterAnomaly::UnexpectedValue {
+            key: key.0,
+            value: self.placeholders.restore(&value.into()),
+            read: read.into(),
+        };
+        let anomaly = Anomaly::new("invented_value", &facts).with_key(key.to_string());
+        anomaly.with_events([read.index])
+    }
+
+    /// Returns the anomalies of all registers, and their totals.
+    fn losses(&self) -> (Vec<Anomaly>, RegisterLosses) {
+        let (mut anomalies, mut losses) = (Vec::new(), RegisterLosses::default());
+        let mut by_acknowledger: BTreeMap<Arc<Acknowledger>, usize> = BTreeMap::new();
+        let overtaken = OvertakenWrites::of(self.registers.values());
+        for (&key, register) in &self.registers {
+            if register.is_tested() && !register.is_ambiguous {
+                losses.registers += 1;
+                losses.acknowledged += register.acknowledged;
+            }
+            let lost = register.lost_writes(&overtaken);
+            losses.lost += lost.len();
+            losses.registers_with_losses += usize::from(!lost.is_empty());
+            for write in &lost {
+                *by_acknowledger
+                    .entry(write.acknowledgement.by.clone())
+                    .or_default() += 1;
+                anomalies.push(self.lost_write(key, write));
+            }
+            if let Some((read, value)) = register.invented_read() {
+                losses.registers_with_unexpected_values += 1;
+                anomalies.push(self.invented_value(key, read, value));
+            }
+        }
+        let groups = by_acknowledger.into_iter().map(|(by, lost)| LossGroup {
+            node: by.node.as_deref().map(Into::into),
+            term: by.term,
+            lost,
+        });
+        losses.groups = groups.collect();
+        losses.groups.sort_by_key(|group| Reverse(group.lost));
+        (anomalies, losses)
+    }
+
+    /// Returns the reason, if any, why the absence of anomalies proves nothing. `tested` is the
+    /// number of registers that could be checked.
+    fn inconclusive(&self, tested: usize) -> Option<Inconclusive> {
+        let (mut ambiguous, mut unread) = (0, 0);
+        for (key, register) in &self.registers {
+            // The final phase does not read the registers that probes use.
+            let is_probe = *key == PROBE_KEY || key.0 >= RESERVED_KEYS;
+            unread += usize::from(register.acknowledged > 0 && !register.is_tested() && !is_probe);
+            ambiguous += usize::from(register.is_ambiguous);
+        }
+        let object = Object::Register;
+        match (ambiguous, tested, unread) {
+            (registers @ 1.., _, _) => Some(Inconclusive::RepeatedValue { registers }),
+            (_, 0, _) => Some(Inconclusive::NothingRead { object }),
+            (_, _, 0) => None,
+            (_, _, count) => Some(Inconclusive::Unread { object, count }),
         }
     }
 }
 
-impl OperationChecker for RegisterDurabilityJudge {
+impl OperationChecker for RegisterDurabilityChecker {
     fn record(&mut self, operation: &Operation) {
-        let op = Op::from_event(&operation.invocation).expect("it was validated");
-        let ret = operation.success().map(|event| Ret::from_event(&op, event));
-        self.record_as(&op, ret.and_then(Result::ok).as_ref(), operation);
+        let (key, op) = register_op(&operation.invocation).expect("the event was validated");
+        let ret = operation
+            .success()
+            .and_then(|event| register_result(&op, &event.value).ok());
+        self.record_as(key, &op, ret.as_ref(), operation);
     }
 
     fn finding(mut self) -> Finding {
+        let (mut acknowledged, mut final_reads) = (0, 0);
         for register in self.registers.values_mut() {
             let reads = &mut register.final_reads;
             reads.sort_by_key(|read| (read.invoked, read.index));
+            final_reads += reads.len();
+            acknowledged += register.acknowledged;
         }
-        finding(&self.registers)
-    }
-}
-
-fn finding(registers: &BTreeMap<Key, RegisterWrites>) -> Finding {
-    let mut anomalies = Vec::new();
-    let mut losses = LossSummary::default();
-    let (mut tested, mut ambiguous, mut acknowledged, mut reads) = (0_usize, 0_usize, 0, 0);
-    let mut unread = 0;
-    let overtaken = OvertakenWrites::of(registers.values());
-    for (key, register) in registers {
-        acknowledged += register.acknowledged;
-        reads += register.final_reads.len();
-        let is_written = register.acknowledged > 0;
-        let is_tested = is_written && !register.final_reads.is_empty();
-        // Nobody reads at the end what only shows that a node serves.
-        let is_probe = *key == PROBED || key.0 >= FREE;
-        unread += usize::from(is_written && !is_tested && !is_probe);
-        tested += usize::from(is_tested && !register.is_ambiguous);
-        ambiguous += usize::from(register.is_ambiguous);
-        let (lost, invented) = (register.lost_writes(&overtaken), register.invented_read());
-        losses.count(&lost, invented.is_some());
-        anomalies.extend(lost.iter().map(|lost| lost_write(*key, register, lost)));
-        anomalies.extend(invented.map(|(read, value)| invented_value(*key, read, value)));
-    }
-    let doubt = match (ambiguous, tested, unread) {
-        (1.., _, _) => Some(format!(
-            "of {} a value was written twice, so that a read does not tell which of the writes is \
-             there; the others lost none",
-            counted(ambiguous, "register")
-        )),
-        (_, 0, _) => Some("no register was written and then read at the end".to_owned()),
-        (_, _, 0) => None,
-        _ => Some(format!(
-            "{} written and not read at the end; no final read of the others lost a write",
-            were(unread, "register")
-        )),
-    };
-    let registers = counted(tested, "register");
-    let conclusion = Conclusion {
-        check: "lost_writes",
-        invalid: losses.in_words(),
-        doubt,
-        valid: format!("no final read of {registers} lost a write"),
-        statistics: &[
-            ("acknowledged", acknowledged),
-            ("lost", losses.by_acknowledger.values().sum()),
-            ("registers_tested", tested),
-            ("final_reads", reads),
-        ],
-    };
-    conclusion.with(anomalies)
-}
-
-/// How many groups of lost writes a summary names: the largest.
-const GROUPS_MAX: usize = 3;
-
-/// What is wrong with all registers.
-#[derive(Default)]
-struct LossSummary {
-    /// How many have lost a write, …
-    losing: usize,
-    /// … or have what nobody can have written.
-    invented: usize,
-    /// How many lost writes each node had acknowledged in each term.
-    by_acknowledger: BTreeMap<Arc<Acknowledger>, usize>,
-}
-
-impl LossSummary {
-    fn count(&mut self, lost: &[LostWrite<'_>], is_invented: bool) {
-        self.losing += usize::from(!lost.is_empty());
-        self.invented += usize::from(is_invented);
-        for write in lost {
-            let by = write.acknowledgement.by.clone();
-            *self.by_acknowledger.entry(by).or_default() += 1;
-        }
-    }
-
-    /// `5 acknowledged writes are lost in 2 registers (4 by n2 in term 4, 1 by n1 in term 3)`: who
-    /// acknowledged them is most often one node in one term.
-    fn in_words(&self) -> String {
-        let lost: usize = self.by_acknowledger.values().sum();
-        let invented = match self.invented {
-            0 => String::new(),
-            count => format!(
-                "what nobody can have written was read in {}",
-                counted(count, "register")
-            ),
+        let (anomalies, losses) = self.losses();
+        let (tested, tested_writes, lost) = (losses.registers, losses.acknowledged, losses.lost);
+        let conclusion = Conclusion {
+            check: "lost_writes",
+            summary: Summary::Registers(losses),
+            inconclusive: self.inconclusive(tested),
+            anomalies,
+            statistics: &[
+                ("acknowledged", acknowledged),
+                ("lost", lost),
+                ("registers_tested", tested),
+                ("final_reads", final_reads),
+            ],
         };
-        if lost == 0 {
-            return invented;
-        }
-        let mut groups: Vec<_> = self.by_acknowledger.iter().collect();
-        groups.sort_by_key(|(_, count)| Reverse(**count));
-        let named = groups.iter().take(GROUPS_MAX);
-        let mut named: Vec<String> = named
-            .map(|(by, count)| {
-                let node = by.node.as_deref().unwrap_or("an unknown node");
-                let term = by
-                    .term
-                    .map_or(String::new(), |term| format!(" in term {term}"));
-                format!("{count} by {node}{term}")
-            })
-            .collect();
-        let rest = groups.iter().skip(GROUPS_MAX).map(|(_, count)| **count);
-        let rest: usize = rest.sum();
-        named.extend((rest > 0).then(|| format!("{rest} by others")));
-        let (writes, named) = (counted(lost, "acknowledged write"), named.join(", "));
-        let (are, and) = (
-            if lost == 1 { "is" } else { "are" },
-            if invented.is_empty() { "" } else { "; " },
-        );
-        let registers = counted(self.losing, "register");
-        format!("{writes} {are} lost in {registers} ({named}){and}{invented}")
+        conclusion.into_durability_finding(tested_writes, lost)
     }
 }
 
-fn lost_write(key: Key, register: &RegisterWrites, lost: &LostWrite<'_>) -> Anomaly {
-    let (value, acknowledgement, read) = (lost.value, &lost.acknowledgement, lost.read);
-    let seen = read
-        .seen
-        .map_or("nothing".to_owned(), |seen| format!("the earlier {seen}"));
-    let (reader, others) = (name(read), register.elsewhere(value));
-    let message = format!("{key} = {value} was {acknowledgement}, but {reader} has {seen}{others}");
-    let events = [acknowledgement.index, read.index];
-    anomaly("lost_write", Some(key.to_string()), message, &events)
-}
-
-fn invented_value(key: Key, read: &FinalRead, value: i64) -> Anomaly {
-    let (reader, events) = (name(read), [read.index]);
-    let message = format!("{reader} has {key} = {value}, which nobody can have written");
-    anomaly("invented_value", Some(key.to_string()), message, &events)
-}
-
-fn name(read: &FinalRead) -> String {
-    let node = read.node.as_deref().unwrap_or("a node");
-    format!("the final read of {node} at {}", read.invoked)
+impl From<&FinalRead> for ReadAt {
+    fn from(read: &FinalRead) -> Self {
+        ReadAt {
+            node: read.node.as_deref().map(Into::into),
+            at: read.invoked,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -208,93 +199,100 @@ mod tests {
     use super::*;
     use crate::check::DEFAULT_BUDGET;
     use crate::check::run;
-    use crate::operation::Op;
-
-    use crate::validation::tests::events;
+    use crate::request::Request;
+    use crate::samples::timed_events;
+    use ordeal_checker::finding::Validity;
     use ordeal_checker::history::EventKind::{Info, Invoke, Ok};
-    use ordeal_checker::verdict::Validity;
     use serde_json::json;
 
     const KEY: Key = Key(1);
 
-    fn judge(writes: &[(u64, u64, u64, i64, bool)], read: serde_json::Value) -> Finding {
+    /// Checks `writes` followed by a final read of `read`. A write has a process, a start and end
+    /// time, a value, and whether it was acknowledged.
+    fn check(writes: &[(u64, u64, u64, i64, bool)], read: serde_json::Value) -> Finding {
         let none = json!(null);
-        let ops: Vec<Op> = writes
+        let ops: Vec<Request> = writes
             .iter()
-            .map(|w| Op::Write {
-                key: KEY,
-                value: w.3,
-            })
+            .map(|w| Request::of("write", KEY, w.3))
             .collect();
         let mut lines = Vec::new();
         for ((process, from, to, _, ok), op) in writes.iter().zip(&ops) {
             lines.push((*process, Invoke, *from, op, none.clone()));
             lines.push((*process, if *ok { Ok } else { Info }, *to, op, none.clone()));
         }
-        let op = Op::Read { key: KEY };
+        let op = Request::of("read", KEY, serde_json::Value::Null);
         lines.push((9, Invoke, 50, &op, none.clone()));
         lines.push((9, Ok, 51, &op, read));
-        let mut events = events(&lines);
+        let mut events = timed_events(&lines);
         for event in events.iter_mut().rev().take(2) {
             event.phase = Some("final".into());
         }
-        let judgement = run(register_durability(), &events, &DEFAULT_BUDGET);
-        judgement.unwrap().finding
+        let result = run(register_durability(), &events, &DEFAULT_BUDGET);
+        result.unwrap().finding
     }
 
     #[test]
-    fn the_last_of_two_writes_is_there() {
-        let finding = judge(&[(1, 1, 2, 10, true), (1, 3, 4, 20, true)], json!(20));
+    fn final_read_of_the_last_write_is_valid() {
+        let finding = check(&[(1, 1, 2, 10, true), (1, 3, 4, 20, true)], json!(20));
         assert_eq!(finding.validity, Validity::Valid);
     }
 
     #[test]
-    fn an_earlier_value_at_the_end_means_that_the_later_write_is_lost() {
-        let finding = judge(&[(1, 1, 2, 10, true), (1, 3, 4, 20, true)], json!(10));
+    fn final_read_of_an_older_value_is_a_loss() {
+        let finding = check(&[(1, 1, 2, 10, true), (1, 3, 4, 20, true)], json!(10));
         assert_eq!(finding.validity, Validity::Invalid);
+        let anomaly = &finding.anomalies[0];
         assert_eq!(
-            finding.anomalies[0].message,
-            "k1 = 20 was acknowledged to p1 at 4.000000 s by n1 in term 3, but the final read of \
-             n1 at 50.000000 s has the earlier 10"
+            (anomaly.kind.as_str(), &anomaly.events[..]),
+            ("lost_write", &[2, 4][..])
         );
         assert_eq!(
-            finding.summary,
-            "1 acknowledged write is lost in 1 register (1 by n1 in term 3)"
+            (&anomaly.details["value"], &anomaly.details["observed"]),
+            (&json!(20), &json!(10))
         );
+        assert_eq!(
+            (finding.counts.lost, finding.counts.acknowledged),
+            (Some(1), Some(2))
+        );
+        insta::assert_snapshot!(crate::samples::rendered(&finding));
     }
 
     #[test]
-    fn all_that_followed_the_write_that_is_there_is_lost() {
+    fn every_write_after_the_observed_one_is_lost() {
         let writes = (1..=30).map(|count| (1, count, count, i64::try_from(count).unwrap(), true));
-        let finding = judge(&writes.collect::<Vec<_>>(), json!(5));
+        let finding = check(&writes.collect::<Vec<_>>(), json!(5));
         assert_eq!(
-            finding.summary,
-            "25 acknowledged writes are lost in 1 register (25 by n1 in term 3)"
+            finding.details["groups"],
+            json!([{"node": "n1", "term": 3, "lost": 25}])
         );
         let invocations = finding.anomalies.iter().map(|anomaly| anomaly.events[0]);
-        // The last one first.
-        let last: Vec<u64> = (5..30).rev().map(|place| place * 2).collect();
+        // The most recent write comes first.
+        let last: Vec<u64> = (5..30).rev().map(|index| index * 2).collect();
         assert_eq!(invocations.collect::<Vec<_>>(), last);
     }
 
     #[test]
-    fn concurrent_writes_may_end_either_way() {
+    fn either_concurrent_write_may_win() {
         let writes = [(1, 1, 4, 10, true), (2, 3, 4, 20, true)];
-        assert_eq!(judge(&writes, json!(10)).validity, Validity::Valid);
-        assert_eq!(judge(&writes, json!(20)).validity, Validity::Valid);
+        assert_eq!(check(&writes, json!(10)).validity, Validity::Valid);
+        assert_eq!(check(&writes, json!(20)).validity, Validity::Valid);
     }
 
     #[test]
-    fn a_write_of_unknown_outcome_may_come_last_at_any_time() {
+    fn indeterminate_write_may_take_effect_last() {
         let writes = [(1, 1, 2, 10, false), (2, 3, 4, 20, true)];
-        assert_eq!(judge(&writes, json!(10)).validity, Validity::Valid);
+        assert_eq!(check(&writes, json!(10)).validity, Validity::Valid);
     }
 
-    /// A write of 10 of unknown outcome, this, one of 20 that was acknowledged, and 10 at the end.
-    fn after_unknown(op: &Op, result: serde_json::Value) -> Finding {
-        let write = |value| Op::Write { key: KEY, value };
-        let (none, read) = (json!(null), Op::Read { key: KEY });
-        let mut events = events(&[
+    /// Checks this history: an indeterminate write of 10, `op` with `result`, an acknowledged write
+    /// of 20, and a final read of 10.
+    fn check_after_indeterminate_write(op: &Request, result: serde_json::Value) -> Finding {
+        let write = |value: i64| Request::of("write", KEY, value);
+        let (none, read) = (
+            json!(null),
+            Request::of("read", KEY, serde_json::Value::Null),
+        );
+        let mut events = timed_events(&[
             (1, Invoke, 1, &write(10), none.clone()),
             (1, Info, 2, &write(10), none.clone()),
             (2, Invoke, 3, op, none.clone()),
@@ -307,43 +305,36 @@ mod tests {
         for event in events.iter_mut().rev().take(2) {
             event.phase = Some("final".into());
         }
-        let judgement = run(register_durability(), &events, &DEFAULT_BUDGET);
-        judgement.unwrap().finding
+        let result = run(register_durability(), &events, &DEFAULT_BUDGET);
+        result.unwrap().finding
     }
 
     #[test]
-    fn a_write_that_somebody_has_seen_does_not_happen_later() {
-        let read = Op::Read { key: KEY };
-        assert_eq!(after_unknown(&read, json!(10)).validity, Validity::Invalid);
-        assert_eq!(after_unknown(&read, json!(null)).validity, Validity::Valid);
-    }
-
-    #[test]
-    fn a_compare_and_set_comes_directly_after_what_it_expects() {
-        let cas = |expect, new| Op::Cas {
-            key: KEY,
-            expect,
-            new,
-        };
-        let (write, none) = (
-            Op::Write {
-                key: KEY,
-                value: 20,
-            },
-            json!(null),
+    fn observed_write_cannot_take_effect_later() {
+        let read = Request::of("read", KEY, serde_json::Value::Null);
+        assert_eq!(
+            check_after_indeterminate_write(&read, json!(10)).validity,
+            Validity::Invalid
         );
-        let read = Op::Read { key: KEY };
+        assert_eq!(
+            check_after_indeterminate_write(&read, json!(null)).validity,
+            Validity::Valid
+        );
+    }
+
+    #[test]
+    fn cas_directly_follows_its_expected_value() {
+        let cas = |expect: Option<i64>, new: i64| Request::of("cas", KEY, json!([expect, new]));
+        let (write, none) = (Request::of("write", KEY, 20), json!(null));
+        let read = Request::of("read", KEY, serde_json::Value::Null);
         for (expect, validity) in [(Some(10), Validity::Invalid), (Some(20), Validity::Valid)] {
-            let perhaps = cas(expect, 30);
-            let first = Op::Write {
-                key: KEY,
-                value: 10,
-            };
-            let mut events = events(&[
+            let indeterminate = cas(expect, 30);
+            let first = Request::of("write", KEY, 10);
+            let mut events = timed_events(&[
                 (1, Invoke, 1, &first, none.clone()),
                 (1, Ok, 2, &first, none.clone()),
-                (2, Invoke, 3, &perhaps, none.clone()),
-                (2, Info, 4, &perhaps, none.clone()),
+                (2, Invoke, 3, &indeterminate, none.clone()),
+                (2, Info, 4, &indeterminate, none.clone()),
                 (3, Invoke, 5, &write, none.clone()),
                 (3, Ok, 6, &write, none.clone()),
                 (9, Invoke, 50, &read, none.clone()),
@@ -352,25 +343,25 @@ mod tests {
             for event in events.iter_mut().rev().take(2) {
                 event.phase = Some("final".into());
             }
-            let judged = run(register_durability(), &events, &DEFAULT_BUDGET);
-            assert_eq!(judged.unwrap().finding.validity, validity, "{expect:?}");
+            let result = run(register_durability(), &events, &DEFAULT_BUDGET);
+            assert_eq!(result.unwrap().finding.validity, validity, "{expect:?}");
         }
     }
 
     #[test]
-    fn an_empty_register_has_lost_its_acknowledged_writes() {
-        let finding = judge(&[(1, 1, 2, 10, true)], json!(null));
+    fn empty_register_has_lost_its_acknowledged_writes() {
+        let finding = check(&[(1, 1, 2, 10, true)], json!(null));
         assert_eq!(finding.anomalies[0].kind, "lost_write");
         assert_eq!(
-            judge(&[(1, 1, 2, 10, false)], json!(null)).validity,
+            check(&[(1, 1, 2, 10, false)], json!(null)).validity,
             Validity::Unknown
         );
     }
 
-    /// One that succeeded at that node; a read is a final one, which comes after the writes.
-    fn operation(op: &Op, node: &str, result: Option<i64>) -> Operation {
+    /// Returns a successful operation on `node`. A read is a final read and follows all writes.
+    fn operation(op: &Request, node: &str, result: Option<i64>) -> Operation {
         let at = if op.is_read() { 5 } else { 1 };
-        let mut events = events(&[
+        let mut events = timed_events(&[
             (1, Invoke, at, op, json!(null)),
             (1, Ok, at + 1, op, json!(result)),
         ]);
@@ -383,68 +374,67 @@ mod tests {
     }
 
     #[test]
-    fn who_has_what_another_node_has_lost_is_told() {
-        let mut judge = RegisterDurabilityJudge::default();
+    fn loss_names_the_nodes_that_kept_the_value() {
+        let mut checker = RegisterDurabilityChecker::default();
         for (node, value) in [("n1", 20), ("n2", 10), ("n3", 20)] {
-            judge.record(&operation(&Op::Read { key: KEY }, node, Some(value)));
+            checker.record(&operation(
+                &Request::of("read", KEY, serde_json::Value::Null),
+                node,
+                Some(value),
+            ));
         }
-        let register = &judge.registers[&KEY];
-        assert_eq!(register.elsewhere(20), "; n1 and n3 have it");
-        assert_eq!(register.elsewhere(30), "");
+        for (at, value) in [(1, 10), (3, 20)] {
+            let mut write = operation(&Request::of("write", KEY, value), "n1", None);
+            write.invocation.time = ordeal_checker::history::Time(at * 1_000_000_000);
+            write.completion.as_mut().unwrap().time.0 = (at + 1) * 1_000_000_000;
+            checker.record(&write);
+        }
+        let finding = checker.finding();
+        assert_eq!(
+            finding.anomalies[0].details["nodes_with_value"],
+            json!(["n1", "n3"])
+        );
+        insta::assert_snapshot!(crate::samples::rendered(&finding));
     }
 
     #[test]
-    fn a_register_that_nobody_read_at_the_end_may_have_lost_its_writes() {
-        let mut judge = RegisterDurabilityJudge::default();
-        for key in [KEY, Key(2), PROBED] {
-            judge.record(&operation(&Op::Write { key, value: 7 }, "n1", None));
+    fn unread_register_makes_the_result_unknown() {
+        let mut checker = RegisterDurabilityChecker::default();
+        for key in [KEY, Key(2), PROBE_KEY] {
+            checker.record(&operation(&Request::of("write", key, 7), "n1", None));
         }
-        judge.record(&operation(&Op::Read { key: KEY }, "n1", Some(7)));
-        let finding = finding(&judge.registers);
+        checker.record(&operation(
+            &Request::of("read", KEY, serde_json::Value::Null),
+            "n1",
+            Some(7),
+        ));
+        let finding = checker.finding();
         assert_eq!(finding.validity, Validity::Unknown);
-        assert!(
-            finding
-                .summary
-                .starts_with("1 register was written and not read")
+        assert_eq!(
+            finding.details.fields(),
+            &json!({"type": "unread", "object": "register", "count": 1})
         );
     }
 
     #[test]
-    fn a_value_out_of_nowhere_is_invented() {
-        let finding = judge(&[(1, 1, 2, 10, true)], json!(99));
+    fn unwritten_final_value_is_unexpected() {
+        let finding = check(&[(1, 1, 2, 10, true)], json!(99));
         assert_eq!(finding.anomalies[0].kind, "invented_value");
-        assert_eq!(
-            finding.summary,
-            "what nobody can have written was read in 1 register"
-        );
+        assert_eq!(finding.details["registers_with_unexpected_values"], 1);
+        insta::assert_snapshot!(crate::samples::rendered(&finding));
     }
 
     #[test]
-    fn the_summary_names_who_acknowledged_most_of_what_is_lost() {
-        let by = |node: &str, term| {
-            let (node, term) = (Some(node.into()), Some(term));
-            Arc::new(Acknowledger { node, term })
-        };
-        let nobody = Acknowledger {
-            node: None,
-            term: None,
-        };
-        let lost = [
-            (by("n1", 3), 1),
-            (by("n2", 4), 7),
-            (by("n3", 2), 2),
-            (nobody.into(), 1),
-        ];
-        let losses = LossSummary {
-            losing: 5,
-            invented: 2,
-            by_acknowledger: BTreeMap::from(lost),
-        };
+    fn losses_are_grouped_by_node_largest_first() {
+        let mut checker = RegisterDurabilityChecker::default();
+        for (node, value) in [("n1", 1), ("n2", 2), ("n2", 3)] {
+            checker.record(&operation(&Request::of("write", KEY, value), node, None));
+        }
+        checker.record(&operation(&Request::of("read", KEY, ()), "n3", None));
+        let group = |node, lost| json!({"node": node, "term": 3, "lost": lost});
         assert_eq!(
-            losses.in_words(),
-            "11 acknowledged writes are lost in 5 registers (7 by n2 in term 4, 2 by n3 in term 2, \
-             1 by an unknown node, 1 by others); what nobody can have written was read in 2 \
-             registers"
+            checker.finding().details["groups"],
+            json!([group("n2", 2), group("n1", 1)])
         );
     }
 }

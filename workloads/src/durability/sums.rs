@@ -1,77 +1,80 @@
-//! Numbers that are added to: what is there at the end is the sum of what was acknowledged, and of
-//! any part of what nobody knows of.
+//! Durability of counters and accounts: a final value must equal the initial value plus all
+//! acknowledged changes plus some subset of the indeterminate changes.
 //!
 //! ```text
 //!   add 5 ├──┤ ok    add 3 ├──┤ ok    add 4 ├─── (unknown)      final read: 8 or 12, not 5, not 9
 //! ```
 //!
-//! Where it is another sum, the acknowledged changes are told that explain it: see [`explain`].
+//! If it does not, [`explain`] looks for the acknowledged changes that account for the difference.
 
 mod consecutive;
 mod explain;
+mod indeterminate;
 mod monotonic;
-mod unknown;
 
-use super::{Acknowledgement, Acknowledgers, were};
+use super::{Acknowledgement, Acknowledgers};
 use crate::check::Checker;
-use crate::finding::Conclusion;
+use crate::facts::{Inconclusive, Object, ReadAt, SumChange, SumName, Summary};
+use crate::finding::{Conclusion, count_writes};
 use crate::pairing::{Operation, OperationChecker, paired};
-use crate::window::FREE;
-use explain::TRIES_IN_ALL;
+use crate::placeholder::Placeholders;
+use crate::window::RESERVED_KEYS;
+use explain::TOTAL_STEPS;
+use indeterminate::{IndeterminateChanges, IndeterminateTotals};
+use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::{Event, Time};
-use ordeal_checker::verdict::{Anomaly, Finding};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use unknown::{UnknownChanges, UnknownTotals};
 
-/// How the sums of a workload are read.
+/// Describes how to extract additions and reads from the events of a workload.
 #[derive(Clone, Copy)]
 pub(crate) struct SumDurability {
-    /// What one sum is called: `account`, `counter`.
-    pub(crate) noun: &'static str,
-    /// What each holds at first.
-    pub(crate) first: i64,
-    /// What an invocation adds, and to which.
-    pub(crate) adds: fn(&Event) -> Vec<(String, i64)>,
-    /// What a read has seen, by its invocation and its result.
-    pub(crate) reads: fn(&Event, &Value) -> Vec<(String, i64)>,
+    /// The kind of object that holds a sum.
+    pub(crate) object: Object,
+    /// The initial value of every sum.
+    pub(crate) initial: i64,
+    /// Returns the sums that an invocation changes, each with its delta.
+    pub(crate) adds: fn(&Event) -> Vec<(SumName, i64)>,
+    /// Returns the sums that a read observed, given its invocation and its result.
+    pub(crate) reads: fn(&Event, &Value) -> Vec<(SumName, i64)>,
 }
 
 impl SumDurability {
     pub(crate) fn checker(self) -> Box<dyn Checker> {
-        paired(SumDurabilityJudge {
+        paired(SumDurabilityChecker {
             check: self,
             acknowledgers: Acknowledgers::default(),
+            placeholders: Placeholders::default(),
             indices: BTreeMap::new(),
             sums: Vec::new(),
             changes: Vec::new(),
-            unknown: UnknownTotals::default(),
+            indeterminate: IndeterminateTotals::default(),
             final_reads: Vec::new(),
         })
     }
 }
 
-/// The place of a sum among all.
+/// An index into `SumDurabilityChecker::sums`.
 type SumIndex = usize;
 
-/// What is known of one sum.
+/// The state of one counter or account.
 struct Sum {
-    name: String,
-    /// What all acknowledged changes make.
+    name: SumName,
+    /// The initial value plus all acknowledged changes.
     acknowledged: i64,
-    /// Those of unknown outcome.
-    unknown: UnknownChanges,
-    /// The acknowledged changes of it, in the order in which they were.
+    /// The possible totals of the indeterminate changes.
+    indeterminate: IndeterminateChanges,
+    /// The indices of the acknowledged changes to this sum, in order of acknowledgement.
     changes: Vec<usize>,
 }
 
-/// An acknowledged change: what it added, and to which sums.
+/// An acknowledged operation and its delta for each sum that it changed.
 struct Change {
     added: Vec<(SumIndex, i64)>,
     acknowledgement: Acknowledgement,
 }
 
-/// A final read of some sums.
+/// A final read of one or more sums.
 struct SumRead {
     seen: Vec<(SumIndex, i64)>,
     node: Option<String>,
@@ -80,17 +83,18 @@ struct SumRead {
     event: u64,
 }
 
-struct SumDurabilityJudge {
+struct SumDurabilityChecker {
     check: SumDurability,
     acknowledgers: Acknowledgers,
-    indices: BTreeMap<String, SumIndex>,
+    placeholders: Placeholders,
+    indices: BTreeMap<SumName, SumIndex>,
     sums: Vec<Sum>,
     changes: Vec<Change>,
-    unknown: UnknownTotals,
+    indeterminate: IndeterminateTotals,
     final_reads: Vec<SumRead>,
 }
 
-impl OperationChecker for SumDurabilityJudge {
+impl OperationChecker for SumDurabilityChecker {
     fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
         let added = (self.check.adds)(invocation).into_iter();
@@ -108,12 +112,13 @@ impl OperationChecker for SumDurabilityJudge {
                 });
             }
         } else if !operation.has_failed() {
-            self.unknown.add(&added);
+            self.indeterminate.add(&added);
             for (index, delta) in added {
-                self.sums[index].unknown.add(delta);
+                self.sums[index].indeterminate.add(delta);
             }
         }
         if let Some(completion) = operation.success().filter(|_| operation.is_final()) {
+            self.placeholders.observe(completion);
             let seen = (self.check.reads)(invocation, &completion.value).into_iter();
             let seen: Vec<(SumIndex, i64)> = seen.map(|one| self.index(one)).collect();
             self.final_reads.extend((!seen.is_empty()).then(|| SumRead {
@@ -127,15 +132,15 @@ impl OperationChecker for SumDurabilityJudge {
     }
 
     fn finding(self) -> Finding {
-        // Nodes that tell the same are told of at once.
-        let mut alike: BTreeMap<&[(SumIndex, i64)], Vec<&SumRead>> = BTreeMap::new();
+        // Report reads that returned the same values together.
+        let mut groups: BTreeMap<&[(SumIndex, i64)], Vec<&SumRead>> = BTreeMap::new();
         for read in &self.final_reads {
-            alike.entry(&read.seen).or_default().push(read);
+            groups.entry(&read.seen).or_default().push(read);
         }
         let (mut wrong, mut anomalies): (usize, Vec<Anomaly>) = (0, Vec::new());
-        let mut tries = TRIES_IN_ALL;
-        for reads in alike.values() {
-            let found = self.anomalies(reads, &mut tries);
+        let mut steps = TOTAL_STEPS;
+        for reads in groups.values() {
+            let found = self.anomalies(reads, &mut steps);
             wrong += if found.is_empty() { 0 } else { reads.len() };
             anomalies.extend(found);
         }
@@ -143,29 +148,52 @@ impl OperationChecker for SumDurabilityJudge {
             anomalies = self.contradictions();
             wrong = anomalies.len();
         }
-        let (reads, noun) = (self.final_reads.len(), self.check.noun);
-        let writes = self.changes.len();
-        let doubt = match (writes.min(reads), self.unread()) {
-            (0, _) => Some(format!("no {noun} was changed and then read at the end")),
+        let (final_reads, object) = (self.final_reads.len(), self.check.object);
+        let reads = self.final_reads.iter().flat_map(|read| &read.seen);
+        let read_sums: BTreeSet<SumIndex> = reads.map(|(sum, _)| *sum).collect();
+        let inconclusive = match (
+            self.changes.len().min(final_reads),
+            self.count_unread(&read_sums),
+        ) {
+            (0, _) => Some(Inconclusive::NothingRead { object }),
             (_, 0) => None,
-            (_, unread) => Some(format!(
-                "{} changed and not read at the end; no final read has another sum",
-                were(unread, noun)
-            )),
+            (_, count) => Some(Inconclusive::Unread { object, count }),
         };
+        let is_tested =
+            |change: &&Change| change.added.iter().any(|(sum, _)| read_sums.contains(sum));
+        let acknowledged = self.changes.iter().filter(is_tested).count();
+        let lost = count_writes(&anomalies, "lost_write");
         let conclusion = Conclusion {
             check: "lost_writes",
-            invalid: format!("{wrong} of {reads} final reads of {noun}s have another sum"),
-            doubt,
-            valid: format!("every final read of {noun}s has all of {writes} acknowledged changes"),
-            statistics: &[("acknowledged", writes), ("final_reads", reads)],
+            summary: Summary::Sums {
+                object,
+                acknowledged,
+                final_reads,
+                wrong_reads: wrong,
+            },
+            inconclusive,
+            anomalies,
+            statistics: &[
+                ("acknowledged", self.changes.len()),
+                ("final_reads", final_reads),
+            ],
         };
-        conclusion.with(anomalies)
+        conclusion.into_durability_finding(acknowledged, lost)
     }
 }
 
-impl SumDurabilityJudge {
-    fn index(&mut self, (name, value): (String, i64)) -> (SumIndex, i64) {
+impl From<&SumRead> for ReadAt {
+    fn from(read: &SumRead) -> Self {
+        ReadAt {
+            node: read.node.clone(),
+            at: read.at,
+        }
+    }
+}
+
+impl SumDurabilityChecker {
+    /// Replaces the name in a `(name, value)` pair with its index, registering a new sum if needed.
+    fn index(&mut self, (name, value): (SumName, i64)) -> (SumIndex, i64) {
         if let Some(known) = self.indices.get(&name) {
             return (*known, value);
         }
@@ -173,37 +201,51 @@ impl SumDurabilityJudge {
         self.indices.insert(name.clone(), index);
         self.sums.push(Sum {
             name,
-            acknowledged: self.check.first,
-            unknown: UnknownChanges::default(),
+            acknowledged: self.check.initial,
+            indeterminate: IndeterminateChanges::default(),
             changes: Vec::new(),
         });
         (index, value)
     }
 
-    /// The acknowledged changes of any of these sums, in the order in which they were.
+    /// Returns the indices of the acknowledged changes to any of `sums`, in order of
+    /// acknowledgement.
     fn changes_of(&self, sums: impl Iterator<Item = SumIndex>) -> Vec<usize> {
         let changes = sums.flat_map(|sum| self.sums[sum].changes.iter().copied());
         Vec::from_iter(changes.collect::<BTreeSet<usize>>())
     }
 
-    /// Whether changes of unknown outcome may have added that, to each sum taken alone.
-    fn is_each_possible(&self, over: &[(SumIndex, i64)]) -> bool {
-        over.iter()
-            .all(|(sum, over)| self.sums[*sum].unknown.has(*over))
+    /// Returns true if indeterminate changes can account for each entry of `excess`, taken
+    /// separately.
+    fn is_each_possible(&self, excess: &[(SumIndex, i64)]) -> bool {
+        excess
+            .iter()
+            .all(|(sum, excess)| self.sums[*sum].indeterminate.has(*excess))
     }
 
-    /// How many were changed, and no final read has them; but for what shows that a node serves.
-    fn unread(&self) -> usize {
-        let reads = self.final_reads.iter().flat_map(|read| &read.seen);
-        let read: BTreeSet<SumIndex> = reads.map(|(sum, _)| *sum).collect();
-        let is_probe = |name: &str| {
-            let key = name.strip_prefix('k').and_then(|key| key.parse().ok());
-            key.is_some_and(|key: u64| key >= FREE)
+    /// Returns the number of sums that were changed but are not in `read`, excluding those of
+    /// probes.
+    fn count_unread(&self, read: &BTreeSet<SumIndex>) -> usize {
+        let is_probe = |name: &SumName| match name {
+            SumName::Counter(key) => key.parse().is_ok_and(|key: u64| key >= RESERVED_KEYS),
+            SumName::Account(_) => false,
         };
         let is_unread = |(index, sum): &(SumIndex, &Sum)| {
             !sum.changes.is_empty() && !read.contains(index) && !is_probe(&sum.name)
         };
         self.sums.iter().enumerate().filter(is_unread).count()
+    }
+
+    /// Returns the facts of the acknowledged change at `index`.
+    fn change_facts(&self, index: usize) -> SumChange {
+        let change = &self.changes[index];
+        let deltas = change.added.iter();
+        SumChange {
+            deltas: deltas
+                .map(|(sum, delta)| (self.sums[*sum].name.clone(), *delta))
+                .collect(),
+            write: (&change.acknowledgement).into(),
+        }
     }
 }
 
@@ -212,16 +254,16 @@ mod tests {
     use super::*;
     use crate::check::{Axis, DEFAULT_BUDGET};
     use crate::request::Request;
-    use crate::samples::history;
+    use crate::samples::{history, rendered};
     use crate::{Key, WorkloadName};
-    use ordeal_checker::verdict::Validity;
+    use ordeal_checker::finding::Validity;
     use serde_json::json;
 
-    /// What is said of the counter to which these were added, acknowledged or not, and that is read
-    /// at the end by two nodes.
-    fn judged(adds: &[(i64, bool)], last: i64) -> Finding {
-        let add = |(delta, is_known): &(i64, bool)| {
-            let result = is_known.then_some(Value::Null);
+    /// Checks a history that makes the additions `adds`, each acknowledged or indeterminate, and
+    /// ends with two final reads of `last`.
+    fn check_counter(adds: &[(i64, bool)], last: i64) -> Finding {
+        let add = |(delta, is_acknowledged): &(i64, bool)| {
+            let result = is_acknowledged.then_some(Value::Null);
             (1, Request::of("add", Key(1), *delta), result, "")
         };
         let read = || Request::of("read", Key(1), Value::Null);
@@ -231,11 +273,11 @@ mod tests {
     }
 
     fn finding(name: &str, events: &[Event]) -> Finding {
-        let load = name.parse::<WorkloadName>().unwrap().build(2);
-        let mut checks = load.checks().into_iter();
+        let workload = name.parse::<WorkloadName>().unwrap().build(2);
+        let mut checks = workload.checks().into_iter();
         let sums = checks.find(|check| check.axis() == Axis::Durability);
-        let judged = sums.unwrap().run(events, &DEFAULT_BUDGET);
-        judged.unwrap().finding.into()
+        let result = sums.unwrap().run(events, &DEFAULT_BUDGET);
+        result.unwrap().finding
     }
 
     fn anomalies(finding: &Finding) -> Vec<(&str, &[u64])> {
@@ -245,29 +287,25 @@ mod tests {
     }
 
     #[test]
-    fn the_one_addition_that_is_missing_is_told_with_who_had_it() {
-        let lost = judged(&[(5, true), (3, true), (9, true)], 14);
+    fn single_lost_addition_is_identified() {
+        let lost = check_counter(&[(5, true), (3, true), (9, true)], 14);
         assert_eq!(anomalies(&lost), [("lost_write", &[2, 6, 8][..])]);
         assert_eq!(
-            lost.anomalies[0].message,
-            "3 added to k1 was acknowledged to p1 at 3.000000 s by n1 in term 3, and is missing: \
-             the final read of n1 at 6.000000 s, and one other, has 14 in k1, where what was \
-             acknowledged makes 17"
+            (lost.counts.lost, lost.counts.acknowledged),
+            (Some(1), Some(3))
         );
-        assert_eq!(
-            lost.summary,
-            "2 of 2 final reads of counters have another sum"
-        );
+        assert_eq!(lost.details["wrong_reads"], 2);
+        insta::assert_snapshot!(rendered(&lost));
     }
 
     #[test]
-    fn a_lost_transfer_is_no_part_of_those_that_nobody_knows_of() {
+    fn indeterminate_transfers_do_not_hide_a_loss() {
         let transfer = |from: u64, to: u64| {
-            let asked = json!({"from": from, "to": to, "amount": 5});
-            Request::whole("transfer", asked)
+            let argument = json!({"from": from, "to": to, "amount": 5});
+            Request::keyless("transfer", argument)
         };
         let balances: serde_json::Map<_, _> = (0..8).map(|n| (n.to_string(), json!(100))).collect();
-        let read = Request::whole("read", Value::Null);
+        let read = Request::keyless("read", Value::Null);
         let lost = finding(
             "bank",
             &history(&[
@@ -282,55 +320,60 @@ mod tests {
     }
 
     #[test]
-    fn a_counter_that_nobody_read_at_the_end_may_have_lost_something() {
+    fn unread_counter_makes_the_result_unknown() {
         let add = |key| (1, Request::of("add", Key(key), 5), Some(Value::Null), "");
         let read = Request::of("read", Key(1), Value::Null);
         let half = [
             add(1),
             add(2),
-            add(FREE + 31),
+            add(RESERVED_KEYS + 31),
             (8, read, Some(json!(5)), "final"),
         ];
         let half = finding("counter", &history(&half));
         assert_eq!(half.validity, Validity::Unknown);
-        assert!(
-            half.summary
-                .starts_with("1 counter was changed and not read")
+        assert_eq!(
+            half.details.fields(),
+            &json!({"type": "unread", "object": "counter", "count": 1})
         );
     }
 
     #[test]
-    fn the_fewest_that_explain_a_sum_are_told() {
-        let lost = judged(&[(1, true), (10, true), (100, true), (1000, true)], 1001);
+    fn smallest_explanation_is_reported() {
+        let lost = check_counter(&[(1, true), (10, true), (100, true), (1000, true)], 1001);
         let events = [("lost_write", &[4, 8, 10][..]), ("lost_write", &[2, 8, 10])];
         assert_eq!(anomalies(&lost), events);
     }
 
     #[test]
-    fn who_may_have_been_lost_is_told_with_the_others_the_newest_first() {
-        let lost = judged(&[(3, true); 9], 24);
+    fn ambiguous_loss_lists_candidates_newest_first() {
+        let lost = check_counter(&[(3, true); 9], 24);
         assert_eq!(
             anomalies(&lost),
             [("wrong_sum", &[18, 20, 16, 14, 12, 10, 8][..])]
         );
-        let message = &lost.anomalies[0].message;
-        let words = "any of these may be missing, or an older one: 3 added to k1, acknowledged to \
-                     p1 at 17.000000 s by n1 in term 3; 3 added";
-        assert!(message.contains(words), "{message}");
-        let duplicated = judged(&[(3, true), (4, true)], 11);
+        let missing = &lost.anomalies[0].details["suspects"]["missing"];
+        assert_eq!(missing["has_more"], true);
+        assert_eq!(missing["sets"][0][0]["write"]["at"], 17_000_000_000_u64);
+        let duplicated = check_counter(&[(3, true), (4, true)], 11);
         assert_eq!(anomalies(&duplicated), [("wrong_sum", &[4, 6, 2][..])]);
-        assert!(
-            duplicated.anomalies[0]
-                .message
-                .contains("may be there twice")
+        let suspects = &duplicated.anomalies[0].details["suspects"];
+        assert_eq!(
+            suspects["duplicated"]["sets"][0][0]["deltas"],
+            json!([[{"counter": "1"}, 4]])
         );
-        let nothing = judged(&[(3, true), (4, true)], 1_000);
+        let nothing = check_counter(&[(3, true), (4, true)], 1_000);
         assert_eq!(anomalies(&nothing), [("wrong_sum", &[4, 6][..])]);
+        let indeterminate = check_counter(&[(5, true), (4, false)], 7);
+        insta::assert_snapshot!(
+            [&lost, &duplicated, &nothing, &indeterminate]
+                .map(rendered)
+                .join("\n\n")
+        );
     }
 
     #[test]
-    fn a_single_change_is_found_however_much_else_is_wrong() {
-        // Of each of many counters six of forty additions are missing, and of the last one.
+    fn single_loss_is_found_after_the_budget_is_exhausted() {
+        // Each of 50 counters lacks six of its 40 additions. The last counter lacks only one.
         let mut lines = Vec::new();
         let mut count = |key: u64, missing: i64| {
             let add = |delta: i64| Request::of("add", Key(key), 1_i64 << delta);
@@ -350,20 +393,25 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_knows_of_is_there_as_a_whole_or_not_at_all() {
-        let validity = |last| judged(&[(5, true), (3, true), (4, false)], last).validity;
+    fn indeterminate_addition_is_all_or_nothing() {
+        let validity = |last| check_counter(&[(5, true), (3, true), (4, false)], last).validity;
         assert_eq!([8, 12].map(validity), [Validity::Valid; 2]);
         assert_eq!([5, 9].map(validity), [Validity::Invalid; 2]);
     }
 
     #[test]
-    fn a_lost_transfer_is_told_once_for_both_of_its_accounts() {
+    fn lost_transfer_is_reported_once() {
         let transfer = |from: u64, amount: i64| {
-            let asked = json!({"from": from, "to": 7, "amount": amount});
-            (1, Request::whole("transfer", asked), Some(Value::Null), "")
+            let argument = json!({"from": from, "to": 7, "amount": amount});
+            (
+                1,
+                Request::keyless("transfer", argument),
+                Some(Value::Null),
+                "",
+            )
         };
         let balances = json!({"0": 95, "1": 100, "7": 105});
-        let read = Request::whole("read", Value::Null);
+        let read = Request::keyless("read", Value::Null);
         let lines = [
             transfer(0, 5),
             transfer(1, 4),
@@ -371,10 +419,24 @@ mod tests {
         ];
         let lost = finding("bank", &history(&lines));
         assert_eq!(anomalies(&lost), [("lost_write", &[2, 4][..])]);
-        let message = &lost.anomalies[0].message;
-        assert!(
-            message.starts_with("4 moved from account 1 to account 7 was"),
-            "{message}"
-        );
+        assert_eq!(lost.counts.lost, Some(1));
+        insta::assert_snapshot!(rendered(&lost));
+    }
+
+    #[test]
+    fn later_read_must_keep_an_indeterminate_addition() {
+        let read = |sum: i64| {
+            (
+                8,
+                Request::of("read", Key(1), ()),
+                Some(json!(sum)),
+                "final",
+            )
+        };
+        let add = |delta: i64, result| (1, Request::of("add", Key(1), delta), result, "");
+        let lines = [add(5, Some(Value::Null)), add(4, None), read(9), read(5)];
+        let finding = finding("counter", &history(&lines));
+        assert_eq!(anomalies(&finding), [("wrong_sum", &[6, 4][..])]);
+        insta::assert_snapshot!(rendered(&finding));
     }
 }

@@ -1,22 +1,24 @@
-//! Does every holder keep its lock until it releases it, and not longer?
+//! Durability of locks: an acknowledged acquisition or release must not be undone.
 
-use super::is_refused;
+use super::{anomaly, is_refused};
 use crate::check::{CheckResult, Checker, HistoryError};
-use crate::durability::{Acknowledgement, Acknowledgers, were};
-use crate::finding::{Conclusion, anomaly};
+use crate::durability::{Acknowledgement, Acknowledgers};
+use crate::facts::{Inconclusive, LockViolation, Summary};
+use crate::finding::{Conclusion, count_writes};
 use crate::pairing::{Operation, Pairing};
-use crate::window::FREE;
+use crate::window::RESERVED_KEYS;
 use ordeal_checker::budget::Budget;
+use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::{Event, EventKind};
-use ordeal_checker::verdict::Anomaly;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Asks who had a lock at the end, and who had released it.
+/// Creates a checker that finds locks lost before their release, and releases that were undone.
 pub(super) fn lock_durability() -> Box<dyn Checker> {
-    Box::new(LockDurabilityJudge::default())
+    Box::new(LockDurabilityChecker::default())
 }
 
+const LOST_LOCK: &str = "lost_lock";
 const LOST_RELEASE: &str = "lost_release";
 
 fn key_of(invocation: &Event) -> String {
@@ -24,7 +26,7 @@ fn key_of(invocation: &Event) -> String {
     key.map_or(String::new(), Value::to_string)
 }
 
-/// A lock that somebody certainly has.
+/// A lock that is known to be held.
 struct HeldLock {
     key: String,
     token: Value,
@@ -32,29 +34,31 @@ struct HeldLock {
 }
 
 #[derive(Default)]
-struct LockDurabilityJudge {
+struct LockDurabilityChecker {
     pairing: Pairing,
     acknowledgers: Acknowledgers,
-    /// By holder.
+    /// The held locks, by holder.
     held: BTreeMap<u64, HeldLock>,
-    /// Those of them that are about to be released.
+    /// The locks whose release is in flight, by holder.
     releasing: BTreeMap<u64, HeldLock>,
     released: usize,
-    /// By holder, who was told so.
+    /// The acknowledged releases, by holder.
     releases: BTreeMap<u64, Acknowledgement>,
-    /// Whether somebody asked at the end for what is held still.
-    is_settled: bool,
+    /// The invocation indices of the releases that were tested by releasing again.
+    retested: BTreeSet<u64>,
+    /// Whether the history has a final phase, in which every held lock should be tested.
+    has_final_phase: bool,
     lost: Vec<Anomaly>,
 }
 
-impl Checker for LockDurabilityJudge {
+impl Checker for LockDurabilityChecker {
     fn observe(&mut self, _: usize, event: &Event) -> Result<(), HistoryError> {
         if event.kind == EventKind::Invoke && event.f == "release" {
             let holder = event.value.as_u64();
             let held = holder.and_then(|holder| self.held.remove_entry(&holder));
             self.releasing.extend(held);
         }
-        if let Some(operation) = self.pairing.see(event.clone()) {
+        if let Some(operation) = self.pairing.observe(event.clone()) {
             self.record(&operation);
         }
         Ok(())
@@ -62,82 +66,85 @@ impl Checker for LockDurabilityJudge {
 
     fn finish(self: Box<Self>, _: &Budget) -> CheckResult {
         let released = self.released;
-        // Nobody asks for those that only show that a node serves.
-        let is_worker = |held: &&HeldLock| held.key.parse().is_ok_and(|key: u64| key < FREE);
+        // The final phase does not test the locks that probes use.
+        let is_worker =
+            |held: &&HeldLock| held.key.parse().is_ok_and(|key: u64| key < RESERVED_KEYS);
         let held = self.held.values().filter(is_worker).count();
-        let doubt = match released {
-            0 => Some("no lock was taken and released".to_owned()),
-            _ if self.is_settled && held > 0 => Some(format!(
-                "{} held at the end, and nobody asked whether it is",
-                were(held, "lock")
-            )),
+        let inconclusive = match released {
+            0 => Some(Inconclusive::NoLockReleased),
+            _ if self.has_final_phase && held > 0 => {
+                Some(Inconclusive::LocksUntested { count: held })
+            }
             _ => None,
         };
+        let [lost_locks, lost_releases] =
+            [LOST_LOCK, LOST_RELEASE].map(|kind| count_writes(&self.lost, kind));
+        let (acquisitions, releases) = (released + lost_locks, self.retested.len());
         let conclusion = Conclusion {
             check: "lost_locks",
-            invalid: self.losses(),
-            doubt,
-            valid: format!("each of {released} locks was its holder's until the release"),
+            summary: Summary::Locks {
+                acquisitions,
+                lost_locks,
+                releases,
+                lost_releases,
+            },
+            inconclusive,
+            anomalies: self.lost,
             statistics: &[("released", released)],
         };
-        ordeal_checker::finding::Finding::from(conclusion.with(self.lost)).into()
+        conclusion
+            .into_durability_finding(acquisitions + releases, lost_locks + lost_releases)
+            .into()
     }
 }
 
-impl LockDurabilityJudge {
-    /// How many locks were lost, and how many releases.
-    fn losses(&self) -> String {
-        let is_release = |anomaly: &&Anomaly| anomaly.kind == LOST_RELEASE;
-        let releases = self.lost.iter().filter(is_release).count();
-        let locks = self.lost.len() - releases;
-        let of_locks = (locks > 0).then(|| {
-            let all = locks + self.released;
-            format!("{locks} of {all} locks were lost before their release")
-        });
-        let of_releases =
-            (releases > 0).then(|| format!("{releases} of {} releases were lost", self.released));
-        let all = of_locks.into_iter().chain(of_releases);
-        all.collect::<Vec<_>>().join("; ")
-    }
-
-    /// A lock was released that had been released.
-    fn released_again(&mut self, holder: u64, operation: &Operation) {
+impl LockDurabilityChecker {
+    /// Records a release by a holder that is not known to hold the lock. If that holder had already
+    /// released it and this release succeeds too, the first release was lost.
+    fn record_repeated_release(&mut self, holder: u64, operation: &Operation) {
         let invocation = &operation.invocation;
-        let is_held = |completion: &&Event| !is_refused(completion);
-        let (Some(release), Some(completion)) = (
-            self.releases.get(&holder),
-            operation.success().filter(is_held),
-        ) else {
+        let (Some(release), Some(completion)) = (self.releases.get(&holder), operation.success())
+        else {
             return;
         };
-        let key = format!("k{}", key_of(invocation));
-        let (node, at) = (operation.node().unwrap_or("a node"), completion.time);
-        let message = format!(
-            "the release of the lock {key} under the name {holder} was {release}, and {node} \
-             released it again at {at}: it was held still"
-        );
-        let events = [release.index, invocation.index];
-        let lost = anomaly(LOST_RELEASE, Some(key), message, &events);
-        self.lost.push(lost);
+        self.retested.insert(release.index);
+        if is_refused(completion) {
+            return;
+        }
+        let violation = LockViolation::LostRelease {
+            holder,
+            release: release.into(),
+            node: operation.node().map(Into::into),
+            at: completion.time,
+        };
+        let anomaly = anomaly(LOST_RELEASE, invocation, violation);
+        self.lost
+            .push(anomaly.with_events([release.index, invocation.index]));
     }
 
     fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
-        self.is_settled |= operation.is_final();
+        self.has_final_phase |= operation.is_final();
         let Some(holder) = invocation.value.as_u64() else {
             return;
         };
         match (invocation.f.as_str(), operation.success()) {
-            ("acquire", Some(completion)) => self.acquired(holder, operation, &completion.value),
+            ("acquire", Some(completion)) => {
+                self.record_acquisition(holder, operation, &completion.value);
+            }
             ("release", completion) => {
                 let Some(held) = self.releasing.remove(&holder) else {
-                    return self.released_again(holder, operation);
+                    return self.record_repeated_release(holder, operation);
                 };
                 match completion {
                     Some(completion) if is_refused(completion) => {
-                        let node = invocation.node.as_deref().unwrap_or("a node");
-                        let why = format!("{node} said at {} that it is not held", completion.time);
-                        self.lose(&held, &why, invocation.index);
+                        let violation = LockViolation::Forgotten {
+                            token: held.token.clone(),
+                            acquire: (&held.acknowledgement).into(),
+                            node: invocation.node.clone(),
+                            at: completion.time,
+                        };
+                        self.record_loss(&held, invocation, violation);
                     }
                     Some(_) => {
                         self.released += 1;
@@ -146,7 +153,7 @@ impl LockDurabilityJudge {
                             .extend(release.map(|release| (holder, release)));
                     }
                     None if operation.has_failed() => drop(self.held.insert(holder, held)),
-                    // Nobody knows whether it was released.
+                    // The release is indeterminate, so the lock can no longer be checked.
                     None => {}
                 }
             }
@@ -154,17 +161,22 @@ impl LockDurabilityJudge {
         }
     }
 
-    fn acquired(&mut self, holder: u64, operation: &Operation, token: &Value) {
+    fn record_acquisition(&mut self, holder: u64, operation: &Operation, token: &Value) {
         let invocation = &operation.invocation;
         let key = key_of(invocation);
         self.releases.remove(&holder);
-        // Once everybody has stopped, who has a lock has it until it is asked to release it.
+        // The workers have stopped, so a lock that is still held must not be granted again.
         if operation.is_final() {
-            let its = |_: &u64, held: &mut HeldLock| held.key == key;
-            let lost: Vec<_> = self.held.extract_if(.., its).collect();
+            let is_same_lock = |_: &u64, held: &mut HeldLock| held.key == key;
+            let lost: Vec<_> = self.held.extract_if(.., is_same_lock).collect();
             for (_, held) in lost {
-                let why = format!("{} got it at {}", invocation.process, invocation.time);
-                self.lose(&held, &why, invocation.index);
+                let violation = LockViolation::Regranted {
+                    token: held.token.clone(),
+                    acquire: (&held.acknowledgement).into(),
+                    process: invocation.process,
+                    at: invocation.time,
+                };
+                self.record_loss(&held, invocation, violation);
             }
         }
         if let Some(acknowledgement) = Acknowledgement::of(operation, &mut self.acknowledgers) {
@@ -177,15 +189,11 @@ impl LockDurabilityJudge {
         }
     }
 
-    fn lose(&mut self, held: &HeldLock, why: &str, event: u64) {
-        let (key, token, acknowledgement) = (&held.key, &held.token, &held.acknowledgement);
-        let message = format!(
-            "the lock k{key}, with the token {token}, was {acknowledgement} and never released, \
-             and {why}"
-        );
-        let events = [acknowledgement.index, event];
-        let lost = anomaly("lost_lock", Some(format!("k{key}")), message, &events);
-        self.lost.push(lost);
+    /// Records that `invocation`, an operation on the lock `held`, shows that it was lost.
+    fn record_loss(&mut self, held: &HeldLock, invocation: &Event, violation: LockViolation) {
+        let anomaly = anomaly(LOST_LOCK, invocation, violation);
+        self.lost
+            .push(anomaly.with_events([held.acknowledgement.index, invocation.index]));
     }
 }
 
@@ -193,60 +201,63 @@ impl LockDurabilityJudge {
 mod tests {
     use super::*;
     use crate::Key;
-    use crate::check::run;
+    use crate::check::{DEFAULT_BUDGET, run};
     use crate::request::Request;
-    use crate::samples::history;
-    use ordeal_checker::verdict::{Finding, Validity};
+    use crate::samples::{history, rendered};
+    use ordeal_checker::finding::{Finding, Validity};
     use serde_json::json;
 
-    /// A lock is taken, and perhaps released; what became of it at the end.
-    fn judged(released: Option<Option<Value>>, last: [Option<Value>; 2]) -> Finding {
-        let ask = |f, holder: i64| Request::of(f, Key(1), holder);
+    /// Checks a history that acquires a lock and releases it if `released` is set. `last` has the
+    /// results of a final acquire by another holder and a final release by the first.
+    fn check(released: Option<Option<Value>>, last: [Option<Value>; 2]) -> Finding {
+        let request = |f, holder: i64| Request::of(f, Key(1), holder);
         let [second, release] = last;
-        let mut lines = vec![(1, ask("acquire", 1001), Some(json!(17)), "")];
-        lines.extend(released.map(|result| (1, ask("release", 1001), result, "")));
-        // Whoever is refused has no answer here, which comes to the same.
-        lines.push((8, ask("acquire", 2001), second, "final"));
-        lines.push((9, ask("release", 1001), release, "final"));
-        let judged = run(lock_durability(), &history(&lines), &DEFAULT_BUDGET);
-        judged.unwrap().finding
+        let mut lines = vec![(1, request("acquire", 1001), Some(json!(17)), "")];
+        lines.extend(released.map(|result| (1, request("release", 1001), result, "")));
+        // An indeterminate acquire stands in for a failed one; this checker ignores both.
+        lines.push((8, request("acquire", 2001), second, "final"));
+        lines.push((9, request("release", 1001), release, "final"));
+        let result = run(lock_durability(), &history(&lines), &DEFAULT_BUDGET);
+        result.unwrap().finding
     }
 
     #[test]
-    fn a_lock_that_is_never_released_is_there_at_the_end_or_lost() {
-        let kept = judged(None, [None, Some(Value::Null)]);
+    fn unreleased_lock_must_still_be_held() {
+        let kept = check(None, [None, Some(Value::Null)]);
         assert_eq!(kept.validity, Validity::Valid, "{kept:?}");
-        let gone = judged(None, [None, Some(json!(false))]);
+        let gone = check(None, [None, Some(json!(false))]);
         assert_eq!(gone.anomalies[0].events, [0, 4]);
-        let taken = judged(None, [Some(json!(18)), Some(json!(false))]);
-        assert_eq!(taken.anomalies.len(), 1, "it is told once");
-        assert_eq!(
-            taken.anomalies[0].message,
-            "the lock k1, with the token 17, was acknowledged to p1 at 1.000000 s by n1 in term 3 \
-             and never released, and p8 got it at 2.000000 s"
-        );
+        let taken = check(None, [Some(json!(18)), Some(json!(false))]);
+        assert_eq!(taken.anomalies.len(), 1, "the loss is reported once");
+        assert_eq!(gone.anomalies[0].details["type"], "forgotten");
+        assert_eq!(taken.anomalies[0].details["type"], "regranted");
+        insta::assert_snapshot!([&kept, &gone, &taken].map(rendered).join("\n\n"));
     }
 
     #[test]
-    fn a_release_is_lost_where_the_lock_is_held_afterwards() {
-        let ask = |f, holder: i64| Request::of(f, Key(1), holder);
+    fn second_successful_release_shows_a_lost_release() {
+        let request = |f, holder: i64| Request::of(f, Key(1), holder);
         for (again, lost) in [(json!(false), None), (Value::Null, Some(LOST_RELEASE))] {
             let history = history(&[
-                (1, ask("acquire", 1001), Some(json!(17)), ""),
-                (1, ask("release", 1001), Some(Value::Null), ""),
-                (8, ask("release", 1001), Some(again), "final"),
+                (1, request("acquire", 1001), Some(json!(17)), ""),
+                (1, request("release", 1001), Some(Value::Null), ""),
+                (8, request("release", 1001), Some(again), "final"),
             ]);
-            let judged = run(lock_durability(), &history, &DEFAULT_BUDGET).unwrap();
-            let anomalies = judged.finding.anomalies;
-            assert_eq!(anomalies.first().map(|one| one.kind.as_str()), lost);
-            let is_told = judged.finding.summary == "1 of 1 releases were lost";
-            assert_eq!(is_told, lost.is_some(), "{}", judged.finding.summary);
+            let finding = run(lock_durability(), &history, &DEFAULT_BUDGET)
+                .unwrap()
+                .finding;
+            assert_eq!(finding.anomalies.first().map(|one| one.kind.as_str()), lost);
+            assert_eq!(finding.counts.lost, Some(lost.is_some().into()));
+            assert_eq!(finding.counts.acknowledged, Some(2));
+            if lost.is_some() {
+                insta::assert_snapshot!(rendered(&finding));
+            }
         }
     }
 
     #[test]
-    fn a_lock_of_which_nobody_knows_whether_it_was_released_may_be_anybodys() {
-        let perhaps = judged(Some(None), [Some(json!(18)), Some(json!(false))]);
-        assert_eq!(perhaps.anomalies, []);
+    fn indeterminate_release_allows_a_new_holder() {
+        let finding = check(Some(None), [Some(json!(18)), Some(json!(false))]);
+        assert_eq!(finding.anomalies, []);
     }
 }

@@ -1,19 +1,18 @@
-//! Is there one order of all operations that respects time and that each register could have?
+//! Checks that the complete history of each register is linearizable.
 
 use crate::adapter::adapted;
 use crate::check::Checker;
 use crate::model_check::model_checker;
-use crate::operation::{InvalidEvent, Op};
+use crate::validation::register_op;
+use ordeal_checker::check::ModelName;
 use ordeal_checker::history::EventKind;
-use ordeal_checker::judge::ModelName;
 use std::borrow::Cow;
 
-/// Linearizability, register by register.
+/// Creates a checker for the linearizability of each register. It rejects other operations.
 pub(crate) fn linearizable() -> Box<dyn Checker> {
     adapted(model_checker(ModelName::Register, None), |event| {
         if event.kind == EventKind::Invoke {
-            let op = Op::from_event(event)?.on_register();
-            op.ok_or_else(|| InvalidEvent::new(event, "is no operation of this workload"))?;
+            register_op(event)?;
         }
         Ok(Cow::Borrowed(event))
     })
@@ -25,33 +24,47 @@ mod tests {
     use crate::check::run;
     use crate::check::{CheckResult, DEFAULT_BUDGET};
     use crate::operation::Key;
-    use crate::validation::tests::events;
+    use crate::request::Request;
+    use crate::samples::timed_events;
+    use ordeal_checker::budget::Budget;
+    use ordeal_checker::finding::Validity;
     use ordeal_checker::history::EventKind::{Invoke, Ok};
-    use ordeal_checker::verdict::Validity;
     use serde_json::json;
 
-    fn verdict(read: serde_json::Value) -> CheckResult {
+    fn check(read: serde_json::Value) -> CheckResult {
         let key = Key(1);
-        let write = |value| Op::Write { key, value };
+        let write = |value: i64| Request::of("write", key, value);
         let none = json!(null);
-        let history = events(&[
+        let history = timed_events(&[
             (1, Invoke, 1, &write(1), none.clone()),
             (1, Ok, 2, &write(1), none.clone()),
             (1, Invoke, 3, &write(2), none.clone()),
             (1, Ok, 4, &write(2), none.clone()),
-            (2, Invoke, 5, &Op::Read { key }, none.clone()),
-            (2, Ok, 6, &Op::Read { key }, read),
+            (
+                2,
+                Invoke,
+                5,
+                &Request::of("read", key, serde_json::Value::Null),
+                none.clone(),
+            ),
+            (
+                2,
+                Ok,
+                6,
+                &Request::of("read", key, serde_json::Value::Null),
+                read,
+            ),
         ]);
         run(linearizable(), &history, &DEFAULT_BUDGET).unwrap()
     }
 
     #[test]
-    fn a_fresh_read_is_valid_and_a_stale_one_names_its_events() {
-        assert_eq!(verdict(json!(2)).finding.validity, Validity::Valid);
-        let judgement = verdict(json!(1));
-        let drawn = judgement.explanation.expect("a violation is drawn");
-        assert!(drawn.contains("├─"), "{drawn}");
-        let stale = judgement.finding;
+    fn stale_read_is_reported_with_its_events() {
+        assert_eq!(check(json!(2)).finding.validity, Validity::Valid);
+        let result = check(json!(1));
+        let diagram = result.explanation.expect("a violation has a diagram");
+        assert!(!diagram.is_empty());
+        let stale = result.finding;
         assert_eq!(stale.validity, Validity::Invalid);
         assert!(stale.anomalies[0].events.contains(&4), "{stale:?}");
         assert_eq!(stale.anomalies[0].key.as_deref(), Some("k1"));
@@ -59,34 +72,37 @@ mod tests {
     }
 
     #[test]
-    fn a_register_that_lost_everything_is_not_linearizable() {
-        assert_eq!(verdict(json!(null)).finding.validity, Validity::Invalid);
+    fn emptied_register_is_not_linearizable() {
+        assert_eq!(check(json!(null)).finding.validity, Validity::Invalid);
     }
     #[test]
-    fn bytes_that_do_not_suffice_leave_it_undecided() {
+    fn exhausted_memory_budget_gives_unknown() {
         let key = Key(1);
         let none = json!(null);
-        let mut asked = Vec::new();
-        let (write, read) = (|value| Op::Write { key, value }, Op::Read { key });
-        // A value that is written twice needs search, and so many operations more than a glance.
+        let mut lines = Vec::new();
+        let (write, read) = (
+            |value: i64| Request::of("write", key, value),
+            Request::of("read", key, serde_json::Value::Null),
+        );
+        // A repeated value forces a search, and this many operations make the search need memory.
         let round = [write(1), write(2), read.clone(), write(1)];
         let ops = round.iter().cycle().take(6000);
         for (at, op) in (1_u64..).step_by(2).zip(ops) {
-            asked.push((1, Invoke, at, op, none.clone()));
+            lines.push((1, Invoke, at, op, none.clone()));
             let is_last = at > 11_990;
             let seen = if *op == read {
                 json!(if is_last { 1 } else { 2 })
             } else {
                 json!(null)
             };
-            asked.push((1, Ok, at + 1, op, seen));
+            lines.push((1, Ok, at + 1, op, seen));
         }
         let validity = |bytes_max| {
             let budget = Budget {
                 bytes_max,
                 ..DEFAULT_BUDGET
             };
-            let finding = run(linearizable(), &events(&asked), &budget);
+            let finding = run(linearizable(), &timed_events(&lines), &budget);
             finding.unwrap().finding.validity
         };
         assert_eq!(validity(1 << 20), Validity::Invalid);

@@ -1,27 +1,28 @@
-//! Runs without a cluster: clients of a system that is a plain value, and may make one mistake.
+//! Simulates a run against a workload's reference model, optionally with one injected misbehavior.
 
 use ordeal_checker::history::{Event, EventKind, Outcome, Process, Reason, Time};
-use ordeal_workloads::catalogue::Mistake;
-use ordeal_workloads::{Axis, Generator, Key, Request, Workload, WorkloadName, seed};
+use ordeal_workloads::catalogue::Misbehavior;
+use ordeal_workloads::workload::{Generator, Workload};
+use ordeal_workloads::{Axis, Key, Request, WorkloadName, seed};
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 pub(crate) const WORKERS: u32 = 5;
-/// Steps of a history: about a third are invocations.
+/// The number of simulation steps in a run. About a third of them are invocations.
 const STEPS: usize = 150;
-/// Of one in so many steps nobody hears what came of the request.
-const UNKNOWN: u32 = 20;
+/// A pending request times out in one of this many steps.
+const TIMEOUT_ONE_IN: u32 = 20;
 
-/// What a worker has asked, and what came of it so far.
+/// A request in flight.
 struct PendingRequest {
     request: Request,
     process: u64,
-    /// The answer, once it happened.
-    answer: Option<Result<Value, ()>>,
-    /// Whether its client surely hears of it.
-    is_heard: bool,
+    /// The result, once the system has applied or declined the request.
+    response: Option<Result<Value, ()>>,
+    /// Whether the response is guaranteed to reach the client.
+    is_delivered: bool,
 }
 
 struct Worker {
@@ -30,78 +31,83 @@ struct Worker {
     pending: Option<PendingRequest>,
 }
 
-/// A run of a workload, and what it has left.
+/// A simulated run and its history.
 pub(crate) struct Run<'a> {
     name: WorkloadName,
-    load: &'a dyn Workload,
-    /// What the system holds, and has held.
-    held: Value,
+    workload: &'a dyn Workload,
+    /// The current state of the system. `past` has every state so far.
+    state: Value,
     past: Vec<Value>,
     rng: ChaCha8Rng,
     pub(crate) events: Vec<Event>,
     workers: Vec<Worker>,
-    /// Requests that nobody waits for, and that may still happen.
-    astray: Vec<Request>,
-    /// Writes that are acknowledged.
+    /// Requests that timed out before they were applied, and may still take effect.
+    delayed: Vec<Request>,
+    /// The requests that succeeded.
     acknowledged: Vec<Request>,
     used: BTreeSet<Key>,
-    /// The mistake that the system is to make at work, not before there are so many events.
-    due: Option<(Mistake, usize)>,
-    /// The axis on which the mistake that it has made shows.
+    /// The misbehavior to inject in the main phase, and the number of events that must precede it.
+    due: Option<(Misbehavior, usize)>,
+    /// The category that should detect the misbehavior, once it has been injected.
     pub(crate) shown_on: Option<Axis>,
 }
 
 impl<'a> Run<'a> {
-    /// One in which the system is right, but for that mistake.
+    /// Simulates a complete run in which the system is correct except for `misbehavior`.
     pub(crate) fn new(
-        (name, load): (WorkloadName, &'a dyn Workload),
+        (name, workload): (WorkloadName, &'a dyn Workload),
         seed: u64,
-        mistake: Option<Mistake>,
+        misbehavior: Option<Misbehavior>,
     ) -> Self {
         let worker = |number| Worker {
-            requests: load.generator(seed, number),
+            requests: workload.generator(seed, number),
             process: u64::from(number),
             pending: None,
         };
         let mut rng = seed::derive(seed, "run", 0);
-        let due = mistake.map(|mistake| (mistake, rng.random_range(0..STEPS / 2)));
-        let is_at_work = |(mistake, _): &(Mistake, usize)| {
-            matches!(mistake, Mistake::OldAnswer | Mistake::SecondWrite)
+        let due = misbehavior.map(|misbehavior| (misbehavior, rng.random_range(0..STEPS / 2)));
+        let is_in_main_phase = |(misbehavior, _): &(Misbehavior, usize)| {
+            matches!(
+                misbehavior,
+                Misbehavior::OldAnswer | Misbehavior::SecondWrite
+            )
         };
         let mut run = Run {
             name,
-            load,
-            held: Value::Null,
+            workload,
+            state: Value::Null,
             past: vec![Value::Null],
             rng,
             events: Vec::new(),
             workers: (0..WORKERS).map(worker).collect(),
-            astray: Vec::new(),
+            delayed: Vec::new(),
             acknowledged: Vec::new(),
             used: BTreeSet::new(),
-            due: due.filter(is_at_work),
+            due: due.filter(is_in_main_phase),
             shown_on: None,
         };
-        run.work();
-        run.rest();
-        if let Some(mistake @ (Mistake::LostWrite | Mistake::OldLastAnswer)) = mistake {
-            let now = run.forget_change(mistake);
-            // One node has missed the last change, and the others have it.
-            if mistake == Mistake::OldLastAnswer {
+        run.run_main_phase();
+        run.complete_pending();
+        if let Some(misbehavior @ (Misbehavior::LostWrite | Misbehavior::OldLastAnswer)) =
+            misbehavior
+        {
+            let now = run.lose_write(misbehavior);
+            // One node has missed the last change, but the others have it.
+            if misbehavior == Misbehavior::OldLastAnswer {
                 run.end();
-                run.held = now;
+                run.state = now;
             }
         }
         run.end();
         run
     }
 
-    /// Where it shows that the system has answered this request so.
-    fn finds(&self, mistake: Mistake, request: &Request) -> Option<Axis> {
-        let asked = self.event(EventKind::Invoke, 0, request, request.value.clone());
-        let part = self.load.part_of(&asked);
+    /// Returns the category that should detect `misbehavior` if it affects `request`.
+    fn detects(&self, misbehavior: Misbehavior, request: &Request) -> Option<Axis> {
+        let invocation = self.event(EventKind::Invoke, 0, request, request.value.clone());
+        let part = self.workload.part_of(&invocation);
         let part = part.map_or(self.name, |name| name.parse().unwrap());
-        part.finds(mistake)
+        part.detects(misbehavior)
     }
 
     fn event(&self, kind: EventKind, process: u64, request: &Request, value: Value) -> Event {
@@ -126,29 +132,30 @@ impl<'a> Run<'a> {
         self.events.push(self.event(kind, process, request, value));
     }
 
-    /// One worker asks, is served, or hears what came of it.
-    fn step(&mut self, place: usize) {
-        let Some(mut pending) = self.workers[place].pending.take() else {
-            return self.ask(place);
+    /// Advances one worker: it sends a request, the system applies it, or the worker receives the
+    /// response.
+    fn step(&mut self, index: usize) {
+        let Some(mut pending) = self.workers[index].pending.take() else {
+            return self.invoke(index);
         };
-        if !pending.is_heard && self.rng.random_ratio(1, UNKNOWN) {
-            return self.lose_sight(place, pending);
+        if !pending.is_delivered && self.rng.random_ratio(1, TIMEOUT_ONE_IN) {
+            return self.time_out(index, pending);
         }
-        match pending.answer.take() {
+        match pending.response.take() {
             None => {
-                let is_right = self.shown_on.is_none();
-                pending.answer = Some(self.answer(&pending.request).ok_or(()));
-                pending.is_heard |= is_right && self.shown_on.is_some();
-                self.workers[place].pending = Some(pending);
+                let was_correct = self.shown_on.is_none();
+                pending.response = Some(self.respond(&pending.request).ok_or(()));
+                pending.is_delivered |= was_correct && self.shown_on.is_some();
+                self.workers[index].pending = Some(pending);
             }
-            Some(answer) => {
-                let end = answer.as_ref().map_or(EventKind::Fail, |_| EventKind::Ok);
-                let value = answer.clone().unwrap_or_default();
-                let outcome = answer.map_or(Outcome::Fail(Reason::default()), Outcome::Ok);
+            Some(response) => {
+                let end = response.as_ref().map_or(EventKind::Fail, |_| EventKind::Ok);
+                let value = response.clone().unwrap_or_default();
+                let outcome = response.map_or(Outcome::Fail(Reason::default()), Outcome::Ok);
                 let PendingRequest {
                     request, process, ..
                 } = pending;
-                self.workers[place].requests.learn(&request, &outcome);
+                self.workers[index].requests.learn(&request, &outcome);
                 self.record(end, process, &request, value);
                 self.acknowledged
                     .extend((end == EventKind::Ok).then_some(request));
@@ -156,155 +163,157 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn ask(&mut self, place: usize) {
-        let worker = &mut self.workers[place];
+    fn invoke(&mut self, index: usize) {
+        let worker = &mut self.workers[index];
         let (request, process) = (worker.requests.next_request(), worker.process);
         self.used.extend(request.keys());
         self.record(EventKind::Invoke, process, &request, request.value.clone());
-        self.workers[place].pending = Some(PendingRequest {
+        self.workers[index].pending = Some(PendingRequest {
             request,
             process,
-            answer: None,
-            is_heard: false,
+            response: None,
+            is_delivered: false,
         });
     }
 
-    /// What the system answers: what is so, or was so some time ago.
-    fn answer(&mut self, request: &Request) -> Option<Value> {
-        let answer = self.load.apply(&mut self.held, request);
-        if let Some((Mistake::OldAnswer, not_before)) = self.due
+    /// Applies `request` and returns its result, or a result from a past state if a stale response
+    /// is due.
+    fn respond(&mut self, request: &Request) -> Option<Value> {
+        let response = self.workload.apply(&mut self.state, request);
+        if let Some((Misbehavior::OldAnswer, not_before)) = self.due
             && self.shown_on.is_none()
             && self.events.len() > not_before
         {
-            let place = self.rng.random_range(0..self.past.len());
-            let old = self.load.apply(&mut self.past[place].clone(), request);
-            if old.is_some() && old != answer {
-                self.shown_on = self.finds(Mistake::OldAnswer, request);
+            let index = self.rng.random_range(0..self.past.len());
+            let old = self.workload.apply(&mut self.past[index].clone(), request);
+            if old.is_some() && old != response {
+                self.shown_on = self.detects(Misbehavior::OldAnswer, request);
             }
             if self.shown_on.is_some() {
                 return old;
             }
         }
-        self.remember();
-        answer
+        self.save_state();
+        response
     }
 
-    fn remember(&mut self) {
-        if self.past.last() != Some(&self.held) {
-            self.past.push(self.held.clone());
+    fn save_state(&mut self) {
+        if self.past.last() != Some(&self.state) {
+            self.past.push(self.state.clone());
         }
     }
 
-    /// Nobody hears what became of it: it may have happened, may yet happen, or never does.
-    fn lose_sight(&mut self, place: usize, pending: PendingRequest) {
+    /// Times out a request, which may have taken effect, may do so later, or may never.
+    fn time_out(&mut self, index: usize, pending: PendingRequest) {
         let PendingRequest {
             request,
             process,
-            answer,
+            response,
             ..
         } = pending;
-        let end = match (request.is_read(), &answer) {
+        let end = match (request.is_read(), &response) {
             (true, _) | (_, Some(Err(()))) => EventKind::Fail,
-            // A client that looked first knows what it wanted to take, if there was anything.
+            // A client that peeks first knows whether there was an element to remove, and which.
             (_, None | Some(Ok(Value::Null))) if request.takes_one() => EventKind::Fail,
             _ => EventKind::Info,
         };
-        let taken = Some(&answer).filter(|_| request.takes_one() && end == EventKind::Info);
-        let taken = taken.and_then(|answer| answer.clone()?.ok());
+        let taken = Some(&response).filter(|_| request.takes_one() && end == EventKind::Info);
+        let taken = taken.and_then(|response| response.clone()?.ok());
         self.record(end, process, &request, taken.unwrap_or_default());
-        let why = Reason::default();
+        let reason = Reason::default();
         let outcome = match end {
-            EventKind::Fail => Outcome::Fail(why),
-            _ => Outcome::Info(why),
+            EventKind::Fail => Outcome::Fail(reason),
+            _ => Outcome::Info(reason),
         };
-        self.workers[place].requests.learn(&request, &outcome);
+        self.workers[index].requests.learn(&request, &outcome);
         if end == EventKind::Info {
-            self.workers[place].process += u64::from(WORKERS) + 1;
-            self.astray.extend(answer.is_none().then_some(request));
+            self.workers[index].process += u64::from(WORKERS) + 1;
+            self.delayed.extend(response.is_none().then_some(request));
         }
     }
 
-    /// So many steps, and more where the mistake that is due is not made by then.
-    fn work(&mut self) {
+    /// Runs the main phase for `STEPS` steps, and then until the pending misbehavior has been
+    /// injected.
+    fn run_main_phase(&mut self) {
         let mut steps = 0;
         while steps < STEPS || self.due.is_some() && self.shown_on.is_none() {
             steps += 1;
-            if !self.astray.is_empty() && self.rng.random_ratio(1, 10) {
-                let late = self.astray.swap_remove(0);
-                self.load.apply(&mut self.held, &late);
-                self.remember();
+            if !self.delayed.is_empty() && self.rng.random_ratio(1, 10) {
+                let late = self.delayed.swap_remove(0);
+                self.workload.apply(&mut self.state, &late);
+                self.save_state();
             }
-            self.repeat();
-            let place = self.rng.random_range(0..self.workers.len());
-            self.step(place);
+            self.repeat_write();
+            let index = self.rng.random_range(0..self.workers.len());
+            self.step(index);
         }
     }
 
-    /// A write that was sent again is taken for another, where that is the mistake.
-    fn repeat(&mut self) {
-        let Some((Mistake::SecondWrite, not_before)) = self.due else {
+    /// Applies an acknowledged write a second time, if that misbehavior is due.
+    fn repeat_write(&mut self) {
+        let Some((Misbehavior::SecondWrite, not_before)) = self.due else {
             return;
         };
         if self.shown_on.is_some() || self.events.len() < not_before || self.acknowledged.is_empty()
         {
             return;
         }
-        let place = self.rng.random_range(0..self.acknowledged.len());
-        let request = &self.acknowledged[place];
-        let mut after = self.held.clone();
-        if self.load.apply(&mut after, request).is_some() && after != self.held {
-            self.shown_on = self.finds(Mistake::SecondWrite, request);
+        let index = self.rng.random_range(0..self.acknowledged.len());
+        let request = &self.acknowledged[index];
+        let mut after = self.state.clone();
+        if self.workload.apply(&mut after, request).is_some() && after != self.state {
+            self.shown_on = self.detects(Misbehavior::SecondWrite, request);
             if self.shown_on.is_some() {
-                self.held = after;
-                self.remember();
+                self.state = after;
+                self.save_state();
             }
         }
     }
 
-    /// One worker works alone until it has changed something on which that mistake shows, and has
-    /// heard of that. The system forgets the change: what it would hold.
-    fn forget_change(&mut self, mistake: Mistake) -> Value {
-        let place = self.rng.random_range(0..self.workers.len());
+    /// Runs one worker alone until it completes a write whose loss `misbehavior` makes detectable,
+    /// and then rolls the write back. Returns the state before the rollback.
+    fn lose_write(&mut self, misbehavior: Misbehavior) -> Value {
+        let index = self.rng.random_range(0..self.workers.len());
         loop {
-            let before = self.held.clone();
-            self.ask(place);
-            let pending = self.workers[place].pending.as_mut();
-            let pending = pending.expect("it has just asked");
-            pending.is_heard = true;
+            let before = self.state.clone();
+            self.invoke(index);
+            let pending = self.workers[index].pending.as_mut();
+            let pending = pending.expect("the worker has just sent a request");
+            pending.is_delivered = true;
             let request = pending.request.clone();
-            self.step(place);
-            self.step(place);
-            if self.held != before {
-                self.shown_on = self.finds(mistake, &request);
+            self.step(index);
+            self.step(index);
+            if self.state != before {
+                self.shown_on = self.detects(misbehavior, &request);
             }
             if self.shown_on.is_some() {
-                return std::mem::replace(&mut self.held, before);
+                return std::mem::replace(&mut self.state, before);
             }
         }
     }
 
-    /// Everybody hears what came of it.
-    fn rest(&mut self) {
-        for place in 0..self.workers.len() {
-            while self.workers[place].pending.is_some() {
-                self.step(place);
+    /// Completes all pending requests.
+    fn complete_pending(&mut self) {
+        for index in 0..self.workers.len() {
+            while self.workers[index].pending.is_some() {
+                self.step(index);
             }
         }
     }
 
-    /// The requests that end a run.
+    /// Runs the final phase.
     fn end(&mut self) {
         let process = u64::from(WORKERS);
         let from = self.events.len();
         let workers = self.workers.iter_mut();
-        let settling = workers.flat_map(|worker| worker.requests.final_requests());
-        let settling: Vec<Request> = settling.collect();
-        let last = self.load.final_requests(&self.used).into_iter();
-        for request in last.chain(settling) {
+        let cleanup = workers.flat_map(|worker| worker.requests.final_requests());
+        let cleanup: Vec<Request> = cleanup.collect();
+        let last = self.workload.final_requests(&self.used).into_iter();
+        for request in last.chain(cleanup) {
             self.record(EventKind::Invoke, process, &request, request.value.clone());
-            let answer = self.load.apply(&mut self.held, &request);
-            let end = answer.as_ref().map_or(EventKind::Fail, |_| EventKind::Ok);
-            self.record(end, process, &request, answer.unwrap_or_default());
+            let response = self.workload.apply(&mut self.state, &request);
+            let end = response.as_ref().map_or(EventKind::Fail, |_| EventKind::Ok);
+            self.record(end, process, &request, response.unwrap_or_default());
         }
         for event in &mut self.events[from..] {
             event.phase = Some("final".into());

@@ -1,180 +1,184 @@
-//! Could a system that is right have left this history? Every order is tried, but for those that
-//! what was seen rules out.
+//! Decides by exhaustive search whether a correct system could have produced a history.
 //!
-//! An order counts only where [`Workload::allows`] takes each answer of it. So whatever narrows the
-//! search can hide an order, and fail a test, but never invent one.
+//! An order is accepted only if [`Workload::allows`] accepts every result in it. A bug in the
+//! pruning can therefore miss an order and fail a test, but it cannot accept an invalid history.
 
 mod constraint;
 
 use constraint::Constraints;
 use ordeal_checker::history::{Event, EventKind};
+use ordeal_workloads::Request;
 use ordeal_workloads::pairing::{Operation, Pairing};
-use ordeal_workloads::{Request, Workload};
+use ordeal_workloads::workload::Workload;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// What has to be explained.
+/// The results that an order must explain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
-    /// All that anybody was told.
+    /// Every result in the history.
     Everything,
-    /// What was there at the end, by what was written.
+    /// The writes and the results of the final phase only.
     LastAnswers,
 }
 
-/// Whether a system that is right could have left a history.
+/// Whether a correct system could have produced a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Answer {
+pub(crate) enum SearchResult {
     Possible,
-    /// There are too many orders.
+    /// The search exhausted its budget.
     Undecided,
     Impossible,
 }
 
-/// After so many states of one object the search gives up.
+/// The maximum number of search states per object.
 const STATES_MAX: usize = 200_000;
 
-/// An operation as it may have happened.
+/// An operation that took effect or may have.
 struct Candidate {
     invoked: u64,
-    /// When its client knew, if it ever did.
+    /// The index of the successful completion, or `None` if the operation is indeterminate.
     returned: Option<u64>,
     request: Request,
-    /// The answer, where that is known.
-    answer: Option<Value>,
+    /// The result, if it is known.
+    result: Option<Value>,
 }
 
 impl Candidate {
-    /// Whether it is in nobody's way: ids are given in any order, and so elements go through a
-    /// queue.
+    /// Returns true if applying this operation as early as possible never rules out an order. This
+    /// holds for completed id and queue operations, because ids and queue elements are unordered.
     fn is_unordered(&self) -> bool {
         let is_known = self.returned.is_some();
         is_known && matches!(self.request.f, "generate" | "enqueue" | "dequeue")
     }
 }
 
-/// Whether there is an order of all that is known to have happened, and of any part of what may
-/// have, in which each answer is one that a system that is right may give.
-pub(crate) fn explain(load: &dyn Workload, events: &[Event], scope: Scope) -> Answer {
+/// Searches for an order of all successful operations and any subset of the indeterminate ones in
+/// which a correct system could give every result in `scope`.
+pub(crate) fn explain(workload: &dyn Workload, events: &[Event], scope: Scope) -> SearchResult {
     let mut pairing = Pairing::default();
     let mut operations: Vec<Operation> = Vec::new();
     for event in events {
-        operations.extend(pairing.see(event.clone()));
+        operations.extend(pairing.observe(event.clone()));
     }
     operations.extend(pairing.into_pending());
-    // What is about other objects may come in any order.
+    // Operations on different objects are independent.
     let mut objects: BTreeMap<_, Vec<Candidate>> = BTreeMap::new();
     for operation in &operations {
-        let part = load.part_of(&operation.invocation);
+        let part = workload.part_of(&operation.invocation);
         if let Some(candidate) = candidate(operation, scope) {
             let object = objects.entry((part, candidate.request.key));
             object.or_default().push(candidate);
         }
     }
-    let answers = objects
+    let outcomes = objects
         .into_values()
-        .map(|candidates| Search::new(load, candidates).answer());
-    answers.max().unwrap_or(Answer::Possible)
+        .map(|candidates| Search::new(workload, candidates).run());
+    outcomes.max().unwrap_or(SearchResult::Possible)
 }
 
 fn candidate(operation: &Operation, scope: Scope) -> Option<Candidate> {
     let event = &operation.invocation;
-    let mut request = Request::asked(event).expect("a request of a workload");
-    let is_blind = scope == Scope::LastAnswers && !operation.is_final();
+    let mut request =
+        Request::from_invocation(event).expect("the event is a request of some workload");
+    let ignores_reads = scope == Scope::LastAnswers && !operation.is_final();
     let completion = operation.completion.as_ref();
     let is_known = |event: &&Event| event.kind == EventKind::Ok || !event.value.is_null();
-    let mut answer = completion.filter(is_known).map(|event| event.value.clone());
-    // Who was told that nothing came of it has only looked.
-    let is_look = request.is_read() || answer == Some(Value::Bool(false));
-    if operation.has_failed() || is_blind && is_look {
+    let mut result = completion.filter(is_known).map(|event| event.value.clone());
+    // An operation that returned false changed nothing, so it counts as a read.
+    let is_read_only = request.is_read() || result == Some(Value::Bool(false));
+    if operation.has_failed() || ignores_reads && is_read_only {
         return None;
     }
-    if is_blind && request.f == "txn" {
+    if ignores_reads && request.f == "txn" {
         let steps = request.value.as_array_mut().unwrap();
         steps.retain(|step| step[0] != "r");
-        answer = answer.map(|_| request.value.clone());
+        result = result.map(|_| request.value.clone());
     }
     Some(Candidate {
         invoked: event.index,
         returned: operation.success().map(|event| event.index),
         request,
-        answer,
+        result,
     })
 }
 
 struct Search<'a> {
-    load: &'a dyn Workload,
+    workload: &'a dyn Workload,
     candidates: Vec<Candidate>,
     constraints: Constraints,
-    /// What had happened, and the hash of what the system held then.
+    /// The visited states: the set of applied operations, and a hash of the model's state.
     tried: BTreeSet<(u128, u64)>,
 }
 
 impl<'a> Search<'a> {
-    fn new(load: &'a dyn Workload, mut candidates: Vec<Candidate>) -> Self {
+    fn new(workload: &'a dyn Workload, mut candidates: Vec<Candidate>) -> Self {
         constraint::leave_out_unseen(&mut candidates);
-        // Who heard first comes first, and what nobody heard of only where nothing else does.
+        // Try operations in order of completion, and indeterminate ones last.
         candidates.sort_by_key(|candidate| candidate.returned.unwrap_or(u64::MAX));
         Search {
-            load,
+            workload,
             constraints: Constraints::of(&candidates),
             candidates,
             tried: BTreeSet::new(),
         }
     }
 
-    fn answer(mut self) -> Answer {
-        match self.continues(0, &Value::Null) {
-            true => Answer::Possible,
-            false if self.tried.len() >= STATES_MAX => Answer::Undecided,
-            false => Answer::Impossible,
+    fn run(mut self) -> SearchResult {
+        if self.can_complete(0, &Value::Null) {
+            SearchResult::Possible
+        } else if self.tried.len() >= STATES_MAX {
+            SearchResult::Undecided
+        } else {
+            SearchResult::Impossible
         }
     }
 
-    /// Whether the rest can follow on what has happened, of which the system holds this.
-    fn continues(&mut self, done: u128, held: &Value) -> bool {
+    /// Returns true if the remaining operations can follow those in `done`, starting from `state`.
+    fn can_complete(&mut self, done: u128, state: &Value) -> bool {
         if self.constraints.are_met_by(done) {
             return true;
         }
         let mut hasher = DefaultHasher::new();
-        held.to_string().hash(&mut hasher);
+        state.to_string().hash(&mut hasher);
         let is_new = self.tried.insert((done, hasher.finish()));
         if !is_new || self.tried.len() >= STATES_MAX {
             return false;
         }
-        let places = 0..self.candidates.len();
-        let next = places.filter(|place| self.constraints.allow(*place, done));
+        let indices = 0..self.candidates.len();
+        let next = indices.filter(|index| self.constraints.allow(*index, done));
         let next: Vec<usize> = next.collect();
-        // What changes nothing, or is in nobody's way, may as well happen at once.
-        let at_once = next.iter().find_map(|place| {
-            let candidate = &self.candidates[*place];
+        // Apply reads and unordered operations greedily, because that never rules out an order.
+        let greedy = next.iter().find_map(|index| {
+            let candidate = &self.candidates[*index];
             let is_read = candidate.request.is_read();
             if !is_read && !candidate.is_unordered() {
                 return None;
             }
-            let after = self.follow(*place, held)?;
-            (!is_read || after == *held).then_some((*place, after))
+            let after = self.apply(*index, state)?;
+            (!is_read || after == *state).then_some((*index, after))
         });
-        if let Some((place, after)) = at_once {
-            return self.continues(done | 1 << place, &after);
+        if let Some((index, after)) = greedy {
+            return self.can_complete(done | 1 << index, &after);
         }
-        next.into_iter().any(|place| {
-            let after = self.follow(place, held);
-            after.is_some_and(|after| self.continues(done | 1 << place, &after))
+        next.into_iter().any(|index| {
+            let after = self.apply(index, state);
+            after.is_some_and(|after| self.can_complete(done | 1 << index, &after))
         })
     }
 
-    /// What the system holds after that one, where its answer is right.
-    fn follow(&self, place: usize, held: &Value) -> Option<Value> {
+    /// Returns the state after applying the operation `index`, or `None` if its result is not
+    /// allowed.
+    fn apply(&self, index: usize, state: &Value) -> Option<Value> {
         let Candidate {
-            request, answer, ..
-        } = &self.candidates[place];
-        let mut after = held.clone();
-        let is_right = match answer {
-            Some(answer) => self.load.allows(&mut after, request, answer),
-            None => self.load.apply(&mut after, request).is_some(),
+            request, result, ..
+        } = &self.candidates[index];
+        let mut after = state.clone();
+        let is_allowed = match result {
+            Some(result) => self.workload.allows(&mut after, request, result),
+            None => self.workload.apply(&mut after, request).is_some(),
         };
-        is_right.then_some(after)
+        is_allowed.then_some(after)
     }
 }

@@ -1,24 +1,24 @@
-//! What was written to one register, and what is known of how its last value came to be there.
+//! The writes to one register, and bounds on the time at which its final value was written.
 
 use crate::durability::{Acknowledgement, Acknowledger, Acknowledgers};
-use crate::operation::{Op, Ret};
 use crate::pairing::Operation;
 use ordeal_checker::history::{Process, Time};
+use ordeal_checker::model::{RegisterOp, RegisterRet};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What was written to one register, and what its final reads returned: of a long run, there are
-/// millions.
+/// The writes to one register and its final reads. A long run has millions of writes.
 #[derive(Default)]
 pub(super) struct RegisterWrites {
-    /// Writes and compare-and-sets that may have taken effect, by their values.
+    /// The writes and compare-and-sets that may have taken effect, by written value.
     writes: BTreeMap<i64, RegisterWrite>,
-    /// How many of them took effect for certain.
+    /// The number of acknowledged writes.
     pub(super) acknowledged: usize,
-    /// When somebody first knew of a value that its own client did not know of by then.
+    /// The earliest time at which a client observed each value, if that was before the write
+    /// returned.
     seen: BTreeMap<i64, Time>,
-    /// True where one was written twice, so that a read does not tell which write it saw.
+    /// Whether some value was written twice, so that a read does not identify its write.
     pub(super) is_ambiguous: bool,
     pub(super) final_reads: Vec<FinalRead>,
 }
@@ -27,12 +27,13 @@ pub(super) struct RegisterWrites {
 struct RegisterWrite {
     process: Process,
     invoked: Time,
-    /// The index of its invocation.
+    /// The `Event::index` of the invocation.
     index: u64,
-    /// When its client knew that it has, and from whom, if ever.
+    /// The time and source of the acknowledgement, or `None` if the write is indeterminate.
     returned: Option<(Time, Arc<Acknowledger>)>,
-    /// Of a compare-and-set, what the register held right before it.
-    follows: Option<Option<i64>>,
+    /// The expected value if this is a compare-and-set. The register held it directly before the
+    /// write.
+    expected: Option<Option<i64>>,
 }
 
 impl RegisterWrite {
@@ -51,22 +52,22 @@ impl RegisterWrite {
     }
 }
 
-/// A read that ends a run, and what it has seen.
+/// A successful read in the final phase.
 pub(super) struct FinalRead {
     pub(super) node: Option<Arc<str>>,
     pub(super) invoked: Time,
     returned: Time,
-    /// The index of its invocation.
+    /// The `Event::index` of the invocation.
     pub(super) index: u64,
     pub(super) seen: Option<i64>,
 }
 
-/// What a register holds at the end.
-struct HeldValue {
-    /// By when it certainly held that, or what was followed by nothing but these.
+/// The provenance of a register's final value.
+struct Provenance {
+    /// An upper bound on the time at which the first write of `chain` took effect.
     since: TimeBound,
-    /// The values that followed each other directly, the one that is there among them.
-    last: BTreeSet<i64>,
+    /// The final value and the values that directly precede it through compare-and-sets.
+    chain: BTreeSet<i64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,34 +77,39 @@ enum TimeBound {
     Unknown,
 }
 
-impl HeldValue {
-    /// Whether that write must have come later.
+impl Provenance {
+    /// Returns true if `write`, which wrote `value`, must be ordered after the final value.
     fn is_older_than(&self, value: i64, write: &RegisterWrite) -> bool {
-        self.since < TimeBound::Time(write.invoked) && !self.last.contains(&value)
+        self.since < TimeBound::Time(write.invoked) && !self.chain.contains(&value)
     }
 }
 
-/// An acknowledged write that is lost.
+/// An acknowledged write that a final read shows to be lost.
 pub(super) struct LostWrite<'a> {
     pub(super) value: i64,
     invoked: Time,
     pub(super) acknowledgement: Acknowledgement,
-    /// The final read that shows it.
+    /// The first final read that shows the loss.
     pub(super) read: &'a FinalRead,
 }
 
 impl RegisterWrites {
+    /// Returns true if the register has both an acknowledged write and a final read.
+    pub(super) fn is_tested(&self) -> bool {
+        self.acknowledged > 0 && !self.final_reads.is_empty()
+    }
+
     pub(super) fn record(
         &mut self,
-        op: &Op,
-        ret: Option<&Ret>,
+        op: &RegisterOp,
+        ret: Option<&RegisterRet>,
         operation: &Operation,
         known: &mut Acknowledgers,
     ) {
         let (invocation, completion) = (&operation.invocation, operation.success());
         let value = match (op, completion.zip(ret)) {
-            (Op::Read { .. }, Some((completion, &Ret::Value(seen)))) => {
-                self.saw(seen, completion.time);
+            (RegisterOp::Read, Some((completion, &RegisterRet::Value(seen)))) => {
+                self.record_observation(seen, completion.time);
                 if operation.is_final() {
                     self.final_reads.push(FinalRead {
                         node: known.intern(invocation.node.as_deref(), None).node.clone(),
@@ -115,21 +121,21 @@ impl RegisterWrites {
                 }
                 return;
             }
-            (_, Some((_, Ret::Swapped(false)))) => return,
+            (_, Some((_, RegisterRet::Swapped(false)))) => return,
             _ if operation.has_failed() => return,
-            (Op::Write { value, .. } | Op::Cas { new: value, .. }, _) => *value,
+            (RegisterOp::Write(value) | RegisterOp::Cas { new: value, .. }, _) => *value,
             _ => return,
         };
         let returned = completion.map(|completion| {
             let by = known.intern(invocation.node.as_deref(), completion.term);
             (completion.time, by)
         });
-        let follows = match *op {
-            Op::Cas { expect, .. } => Some(expect),
+        let expected = match *op {
+            RegisterOp::Cas { expect, .. } => Some(expect),
             _ => None,
         };
-        if let (Some(expect), Some((at, _))) = (follows, &returned) {
-            self.saw(expect, *at);
+        if let (Some(expect), Some((at, _))) = (expected, &returned) {
+            self.record_observation(expect, *at);
         }
         self.acknowledged += usize::from(returned.is_some());
         let write = RegisterWrite {
@@ -137,13 +143,13 @@ impl RegisterWrites {
             invoked: invocation.time,
             index: invocation.index,
             returned,
-            follows,
+            expected,
         };
         self.is_ambiguous |= self.writes.insert(value, write).is_some();
     }
 
-    /// Somebody knew at that time that it had held this.
-    fn saw(&mut self, value: Option<i64>, at: Time) {
+    /// Records that the register is known to have held `value` by the time `at`.
+    fn record_observation(&mut self, value: Option<i64>, at: Time) {
         let Some(value) = value else { return };
         let write = self.writes.get(&value);
         if write
@@ -155,19 +161,19 @@ impl RegisterWrites {
         }
     }
 
-    /// The acknowledged writes that final reads show to be lost, the last to begin first.
+    /// Returns the lost writes, most recently invoked first.
     pub(super) fn lost_writes(&self, overtaken: &OvertakenWrites) -> Vec<LostWrite<'_>> {
         if self.is_ambiguous {
             return Vec::new();
         }
         let reads = self.final_reads.iter();
-        let reads: Vec<(&FinalRead, HeldValue)> = reads
-            .map(|read| (read, self.held_at(read, overtaken)))
+        let reads: Vec<(&FinalRead, Provenance)> = reads
+            .map(|read| (read, self.provenance_of_read(read, overtaken)))
             .collect();
         let lost = self.writes.iter().filter_map(|(&value, write)| {
             let returned = write.returned()?;
-            let shows = |(read, held): &&(&FinalRead, HeldValue)| {
-                returned < read.invoked && held.is_older_than(value, write)
+            let shows = |(read, provenance): &&(&FinalRead, Provenance)| {
+                returned < read.invoked && provenance.is_older_than(value, write)
             };
             let (read, _) = reads.iter().find(shows)?;
             Some(LostWrite {
@@ -182,55 +188,56 @@ impl RegisterWrites {
         lost
     }
 
-    /// The same of what a final read has seen.
-    fn held_at(&self, read: &FinalRead, overtaken: &OvertakenWrites) -> HeldValue {
-        let mut held = self.held(read.seen);
+    /// Returns the provenance of the value that `read` observed, using `overtaken` to tighten the
+    /// bound.
+    fn provenance_of_read(&self, read: &FinalRead, overtaken: &OvertakenWrites) -> Provenance {
+        let mut provenance = self.provenance(read.seen);
         let write = read.seen.and_then(|value| self.writes.get(&value));
         if let Some(write) = write.filter(|write| write.returned.is_none()) {
-            held.since = held.since.min(overtaken.since(write.index, read));
+            provenance.since = provenance.since.min(overtaken.since(write.index, read));
         }
-        held
+        provenance
     }
 
-    /// What is known of how that came to be there.
-    fn held(&self, mut value: Option<i64>) -> HeldValue {
-        let mut held = HeldValue {
+    /// Returns the provenance of `value`, by following compare-and-sets back to a plain write or to
+    /// the initial value.
+    fn provenance(&self, mut value: Option<i64>) -> Provenance {
+        let mut provenance = Provenance {
             since: TimeBound::Unknown,
-            last: BTreeSet::new(),
+            chain: BTreeSet::new(),
         };
         loop {
-            let Some(its) = value else {
-                held.since = TimeBound::Start;
-                return held;
+            let Some(current) = value else {
+                provenance.since = TimeBound::Start;
+                return provenance;
             };
-            let Some(write) = self.writes.get(&its).filter(|_| held.last.insert(its)) else {
-                return held;
+            let Some(write) = self
+                .writes
+                .get(&current)
+                .filter(|_| provenance.chain.insert(current))
+            else {
+                return provenance;
             };
-            let known = [write.returned(), self.seen.get(&its).copied()];
+            let known = [write.returned(), self.seen.get(&current).copied()];
             let known = known.into_iter().flatten().map(TimeBound::Time);
-            held.since = known.fold(held.since, TimeBound::min);
-            let Some(before) = write.follows else {
-                return held;
+            provenance.since = known.fold(provenance.since, TimeBound::min);
+            let Some(before) = write.expected else {
+                return provenance;
             };
             value = before;
         }
     }
 
-    /// The nodes that have that value at the end: `; n1 and n3 have it`.
-    pub(super) fn elsewhere(&self, value: i64) -> String {
+    /// Returns the nodes whose final reads returned `value`.
+    pub(super) fn nodes_with(&self, value: i64) -> Vec<String> {
         let reads = self.final_reads.iter();
         let holding = reads.filter(|read| read.seen == Some(value));
         let nodes: BTreeSet<&str> = holding.filter_map(|read| read.node.as_deref()).collect();
-        let verb = if nodes.len() == 1 { "has" } else { "have" };
-        if nodes.is_empty() {
-            String::new()
-        } else {
-            let nodes: Vec<&str> = nodes.into_iter().collect();
-            format!("; {} {verb} it", nodes.join(" and "))
-        }
+        nodes.into_iter().map(Into::into).collect()
     }
 
-    /// A final read of a value that nobody can have written.
+    /// Returns the first final read, and its value, for which there is no possibly successful
+    /// write.
     pub(super) fn invented_read(&self) -> Option<(&FinalRead, i64)> {
         self.final_reads.iter().find_map(|read| {
             let value = read.seen?;
@@ -239,59 +246,63 @@ impl RegisterWrites {
     }
 }
 
-/// Writes of unknown outcome that final reads show, and that others have followed: on another
-/// register of the same transaction, or by the time of a later read.
+/// Time bounds for indeterminate writes that final reads observed.
+///
+/// If such a write, or another write of its transaction, was overwritten, then it took effect
+/// before the overwriting one. The evidence is a different register in the same final read, or a
+/// later final read. The map is keyed by the invocation index of the indeterminate write.
 ///
 /// ```text
 ///   txn w k1 = 7, w k2 = 8 ├─── (unknown)    w k2 = 9 ├──┤ ok    w k1 = 6 ├──┤ ok
-///   final read: k1 = 7, k2 = 9                      7 was there before 9, and so 6 is lost
+///   final read: k1 = 7, k2 = 9                      7 was written before 9, so 6 is lost
 /// ```
 #[derive(Default)]
 pub(super) struct OvertakenWrites(BTreeMap<u64, Vec<SuccessorRead>>);
 
-/// A final read of what has followed a write.
+/// A final read of a value that may have overwritten an indeterminate write.
 struct SuccessorRead {
     read: u64,
     invoked: Time,
-    /// By when that was there.
+    /// An upper bound on the time at which that value was written.
     since: TimeBound,
 }
 
 impl OvertakenWrites {
     pub(super) fn of<'a>(registers: impl Iterator<Item = &'a RegisterWrites> + Clone) -> Self {
-        let shown = registers.clone().flat_map(|register| {
+        let observed = registers.clone().flat_map(|register| {
             let seen = register.final_reads.iter().filter_map(|read| read.seen);
             let writes = seen.filter_map(|value| register.writes.get(&value));
             writes.filter(|write| write.returned.is_none())
         });
         let mut all: BTreeMap<u64, Vec<SuccessorRead>> =
-            shown.map(|write| (write.index, Vec::new())).collect();
+            observed.map(|write| (write.index, Vec::new())).collect();
         if all.is_empty() {
             return Self::default();
         }
         for register in registers {
             for (value, write) in &register.writes {
-                let Some(followed) = all.get_mut(&write.index) else {
+                let Some(successors) = all.get_mut(&write.index) else {
                     continue;
                 };
                 let others = register.final_reads.iter();
                 let others = others.filter(|read| read.seen.is_some_and(|seen| seen != *value));
-                followed.extend(others.map(|read| SuccessorRead {
+                successors.extend(others.map(|read| SuccessorRead {
                     read: read.index,
                     invoked: read.invoked,
-                    since: register.held(read.seen).since,
+                    since: register.provenance(read.seen).since,
                 }));
             }
         }
         OvertakenWrites(all)
     }
 
-    /// By when a write had happened that this read shows.
+    /// Returns an upper bound on the time at which `write`, which `read` observed, took effect.
     fn since(&self, write: u64, read: &FinalRead) -> TimeBound {
-        let followed = self.0.get(&write).into_iter().flatten();
-        let then =
-            followed.filter(|other| other.read == read.index || other.invoked > read.returned);
-        then.map(|other| other.since)
+        let successors = self.0.get(&write).into_iter().flatten();
+        let relevant =
+            successors.filter(|other| other.read == read.index || other.invoked > read.returned);
+        relevant
+            .map(|other| other.since)
             .min()
             .unwrap_or(TimeBound::Unknown)
     }

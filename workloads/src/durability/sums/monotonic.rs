@@ -1,21 +1,23 @@
-//! Final reads that follow each other: what one of them has, the next has, too.
+//! Checks consecutive final reads against each other: a change that one read includes must also be
+//! in every later read.
 //!
 //! ```text
 //!   move 5 from a to b ├──┤ ok    move 5 from b to a ├─── (unknown)
 //!   final reads: a 100, b 100 └ both happened ┘    a 95, b 105 └ the second did not ┘
 //! ```
 
-use super::{SumDurabilityJudge, SumIndex, SumRead};
-use crate::finding::anomaly;
-use ordeal_checker::verdict::Anomaly;
+use super::{SumDurabilityChecker, SumIndex, SumRead};
+use crate::facts::{SumAnomaly, SumStep};
+use ordeal_checker::finding::Anomaly;
 use std::collections::BTreeMap;
 
-impl SumDurabilityJudge {
-    /// Of reads that are each possible, those that are not after the one before them.
+impl SumDurabilityChecker {
+    /// Returns an anomaly for each final read that contradicts the previous read of the same sums.
     pub(super) fn contradictions(&self) -> Vec<Anomaly> {
         let mut reads: Vec<&SumRead> = self.final_reads.iter().collect();
         reads.sort_by_key(|read| (read.at, read.event));
-        // What was acknowledged meanwhile is in the one, and perhaps not in the other.
+        // Compare only reads that began after the last acknowledgement. Otherwise an acknowledged
+        // change could legitimately fall between them.
         let changed = self.changes.iter().map(|change| change.acknowledgement.at);
         let changed = changed.max();
         let mut last: BTreeMap<Vec<SumIndex>, &SumRead> = BTreeMap::new();
@@ -31,30 +33,27 @@ impl SumDurabilityJudge {
         found
     }
 
-    /// Whether changes of unknown outcome explain all that came between two reads.
+    /// Returns true if indeterminate changes can account for the difference between two reads.
     fn is_possible_after(&self, before: &SumRead, read: &SumRead) -> bool {
         let pairs = before.seen.iter().zip(&read.seen);
-        let more = pairs.map(|((sum, held), (_, holds))| (*sum, holds.saturating_sub(*held)));
-        let more: Vec<(SumIndex, i64)> = more.collect();
-        self.is_each_possible(&more) && self.unknown.has(&more)
+        let difference = pairs.map(|((sum, old), (_, new))| (*sum, new.saturating_sub(*old)));
+        let difference: Vec<(SumIndex, i64)> = difference.collect();
+        self.is_each_possible(&difference) && self.indeterminate.has(&difference)
     }
 
     fn contradiction(&self, before: &SumRead, read: &SumRead) -> Anomaly {
         let pairs = before.seen.iter().zip(&read.seen);
-        let changed = pairs.filter(|((_, held), (_, holds))| held != holds);
-        let words = changed.map(|((sum, held), (_, holds))| {
-            format!("{holds} in {}, and {held} before", self.sums[*sum].name)
+        let changed = pairs.filter(|((_, old), (_, new))| old != new);
+        let sums = changed.map(|(&(sum, before), &(_, after))| SumStep {
+            name: self.sums[sum].name.clone(),
+            before,
+            after,
         });
-        let node = |read: &SumRead| read.node.clone().unwrap_or("a node".to_owned());
-        let message = format!(
-            "the final read of {} at {} has {}, as {} said at {}: no change of unknown outcome \
-             makes that of it",
-            node(read),
-            read.at,
-            words.collect::<Vec<_>>().join(", and "),
-            node(before),
-            before.at
-        );
-        anomaly("wrong_sum", None, message, &[before.event, read.event])
+        let facts = SumAnomaly::Contradiction {
+            read: read.into(),
+            earlier: before.into(),
+            sums: sums.collect(),
+        };
+        Anomaly::new("wrong_sum", &facts).with_events([read.event, before.event])
     }
 }

@@ -1,33 +1,34 @@
-//! What a worker wants to do, before it is known what it has seen.
+//! Streams of [`Op`]s whose compare-and-sets are completed from the values that a worker has seen.
 //!
-//! A compare-and-set that guesses its expected value at random hardly ever succeeds, and one that
-//! is drawn from what was seen is no longer the same for the same seed. So the generator says
-//! *expect what you saw last*, and the worker fills that in: the stream of intents depends on the
-//! seed alone, the operations on the seed and on what the target answered.
+//! The stream of intents depends only on the seed. The operations also depend on the target's
+//! responses.
 
-use crate::operation::{Key, Op, Ret};
+use super::op::{Op, Ret};
+use crate::operation::Key;
+use crate::register::REMEMBERED_KEYS_MAX;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What a worker wants to do next.
+/// An operation that may still need an expected value.
+#[deprecated(note = "use `workload::Generator`, which returns complete requests")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Intent {
-    /// Just that.
+    /// A complete operation.
     Op(Op),
-    /// Set a register if it still holds what this worker saw in it last.
+    /// A compare-and-set that expects the value that this worker last saw in the register.
     CasSeen {
-        /// Which.
+        /// The register.
         #[serde(rename = "cas-seen")]
         key: Key,
-        /// What to set it to.
+        /// The new value.
         new: i64,
     },
 }
 
 impl Intent {
-    /// The operation, given what this worker has seen.
+    /// Completes the operation with the values in `seen`.
     pub fn with(self, seen: &LastValues) -> Op {
         match self {
             Intent::Op(op) => op,
@@ -49,35 +50,34 @@ impl fmt::Display for Intent {
     }
 }
 
-/// One worker's stream of operations.
+/// The operation stream of one worker.
+#[deprecated(note = "use `workload::Generator`")]
 pub trait Generator: Send {
-    /// What to do next.
+    /// Returns the next operation to perform.
     fn next_intent(&mut self) -> Intent;
 }
 
 impl<F: FnMut() -> Intent + Send> Generator for std::iter::RepeatWith<F> {
     fn next_intent(&mut self) -> Intent {
-        self.next().expect("it repeats for ever")
+        self.next().expect("`RepeatWith` is endless")
     }
 }
 
-/// What one worker saw last in each register.
+/// The value that one worker last saw in each register.
+#[deprecated(note = "use `workload::Generator::learn`")]
 #[derive(Clone, Debug, Default)]
 pub struct LastValues(BTreeMap<Key, Option<i64>>);
 
-/// The earlier name of [`LastValues`].
+/// The former name of [`LastValues`].
 pub use LastValues as Seen;
 
-/// Keys are used one after another, so that only the latest matter.
-const KEYS_MAX: usize = 64;
-
 impl LastValues {
-    /// What the key held when this worker last looked; `None` also where it never looked.
+    /// Returns the value last seen under `key`, or `None` if the register was empty or never seen.
     pub fn last(&self, key: Key) -> Option<i64> {
         self.0.get(&key).copied().flatten()
     }
 
-    /// Remember what an operation that succeeded says about its key.
+    /// Records the value that a successful operation read or wrote.
     pub fn learn(&mut self, op: &Op, ret: &Ret) {
         let value = match (op, ret) {
             (Op::Read { .. }, Ret::Value(value)) => *value,
@@ -87,7 +87,7 @@ impl LastValues {
         };
         let Some(key) = op.key() else { return };
         self.0.insert(key, value);
-        if self.0.len() > KEYS_MAX {
+        if self.0.len() > REMEMBERED_KEYS_MAX {
             self.0.pop_first();
         }
     }
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cas_expects_what_was_seen_last() {
+    fn cas_expects_the_last_seen_value() {
         let key = Key(1);
         let mut seen = LastValues::default();
         let cas = || Intent::CasSeen { key, new: 9 };
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn old_keys_are_forgotten() {
+    fn old_keys_are_evicted() {
         let mut seen = LastValues::default();
         for k in 0..1_000 {
             seen.learn(
@@ -142,7 +142,7 @@ mod tests {
                 &Ret::Written,
             );
         }
-        assert_eq!(seen.0.len(), KEYS_MAX);
+        assert_eq!(seen.0.len(), REMEMBERED_KEYS_MAX);
         assert_eq!(seen.last(Key(999)), Some(1));
     }
 }
