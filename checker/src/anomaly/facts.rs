@@ -99,7 +99,7 @@ pub(crate) struct QueueSummary {
     pub(crate) dequeues: usize,
     pub(crate) lost: usize,
     pub(crate) unexpected: usize,
-    /// The number of deliveries in excess of the attempted enqueues.
+    /// The number of repeated deliveries that repeated enqueues do not explain.
     pub(crate) duplicated: usize,
     /// The number of missing elements that indeterminate dequeues or drains may have removed.
     pub(crate) possibly_dequeued: usize,

@@ -145,8 +145,8 @@ pub(super) fn is_operation(text: &str) -> bool {
 pub(super) fn is_console(beginning: &str) -> bool {
     const LEVELS: [&str; 5] = ["INFO", "WARN", "ERROR", "DEBUG", "TRACE"];
     let line = beginning.lines().next().unwrap_or("");
-    let mut text = line.split_ascii_whitespace();
-    let first = text.next().unwrap_or("");
+    let mut tokens = line.split_ascii_whitespace();
+    let first = tokens.next().unwrap_or("");
     let is_date = first.len() == 10 && {
         let mut bytes = first.bytes().enumerate();
         bytes.all(|(at, c)| match at {
@@ -156,7 +156,7 @@ pub(super) fn is_console(beginning: &str) -> bool {
     };
     let is_time = |word: &str| word.starts_with(|c: char| c.is_ascii_digit());
     LEVELS.contains(&first)
-        || is_date && text.next().is_some_and(is_time)
+        || is_date && tokens.next().is_some_and(is_time)
         || is_operation(line)
         || line.starts_with('{') && line.contains("\"logger_name\"")
 }

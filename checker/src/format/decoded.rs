@@ -58,7 +58,7 @@ impl Encoding {
             }
             [b'J', b'E', b'P', b'S', b'E', b'N', ..] => Encoding::Unsupported(
                 "Jepsen's binary format is not supported; use history.edn from the same \
-                     directory",
+                 directory",
             ),
             _ if beginning.get(257..262) == Some(b"ustar") => {
                 Encoding::Unsupported("tar archives are not supported; extract the history first")
@@ -196,7 +196,7 @@ impl<R: BufRead> Read for Zstd<R> {
             }
             let written = self.frame.get_checksum_from_data();
             if written.is_some() && written != self.frame.get_calculated_checksum() {
-                return Err(corrupt("checksum mismatch", "its checksum is another"));
+                return Err(corrupt("zstd", "checksum mismatch"));
             }
             self.is_open = false;
         }

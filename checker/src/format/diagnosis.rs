@@ -38,25 +38,17 @@ const REQUIRED: [FieldRule; 5] = [
     field("index", NUMBER, Value::is_u64),
     PROCESS,
     KIND,
-    field(
-        "a function name such as \"read\"",
-        "the name of an operation",
-        Value::is_string,
-    ),
+    field("f", "a function name such as \"read\"", Value::is_string),
     TIME,
 ];
 
 /// The fields that may be missing or null.
 const OPTIONAL: [FieldRule; 5] = [
-    field("a string", "a name", Value::is_string),
+    field("node", "a string", Value::is_string),
     field("term", NUMBER, Value::is_u64),
     field("log_index", NUMBER, Value::is_u64),
-    field("a string", "a name", Value::is_string),
-    field(
-        "an object with \"code\" and \"message\"",
-        "an object of \"code\" and \"message\"",
-        is_error,
-    ),
+    field("phase", "a string", Value::is_string),
+    field("error", "an object with \"code\" and \"message\"", is_error),
 ];
 
 fn is_kind(value: &Value) -> bool {
@@ -88,7 +80,7 @@ pub(super) fn describe_event_error(line: &[u8], error: &serde_json::Error) -> St
         }
         Ok(other) => format!("expected an event object, found {}", abbreviate(&other)),
         Err(error) => format!(
-            "{} at column {}",
+            "{} (column {})",
             describe_syntax_error(&error),
             error.column()
         ),

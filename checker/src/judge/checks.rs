@@ -196,7 +196,12 @@ mod tests {
 
     /// Checks a history in which one client performs `operations` successfully, in order.
     fn check_with(mut checker: Checker, operations: &[&str]) -> Finding {
-        let lines = |op| format!("0 :invoke {op}\n0 :ok {op}\n");
+        let lines = |op: &&str| {
+            let (f, value) = op.split_once(' ').unwrap();
+            let has_argument = [":txn", ":enqueue"].contains(&f);
+            let argument = if has_argument { value } else { "nil" };
+            format!("0 :invoke {f} {argument}\n0 :ok {op}\n")
+        };
         let file: String = operations.iter().map(lines).collect();
         for line in events(std::io::Cursor::new(file), Format::Console) {
             let (line, event) = line.unwrap();
@@ -223,13 +228,13 @@ mod tests {
         (
             ModelName::Bank,
             &[],
-            [":read [1 2]", ":read [4 -1]"],
+            [":read {1 1, 2 2}", ":read {1 4, 2 -1}"],
             "negative-balance",
         ),
         (
             ModelName::Bank,
             &[],
-            [":read [1 2]", ":read [1 nil]"],
+            [":read {1 1, 2 2}", ":read {1 1, 2 nil}"],
             "nil-balance",
         ),
         (

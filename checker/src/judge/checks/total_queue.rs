@@ -140,7 +140,7 @@ impl TotalQueue {
         let mut lost = Vec::new();
         for (json, counts) in &self.elements {
             summary.acknowledged += counts.acknowledged.len();
-            summary.duplicated += counts.dequeued.saturating_sub(counts.invoked);
+            summary.duplicated += counts.dequeued.saturating_sub(counts.invoked.max(1));
             let removed = counts.dequeued + counts.possibly_dequeued;
             let missing = counts.acknowledged.len().saturating_sub(removed);
             let enqueues = counts.acknowledged.iter();
