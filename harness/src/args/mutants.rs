@@ -8,8 +8,8 @@ use std::path::PathBuf;
 /// Flags of `ordeal mutants`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
-Records finished runs in RESULTS/mutants.jsonl, and their plans in RESULTS/mutants. To resume after \
-an interruption, repeat the command.
+Records finished runs in RESULTS/mutants.jsonl, and their plans in RESULTS/mutants. To resume \
+after an interruption, repeat the command.
 
 Exit codes:
   0   enough defects were found, and no control run reported a violation

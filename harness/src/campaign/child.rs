@@ -5,8 +5,9 @@ use crate::evidence::StoredRun;
 use crate::failure::Failure;
 use crate::printable;
 use crate::run::open_judged;
-use crate::store::{hold, last_lines};
+use crate::store::hold;
 use crate::verdict::{Exit, Verdict};
+use ordeal_nemesis::process::internal::log_excerpt;
 use std::fmt::Display;
 use std::fs::{self, File};
 use std::os::unix::process::CommandExt as _;
@@ -104,7 +105,7 @@ fn read_result(status: ExitStatus, is_ended: bool, runs: &Path, log: &Path) -> C
         None | Some(128..) if is_ended => ChildRun::Interrupted,
         code => {
             let code = code.unwrap_or_else(|| i32::from(Exit::Harness.code()));
-            let output = format!("{}\n{status}", last_lines(log, 3));
+            let output = format!("{}\n{status}", log_excerpt(log, 3));
             let output = output
                 .lines()
                 .map(|line| line.trim_start_matches("ordeal: "));

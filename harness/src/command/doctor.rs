@@ -122,8 +122,8 @@ fn table(sandbox: &str, settings: &[Setting], rows: &[Row]) -> String {
 /// Formats one test result, for the table and for the error about a plan that needs the fault.
 pub(super) fn row_text(row: &Row) -> String {
     let (answer, seen) = match &row.result {
-        Ok(seen) => ("yes", seen),
-        Err(why) => ("NO", why),
+        Ok(seen) => ("yes", seen.as_str()),
+        Err(_) => ("NO", row.reason().unwrap_or_default()),
     };
     // The switch supports every packet fault, whereas iptables has a row per effect.
     let (subject, of) = match row.backend {
@@ -131,7 +131,13 @@ pub(super) fn row_text(row: &Row) -> String {
         _ => (row.subject(), String::new()),
     };
     let (mechanism, probe, margin) = (row.mechanism, &row.probe, " ".repeat(16));
-    format!("{subject:<10} {answer:<3}  {of}{mechanism}\n{margin}test: {probe}\n{margin}{seen}")
+    let fix = row
+        .remedy()
+        .map(|remedy| format!("\n{margin}fix: {remedy}"));
+    format!(
+        "{subject:<10} {answer:<3}  {of}{mechanism}\n{margin}test: {probe}\n{margin}{seen}{}",
+        fix.unwrap_or_default()
+    )
 }
 
 #[cfg(test)]
